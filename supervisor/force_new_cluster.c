@@ -7,12 +7,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -97,19 +95,11 @@ static int own_urls(const struct ms_config *config, char dst[static MS_PEER_URL_
 
 /* ---- building the new files ---- */
 
-/*
- * Makes this node the only member of the new cluster in `request`. Also sets a random cluster
- * token, so that the new cluster gets a unique id.
- */
+/* Makes this node the only member of the new cluster in `request`. */
 static int describe_cluster(struct ms_offline_request *request, struct ms_err *err)
 {
     struct ms_conf_member *self = &request->conf.members[0];
-    uint64_t token;
 
-    if (getrandom(&token, sizeof(token), 0) != (ssize_t)sizeof(token)) {
-        return ms_err_set(err, MS_EIO, errno, "cannot generate a random cluster token");
-    }
-    (void)snprintf(request->token, sizeof(request->token), "%016" PRIx64, token);
     request->conf.member_count = 1;
     *self = (struct ms_conf_member){.id = request->config.id, .flags = MS_CONF_VOTER};
     return own_urls(&request->config, self->peer_url, err);
@@ -138,6 +128,14 @@ static int copy_data(const struct supervisor *s, struct ms_offline_request *requ
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
         rc = run_step(s, request, backup_fd, &done, err);
+    }
+    if (rc == MS_ECORRUPT) {
+        const struct ms_err cause = *err;
+
+        rc = ms_err_set(
+            err, rc, 0,
+            "cannot force a new cluster: %s; `metastorectl restore --salvage` recovers what is readable",
+            cause.text);
     }
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_CHECK_FILE;
@@ -262,10 +260,10 @@ static int forget_members(struct ms_config *config, struct ms_err *err)
 
 static int install(struct supervisor *s, struct ms_err *err)
 {
-    static const char *const obsolete[] = {MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE,
-                                           MS_NODE_DIR_PLACEHOLDER, MS_NODE_FILE_CHECKPOINT,
-                                           MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
-                                           REMOVAL_FILE_NAME};
+    static const char *const obsolete[] = {
+        MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE, MS_NODE_DIR_PLACEHOLDER,
+        MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
+        MS_NODE_FILE_LOG_MARK,   MS_NODE_DIR_DAMAGED_LOG, REMOVAL_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
     int rc = MS_OK;
@@ -314,12 +312,15 @@ int force_new_cluster_run(struct supervisor *s, struct ms_err *err)
         rc = set_exists(s, MARKER_NAME, &was_forced, err);
     }
     /*
-     * The node counts as having data if its snapshot directory exists or datadir.was_used is set.
+     * The node counts as having data if storaged has created files or datadir.was_used is set.
      * was_used is not enough, because it is recorded only some time after the first data is
      * written.
      */
     if (rc == MS_OK) {
         rc = set_exists(s, MS_NODE_DIR_SNAPSHOTS, &has_data, err);
+    }
+    if (rc == MS_OK && !has_data) {
+        rc = set_exists(s, MS_NODE_FILE_LOG_MARK, &has_data, err);
     }
     if (rc != MS_OK) {
         return rc;

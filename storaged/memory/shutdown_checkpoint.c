@@ -211,6 +211,9 @@ static int read_header(int fd, const char *path, struct header *header, struct m
     if (got == (ssize_t)sizeof(found)) {
         header->len_bytes = ms_le_get_u64(found + sizeof(uint64_t));
         header->checksum = ms_le_get_u64(found + 2 * sizeof(uint64_t));
+        if (header->data_id == 0) {
+            header->data_id = ms_le_get_u64(found + 3 * sizeof(uint64_t));
+        }
         encode(header, expected);
         if (memcmp(found, expected, sizeof(found)) == 0) {
             return MS_OK;

@@ -36,7 +36,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
  * Restores the engine's files from the checkpoint at `path` into `directory`, which must exist and
  * be empty. Returns MS_ENOENT if there is no checkpoint, and MS_ECORRUPT if the checkpoint is
  * corrupt, incomplete or from another data directory. May also return MS_ENOSPC, MS_EIO or
- * MS_ENOMEM. After a failure, the files in `directory` are unusable.
+ * MS_ENOMEM. After a failure, the files in `directory` are unusable. data_id 0 accepts any id.
  */
 int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory,
                              struct ms_err *err);

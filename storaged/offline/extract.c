@@ -4,17 +4,15 @@
  */
 #include "storaged/offline/extract.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "common/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/offline/check_private.h"
+#include "storaged/recovery/damaged_log.h"
 #include "storaged/recovery/quarantine.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
@@ -23,8 +21,9 @@
 #define READ_BYTES (UINT64_C(1) << 20)
 
 struct extract {
-    struct check check;
+    const struct extract_source *source;
     struct snapshot_writer *writer;
+    struct engine_sink sink; /* Sink of the writer. */
     int fd;
     off_t written;
 };
@@ -32,7 +31,7 @@ struct extract {
 static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
 {
     struct extract *extract = ctx;
-    const struct check_events *events = &extract->check.options->events;
+    const struct check_events *events = extract->source->events;
 
     if (!ms_file_write_at(extract->fd, data, len_bytes, extract->written)) {
         return DISK_IO_ERROR(err, "cannot write the copy of the node's data");
@@ -77,36 +76,67 @@ static bool scan_entry(void *ctx, const struct log_entry *entry)
  * lag. The entries of a sole voter, however, are committed as soon as they are durable, up to the
  * next membership change. `info` describes the state that the log continues.
  */
-static int find_committed(const struct check *check, const struct engine_snapshot_info *info,
-                          raft_index *out, struct ms_err *err)
+static int find_committed(const struct extract_source *source,
+                          const struct engine_snapshot_info *info, raft_index *out,
+                          struct ms_err *err)
 {
     struct commit_scan scan = {.last = 0};
     uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
     struct ms_conf_state conf;
     size_t conf_bytes = 0;
-    int rc = log_store_conf(check->log, check->state.last_index, encoded, sizeof(encoded),
-                            &conf_bytes, &scan.last, err);
+    struct log_state log;
+    int rc;
 
-    *out = 0;
-    if (rc == MS_ENOENT || (rc == MS_OK && scan.last < check->base)) {
-        scan.last = check->base;
+    log_store_state(source->log, &log);
+    rc = log_store_conf(source->log, log.last_index, encoded, sizeof(encoded), &conf_bytes,
+                        &scan.last, err);
+    *out = source->committed;
+    if (rc == MS_ENOENT ||
+        (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {
+        scan.last = info->meta.applied;
         rc = ms_conf_state_decode(info->conf, info->conf_bytes, &conf);
     } else if (rc == MS_OK) {
         rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
     } else {
         return rc;
     }
-    if (rc != MS_OK || !is_sole_voter(&conf, check->options->config->id)) {
+    if (rc != MS_OK || !is_sole_voter(&conf, source->member)) {
         return MS_OK; /* A node that has only begun to join has no configuration. */
     }
-    while (rc == MS_OK && !scan.found_conf_change && scan.last < check->state.last_index) {
+    while (rc == MS_OK && !scan.found_conf_change && scan.last < log.last_index) {
         const struct log_store_range range = {
-            .low = scan.last + 1, .high = check->state.last_index + 1, .max_bytes = READ_BYTES};
+            .low = scan.last + 1, .high = log.last_index + 1, .max_bytes = READ_BYTES};
 
-        rc = log_store_entries(check->log, &range, scan_entry, &scan, err);
+        rc = log_store_entries(source->log, &range, scan_entry, &scan, err);
     }
-    *out = scan.last;
+    *out = MAX(*out, scan.last);
     return rc;
+}
+
+/* Omits the log suffix of a state that is itself a backup. */
+static int copy_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    const struct engine_sink *sink = ctx;
+
+    return snapshot_log_suffix_is_record(name)
+               ? MS_OK
+               : sink->record(sink->ctx, name, name_bytes, value, value_bytes, err);
+}
+
+static int copy_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
+                    size_t count, struct ms_err *err)
+{
+    const struct engine_sink *sink = ctx;
+
+    return sink->key(sink->ctx, key, key_bytes, revs, count, err);
+}
+
+static int copy_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
+    const struct engine_sink *sink = ctx;
+
+    return sink->change(sink->ctx, change, err);
 }
 
 /*
@@ -119,119 +149,96 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
     struct extract *extract = ctx;
     struct engine_snapshot_info info = summary->info;
     raft_index committed;
-    int rc = find_committed(&extract->check, &info, &committed, err);
+    int rc = find_committed(extract->source, &info, &committed, err);
 
     if (rc == MS_OK) {
-        rc = snapshot_log_suffix_base(extract->check.log, &info, err);
+        rc = snapshot_log_suffix_base(extract->source->log, &info, err);
     }
     if (rc == MS_OK) {
         rc = snapshot_writer_begin(extract->writer, &info, summary->engine_name, err);
     }
-    snapshot_writer_sink(extract->writer, next);
-    return rc == MS_OK ? snapshot_log_suffix_write(extract->check.log, &info, committed, next, err)
+    snapshot_writer_sink(extract->writer, &extract->sink);
+    *next = (struct engine_sink){copy_record, copy_key, copy_change, &extract->sink};
+    return rc == MS_OK ? snapshot_log_suffix_write(extract->source->log, &info, committed,
+                                                   &extract->sink, err)
                        : rc;
 }
 
-/*
- * Writes a backup that consists of an empty state and the whole log. The log must still have all
- * entries, starting at index 1.
- */
-static int write_log_only(struct extract *extract, struct ms_err *err)
+static int write_content(struct extract *extract, struct ms_err *err)
 {
-    struct snapshot_summary *summary = calloc(1, sizeof(*summary));
-    struct engine_sink sink;
-    raft_index index;
-    int rc;
-
-    if (summary == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while copying the log");
-    }
-    rc = log_store_conf(extract->check.log, extract->check.state.last_index, summary->info.conf,
-                        sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
-    if (rc == MS_OK || rc == MS_ENOENT) {
-        rc = begin(extract, summary, &sink, err);
-    }
-    free(summary);
-    return rc;
-}
-
-static int read_file(const char *path, const struct snapshot_verify_options *options,
-                     struct snapshot_source *source, struct snapshot_summary *summary,
-                     struct ms_err *err)
-{
-    int rc;
-
-    source->fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
-    if (source->fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
-    }
-    rc = snapshot_verify(options, summary, err);
-    (void)close(source->fd);
-    return rc;
-}
-
-/*
- * Writes a backup of the state at `path`, including the log entries after the state's applied
- * index.
- */
-static int write_state(struct extract *extract, const char *path, struct ms_err *err)
-{
-    struct snapshot_source source = {.fd = -1};
-    const struct snapshot_input input = {
-        .read = snapshot_source_read, .ctx = &source, .name = path};
-    const struct snapshot_verify_options options = {
-        .input = &input, .on_header = begin, .ctx = extract};
+    const struct extract_source *source = extract->source;
+    const struct snapshot_verify_options options = {.on_header = begin, .ctx = extract};
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     int rc;
 
     if (summary == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while copying the state");
     }
-#if MS_ROCKSDB
-    if (strncmp(extract->check.base_name, NODE_DIR_ROCKS_STATE, strlen(NODE_DIR_ROCKS_STATE)) ==
-        0) {
-        rc = check_read_rocks_state(path, &options, summary, err);
-        free(summary);
-        return rc;
+    if (source->state->kind != SAVED_STATE_NONE) {
+        rc = saved_state_read(source->state, &options, summary, err);
+    } else {
+        /* The backup consists of an empty state and the whole log. */
+        struct engine_sink sink;
+        struct log_state log;
+        raft_index index;
+
+        log_store_state(source->log, &log);
+        rc = log_store_conf(source->log, log.last_index, summary->info.conf,
+                            sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
+        rc = rc == MS_OK || rc == MS_ENOENT ? begin(extract, summary, &sink, err) : rc;
     }
-#endif
-    rc = read_file(path, &options, &source, summary, err);
     free(summary);
     return rc;
 }
 
-static int write_content(struct extract *extract, struct ms_err *err)
+int extract_write(const struct extract_source *source, int fd, struct ms_err *err)
 {
-    char path[MS_CONFIG_PATH_BYTES];
-    int rc;
+    struct extract extract = {.source = source, .fd = fd};
+    const struct snapshot_output output = {.write = write_out, .ctx = &extract};
+    uint64_t content_bytes;
+    int rc = snapshot_writer_create(&output, &extract.writer, err);
 
-    if (extract->check.base == 0) {
-        return write_log_only(extract, err);
+    if (rc == MS_OK) {
+        rc = write_content(&extract, err);
     }
-    rc = node_dirs_path(extract->check.options->config, extract->check.base_name, path, err);
-    return rc == MS_OK ? write_state(extract, path, err) : rc;
+    if (rc == MS_OK) {
+        rc = snapshot_writer_finish(extract.writer, &content_bytes, err);
+    }
+    snapshot_writer_destroy(extract.writer);
+    return rc;
 }
 
-static int write_all(struct extract *extract, struct ms_err *err)
+/* Returns MS_ECORRUPT unless the checked directory holds every entry that the node has stored. */
+static int check_complete(const struct check *check, struct ms_err *err)
 {
-    const struct snapshot_output output = {.write = write_out, .ctx = extract};
-    uint64_t content_bytes;
-    int rc = snapshot_writer_create(&output, &extract->writer, err);
+    const char *node_dir = check->options->config->node_dir;
+    struct damaged_log_sources known = {.count = 0};
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = write_content(extract, err);
+    if (check->log == NULL) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s has no readable log", node_dir);
     }
-    if (rc == MS_OK) {
-        rc = snapshot_writer_finish(extract->writer, &content_bytes, err);
+    if (check->base + 1 < check->state.first_index) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the log in %s begins at index %" PRIu64 ", but no valid snapshot or "
+                          "state covers the earlier entries",
+                          node_dir, check->state.first_index);
     }
-    snapshot_writer_destroy(extract->writer);
+    rc = damaged_log_sources_add(&known, check->options->config, err);
+    if (rc == MS_OK && (known.has_unrepaired || check->min_last_index > check->state.last_index ||
+                        ms_log_position_before(log_state_end(&check->state), known.stored))) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0,
+                        "the log in %s has lost the entries after index %" PRIu64, node_dir,
+                        check->state.last_index);
+    }
+    damaged_log_sources_fini(&known);
     return rc;
 }
 
 int extract_run(const struct check_options *options, int fd, struct ms_err *err)
 {
-    struct extract extract = {.check = {.options = options}, .fd = fd};
-    const struct check *check = &extract.check;
+    struct check check = {.options = options};
+    struct saved_state state = {.kind = SAVED_STATE_NONE};
     struct quarantine quarantine;
     int rc = quarantine_load(options->config, &quarantine, err);
 
@@ -243,22 +250,22 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
                           options->config->node_dir);
     }
     if (rc == MS_OK) {
-        rc = check_parts(&extract.check, err);
-    }
-    if (rc == MS_OK && check->log == NULL) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "%s has no readable log; the files in its " NODE_DIR_SNAPSHOTS
-                        " directory can be used as backups instead",
-                        options->config->node_dir);
-    } else if (rc == MS_OK && check->base + 1 < check->state.first_index) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "the log in %s begins at index %" PRIu64 ", but no valid snapshot or "
-                        "state covers the earlier entries",
-                        options->config->node_dir, check->state.first_index);
+        rc = check_parts(&check, err);
     }
     if (rc == MS_OK) {
-        rc = write_all(&extract, err);
+        rc = check_complete(&check, err);
     }
-    log_store_destroy(check->log);
+    if (rc == MS_OK && check.base != 0) {
+        rc = saved_state_locate(options->config, check.base_name, &state, err);
+    }
+    if (rc == MS_OK) {
+        const struct extract_source source = {.state = &state,
+                                              .log = check.log,
+                                              .member = options->config->id,
+                                              .events = &options->events};
+
+        rc = extract_write(&source, fd, err);
+    }
+    log_store_destroy(check.log);
     return rc;
 }

@@ -5,7 +5,9 @@
 #define METASTORE_STORAGED_OFFLINE_EXTRACT_H
 
 #include "common/err.h"
+#include "storaged/log/store.h"
 #include "storaged/offline/check.h"
+#include "storaged/offline/saved_state.h"
 
 /*
  * Checks the data directory like check_node(), then writes a backup to the borrowed descriptor fd.
@@ -13,11 +15,23 @@
  * The result is the same kind of backup that a running node without a leader produces. The data
  * directory is not modified. Errors:
  *
- *   MS_ECORRUPT      the log is corrupt, or no valid state is contiguous with it; the
- *                    corrupt files are reported as findings
+ *   MS_ECORRUPT      the log is corrupt or has lost entries, or no valid state is contiguous with
+ *                    it; the corrupt files are reported as findings (see salvage.h)
  *   MS_EUNAVAILABLE  the node has no data
  *   MS_ENOSPC, MS_EIO, MS_ENOMEM
  */
 int extract_run(const struct check_options *options, int fd, struct ms_err *err);
+
+/* A valid state and a log that continues from it. All fields are borrowed. */
+struct extract_source {
+    const struct saved_state *state; /* Without a state, the log must begin at index 1. */
+    struct log_store *log;
+    raft_index committed; /* An index up to which the log is known to be committed, or 0. */
+    node_id member;       /* The member whose own log this is, or 0. */
+    const struct check_events *events;
+};
+
+/* Writes a backup of *source to the borrowed descriptor fd. Fails like extract_run(). */
+int extract_write(const struct extract_source *source, int fd, struct ms_err *err);
 
 #endif

@@ -248,16 +248,18 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(NODE_DIR) | OPTION(NAME) |
                  OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN) |
                  OPTION(STORAGE) | OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) |
-                 OPTION(KEEP_REVISION) | OPTION(WAL_DIR) | OPTION(BUMP_REVISION) |
+                 OPTION(KEEP_REVISION) | OPTION(SALVAGE) | OPTION(WAL_DIR) | OPTION(BUMP_REVISION) |
                  OPTION(MARK_COMPACTED) | OPTION(SKIP_HASH_CHECK) | OPTION(MEMORY_MAP_SIZE) |
                  OPTION(WRITE_OUT) | OPTION(ETCD_WAL_DIR) | OPTION(SHRINK_CLUSTER) |
                  OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "create a new --data-dir from a backup or from etcd",
-     "The source may also be the data directory of a surviving member. If several\nsources are "
-     "given, the one with the most up-to-date log is used.\n"
+     "The source may also be the data directory of a surviving member. If several\n"
+     "sources are given, the one with the most up-to-date log is used. A damaged\n"
+     "source is an error. With --salvage, the readable parts of all sources are\n"
+     "combined, and the output says what is missing.\n"
      "\nA snapshot of etcd, or the data directory or member/snap/db of a stopped etcd\n"
      "member, is converted. The source is never modified.\n"
-     "\nWith --name or another option of etcdutl, --data-dir has no subdirectory N.\n",
+     "\nWith --name or another option of etcdutl, the node is in DIR/member, not DIR/N.\n",
      .run = ctl_restore},
     {{"check", NULL, 1, 1, "check DIR|FILE",
       .options = OPTION(ETCD_WAL_DIR) | OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},

@@ -130,6 +130,33 @@ class EtcdFiles(Case):
         self.assertEqual(self.call("kv/range", **EVERYTHING)["kvs"],
                          [kv for kv in self.recorded["calls"][0][2]["kvs"] if kv.get("lease") != "7"])
 
+    def test_the_flags_of_etcdutl(self):
+        self.unpack("3.5")
+        snapshot, bump = self.source / "snapshot.db", 10**15
+        snapshot.write_bytes(snapshot.read_bytes()[:-32] + bytes(32))
+        self.ctl("restore", snapshot, "--data-dir=data", "--skip-hash-check=false", status=FAILED)
+        self.assertIn("SHA-256 checksum mismatch", self.stderr)
+        for alone in "--mark-compacted", f"--bump-revision={bump}":
+            self.ctl("restore", snapshot, "--data-dir=data", alone, status=USAGE)
+
+        port, peer_port = free_ports(2)
+        peer, self.url, self.token = f"http://127.0.0.1:{peer_port}", f"http://127.0.0.1:{port}", None
+        member = ["--name=m", f"--initial-cluster=m={peer}", f"--initial-advertise-peer-urls={peer}", "--wal-dir=logs"]
+        report = self.ctl("restore", snapshot, *member, "--initial-cluster-token=t", "--skip-hash-check=true",
+                          "--bump-revision", str(bump), "--mark-compacted", "--initial-memory-map-size=0", "-w", "json")
+        self.assertEqual(json.loads(report)["dir"], f"{os.path.realpath(self.dir)}/m.etcd/member")
+        self.assertTrue(list(pathlib.Path(self.dir).glob("logs/*/*.wal")))
+
+        os.symlink(NODE, f"{self.dir}/etcd")
+        self.env["METASTORE_MEMORY_DIR"] = self.dir
+        self.start_server(f"{self.dir}/etcd", *member, f"--listen-peer-urls={peer}", f"--listen-client-urls={self.url}",
+                          f"--advertise-client-urls={self.url}")
+        self.log_in("root")
+        response = self.call("kv/range", **EVERYTHING)
+        self.assertEqual(response["kvs"], self.recorded["calls"][0][2]["kvs"])
+        self.assertGreaterEqual(int(response["header"]["revision"]), self.revision + bump)
+        self.assert_call_fails("compacted", "kv/range", revision=self.revision, **EVERYTHING)
+
     def test_snapshot_of_3_4_continues_at_its_revision(self):
         self.unpack("3.4")
         self.serve("snapshot.db", "--keep-revision")

@@ -133,6 +133,7 @@ static int open_source(struct restore *restore, struct ms_err *err)
         .run = run_request,
         .ctx = restore,
         .scratch_dir = restore->config.node_dir,
+        .salvages = arguments_has(restore->arguments, OPTION_SALVAGE),
         .skips_hash_check = arguments_has(restore->arguments, OPTION_SKIP_HASH_CHECK),
         .keys = &restore->keys,
         .signal_fd = restore->signal_fd,
@@ -190,11 +191,6 @@ static int write_data(struct restore *restore, struct ms_err *err)
     request->config = restore->config;
     (void)snprintf(request->file, sizeof(request->file), "%s", restore->source.name);
     (void)snprintf(request->token, sizeof(request->token), "%s", restore->token);
-    /* A directory is restored for one member only, so its cluster can always get a unique id. */
-    if (restore->source.is_dir && restore->token[0] == '\0') {
-        (void)snprintf(request->token, sizeof(request->token), "%016" PRIx64,
-                       restore->target.datadir.data_id);
-    }
     request->digest = restore->source.info.digest;
     request->commit_index = restore->source.info.commit_index;
     request->commit_term = restore->source.info.commit_term;
@@ -238,9 +234,45 @@ static int print_recovered_entries(const struct restore *restore)
                       info->commit_index + 1, info->last_index,
                       restore->request.keep_revision != 0 ? "" : " and get new revisions");
     }
-    return done < 0
-               ? done
-               : printf("any later writes are lost, unless another surviving member has them\n");
+    return done;
+}
+
+/* Returns the index of the last entry that a salvage knows to be lost, or 0. */
+static uint64_t last_lost_index(const struct ms_offline_response *info)
+{
+    const struct ms_log_position end = {.term = info->last_term, .index = info->last_index};
+
+    /* Lost entries of a later term can have replaced recovered ones, and end before them. */
+    return ms_log_position_before(end, info->salvage.stored) ? info->salvage.stored.index : 0;
+}
+
+/* Prints which writes the new cluster may lack. */
+static int print_missing(const struct restore *restore)
+{
+    const struct ms_offline_response *info = &restore->source.info;
+    const uint64_t lost = last_lost_index(info);
+    int done = 0;
+
+    if (!arguments_has(restore->arguments, OPTION_SALVAGE)) {
+        return info->last_index == info->index
+                   ? 0
+                   : printf(
+                         "any later writes are lost, unless another surviving member has them\n");
+    }
+    if (lost != 0) {
+        done =
+            printf("missing: the writes in entries %" PRIu64 " to %" PRIu64
+                   ", which may have been acknowledged\n",
+                   lost > info->last_index ? info->last_index + 1 : info->commit_index + 1, lost);
+    }
+    if (done >= 0 && info->salvage.is_uncertain != 0) {
+        done = printf("possibly missing: any writes after entry %" PRIu64
+                      ", because the end of a source is unreadable\n",
+                      MAX(lost, info->last_index));
+    } else if (done >= 0 && lost == 0) {
+        done = printf("no write that reached one of the sources is missing\n");
+    }
+    return done;
 }
 
 static void warn_about_reused_revisions(const struct restore *restore)
@@ -274,6 +306,15 @@ static int report(const struct restore *restore, struct ms_err *err)
             ctl_json_name(restore->source.name), "index", (json_int_t)event->index, "last_index",
             (json_int_t)event->last_index, "term", (json_int_t)event->term, "revision",
             (json_int_t)event->revision, "keys", (json_int_t)event->keys, "cluster_id", cluster);
+        if (info != NULL && arguments_has(restore->arguments, OPTION_SALVAGE) &&
+            json_object_set_new(info, "salvage",
+                                json_pack("{s:I, s:b}", "last_lost_index",
+                                          (json_int_t)last_lost_index(&restore->source.info),
+                                          "is_end_unknown",
+                                          restore->source.info.salvage.is_uncertain != 0)) != 0) {
+            json_decref(info);
+            info = NULL;
+        }
         done = ctl_json_print(info);
         json_decref(info);
     } else {
@@ -284,6 +325,7 @@ static int report(const struct restore *restore, struct ms_err *err)
         if (done >= 0 && restore->source.info.last_index > event->index) {
             done = print_recovered_entries(restore);
         }
+        done = done >= 0 ? print_missing(restore) : done;
     }
     if (done < 0 || fflush(stdout) != 0) {
         return ms_err_set(err, MS_EIO, errno,

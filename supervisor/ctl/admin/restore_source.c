@@ -33,6 +33,59 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
     return MS_OK;
 }
 
+static bool has_entry(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+    return lstat(path, &st) == 0;
+}
+
+/* Infers a directory's options from its files. Returns false if it has no files of storaged. */
+static bool infer_identity(const char *node_dir, struct datadir_info *out)
+{
+    const bool has_rocks_log = has_entry(node_dir, MS_NODE_DIR_ROCKS_LOG);
+    const bool has_rocks_state = has_entry(node_dir, MS_NODE_DIR_ROCKS_STATE);
+
+    *out =
+        (struct datadir_info){.lock_fd = -1,
+                              .storage = has_rocks_state ? MS_STORAGE_ROCKSDB : MS_STORAGE_MEMORY,
+                              .raft_log = has_rocks_log ? MS_RAFT_LOG_ROCKSDB : MS_RAFT_LOG_WAL,
+                              .was_used = true};
+    return has_rocks_log || has_rocks_state || has_entry(node_dir, MS_NODE_DIR_WAL) ||
+           has_entry(node_dir, MS_NODE_DIR_SNAPSHOTS) ||
+           has_entry(node_dir, MS_NODE_FILE_CHECKPOINT);
+}
+
+/* Describes the data directory `name` in *request. The caller must close *lock_fd. */
+static int open_directory(const struct restore_source_env *env, const char *name,
+                          struct ms_offline_request *request, int *lock_fd, struct ms_err *err)
+{
+    struct datadir_info info = {.lock_fd = -1};
+    char member[MS_CONFIG_PATH_BYTES];
+    const char *node_dir = layout_node_dir(name, member);
+    int rc = datadir_inspect(node_dir, &info, err);
+
+    if ((rc == MS_ENOENT || rc == MS_ECORRUPT || rc == MS_EIO) && infer_identity(node_dir, &info)) {
+        if (env->salvages) {
+            (void)fprintf(stderr, "corrupt: %s\n", err->text);
+        }
+        rc = env->salvages ? MS_OK : MS_ECORRUPT;
+    } else if (rc == MS_ENOENT) {
+        rc = ms_err_set(err, MS_EINVAL, 0,
+                        "%s is not a node directory (expected a path such as data/1)", name);
+    }
+    *lock_fd = info.lock_fd;
+    request->data_was_used = info.was_used;
+    request->data_id = info.data_id;
+    request->config.id = info.id;
+    request->config.storage = info.storage;
+    request->config.raft_log = info.raft_log;
+    (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", node_dir);
+    return rc == MS_OK ? log_owner_check(node_dir, err) : rc;
+}
+
 /*
  * Converts a data directory to a backup in a temporary file. The directory is locked during the
  * conversion.
@@ -40,32 +93,17 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
 static int extract(const struct restore_source_env *env, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
-    struct datadir_info info = {.lock_fd = -1};
-    char member[MS_CONFIG_PATH_BYTES];
-    const char *node_dir = layout_node_dir(source->name, member);
-    int rc = datadir_inspect(node_dir, &info, err);
+    int lock_fd;
+    int rc = open_directory(env, source->name, request, &lock_fd, err);
 
-    if (rc == MS_ENOENT) {
-        return ms_err_set(err, MS_EINVAL, 0,
-                          "%s is not a node directory (expected a path such as data/1)",
-                          source->name);
-    }
-    if (rc == MS_OK) {
-        rc = log_owner_check(node_dir, err);
-    }
     if (rc == MS_OK) {
         rc = open_scratch(env->scratch_dir, &source->fd, err);
     }
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
-        request->data_was_used = info.was_used;
-        request->config.id = info.id;
-        request->config.storage = info.storage;
-        request->config.raft_log = info.raft_log;
-        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", node_dir);
         rc = env->run(env->ctx, request, source->fd, &source->info, err);
     }
-    ms_file_close(info.lock_fd);
+    ms_file_close(lock_fd);
     return rc;
 }
 
@@ -77,7 +115,6 @@ static int convert_etcd(const struct restore_source_env *env, struct ms_offline_
 
     request->work = MS_OFFLINE_READ_ETCD;
     request->skips_hash_check = env->skips_hash_check;
-    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
     if (env->etcd_wal_dir != NULL) {
         (void)snprintf(request->etcd_wal_dir, sizeof(request->etcd_wal_dir), "%s",
                        env->etcd_wal_dir);
@@ -135,7 +172,7 @@ static int decrypt(const struct restore_source_env *env, struct source *source, 
 
 /*
  * Opens the source as a backup file and sets source->fd. If the source is etcd's data or a
- * directory, first converts it to a backup.
+ * directory, first converts it to a backup. A salvage converts its directories later, together.
  */
 static int open_backup(const struct restore_source_env *env, struct ms_offline_request *request,
                        struct source *source, struct ms_err *err)
@@ -158,7 +195,7 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
         }
         source->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
         if (source->is_dir) {
-            return extract(env, request, source, err);
+            return env->salvages ? MS_OK : extract(env, request, source, err);
         }
     }
     source->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
@@ -172,31 +209,29 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
                                                                    : MS_OK;
 }
 
-/* Opens one backup file or data directory as a restore source, and verifies all of its contents. */
-static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
-                       struct ms_err *err)
+/* Verifies the backup in source->fd, and fills in source->info. */
+static int verify(const struct restore_source_env *env, struct ms_offline_request *request,
+                  struct source *source, struct ms_err *err)
 {
-    struct ms_offline_request *request = calloc(1, sizeof(*request));
+    request->work = MS_OFFLINE_CHECK_FILE;
+    return lseek(source->fd, 0, SEEK_SET) == 0
+               ? env->run(env->ctx, request, source->fd, &source->info, err)
+               : ms_err_set(err, MS_EIO, errno, "cannot read %s", source->name);
+}
+
+/* Opens one backup file or data directory as a restore source, and verifies all of its contents. */
+static int open_source(const struct restore_source_env *env, struct ms_offline_request *request,
+                       const char *name, struct source *out, struct ms_err *err)
+{
     int rc;
 
     *out = (struct source){.name = name, .fd = -1};
-    if (request == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    }
     (void)snprintf(request->file, sizeof(request->file), "%s", name);
     rc = open_backup(env, request, out, err);
-    if (rc == MS_OK && lseek(out->fd, 0, SEEK_SET) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
+    /* The conversion of etcd's data has already verified it. */
+    if (rc == MS_OK && out->fd >= 0 && !out->is_etcd) {
+        rc = verify(env, request, out, err);
     }
-    /*
-     * Verify the backup and fill in out->info. For etcd's data, the conversion has already done
-     * both.
-     */
-    if (rc == MS_OK && !out->is_etcd) {
-        request->work = MS_OFFLINE_CHECK_FILE;
-        rc = env->run(env->ctx, request, out->fd, &out->info, err);
-    }
-    free(request);
     if (rc != MS_OK) {
         ms_file_close(out->fd);
         out->fd = -1;
@@ -233,8 +268,6 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
 {
     int rc = MS_OK;
 
-    (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
-                  next->info.last_index, next->info.last_term);
     if (best->fd >= 0 && !is_same_cluster(next, best)) {
         rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s belong to different clusters", best->name,
                         next->name);
@@ -253,34 +286,134 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
     return rc;
 }
 
+/* The state of restore_source_open_best(). */
+struct selection {
+    const struct restore_source_env *env;
+    struct ms_offline_request request;
+    struct source next;
+    struct source best;
+    bool has_several;
+    /* Only for a salvage: */
+    const char *directories; /* The name of the combined directories, or NULL if there are none. */
+    struct ms_offline_salvage known;
+    size_t lock_count;
+    int lock_fds[]; /* One for each source at most. */
+};
+
+static int consider_next(struct selection *selection, struct ms_err *err)
+{
+    const struct source *next = &selection->next;
+
+    if (selection->has_several) {
+        (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
+                      next->info.last_index, next->info.last_term);
+    }
+    return compare(&selection->next, &selection->best, err);
+}
+
+/* Passes selection->next, a directory or a backup, to the helper's salvage. */
+static int add_to_salvage(struct selection *selection, struct ms_err *err)
+{
+    const struct restore_source_env *env = selection->env;
+    const struct source *next = &selection->next;
+    struct ms_offline_response done;
+    int rc = MS_OK;
+
+    if (next->is_dir) {
+        selection->directories =
+            selection->directories == NULL ? next->name : "the union of the directories";
+        rc = open_directory(env, next->name, &selection->request,
+                            &selection->lock_fds[selection->lock_count++], err);
+    }
+    selection->request.work = MS_OFFLINE_ADD_SALVAGE_SOURCE;
+    return rc == MS_OK ? env->run(env->ctx, &selection->request, next->fd, &done, err) : rc;
+}
+
+static int add_source(struct selection *selection, const char *name, struct ms_err *err)
+{
+    const bool salvages = selection->env->salvages;
+    struct source *next = &selection->next;
+    int rc = open_source(selection->env, &selection->request, name, next, err);
+
+    if (rc == MS_ECORRUPT && !salvages && (next->is_dir || selection->has_several)) {
+        const struct ms_err cause = *err;
+
+        return ms_err_set(err, rc, 0, "%s; add --salvage to recover what is readable", cause.text);
+    }
+    /* A file cannot be used in part, because its content is consistent only as a whole. */
+    if (rc == MS_ECORRUPT && salvages && selection->has_several) {
+        (void)fprintf(stderr, "skipping %s: %s\n", name, err->text);
+        selection->known.is_uncertain = 1;
+        return MS_OK;
+    }
+    if (rc == MS_OK && salvages && !next->is_etcd) {
+        rc = add_to_salvage(selection, err);
+    }
+    if (rc != MS_OK || next->fd < 0) {
+        ms_file_close(next->fd);
+        return rc;
+    }
+    return consider_next(selection, err);
+}
+
+/* Turns what is readable in the directories into one more source. */
+static int salvage_directories(struct selection *selection, struct ms_err *err)
+{
+    const struct restore_source_env *env = selection->env;
+    struct source *next = &selection->next;
+    int rc;
+
+    *next = (struct source){.name = selection->directories, .fd = -1, .is_dir = true};
+    (void)snprintf(selection->request.file, sizeof(selection->request.file), "%s", next->name);
+    selection->request.work = MS_OFFLINE_SALVAGE;
+    rc = open_scratch(env->scratch_dir, &next->fd, err);
+    if (rc == MS_OK) {
+        rc = env->run(env->ctx, &selection->request, next->fd, &next->info, err);
+    }
+    if (rc == MS_OK) {
+        selection->known.stored = next->info.salvage.stored;
+        selection->known.is_uncertain |= next->info.salvage.is_uncertain;
+        rc = verify(env, &selection->request, next, err);
+    }
+    if (rc != MS_OK) {
+        ms_file_close(next->fd);
+        return rc;
+    }
+    return consider_next(selection, err);
+}
+
 int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
                              struct source *out, struct ms_err *err)
 {
-    struct source best = {.fd = -1};
+    struct selection *selection = calloc(1, sizeof(*selection) + (size_t)count * sizeof(int));
     int rc = MS_OK;
 
-    if (count == 1) {
-        return open_source(env, names[0], out, err);
+    if (selection == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
+    selection->env = env;
+    selection->best.fd = -1;
+    selection->has_several = count > 1;
+    (void)snprintf(selection->request.scratch_dir, sizeof(selection->request.scratch_dir), "%s",
+                   env->scratch_dir);
     for (int i = 0; rc == MS_OK && i < count; i++) {
-        struct source next;
-
-        rc = open_source(env, names[i], &next, err);
-        if (rc == MS_OK) {
-            rc = compare(&next, &best, err);
-        } else if (rc == MS_ECORRUPT) {
-            /* Skip the corrupt source, because another source may still be valid. */
-            (void)fprintf(stderr, "skipping %s: %s\n", names[i], err->text);
-            rc = MS_OK;
-        }
+        rc = add_source(selection, names[i], err);
     }
-    if (rc == MS_OK && best.fd < 0) {
+    if (rc == MS_OK && selection->directories != NULL) {
+        rc = salvage_directories(selection, err);
+    }
+    if (rc == MS_OK && selection->best.fd < 0) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "all sources are corrupt");
     }
-    if (rc != MS_OK) {
-        ms_file_close(best.fd);
-        return rc;
+    if (rc == MS_OK) {
+        *out = selection->best;
+        out->info.salvage = selection->known;
+    } else {
+        ms_file_close(selection->best.fd);
     }
-    *out = best;
-    return MS_OK;
+    for (size_t i = 0; i < selection->lock_count; i++) {
+        ms_file_close(selection->lock_fds[i]);
+    }
+    free(selection);
+    return rc;
 }

@@ -7,6 +7,8 @@
  *
  * Sources are compared by the term and index of their last log entry, as in an election (Raft
  * paper, section 5.4.1). The selected source is the most likely to contain all committed entries.
+ *
+ * A salvage first combines what is readable in all data directories into one source.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
@@ -37,6 +39,7 @@ struct restore_source_env {
     void *ctx;
     const char *scratch_dir;  /* Directory with enough free space for a temporary backup. */
     const char *etcd_wal_dir; /* The WAL directory of an etcd member, or NULL for member/wal. */
+    bool salvages;            /* True to use what is readable in damaged sources. */
     bool skips_hash_check;    /* True to ignore the SHA-256 at the end of a snapshot of etcd. */
     /* Decryption keys. If given, unencrypted backups are rejected. */
     const struct ms_cluster_keys *keys;
@@ -45,11 +48,12 @@ struct restore_source_env {
 
 /*
  * Opens the most up-to-date of the given sources. `count` must be at least 1. If there are several
- * sources, prints each source's last index to standard error and skips corrupt sources.
+ * sources, prints each source's last index to standard error. After a salvage,
+ * out->info.salvage describes all sources.
  *
- * Returns MS_EINVAL if the sources belong to different clusters or if a name is not a valid source,
- * and MS_EBUSY if a node is running on a source directory. Other errors come from the offline
- * helper.
+ * Returns MS_ECORRUPT if a source is damaged or, for a salvage, if nothing is usable. Returns
+ * MS_EINVAL if the sources belong to different clusters or if a name is not a valid source, and
+ * MS_EBUSY if a node is running on a source directory. Other errors come from the offline helper.
  */
 int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
                              struct source *out, struct ms_err *err);

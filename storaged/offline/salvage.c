@@ -1,0 +1,302 @@
+#include "storaged/offline/salvage.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/file.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/offline/check_private.h"
+#include "storaged/offline/extract.h"
+#include "storaged/recovery/quarantine.h"
+#include "storaged/wal/wal.h"
+
+/* The first guess for the largest entry. */
+#define ENTRY_BYTES_GUESS (UINT64_C(2) << 20)
+
+/* The entries that create a cluster, one for each member. Their configurations hold its id. */
+#define BOOTSTRAP_ENTRIES MS_STATUS_MEMBERS_MAX
+
+/* ---- a temporary log ---- */
+
+struct scratch_log {
+    char directory[MS_CONFIG_PATH_BYTES];
+    struct log_store *store; /* NULL if the log is closed. */
+    struct log_salvage_result result;
+};
+
+static void close_log(struct scratch_log *log)
+{
+    if (log->store != NULL) {
+        log_store_destroy(log->store);
+        log->store = NULL;
+    }
+    saved_state_remove_scratch(log->directory);
+}
+
+/* Salvages logs into a temporary WAL. On success, the caller must call close_log(). */
+static int build_log(struct log_salvage_options options, const char *scratch_dir,
+                     struct scratch_log *log, struct ms_err *err)
+{
+    const struct log_store_install install = {
+        .index = options.base.index, .term = options.base.term, .conf = (const uint8_t *)""};
+    struct wal_options wal = {.directory = log->directory};
+    int rc = MS_ERANGE;
+
+    /* The old cluster's --max-request-bytes is unknown, so try again if an entry does not fit. */
+    for (uint64_t bytes = ENTRY_BYTES_GUESS;
+         rc == MS_ERANGE && bytes / 4 < MS_CONFIG_REQUEST_BYTES_MAX; bytes *= 4) {
+        log->store = NULL;
+        rc = saved_state_make_scratch(scratch_dir, log->directory, err);
+        if (rc != MS_OK) {
+            break;
+        }
+        wal.segment_bytes = wal_segment_bytes_for(MIN(bytes, MS_CONFIG_REQUEST_BYTES_MAX));
+        rc = wal_open(&wal, &log->store, NULL, err);
+        if (rc == MS_OK && install.index > 0) {
+            rc = log_store_install(log->store, &install, err);
+        }
+        if (rc == MS_OK) {
+            options.target = log->store;
+            rc = log_salvage_run(&options, &log->result, err);
+        }
+        if (rc != MS_OK) {
+            close_log(log);
+        }
+    }
+    return rc == MS_EAGAIN ? MS_ENOSPC : rc;
+}
+
+/* ---- collecting the sources ---- */
+
+/* Compares the cluster id in an encoded configuration with that of the earlier sources. */
+static bool note_cluster(struct salvage *salvage, const uint8_t *encoded, size_t len_bytes)
+{
+    struct ms_conf_state conf;
+
+    if (ms_conf_state_decode(encoded, len_bytes, &conf) != MS_OK || conf.cluster_id == 0) {
+        return false;
+    }
+    salvage->has_other_cluster |=
+        salvage->cluster_id != 0 && salvage->cluster_id != conf.cluster_id;
+    salvage->cluster_id = conf.cluster_id;
+    return true;
+}
+
+static int check_cluster(const struct salvage *salvage, const char *name, struct ms_err *err)
+{
+    return salvage->has_other_cluster
+               ? ms_err_set(err, MS_EINVAL, 0, "%s and another source belong to different clusters",
+                            name)
+               : MS_OK;
+}
+
+static void close_state(const struct salvage *salvage)
+{
+    if (salvage->state.kind != SAVED_STATE_NONE) {
+        ms_file_close(salvage->state.fd);
+    }
+}
+
+/* Keeps the state if it is the newest so far. Takes ownership of its descriptor. */
+static void take_state(struct salvage *salvage, const struct saved_state *state,
+                       const struct ms_store_meta *meta)
+{
+    if (meta->applied <= salvage->base.index) {
+        ms_file_close(state->fd);
+        return;
+    }
+    close_state(salvage);
+    salvage->state = *state;
+    salvage->base = (struct ms_log_position){.term = meta->applied_term, .index = meta->applied};
+}
+
+/* The directory that is being added. */
+struct directory {
+    struct check check; /* The first member, so that a callback can find the rest. */
+    struct salvage *salvage;
+    bool is_quarantined;
+    bool has_cluster_id;
+};
+
+static void on_state(struct check *check, const char *name, const struct engine_snapshot_info *info)
+{
+    struct directory *directory = (struct directory *)check;
+    struct saved_state state;
+
+    directory->has_cluster_id |= note_cluster(directory->salvage, info->conf, info->conf_bytes);
+    if (directory->is_quarantined) {
+        check_report(
+            check, MS_OFFLINE_CORRUPT, "state", name,
+            "not used, because the member is quarantined; delete the file " NODE_FILE_QUARANTINE
+            " to use it anyway");
+    } else if (saved_state_locate(check->options->config, name, &state, NULL) == MS_OK) {
+        state.data_id = check->options->data_id;
+        take_state(directory->salvage, &state, &info->meta);
+    }
+}
+
+static int add_checkpoint(struct check *check, const char *scratch_dir, struct ms_err *err)
+{
+    const struct snapshot_verify_options all = {.on_header = NULL};
+    struct snapshot_summary *summary = calloc(1, sizeof(*summary));
+    struct ms_err cause = {.status = MS_OK};
+    struct saved_state state;
+    int rc = summary != NULL
+                 ? saved_state_locate(check->options->config, NODE_FILE_CHECKPOINT, &state, &cause)
+                 : ms_err_set(&cause, MS_ENOMEM, 0, "out of memory");
+
+    if (rc == MS_OK) {
+        state.data_id = check->options->data_id;
+        state.scratch_dir = scratch_dir;
+        rc = saved_state_read(&state, &all, summary, &cause);
+    }
+    if (rc == MS_OK) {
+        check_record_state(check, NODE_FILE_CHECKPOINT, &summary->info);
+        check_record_index(check, summary->info.meta.applied);
+    } else if (rc == MS_ECORRUPT || rc == MS_EIO) {
+        check_report(check, MS_OFFLINE_CORRUPT, "state", NODE_FILE_CHECKPOINT, "%s", cause.text);
+        rc = MS_OK;
+    }
+    free(summary);
+    return rc == MS_OK || rc == MS_ENOENT ? MS_OK : ms_err_set(err, rc, 0, "%s", cause.text);
+}
+
+/* Looks for the cluster id in the configurations of a valid log. */
+static void identify_by_log(struct directory *directory, struct log_store *log)
+{
+    uint8_t conf[MS_CONF_STATE_BYTES_MAX];
+    struct log_state state;
+    size_t conf_bytes;
+    raft_index index;
+
+    log_store_state(log, &state);
+    if (log_store_conf(log, state.last_index, conf, sizeof(conf), &conf_bytes, &index, NULL) == MS_OK) {
+        directory->has_cluster_id |= note_cluster(directory->salvage, conf, conf_bytes);
+    }
+}
+
+/* Looks for the cluster id at the beginning of the directory's logs, which start at logs[first]. */
+static int identify_by_damaged_log(struct directory *directory, size_t first, const char *scratch_dir, struct ms_err *err)
+{
+    const struct damaged_log_sources *logs = &directory->salvage->logs;
+    const struct log_salvage_options options = {.sources = logs->items + first,
+                                                .source_count = logs->count - first,
+                                                .target_index_max = BOOTSTRAP_ENTRIES};
+    struct scratch_log log;
+    const int rc = build_log(options, scratch_dir, &log, err);
+
+    if (rc == MS_OK) {
+        identify_by_log(directory, log.store);
+        close_log(&log);
+    }
+    return rc;
+}
+
+int salvage_add_directory(struct salvage *salvage, const struct check_options *options,
+                          const char *scratch_dir, struct ms_err *err)
+{
+    struct directory directory = {.check = {.options = options, .on_state = on_state},
+                                  .salvage = salvage};
+    const size_t first_log = salvage->logs.count;
+    struct ms_err cause = {.status = MS_OK};
+    struct quarantine quarantine;
+    int rc;
+
+    directory.is_quarantined =
+        quarantine_load(options->config, &quarantine, NULL) != MS_OK || quarantine.is_active;
+    rc = check_parts(&directory.check, &cause);
+    if (rc == MS_EIO) {
+        check_report(&directory.check, MS_OFFLINE_CORRUPT, "overall", ".", "%s", cause.text);
+    } else if (rc != MS_OK) {
+        (void)ms_err_set(err, rc, 0, "%s", cause.text);
+    }
+    if (rc == MS_OK || rc == MS_EIO) {
+        rc = add_checkpoint(&directory.check, scratch_dir, err);
+    }
+    if (directory.check.log != NULL) {
+        identify_by_log(&directory, directory.check.log);
+    }
+    log_store_destroy(directory.check.log);
+    if (rc == MS_OK) {
+        rc = damaged_log_sources_add(&salvage->logs, options->config, err);
+    }
+    if (rc == MS_OK && !directory.has_cluster_id) {
+        rc = identify_by_damaged_log(&directory, first_log, scratch_dir, err);
+    }
+    if (rc == MS_OK && !directory.has_cluster_id) {
+        check_report(&directory.check, MS_OFFLINE_CORRUPT, "overall", options->config->node_dir,
+                     "no file shows the cluster id; make sure that all sources are of one cluster");
+    }
+    salvage->seen_index = MAX(salvage->seen_index, directory.check.min_last_index);
+    salvage->member = options->config->id;
+    salvage->directory_count++;
+    return rc == MS_OK ? check_cluster(salvage, options->config->node_dir, err) : rc;
+}
+
+int salvage_add_backup(struct salvage *salvage, int fd, const char *name, struct ms_err *err)
+{
+    const struct snapshot_verify_options all = {.on_header = NULL};
+    struct saved_state state = {.kind = SAVED_STATE_SNAPSHOT, .fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)};
+    struct snapshot_summary *summary = calloc(1, sizeof(*summary));
+    int rc;
+
+    (void)snprintf(state.path, sizeof(state.path), "%s", name);
+    if (state.fd < 0 || summary == NULL) {
+        rc = ms_err_set(err, MS_ENOMEM, errno, "cannot keep %s open", name);
+    } else {
+        rc = saved_state_read(&state, &all, summary, err);
+        if (rc == MS_OK) {
+            (void)note_cluster(salvage, summary->info.conf, summary->info.conf_bytes);
+            take_state(salvage, &state, &summary->info.meta);
+            state.fd = -1;
+        }
+    }
+    ms_file_close(state.fd);
+    free(summary);
+    return rc == MS_OK ? check_cluster(salvage, name, err) : rc;
+}
+
+/* ---- the result ---- */
+
+int salvage_write(struct salvage *salvage, const char *scratch_dir,
+                  const struct check_events *events, int fd, struct ms_err *err)
+{
+    const struct log_salvage_options options = {.sources = salvage->logs.items,
+                                                .source_count = salvage->logs.count,
+                                                .base = salvage->base,
+                                                .target_index_max = UINT64_MAX};
+    struct extract_source source = {.state = &salvage->state,
+                                    .member = salvage->directory_count == 1 ? salvage->member : 0,
+                                    .events = events};
+    struct ms_log_position *stored = &salvage->result.stored;
+    struct scratch_log log;
+    int rc = build_log(options, scratch_dir, &log, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    *stored = ms_log_position_max(log.result.end,
+                                  ms_log_position_max(log.result.source_end, salvage->logs.stored));
+    stored->index = MAX(stored->index, salvage->seen_index);
+    salvage->result.is_uncertain = log.result.ends_with_gap && salvage->logs.is_uncertain;
+    salvage->state.scratch_dir = scratch_dir;
+    source.log = log.store;
+    source.committed = log.result.hard_state.commit;
+    rc =
+        log.result.end.index > 0
+            ? extract_write(&source, fd, err)
+            : ms_err_set(
+                  err, MS_ECORRUPT, 0,
+                  "nothing can be salvaged: no source has a valid state or the beginning of the log");
+    close_log(&log);
+    return rc;
+}
+
+void salvage_fini(struct salvage *salvage)
+{
+    close_state(salvage);
+    damaged_log_sources_fini(&salvage->logs);
+}
