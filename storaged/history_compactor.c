@@ -1,6 +1,7 @@
 #include "storaged/history_compactor.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "common/kv/command.h"
 #include "common/log.h"
@@ -55,7 +56,9 @@ static void propose(struct history_compactor *compactor, const struct retention_
                       sizeof(encoded))) {
         return; /* the proposal was not sent; a later call proposes the compaction again */
     }
-    if (decision.is_forced && decision.revision > compactor->proposed_revision) {
+    /* For a standby, the size limit is the usual reason to compact, and is not worth a warning. */
+    if (decision.is_forced && (!input->is_standby || input->is_full) &&
+        decision.revision > compactor->proposed_revision) {
         report_forced(compactor, input, decision.revision);
     }
     compactor->proposed_revision = decision.revision;
@@ -96,6 +99,13 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
     input.bytes_max = disk_budget_history_bytes_available(compactor->budget);
     if (is_limited_by_follower(compactor, input.bytes_max)) {
         input.bytes_max = HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES;
+    }
+    input.is_standby = applier_is_mirrored(compactor->applier);
+    if (input.is_standby) {
+        const uint64_t within_quota = retention_standby_bytes_max(
+            compactor->config->quota_bytes, applier_live_bytes(compactor->applier));
+
+        input.bytes_max = MIN(input.bytes_max, within_quota);
     }
     input.is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
                       status.role == MS_RAFT_LEADER;

@@ -7,6 +7,9 @@
  * apid rejects the puts that it expects to exceed the quota (apid/store/quota.c). This file raises
  * the NOSPACE alarm for the puts that apid misses: concurrent puts, and puts through a member with
  * a larger quota.
+ *
+ * A standby raises no alarm. Its source has already accepted the writes, and the alarm would also
+ * hold up the later deletes that make space again.
  */
 #include <sys/param.h>
 
@@ -127,7 +130,7 @@ int node_quota_run(struct store_node *node, struct ms_instant now, bool *more, s
     size_bytes = EMPTY_BYTES + live->bytes + history->bytes +
                  lease_table_count(apply_leases(apply)) * LEASE_BYTES;
     publish(node, size_bytes);
-    if (quota_bytes == 0 || size_bytes <= quota_bytes ||
+    if (quota_bytes == 0 || size_bytes <= quota_bytes || applier_is_mirrored(node->applier) ||
         (apply_alarm_kinds(apply) & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0) {
         quota->alarm_index = 0;
     } else if (has_new_put || quota->alarm_index != 0) {

@@ -79,6 +79,13 @@ static uint64_t forced_revision(const struct retention_input *input)
                              input->hold));
 }
 
+uint64_t retention_standby_bytes_max(uint64_t quota_bytes, uint64_t live_bytes)
+{
+    const uint64_t rest_bytes = quota_bytes - MIN(live_bytes, quota_bytes);
+
+    return quota_bytes == 0 ? UINT64_MAX : MAX(rest_bytes / 2, HISTORY_SIZE_BUCKET_BYTES);
+}
+
 struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input)
 {
@@ -95,7 +102,10 @@ struct retention_decision retention_decide(struct retention *retention,
     expired = MIN(aged_revision(retention, input), input->hold);
     expired = MIN(expired, input->revision - MIN(revisions, input->revision));
     if (input->config->history == 0) {
-        return (struct retention_decision){.revision = 0};
+        if (!input->is_standby) {
+            return (struct retention_decision){.revision = 0};
+        }
+        expired = 0;
     }
     forced = forced_revision(input);
     if (forced > input->compact_revision) {

@@ -9,6 +9,9 @@
  * The compaction then goes somewhat further, so that space does not run low again at once. This
  * extra part never includes a revision that a reader needs.
  *
+ * No client compacts the history of a standby, even if the clients of its source do. A standby
+ * therefore makes space in this way even with `--history 0`, and also to stay within its quota.
+ *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.
  */
@@ -67,6 +70,7 @@ struct retention_input {
     uint64_t bytes_max; /* maximum number of bytes that the history is allowed to use */
     bool is_full;       /* true if the engine or the Raft log is out of space */
     bool is_leader;
+    bool is_standby;
 };
 
 struct retention_decision {
@@ -74,6 +78,12 @@ struct retention_decision {
     /* true if a lack of space forces the removal of history that would otherwise be kept */
     bool is_forced;
 };
+
+/*
+ * Returns the limit on the history of a standby whose current keys take live_bytes: half of the
+ * rest of the quota, but at least one bucket. Returns UINT64_MAX if quota_bytes is 0.
+ */
+uint64_t retention_standby_bytes_max(uint64_t quota_bytes, uint64_t live_bytes);
 
 /*
  * Records the store's current revision together with the current time. Returns the history

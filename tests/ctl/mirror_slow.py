@@ -201,6 +201,8 @@ class Interruptions(MirrorCase):
         self.once()
         self.fill(3000)
         self.compact_source()
+        self.interrupt(3)  # before the first keys
+        self.assertFalse(self.standby()["inconsistent"])
         self.interrupt(5)
         self.ctl("mirror", "promote", status=CONDITION)
         self.ctl("mirror", "promote", "--force")
@@ -289,6 +291,24 @@ class Sources(MirrorCase):
         self.ctl("mirror", "demote", "--from", self.source.url)
         self.expect(mirror, "fenced: the target has been demoted")
         self.assertEqual(mirror.status(), CONDITION)
+
+    def test_endpoints_of_two_clusters_are_rejected(self):
+        other, = self.start_cluster(1)
+        self.start_pair()
+        for second in other, self.node:
+            self.ctl("mirror", "demote", f"--from={DEAD_URL},{self.source.url},{second.url}", status=USAGE)
+            self.assertIn("only one cluster", self.stderr)
+        self.ctl("mirror", "demote", f"-e{self.node.url},{other.url}", status=USAGE)
+        self.once(source=f"{self.source.url},{other.url}", status=USAGE)
+        self.once(f"-e{self.node.url},{other.url}", status=USAGE)
+        self.assertIsNone(self.standby())
+        self.ctl("mirror", "demote", f"--from={DEAD_URL},{self.source.url},{self.source.url}")
+        self.once(source=f"{DEAD_URL},{self.source.url}")
+
+    def test_a_source_at_cluster_version_1_is_followed(self):
+        self.start_pair(source=["--max-cluster-version=1"])
+        self.follow()
+        self.wait_for(self.at_source("put", "/k", "v"))
 
     def test_a_demoted_standby_is_no_source_until_it_is_promoted(self):
         self.start_pair()

@@ -1,5 +1,5 @@
-"""The main path of a standby. `make test-mirror` runs the slow tests in mirror_slow.py."""
-from fixture import COMPACTED, CONDITION, FAILED, USAGE, b64
+"""The main path of a standby. `make test-mirror` runs the slow tests in mirror*_slow.py."""
+from fixture import COMPACTED, CONDITION, FAILED, USAGE, b64, until
 from mirror_fixture import MirrorCase
 
 
@@ -63,3 +63,28 @@ class Mirror(MirrorCase):
         self.assertIn("same cluster", self.stderr)
         self.ctl("mirror", "promote")
         self.ctl("put", "k", "v")
+
+    def test_a_standby_stays_within_its_quota_and_sheds_an_alarm(self):
+        options = ("--history=0", "--quota-backend-bytes=2M")
+        self.start_pair(*options, source=options)
+        self.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=1)
+        self.follow()
+        for _ in range(20):
+            revision = self.at_source("put", "/k", stdin="v" * 200_000)
+            self.wait_for(revision)
+            self.post(self.source, "kv/compaction", revision=revision)
+        until(lambda: int(self.call("maintenance/status")["dbSize"]) < 1_500_000)
+        self.assertNotIn("alarms", self.call("maintenance/alarm"))
+        self.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=1)
+        self.ctl("mirror", "promote")
+        self.ctl("put", "/after", "v")
+
+    def test_keys_do_not_overtake_auth_enable(self):
+        self.start_pair()
+        self.wait_for_cluster_version(2, self.source.socket)
+        self.at_source("user", "add", "root:r")
+        mirror = self.follow("--from-user=root:r")
+        self.at_source("auth", "enable")
+        self.at_source("--user=root:r", "put", "/secret", "v")
+        self.assertEqual(mirror.status(), USAGE)
+        self.assertEqual((self.raw("list"), self.standby()["inconsistent"]), ("", False))

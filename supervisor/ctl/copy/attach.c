@@ -186,6 +186,56 @@ static int check_source(struct client *client, const struct copy_standby *target
     return MS_OK;
 }
 
+static int read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
+                           struct ms_err *err)
+{
+    struct client_options options = all->options;
+    struct client client;
+    int rc;
+
+    options.endpoints = all->endpoints[endpoint];
+    options.timeout_ms /= all->endpoint_count;
+    rc = client_init(&client, &options, err);
+    client.interrupt_fd = all->interrupt_fd;
+    client.ticker = all->ticker;
+    if (rc == MS_OK) {
+        rc = client_invoke(&client, CLIENT_LOCAL, V3_CALL_STATUS, &(struct v3_status_request){},
+                           err);
+    }
+    if (rc == MS_OK) {
+        const struct v3_status_response *status = client.response.fields;
+
+        *cluster_id = status->header != NULL ? status->header->cluster_id : 0;
+    }
+    client_fini(&client);
+    return rc;
+}
+
+int copy_attach_check_endpoints(const struct client *client, struct ms_err *err)
+{
+    uint64_t first_id = 0;
+    size_t first = 0;
+
+    for (size_t i = 0; client->endpoint_count > 1 && i < client->endpoint_count; i++) {
+        uint64_t id = 0;
+        const int rc = read_cluster_id(client, i, &id, err);
+
+        if (rc != MS_OK && rc != MS_EUNAVAILABLE) {
+            return rc;
+        }
+        if (first_id == 0) {
+            first_id = id;
+            first = i;
+        } else if (id != 0 && id != first_id) {
+            return ms_err_set(err, MS_EUSAGE, 0,
+                              "%s belongs to cluster %" PRIx64 ", but %s to cluster %" PRIx64
+                              "; list the members of only one cluster",
+                              client->endpoints[first], first_id, client->endpoints[i], id);
+        }
+    }
+    return MS_OK;
+}
+
 int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err)
 {
     struct copy_standby target = {.revision = 0};
@@ -230,6 +280,10 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
 
     if (rc == MS_OK && attachment->was_attached) {
         rc = check_still_attached(attachment, &target.state, err);
+    }
+    if (rc == MS_OK && !attachment->was_attached) {
+        rc = copy_attach_check_endpoints(copier->sink.client, err);
+        rc = rc == MS_OK ? copy_attach_check_endpoints(copier->source.client, err) : rc;
     }
     copier->source.client->cluster_id = 0;
     if (rc == MS_OK && target.state.role != MS_STANDBY_PROMOTED) {

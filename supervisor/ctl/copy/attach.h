@@ -17,6 +17,12 @@ struct copy_attachment {
 };
 
 /*
+ * Asks each of the client's endpoints for its cluster ID, and returns MS_EUSAGE if they differ.
+ * Skips endpoints that are unavailable. May also return the other errors of client_call().
+ */
+int copy_attach_check_endpoints(const struct client *client, struct ms_err *err);
+
+/*
  * Reads the source's cluster ID without attaching the mirror or changing the standby state. Returns
  * MS_EUSAGE if the source and the target are the same cluster. May also return the errors of
  * copy_standby_call().

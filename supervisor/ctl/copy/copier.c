@@ -147,8 +147,12 @@ int copier_count(struct copier *copier, struct ms_err *err)
 
 static int flush(struct copier *copier, struct ms_err *err)
 {
-    const int rc = copy_leases_ensure(&copier->leases, &copier->sink.pending, err);
+    const uint64_t revision = MAX(copier->revision, copier->sink.position.revision);
+    int rc = copier->before_write != NULL && copier->sink.pending.count > 0
+                 ? copier->before_write(copier->ctx, revision, err)
+                 : MS_OK;
 
+    rc = rc == MS_OK ? copy_leases_ensure(&copier->leases, &copier->sink.pending, err) : rc;
     return rc == MS_OK ? copy_sink_flush(&copier->sink, err) : rc;
 }
 
@@ -563,10 +567,7 @@ static int watch_and_walk(struct copier *copier, struct ms_err *err)
                : MS_OK;
 }
 
-/*
- * Resets the copier's state, raises the target's revision above the source's, and copies the
- * leases.
- */
+/* Resets the copier, raises the target's revision above the source's, and copies the leases. */
 static int restart(struct copier *copier, struct ms_err *err)
 {
     uint64_t revision;

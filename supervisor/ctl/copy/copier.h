@@ -35,6 +35,11 @@ struct copier {
     struct copier_activity activity;
     /* If not NULL, this is called after each page of a copy, while no changes are pending. */
     int (*on_page)(void *ctx, struct ms_err *err);
+    /*
+     * If not NULL, this is called before pending changes are written. None of them was made after
+     * the source's revision `revision`.
+     */
+    int (*before_write)(void *ctx, uint64_t revision, struct ms_err *err);
     void *ctx;
 
     struct copy_source source;

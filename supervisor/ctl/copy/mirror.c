@@ -34,10 +34,11 @@
 #define ONCE_ATTEMPTS_MAX 5
 
 /*
- * Users and roles are copied when the source's auth revision changes, which is checked every
- * USERS_CHECK_MS. If the source reports no auth revision, they are copied every USERS_COPY_MS.
+ * Users and roles are copied when the source's auth revision changes, which is checked before newer
+ * keys are written, and every USERS_CHECK_MS. If the source reports no auth revision, they are
+ * copied when it enables authentication, and every USERS_COPY_MS.
  *
- * Copying them holds up the mirroring of keys. The next copy therefore waits at least
+ * Copying them holds up the mirroring of keys. The next periodic copy therefore waits at least
  * USERS_PAUSE_FACTOR times as long as the last one took.
  */
 #define USERS_CHECK_MS     1000
@@ -64,6 +65,9 @@ struct mirror {
     struct ms_instant heartbeat_at;
     struct ms_instant check_users_at;
     struct ms_instant copy_users_at;
+    /* The standby has all changes of users that the source made before it reached this revision. */
+    uint64_t users_revision;
+    bool standby_has_auth; /* True once the standby is known to require authentication. */
     struct sample samples[SAMPLES_MAX]; /* Oldest first. */
     size_t sample_count;
 
@@ -235,18 +239,51 @@ static int on_page(void *ctx, struct ms_err *err)
 
 /* ---- users and roles ---- */
 
-static int copy_users(struct mirror *mirror, struct ms_err *err)
+static int check_credentials(const struct mirror *mirror, struct ms_err *err)
 {
     const struct client_options *target = &mirror->ctx->client.options;
-    const int rc = copy_users_sync(&mirror->users, err);
 
-    if (rc == MS_OK && mirror->users.source_has_auth && target->user == NULL &&
-        target->tls.cert == NULL) {
-        return ms_err_set(err, MS_EUSAGE, 0,
-                          "the source requires authentication, so the standby will too; use "
-                          "--user to name a user of the source who has the root role");
+    return target->user != NULL || target->tls.cert != NULL
+               ? MS_OK
+               : ms_err_set(err, MS_EUSAGE, 0,
+                            "the source requires authentication, so the standby will too; use "
+                            "--user to name a user of the source who has the root role");
+}
+
+static int copy_users(struct mirror *mirror, struct ms_err *err)
+{
+    int rc = copy_users_sync(&mirror->users, err);
+
+    if (rc == MS_OK && mirror->users.source_has_auth) {
+        rc = check_credentials(mirror, err);
     }
     return rc == MS_OK ? copy_users_enable(&mirror->users, err) : rc;
+}
+
+/* Updates mirror->standby_has_auth. Nothing disables authentication in a standby. */
+static int read_standby_auth(struct mirror *mirror, struct ms_err *err)
+{
+    const struct copy_source standby = {.client = &mirror->ctx->client};
+    uint64_t revision;
+
+    return mirror->standby_has_auth
+               ? MS_OK
+               : copy_source_auth_state(&standby, &revision, &mirror->standby_has_auth, err);
+}
+
+/* Fails unless the standby requires authentication. Call this after copying the users. */
+static int check_protected(struct mirror *mirror, struct ms_err *err)
+{
+    const int rc = read_standby_auth(mirror, err);
+
+    if (rc != MS_OK || mirror->standby_has_auth) {
+        return rc;
+    }
+    return mirror->users.is_denied
+               ? ms_err_set(err, MS_EPERM, 0,
+                            "the standby would serve the source's keys without authentication; "
+                            "give the --from-user the root role, so that the users can be copied")
+               : ms_err_set(err, MS_EPEER, 0, "authentication was switched during the copy");
 }
 
 /*
@@ -261,34 +298,71 @@ static uint64_t auth_fingerprint(const struct mirror *mirror, uint64_t revision)
     return revision != 0 && login != NULL ? XXH64(login, strlen(login), revision) : revision;
 }
 
-/* Copies the users and roles if they have changed since the standby last received them. */
-static int sync_users(struct mirror *mirror, struct ms_err *err)
+static bool are_users_current(const struct mirror *mirror, uint64_t auth_revision)
 {
-    struct ms_standby_position *position = &mirror->copier.sink.position;
-    const struct ms_instant began = ms_clock_now();
-    uint64_t revision = 0;
-    uint64_t pause_ms;
-    int rc = copy_source_auth_revision(&mirror->copier.source, &revision, err);
+    const struct ms_standby_position *position = &mirror->copier.sink.position;
 
-    mirror->check_users_at = after_ms(USERS_CHECK_MS);
-    if (rc != MS_OK && rc != MS_EPERM) {
-        return rc;
-    }
-    if ((position->flags & MS_STANDBY_COPYING_USERS) == 0 &&
-        (revision != 0 ? auth_fingerprint(mirror, revision) == position->auth_fingerprint
-                       : !client_has_passed(mirror->copy_users_at))) {
-        return MS_OK;
-    }
-    rc = copy_users(mirror, err);
+    return (position->flags & MS_STANDBY_COPYING_USERS) == 0 &&
+           (auth_revision != 0 && !mirror->users.is_denied
+                ? auth_fingerprint(mirror, auth_revision) == position->auth_fingerprint
+                : !client_has_passed(mirror->copy_users_at));
+}
+
+/* Copies the users and roles, which the source has at least at its auth revision `revision`. */
+static int update_users(struct mirror *mirror, uint64_t revision, struct ms_err *err)
+{
+    struct copy_sink *sink = &mirror->copier.sink;
+    const struct ms_instant began = ms_clock_now();
+    const int rc = copy_users(mirror, err);
+    const uint64_t pause_ms = USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
+
     if (rc != MS_OK) {
         return rc;
     }
-    pause_ms = USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
     mirror->check_users_at = after_ms(MAX(pause_ms, USERS_CHECK_MS));
     mirror->copy_users_at = after_ms(MAX(pause_ms, USERS_COPY_MS));
-    position->auth_fingerprint = mirror->users.is_denied ? 0 : auth_fingerprint(mirror, revision);
-    position->flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
-    return copy_sink_raise(&mirror->copier.sink, err);
+    sink->position.auth_fingerprint =
+        mirror->users.is_denied ? 0 : auth_fingerprint(mirror, revision);
+    sink->position.flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
+    /* The position counts the pending keys, so it may be stored only together with them. */
+    return sink->pending.count == 0 ? copy_sink_raise(sink, err) : MS_OK;
+}
+
+/*
+ * Copies the users and roles if they have changed since the standby last received them. Fails if
+ * the source requires authentication and the standby cannot be made to.
+ */
+static int sync_users(struct mirror *mirror, struct ms_err *err)
+{
+    const struct copy_source *source = &mirror->copier.source;
+    uint64_t revision = 0;
+    bool has_auth = false;
+    struct page before;
+    int rc = copy_source_probe(source, &before, err);
+
+    mirror->check_users_at = after_ms(USERS_CHECK_MS);
+    rc = rc == MS_OK ? copy_source_auth_state(source, &revision, &has_auth, err) : rc;
+    if (rc == MS_OK && has_auth) {
+        rc = check_credentials(mirror, err);
+        rc = rc == MS_OK ? read_standby_auth(mirror, err) : rc;
+    }
+    if (rc == MS_OK &&
+        (!are_users_current(mirror, revision) || (has_auth && !mirror->standby_has_auth))) {
+        rc = update_users(mirror, revision, err);
+    }
+    if (rc == MS_OK && has_auth) {
+        rc = check_protected(mirror, err);
+    }
+    mirror->users_revision = rc == MS_OK ? before.revision : 0;
+    return rc;
+}
+
+/* Keeps keys from overtaking an earlier change of the users, such as `auth enable`. */
+static int before_write(void *ctx, uint64_t revision, struct ms_err *err)
+{
+    struct mirror *mirror = ctx;
+
+    return revision > mirror->users_revision ? sync_users(mirror, err) : MS_OK;
 }
 
 /* ---- one attempt ---- */
@@ -305,7 +379,11 @@ static int start(struct mirror *mirror, struct ms_err *err)
 
     copier_fini(copier);
     mirror->sample_count = 0;
+    mirror->standby_has_auth = false;
+    copier->sink.keeps_complete = false;
     rc = copy_attach(&mirror->attachment, err);
+    /* A standby raises no such alarm, but can have one from before it became a standby. */
+    rc = rc == MS_OK ? copy_standby_disarm(&mirror->ctx->client, err) : rc;
     if (rc != MS_OK) {
         return rc;
     }
@@ -332,6 +410,8 @@ static int start(struct mirror *mirror, struct ms_err *err)
     if (!mirror->needs_copy && (position->flags & MS_STANDBY_COPYING_KEYS) == 0) {
         return copier_resume(copier, err);
     }
+    copier->sink.keeps_complete = (position->flags & MS_STANDBY_COPYING_KEYS) == 0;
+    copier->sink.complete = *position;
     set_state(mirror, "copying");
     return mirror->needs_copy || position->next_key_bytes == 0 ? copier_copy(copier, err)
                                                                : copier_resume(copier, err);
@@ -468,6 +548,7 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
     copier_init(&mirror.copier, &source, &ctx->client);
     mirror.copier.sink.is_mirror = true;
     mirror.copier.on_page = on_page;
+    mirror.copier.before_write = before_write;
     mirror.copier.ctx = &mirror;
     rc = copy_source_login_init(&mirror.source, ctx->arguments, err);
     if (rc == MS_OK) {

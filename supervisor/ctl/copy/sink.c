@@ -33,20 +33,32 @@ void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
     }
 }
 
+static const struct ms_standby_position *position_to_store(const struct copy_sink *sink,
+                                                           size_t key_count)
+{
+    const uint32_t flags = sink->position.flags & (MS_STANDBY_COPYING_KEYS | MS_STANDBY_DIVERGED);
+
+    return sink->keeps_complete && key_count == 0 && flags == MS_STANDBY_COPYING_KEYS
+               ? &sink->complete
+               : &sink->position;
+}
+
 /* Completes a request and sends it. `mirror` is used only for a standby. */
 static int send_request(struct copy_sink *sink, struct v3_import_request request,
                         struct v3_import_mirror mirror, struct ms_err *err)
 {
+    const struct ms_standby_position *stored = position_to_store(sink, request.kvs.count);
     uint8_t position[MS_STANDBY_POSITION_BYTES_MAX];
 
+    /* If this write fails, the mirror attaches again, and learns whether it was applied. */
+    sink->keeps_complete &= request.kvs.count == 0;
     request.floor = sink->floor;
     if (!sink->is_mirror) {
         return client_invoke(sink->client, request.kvs.count > 0 ? CLIENT_ONCE : CLIENT_IDEMPOTENT,
                              V3_CALL_IMPORT, &request, err);
     }
     mirror.epoch = sink->epoch;
-    mirror.position =
-        (struct v3_span){position, ms_standby_position_encode(&sink->position, position)};
+    mirror.position = (struct v3_span){position, ms_standby_position_encode(stored, position)};
     request.mirror = &mirror;
     /*
      * Never retry this request. A duplicate could arrive after a later request, and move the

@@ -24,6 +24,13 @@ struct copy_sink {
     uint64_t epoch;
     /* How far the copy has progressed, including the pending changes. Stored in the standby. */
     struct ms_standby_position position;
+    /*
+     * If keeps_complete is set, a new copy of the keys has not changed the standby yet. Requests
+     * without keys then carry `complete` instead of `position`, so that the standby stays
+     * promotable if it cannot accept keys, for example because it is full.
+     */
+    bool keeps_complete;
+    struct ms_standby_position complete;
 };
 
 #define COPY_SINK_LAG_UNKNOWN UINT64_MAX

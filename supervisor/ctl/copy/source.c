@@ -117,6 +117,26 @@ int copy_source_auth_revision(const struct copy_source *source, uint64_t *revisi
     return rc == MS_EVERSION ? MS_OK : rc;
 }
 
+int copy_source_auth_state(const struct copy_source *source, uint64_t *revision, bool *is_enabled,
+                           struct ms_err *err)
+{
+    const struct v3_authenticate_request nobody = {.name = v3_text("metastorectl-mirror-probe")};
+    int rc = copy_source_auth_revision(source, revision, err);
+
+    /* Only a source with authentication denies a request. */
+    *is_enabled = rc == MS_EPERM || *revision % 2 == 1;
+    if (rc != MS_OK || *revision != 0) {
+        return rc == MS_EPERM ? MS_OK : rc;
+    }
+    /* etcd 3.4 reveals the setting only in the error for a login. */
+    rc = client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_AUTHENTICATE, &nobody, err);
+    if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
+        return MS_OK;
+    }
+    *is_enabled = true;
+    return rc == MS_EINVAL && message_error_has(err, "authentication failed") ? MS_OK : rc;
+}
+
 struct saving {
     int fd;
     uint64_t done_bytes;

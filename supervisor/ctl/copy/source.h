@@ -50,6 +50,13 @@ int copy_source_has_users(const struct copy_source *source, bool *has_any, struc
 int copy_source_auth_revision(const struct copy_source *source, uint64_t *revision,
                               struct ms_err *err);
 
+/*
+ * Like copy_source_auth_revision(), and also finds out whether the source requires authentication.
+ * Works without the root role, and with etcd 3.4. In those cases, *revision can be 0.
+ */
+int copy_source_auth_state(const struct copy_source *source, uint64_t *revision, bool *is_enabled,
+                           struct ms_err *err);
+
 /* Is called regularly during a long operation, which ends if the result is not MS_OK. */
 typedef int copy_progress_fn(void *ctx, uint64_t done, uint64_t total, struct ms_err *err);
 

@@ -65,6 +65,23 @@ int copy_standby_read(struct client *client, struct copy_standby *out, struct ms
     return copy_standby_call(client, &request, out, err);
 }
 
+int copy_standby_disarm(struct client *client, struct ms_err *err)
+{
+    json_t *list = NULL;
+    int rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM,
+                         json_pack("{ss ss}", "action", "GET", "alarm", "NOSPACE"), &list, err);
+    const json_t *alarms = json_object_get(list, "alarms");
+
+    for (size_t i = 0; rc == MS_OK && i < json_array_size(alarms); i++) {
+        json_t *alarm = json_copy(json_array_get(alarms, i));
+
+        rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM,
+                         message_with(alarm, "action", json_string("DEACTIVATE")), NULL, err);
+    }
+    json_decref(list);
+    return rc;
+}
+
 int copy_standby_new_id(uint64_t *id, struct ms_err *err)
 {
     return getrandom(id, sizeof(*id), 0) == (ssize_t)sizeof(*id)
@@ -81,7 +98,7 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
                                       .mirror.action =
                                           is_forced ? MS_MIRROR_FORCE_PROMOTE : MS_MIRROR_PROMOTE};
     struct copy_standby standby = {.revision = 0};
-    const int rc = copy_standby_call(&ctx->client, &request, &standby, err);
+    int rc = copy_standby_call(&ctx->client, &request, &standby, err);
 
     if (rc == MS_EINVAL && message_error_has(err, "standby is inconsistent")) {
         return ms_err_set(err, MS_EBUSY, 0,
@@ -100,6 +117,16 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
         return ms_err_set(err, MS_EINVAL, 0,
                           "cannot apply --min-revision: the cluster was promoted earlier; run "
                           "\"mirror demote\", and then promote it again");
+    }
+    /* The promotion has compacted the history. If that is not enough, the next put tells. */
+    rc = copy_standby_disarm(&ctx->client, err);
+    if (rc != MS_OK) {
+        const struct ms_err why = *err;
+
+        return ms_err_set(err, rc, 0,
+                          "the standby is promoted, but may have a NOSPACE alarm; repeat the "
+                          "command: %s",
+                          why.text);
     }
     if ((standby.state.position.flags & MS_STANDBY_INCONSISTENT) != 0) {
         (void)fputs("warning: the copy was incomplete, so keys or users may be missing or "
@@ -121,6 +148,9 @@ static int read_source_id(struct command_context *ctx, uint64_t *source_id, stru
 
     copier_init(&copier, &source, &ctx->client);
     if (rc == MS_OK) {
+        rc = copy_attach_check_endpoints(&login.client, err);
+    }
+    if (rc == MS_OK) {
         rc = copy_attach_identify_source(&copier, source_id, err);
     }
     copier_fini(&copier);
@@ -135,6 +165,9 @@ int ctl_mirror_demote(struct command_context *ctx, struct ms_err *err)
     uint64_t *source_id = &request.mirror.position.source_id;
     int rc = copy_standby_new_id(&request.mirror.position.mirror_id, err);
 
+    if (rc == MS_OK) {
+        rc = copy_attach_check_endpoints(&ctx->client, err);
+    }
     if (rc == MS_OK) {
         rc = arguments_has(ctx->arguments, OPTION_FROM)
                  ? read_source_id(ctx, source_id, err)

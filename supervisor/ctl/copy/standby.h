@@ -29,4 +29,7 @@ int copy_standby_read(struct client *client, struct copy_standby *out, struct ms
 /* Chooses a random value for ms_standby_position.mirror_id. Returns MS_EIO on failure. */
 int copy_standby_new_id(uint64_t *id, struct ms_err *err);
 
+/* Clears the cluster's NOSPACE alarms. Returns the errors of client_call(). */
+int copy_standby_disarm(struct client *client, struct ms_err *err);
+
 #endif

@@ -53,6 +53,23 @@ Test(retention, history_stays_for_the_period_and_the_count)
     cr_assert_eq(decide_after(0).revision, 0);
 }
 
+Test(retention, a_standby_makes_space_even_if_compaction_is_off)
+{
+    config.history = 0;
+    overwrite(30, MIB);
+    input.is_standby = true;
+    cr_assert_eq(decide_after(0).revision, 0);
+    cr_assert_eq(decide_after(2 * PERIOD_MS).revision, 0);
+    input.bytes_max = retention_standby_bytes_max(100 * MIB, 60 * MIB);
+    cr_assert_eq(decide_after(0).revision, input.revision - 15);
+    input.is_full = true;
+    cr_assert_eq(decide_after(0).revision, input.revision);
+    input.is_standby = false;
+    cr_assert_eq(decide_after(0).revision, 0);
+    cr_assert_eq(retention_standby_bytes_max(MIB, 2 * MIB), HISTORY_SIZE_BUCKET_BYTES);
+    cr_assert_eq(retention_standby_bytes_max(0, MIB), UINT64_MAX);
+}
+
 Test(retention, steady_writes_keep_little_more_than_the_period)
 {
     const uint64_t period_s = PERIOD_MS / 1000;
