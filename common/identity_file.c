@@ -23,6 +23,30 @@ bool ms_identity_file_lock(int dir_fd)
     return result == 0;
 }
 
+/* Durably overwrites a part of a file. Returns false with errno set on failure. */
+static bool overwrite(int dir_fd, const char *name, const char *text, size_t len_bytes, off_t at)
+{
+    const int fd = ms_file_open(dir_fd, name, O_WRONLY | O_NOFOLLOW);
+    const bool ok = fd >= 0 && ms_file_write_at(fd, text, len_bytes, at) && fsync(fd) == 0;
+
+    ms_file_close(fd);
+    return ok;
+}
+
+/* Raises the version in the file's copy. The next startup replaces a copy that is not valid. */
+static bool raise_copy(int dir_fd, char digit)
+{
+    char text[MS_IDENTITY_FILE_BYTES_MAX] = "";
+
+    if (ms_file_copy_read(dir_fd, MS_IDENTITY_COPY_NAME, 0, text, sizeof(text)) != MS_OK ||
+        text[DIGIT_AT] >= digit) {
+        return true;
+    }
+    text[DIGIT_AT] = digit;
+    ms_file_copy_seal(text, 0);
+    return overwrite(dir_fd, MS_IDENTITY_COPY_NAME, text, strlen(text), 0);
+}
+
 /*
  * Raises the cluster version in the identity file's first line to `digit`, unless the version is
  * already that high. The version is a single digit. Returns MS_ECORRUPT if the line is invalid, or
@@ -44,9 +68,7 @@ static int raise_digit(int dir_fd, char digit)
     if (line[DIGIT_AT] >= digit) {
         return MS_OK;
     }
-    fd = ms_file_open(dir_fd, MS_IDENTITY_FILE_NAME, O_WRONLY | O_NOFOLLOW);
-    ok = fd >= 0 && ms_file_write_at(fd, &digit, 1, DIGIT_AT) && fsync(fd) == 0;
-    ms_file_close(fd);
+    ok = raise_copy(dir_fd, digit) && overwrite(dir_fd, MS_IDENTITY_FILE_NAME, &digit, 1, DIGIT_AT);
     return ok ? MS_OK : MS_EIO;
 }
 

@@ -15,11 +15,14 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/file_copy.h"
 
-#define MS_IDENTITY_FILE_NAME "identity"
+#define MS_IDENTITY_FILE_NAME      "identity"
+#define MS_IDENTITY_COPY_NAME      MS_IDENTITY_FILE_NAME MS_FILE_COPY_SUFFIX
+#define MS_IDENTITY_FILE_BYTES_MAX 512
 
 /*
- * Durably records in the identity file that the data directory node_dir requires cluster_version.
+ * Durably records in the identity file and its copy that node_dir requires cluster_version.
  * This build must support that version. The function is thread-safe, and works even on a full disk,
  * because it overwrites the version in place.
  *

@@ -15,6 +15,7 @@
 #define MS_NODE_DIR_PLACEHOLDER "placeholder-state"
 #define MS_NODE_FILE_CHECKPOINT "memory-checkpoint"
 #define MS_NODE_FILE_QUARANTINE "quarantine"
+#define MS_NODE_FILE_SUMMARY    "state-summary"
 #define MS_NODE_FILE_COPIED     "state-copied"
 #define MS_NODE_FILE_EVENTS     "events" /* the event history; not part of the state */
 

@@ -18,6 +18,7 @@
 #include "common/log.h"
 #include "common/sandbox/paths.h"
 #include "common/sandbox/sandbox.h"
+#include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/wal_dir.h"
 
 #define DIR_MODE 0700
@@ -134,6 +135,9 @@ static int open_datadir(const struct ms_config *config, struct datadir *out, str
 
     if (rc == MS_OK) {
         rc = datadir_open(config, out, err);
+    }
+    if (rc == MS_OK) {
+        members_file_repair(config->node_dir);
     }
     return rc == MS_OK ? wal_dir_link(out, config, err) : rc;
 }

@@ -16,20 +16,17 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "common/decimal.h"
 #include "common/file.h"
 #include "common/identity_file.h"
 #include "common/kv/memdb_dirs.h"
 #include "common/version.h"
 #include "supervisor/datadir/directories.h"
+#include "supervisor/datadir/identity.h"
 #include "supervisor/worker/process.h"
 
-#define LOCK_NAME          "lock"
-#define IDENTITY_NAME      MS_IDENTITY_FILE_NAME
-#define IDENTITY_TEMP      "identity.new"
-#define IDENTITY_BYTES_MAX 512
-#define DATA_ID_DIGITS     16
-#define FILE_MODE          0600
+#define LOCK_NAME     "lock"
+#define IDENTITY_NAME MS_IDENTITY_FILE_NAME
+#define FILE_MODE     0600
 
 /*
  * Time to wait for the process that holds the data directory lock to exit. The wait is needed
@@ -42,16 +39,6 @@
  * any disk write in progress completes first.
  */
 #define ORPHANS_EXIT_S 5
-
-struct identity {
-    uint64_t format;
-    uint64_t id;
-    uint64_t data_id;
-    char storage[16];
-    char raft_log[16];
-    bool has_id;
-    bool used;
-};
 
 static void on_alarm(int signo)
 {
@@ -173,154 +160,13 @@ static int generate_data_id(uint64_t *out, struct ms_err *err)
 static int write_identity(const struct datadir *datadir, const struct ms_config *config,
                           uint64_t format, bool used, struct ms_err *err)
 {
-    char text[IDENTITY_BYTES_MAX];
-    int dir_fd = datadir->dir_fd;
-    int rc = MS_OK;
-    int len;
-    int fd;
+    struct identity identity = {
+        .format = format, .id = datadir->id, .data_id = datadir->data_id, .used = used};
 
-    len = snprintf(text, sizeof(text),
-                   "format = %" PRIu64 "\nid = %" PRIu64 "\ndata-id = %0*" PRIx64
-                   "\nstorage = %s\nraft-log = %s\n%s",
-                   format, datadir->id, DATA_ID_DIGITS, datadir->data_id,
-                   storage_name(config->storage), raft_log_name(config->raft_log),
-                   used ? "used = yes\n" : "");
-    fd = openat(dir_fd, IDENTITY_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
-                FILE_MODE);
-    if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create %s/%s", config->node_dir,
-                          IDENTITY_TEMP);
-    }
-    if (!ms_file_write_at(fd, text, (size_t)len, 0) || fsync(fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot write %s/%s", config->node_dir, IDENTITY_TEMP);
-        goto out;
-    }
-    if (renameat(dir_fd, IDENTITY_TEMP, dir_fd, IDENTITY_NAME) != 0 || fsync(dir_fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot rename %s/%s", config->node_dir, IDENTITY_TEMP);
-    }
-
-out:
-    (void)close(fd);
-    return rc;
-}
-
-/* Reads the whole identity file as a string. Returns MS_ENOENT if the file does not exist. */
-static int read_identity(int dir_fd, const char *node_dir, char text[static IDENTITY_BYTES_MAX],
-                         struct ms_err *err)
-{
-    ssize_t len;
-    int fd;
-
-    fd = ms_file_open(dir_fd, IDENTITY_NAME, O_RDONLY | O_NOFOLLOW);
-    if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s/%s",
-                          node_dir, IDENTITY_NAME);
-    }
-    len = ms_file_read_at(fd, text, IDENTITY_BYTES_MAX, 0);
-    if (len < 0) {
-        int saved = errno;
-
-        (void)close(fd);
-        return ms_err_set(err, MS_EIO, saved, "cannot read %s/%s", node_dir, IDENTITY_NAME);
-    }
-    (void)close(fd);
-    if (len == IDENTITY_BYTES_MAX || memchr(text, '\0', (size_t)len) != NULL) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s is not an identity file", node_dir,
-                          IDENTITY_NAME);
-    }
-    text[len] = '\0';
-    return MS_OK;
-}
-
-static bool parse_data_id(const char *text, uint64_t *out)
-{
-    if (strlen(text) != DATA_ID_DIGITS || strspn(text, "0123456789abcdef") != DATA_ID_DIGITS) {
-        return false;
-    }
-    *out = strtoull(text, NULL, 16);
-    return *out != 0;
-}
-
-static bool parse_word(const char *text, char *out, size_t out_bytes)
-{
-    size_t len = strlen(text);
-
-    if (len == 0 || len >= out_bytes) {
-        return false;
-    }
-    memcpy(out, text, len + 1);
-    return true;
-}
-
-/* Parses one "name = value" line into *out. Returns false if the line is invalid. */
-static bool parse_line(char *line, struct identity *out)
-{
-    char *separator = strstr(line, " = ");
-    const char *value;
-
-    if (separator == NULL) {
-        return false;
-    }
-    *separator = '\0';
-    value = separator + strlen(" = ");
-    if (strcmp(line, "format") == 0) {
-        return ms_decimal_parse(value, strlen(value), &out->format);
-    }
-    if (strcmp(line, "id") == 0) {
-        out->has_id = true;
-        return ms_decimal_parse(value, strlen(value), &out->id);
-    }
-    if (strcmp(line, "data-id") == 0) {
-        return parse_data_id(value, &out->data_id);
-    }
-    if (strcmp(line, "storage") == 0) {
-        return parse_word(value, out->storage, sizeof(out->storage));
-    }
-    if (strcmp(line, "raft-log") == 0) {
-        return parse_word(value, out->raft_log, sizeof(out->raft_log));
-    }
-    if (strcmp(line, "used") == 0) {
-        out->used = strcmp(value, "yes") == 0;
-        return out->used;
-    }
-    return false;
-}
-
-static int parse_identity(char *text, const char *node_dir, struct identity *out,
-                          struct ms_err *err)
-{
-    unsigned number = 0;
-    char *rest = text;
-    char *line;
-
-    memset(out, 0, sizeof(*out));
-    while ((line = strsep(&rest, "\n")) != NULL) {
-        number++;
-        if (line[0] != '\0' && !parse_line(line, out)) {
-            return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s line %u is invalid", node_dir,
-                              IDENTITY_NAME, number);
-        }
-        /*
-         * Check the format number before reporting invalid lines. A newer release may have added
-         * lines that this build cannot parse.
-         */
-        if (out->format > ms_version_cluster_max()) {
-            return ms_version_check_cluster(out->format, node_dir, err);
-        }
-    }
-    if (out->format == 0 || !out->has_id || out->data_id == 0 || out->storage[0] == '\0' ||
-        out->raft_log[0] == '\0') {
-        return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s is incomplete", node_dir, IDENTITY_NAME);
-    }
-    return MS_OK;
-}
-
-static int load_identity(int dir_fd, const char *node_dir, struct identity *out, struct ms_err *err)
-{
-    char text[IDENTITY_BYTES_MAX];
-    int rc = read_identity(dir_fd, node_dir, text, err);
-
-    return rc == MS_OK ? parse_identity(text, node_dir, out, err) : rc;
+    (void)snprintf(identity.storage, sizeof(identity.storage), "%s", storage_name(config->storage));
+    (void)snprintf(identity.raft_log, sizeof(identity.raft_log), "%s",
+                   raft_log_name(config->raft_log));
+    return identity_store(config->node_dir, &identity, err);
 }
 
 static int compare_identity(const struct identity *found, const struct ms_config *config,
@@ -369,8 +215,8 @@ static int make_identity(struct datadir *datadir, const struct ms_config *config
 static int check_identity(struct datadir *datadir, const struct ms_config *config,
                           struct ms_err *err)
 {
-    struct identity found;
-    int rc = load_identity(datadir->dir_fd, config->node_dir, &found, err);
+    struct identity_files found;
+    int rc = identity_load(datadir->dir_fd, config->node_dir, &found, err);
 
     if (rc == MS_ENOENT) {
         return make_identity(datadir, config, err);
@@ -383,14 +229,17 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
         rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
     }
     if (rc == MS_OK) {
-        rc = compare_identity(&found, config, err);
+        rc = compare_identity(&found.identity, config, err);
     }
     if (rc == MS_OK) {
-        datadir->data_id = found.data_id;
-        datadir->was_used = found.used;
+        rc = identity_repair(config->node_dir, &found, err);
     }
-    if (rc == MS_OK && found.id != config->id) {
-        rc = write_identity(datadir, config, found.format, false, err);
+    if (rc == MS_OK) {
+        datadir->data_id = found.identity.data_id;
+        datadir->was_used = found.identity.used;
+    }
+    if (rc == MS_OK && found.identity.id != config->id) {
+        rc = write_identity(datadir, config, found.identity.format, false, err);
     }
     return rc;
 }
@@ -417,7 +266,7 @@ int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err)
 int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
     struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1, .id = config->id};
-    struct identity found;
+    struct identity_files found;
     int rc;
 
     rc = directories_create(config->node_dir, err);
@@ -434,7 +283,7 @@ int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_
      * a directory that requires a newer release must not be modified. Other errors are ignored
      * here, because check_identity() reports them later.
      */
-    if (load_identity(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
+    if (identity_load(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
         rc = MS_EVERSION;
         goto out;
     }
@@ -497,9 +346,13 @@ static int share_lock(int dir_fd, const char *node_dir, int *out, struct ms_err 
     return rc;
 }
 
-static int interpret_identity(const struct identity *found, const char *node_dir,
+static int interpret_identity(const struct identity_files *files, const char *node_dir,
                               struct datadir_info *out, struct ms_err *err)
 {
+    const struct identity *found = &files->identity;
+
+    out->damage = files->damage;
+    out->is_copy_damaged = files->is_copy_damaged;
     out->id = found->id;
     out->data_id = found->data_id;
     out->was_used = found->used;
@@ -520,7 +373,7 @@ static int interpret_identity(const struct identity *found, const char *node_dir
 int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
-    struct identity found;
+    struct identity_files found;
     int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc;
 
@@ -533,7 +386,7 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
         rc = datadir_check_not_being_restored(node_dir, err);
     }
     if (rc == MS_OK) {
-        rc = load_identity(dir_fd, node_dir, &found, err);
+        rc = identity_load(dir_fd, node_dir, &found, err);
     }
     if (rc == MS_OK) {
         rc = interpret_identity(&found, node_dir, &info, err);
@@ -549,14 +402,14 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
 
 int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *err)
 {
-    struct identity found;
+    struct identity_files found;
     const int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc;
 
     if (dir_fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", node_dir);
     }
-    rc = load_identity(dir_fd, node_dir, &found, err);
+    rc = identity_load(dir_fd, node_dir, &found, err);
     (void)close(dir_fd);
     out->lock_fd = -1;
     return rc == MS_OK ? interpret_identity(&found, node_dir, out, err) : rc;
@@ -565,7 +418,7 @@ int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,
                        struct ms_err *err)
 {
-    struct identity found;
+    struct identity_files found;
     int rc;
 
     /*
@@ -575,9 +428,9 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
     if (!ms_identity_file_lock(datadir->dir_fd)) {
         return ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", config->node_dir);
     }
-    rc = load_identity(datadir->dir_fd, config->node_dir, &found, err);
+    rc = identity_load(datadir->dir_fd, config->node_dir, &found, err);
     if (rc == MS_OK) {
-        rc = write_identity(datadir, config, found.format, true, err);
+        rc = write_identity(datadir, config, found.identity.format, true, err);
     }
     (void)flock(datadir->dir_fd, LOCK_UN);
     return rc;

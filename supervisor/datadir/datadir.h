@@ -18,7 +18,8 @@
  * format is the cluster version that the directory requires (common/identity_file.h). data-id is a
  * random number generated when the directory is created. If a node's data-id changes, the other
  * members know that the node has lost its log and its votes. The "used" line is added later, once
- * the node has applied entries. The id is 0 while a node has not found its id yet.
+ * the node has applied entries. The id is 0 while a node has not found its id yet. A damaged
+ * or missing file is restored from its copy (identity.h).
  *
  * members_file.h, removal.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe
  * further files of the supervisor. Everything else in the directory belongs to storaged. This
@@ -71,7 +72,7 @@ int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err);
  *   MS_EINVAL    The member id, storage engine or log type differs from the configuration, or a
  *                restore into the directory has not finished.
  *   MS_EVERSION  The directory requires a later cluster version. Nothing was written.
- *   MS_ECORRUPT  The identity file cannot be parsed.
+ *   MS_ECORRUPT  The identity file cannot be parsed, and has no valid copy.
  *   MS_EIO       Any other failure, such as a read-only file system or missing permissions.
  */
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err);
@@ -94,6 +95,9 @@ struct datadir_info {
     uint32_t storage;  /* The storage engine, as an enum ms_storage_kind value. */
     uint32_t raft_log; /* The type of Raft log, as an enum ms_raft_log_kind value. */
     bool was_used;
+    /* Unless its status is MS_OK, why the fields above had to be taken from the file's copy. */
+    struct ms_err damage;
+    bool is_copy_damaged;
 };
 
 /*

@@ -6,14 +6,16 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/decimal.h"
 #include "common/file.h"
+#include "common/file_copy.h"
+#include "common/log.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/text_file.h"
 
 #define FILE_NAME  "members"
-#define TEXT_BYTES (MS_CONFIG_CLUSTER_BYTES + MS_CONFIG_ADDR_BYTES + 128)
+#define TEXT_BYTES (MS_CONFIG_CLUSTER_BYTES + MS_CONFIG_ADDR_BYTES + 128 + MS_FILE_COPY_LINE_BYTES)
 
 /* Consumes the next line, which must start with `prefix`, and copies the rest of it to dst. */
 static bool take_line(char **text, const char *prefix, char *dst, size_t dst_bytes)
@@ -55,45 +57,137 @@ static bool parse(char *text, struct ms_config *config)
     return is_valid;
 }
 
-int members_file_read(struct ms_config *config, struct ms_err *err)
+/* The contents of the file and of its copy. */
+struct contents {
+    char text[TEXT_BYTES]; /* From the copy if that is valid, and otherwise from the original. */
+    int copy_status;
+    struct ms_err damage; /* Set if the original differs from a valid copy. */
+};
+
+/*
+ * Returns the seed of the copy's checksum, which is the data id. Release 0.2.0 does not update the
+ * copy, but it changes the file only together with the data id, which invalidates the copy.
+ */
+static uint64_t seed_of(const char *node_dir)
 {
+    struct datadir_info info;
+
+    return datadir_peek(node_dir, &info, NULL) == MS_OK ? info.data_id : 0;
+}
+
+static int load(const char *node_dir, struct contents *out, struct ms_err *err)
+{
+    char original[TEXT_BYTES] = "";
     char path[PATH_MAX];
-    char text[TEXT_BYTES] = "";
-    int rc = MS_OK;
+    struct ms_err cause = {.status = MS_OK};
     int fd;
 
-    (void)snprintf(path, sizeof(path), "%s/" FILE_NAME, config->node_dir);
+    (void)snprintf(path, sizeof(path), "%s/" FILE_NAME MS_FILE_COPY_SUFFIX, node_dir);
+    out->copy_status = ms_file_copy_read(AT_FDCWD, path, seed_of(node_dir), out->text, TEXT_BYTES);
+    out->damage.status = MS_OK;
+    (void)snprintf(path, sizeof(path), "%s/" FILE_NAME, node_dir);
     fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
-    if (fd < 0 || ms_file_read_at(fd, text, sizeof(text) - 1, 0) < 0) {
-        rc = ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot read %s", path);
-    } else if (!parse(text, config)) {
-        rc =
-            ms_err_set(err, MS_ECORRUPT, 0,
-                       "%s is invalid; if this node has joined its cluster, delete the file", path);
+    if (fd < 0 || ms_file_read_at(fd, original, TEXT_BYTES - MS_FILE_COPY_LINE_BYTES - 1, 0) < 0) {
+        (void)ms_err_set(&cause, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot read %s",
+                         path);
     }
     ms_file_close(fd);
+    if (out->copy_status != MS_OK) {
+        memcpy(out->text, original, sizeof(original));
+        if (cause.status != MS_OK && err != NULL) {
+            *err = cause;
+        }
+        return cause.status;
+    }
+    if (cause.status != MS_OK) {
+        out->damage = cause;
+    } else if (strcmp(original, out->text) != 0) {
+        (void)ms_err_set(&out->damage, MS_ECORRUPT, 0, "%s differs from its checksummed copy",
+                         path);
+    }
+    return MS_OK;
+}
+
+/* Parses contents->text without changing it. */
+static int decode(const struct contents *contents, const char *node_dir, struct ms_config *config,
+                  struct ms_err *err)
+{
+    char text[TEXT_BYTES];
+
+    memcpy(text, contents->text, sizeof(text));
+    return parse(text, config)
+               ? MS_OK
+               : ms_err_set(err, MS_ECORRUPT, 0,
+                            "%s/" FILE_NAME " is invalid; if this node has joined its cluster, "
+                            "delete the file",
+                            node_dir);
+}
+
+int members_file_read(struct ms_config *config, struct ms_err *err)
+{
+    struct contents contents;
+    const int rc = load(config->node_dir, &contents, err);
+
+    return rc == MS_OK ? decode(&contents, config->node_dir, config, err) : rc;
+}
+
+/* Loads and validates the file. A missing file yields MS_ENOENT. */
+static int load_valid(const char *node_dir, struct contents *out, struct ms_err *err)
+{
+    struct ms_config config = {.finds_id = 1};
+    const int rc = load(node_dir, out, err);
+
+    return rc == MS_OK ? decode(out, node_dir, &config, err) : rc;
+}
+
+int members_file_check(const char *node_dir, struct ms_err *err)
+{
+    struct contents contents;
+    const int rc = load_valid(node_dir, &contents, err);
+
+    if (rc == MS_OK && contents.damage.status != MS_OK) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s; the next startup restores it from the copy",
+                          contents.damage.text);
+    }
     return rc;
+}
+
+void members_file_repair(const char *node_dir)
+{
+    struct contents contents;
+    struct ms_err err;
+    int rc = MS_OK;
+
+    if (load_valid(node_dir, &contents, NULL) != MS_OK) {
+        return; /* members_file_read() reports the error if the node needs the file. */
+    }
+    if (contents.copy_status != MS_OK) {
+        rc = text_file_write_copy(node_dir, FILE_NAME, contents.text, seed_of(node_dir), &err);
+    } else if (contents.damage.status != MS_OK) {
+        text_file_keep_damaged(node_dir, FILE_NAME, &contents.damage);
+        rc = text_file_write(node_dir, FILE_NAME, contents.text, &err);
+    }
+    if (rc != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot make the members file and its copy agree", &err);
+    }
 }
 
 int members_file_write(const struct ms_config *config, struct ms_err *err)
 {
     char path[PATH_MAX];
-    char temporary[PATH_MAX];
     char text[TEXT_BYTES];
-    const int len =
-        snprintf(text, sizeof(text),
-                 "members = %s\njoin = %" PRIu32 "\njoin-index = %" PRIu64 "\ntoken = %s\n",
-                 config->members, config->join, config->join_index, config->cluster_token);
-    int rc = MS_OK;
-    int fd;
+    int rc;
 
-    (void)snprintf(path, sizeof(path), "%s/" FILE_NAME, config->node_dir);
-    (void)snprintf(temporary, sizeof(temporary), "%s/" FILE_NAME ".new", config->node_dir);
-    fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0 || !ms_file_write_at(fd, text, (size_t)len, 0) || fsync(fd) != 0 ||
-        rename(temporary, path) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot write %s", path);
+    /* After a crash, a copy of the old contents would undo this write. */
+    (void)snprintf(path, sizeof(path), "%s/" FILE_NAME MS_FILE_COPY_SUFFIX, config->node_dir);
+    if (remove(path) != 0 && errno != ENOENT) {
+        return ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
     }
-    ms_file_close(fd);
-    return rc == MS_OK ? datadir_sync(config->node_dir, err) : rc;
+    (void)snprintf(text, sizeof(text),
+                   "members = %s\njoin = %" PRIu32 "\njoin-index = %" PRIu64 "\ntoken = %s\n",
+                   config->members, config->join, config->join_index, config->cluster_token);
+    rc = text_file_write(config->node_dir, FILE_NAME, text, err);
+    return rc == MS_OK ? text_file_write_copy(config->node_dir, FILE_NAME, text,
+                                              seed_of(config->node_dir), err)
+                       : rc;
 }

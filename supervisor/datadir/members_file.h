@@ -10,6 +10,8 @@
  *     join = 1
  *     join-index = 17
  *     token = etcd-cluster
+ *
+ * The file has a checksummed copy (common/file_copy.h), which takes precedence while it is valid.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_MEMBERS_FILE_H
 #define METASTORE_SUPERVISOR_DATADIR_MEMBERS_FILE_H
@@ -24,7 +26,16 @@
  */
 int members_file_read(struct ms_config *config, struct ms_err *err);
 
-/* Atomically and durably writes the file in config->node_dir. Returns MS_EIO on failure. */
+/* Like members_file_read(), but also returns MS_ECORRUPT for damage that the copy makes up for. */
+int members_file_check(const char *node_dir, struct ms_err *err);
+
+/*
+ * Restores a damaged file from its copy, or a damaged copy from the file. The caller must hold the
+ * lock of the data directory. A failure is logged and is harmless.
+ */
+void members_file_repair(const char *node_dir);
+
+/* Durably writes the file and its copy in config->node_dir. Returns MS_EIO on failure. */
 int members_file_write(const struct ms_config *config, struct ms_err *err);
 
 #endif

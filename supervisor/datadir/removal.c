@@ -219,9 +219,9 @@ static int discard_directory(const struct ms_config *config, const char *name, s
 
 int removal_discard(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
 {
-    static const char *const entries[] = {MS_MEMDB_FALLBACK_DIR, MS_NODE_DIR_PLACEHOLDER,
+    static const char *const entries[] = {MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_PLACEHOLDER,
                                           MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE,
-                                          MS_NODE_FILE_COPIED};
+                                          MS_NODE_FILE_COPIED,     MS_NODE_FILE_SUMMARY};
     int rc;
 
     if (renameat(datadir->dir_fd, REMOVAL_FILE_NAME, datadir->dir_fd, DISCARDING_NAME) != 0 &&

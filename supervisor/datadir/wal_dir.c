@@ -242,12 +242,13 @@ static int check_entry(const struct ms_config *config, const char *name, struct 
 int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
 {
     char identity[PATH_BYTES];
+    struct datadir_info copy;
     struct ms_dir dir;
     int rc;
 
     (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, config->node_dir);
     if (config->wal_dir[0] == '\0' || faccessat(AT_FDCWD, identity, F_OK, AT_EACCESS) == 0 ||
-        errno != ENOENT) {
+        errno != ENOENT || datadir_peek(config->node_dir, &copy, NULL) == MS_OK) {
         return MS_OK;
     }
     dir = ms_dir_open(AT_FDCWD, config->wal_dir);

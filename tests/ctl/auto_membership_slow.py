@@ -181,6 +181,7 @@ class Replacement(Cluster):
         self.create(1)
         self.stop(0)
         os.remove(f"{self.dir}/db-0/identity")
+        os.remove(f"{self.dir}/db-0/identity.copy")
         self.start(1)
         self.assertEqual(self.nodes[0].status(), FAILED)
         self.assertIn("its identity file was lost", self.log(0))

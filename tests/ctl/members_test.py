@@ -221,6 +221,7 @@ class Members(Case):
         self.peer["a"] = f"unix://{self.dir}/own"
         for _ in range(2):
             self.assertEqual(self.start("a", self.listing("a")).stop(), 0)
+        os.remove(f"{self.dir}/a/members.copy")
         with open(f"{self.dir}/a/members", "r+", encoding="utf-8") as file:
             text = file.read().replace("/own", "/planted")
             file.seek(0)

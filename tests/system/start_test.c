@@ -206,6 +206,8 @@ Test(start, the_identity_file_is_checked)
     node_stop(&node);
     files_path(path, sizeof(path), "%s/identity", node.node_dir);
     files_write(path, "rubbish\n", 8);
+    files_path(path, sizeof(path), "%s/identity.copy", node.node_dir);
+    files_write(path, "rubbish\n", 8);
     assert_rejected(1, "identity", ARGUMENTS("--log-level", "info"));
     node_finish(&node);
 }

@@ -19,6 +19,7 @@
 
 #include "common/exit_codes.h"
 #include "common/file.h"
+#include "common/identity_file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/offline.h"
@@ -29,6 +30,7 @@
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
+#include "supervisor/datadir/members_file.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
@@ -131,6 +133,25 @@ static int run_request(struct check *check, enum ms_offline_work work, int file_
 
 /* ---- checking one directory or file ---------------------------------------------------------- */
 
+/* Reports on the identity file and its copy. `summary` describes the identity. */
+static void show_identity(struct check *check, const struct datadir_info *info, const char *summary)
+{
+    char text[MS_ERR_TEXT_BYTES + 64];
+
+    if (info->damage.status != MS_OK) {
+        (void)snprintf(text, sizeof(text), "%s; the next startup restores it from the copy",
+                       info->damage.text);
+        show(check, MS_OFFLINE_CORRUPT, "identity", MS_IDENTITY_FILE_NAME, text);
+        show(check, MS_OFFLINE_OK, "identity", MS_IDENTITY_COPY_NAME, summary);
+        return;
+    }
+    show(check, MS_OFFLINE_OK, "identity", MS_IDENTITY_FILE_NAME, summary);
+    if (info->is_copy_damaged) {
+        show(check, MS_OFFLINE_CORRUPT, "identity", MS_IDENTITY_COPY_NAME,
+             "unreadable or wrong checksum; the next startup replaces it");
+    }
+}
+
 static int check_node_dir(struct check *check, const char *path, struct ms_err *err)
 {
     struct ms_config *config = &check->request.config;
@@ -156,7 +177,12 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
                    info.data_id, info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
                    info.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
                    info.was_used ? ", with data" : ", new");
-    show(check, MS_OFFLINE_OK, "identity", "identity", text);
+    show_identity(check, &info, text);
+    rc = members_file_check(path, &fault);
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        show(check, MS_OFFLINE_CORRUPT, "identity", "members", fault.text);
+    }
+    check->request.data_id = info.data_id;
     (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
     config->storage = info.storage;
     config->raft_log = info.raft_log;

@@ -43,16 +43,40 @@ static void clean_up(void)
     (void)nftw(base, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
+static const char *path_of(const char *name)
+{
+    static char path[MS_CONFIG_PATH_BYTES + 32];
+
+    (void)snprintf(path, sizeof(path), "%s/%s", config.node_dir, name);
+    return path;
+}
+
+static void write_file(const char *name, const char *text, size_t len_bytes)
+{
+    FILE *file = fopen(path_of(name), "w");
+
+    cr_assert_not_null(file);
+    cr_assert_eq(fwrite(text, 1, len_bytes, file), len_bytes);
+    (void)fclose(file);
+}
+
+/* Returns the contents of a file, which stay valid until the next call. */
+static const char *read_file(const char *name)
+{
+    static char text[MS_IDENTITY_FILE_BYTES_MAX];
+    FILE *file = fopen(path_of(name), "r");
+
+    cr_assert_not_null(file);
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    (void)fclose(file);
+    return text;
+}
+
+/* Writes an identity file without a copy, as release 0.2.0 does. */
 static void write_identity(const char *text)
 {
-    char path[MS_CONFIG_PATH_BYTES + 16];
-    FILE *file;
-
-    (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
-    file = fopen(path, "w");
-    cr_assert_not_null(file);
-    (void)fputs(text, file);
-    (void)fclose(file);
+    (void)unlink(path_of(MS_IDENTITY_COPY_NAME));
+    write_file("identity", text, strlen(text));
 }
 
 static void make(void)
@@ -102,6 +126,7 @@ Test(datadir, data_id_is_stable_until_recreated)
     datadir_close(&d);
     (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
     cr_assert_eq(unlink(path), 0);
+    cr_assert_eq(unlink(path_of(MS_IDENTITY_COPY_NAME)), 0);
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
     cr_assert_neq(d.data_id, first);
     datadir_close(&d);
@@ -164,6 +189,80 @@ Test(datadir, malformed_identity_is_rejected)
         expect_error(MS_ECORRUPT, cases[i].part);
         expect_error(MS_ECORRUPT, "identity");
     }
+}
+
+static void make_used(uint32_t cluster_version)
+{
+    struct datadir d;
+
+    cr_assert_eq(datadir_open(&config, &d, NULL), MS_OK);
+    cr_assert_eq(datadir_write_used(&d, &config, NULL), MS_OK);
+    cr_assert_eq(ms_identity_file_require_version(config.node_dir, cluster_version, NULL), MS_OK);
+    datadir_close(&d);
+}
+
+Test(datadir, no_flipped_bit_or_truncation_changes_the_identity)
+{
+    static const char *const names[] = {MS_IDENTITY_FILE_NAME, MS_IDENTITY_COPY_NAME};
+    struct datadir_info expected;
+
+    make_used(MS_CLUSTER_VERSION_2);
+    cr_assert_eq(datadir_peek(config.node_dir, &expected, NULL), MS_OK);
+    for (size_t i = 0; i < 2; i++) {
+        char intact[MS_IDENTITY_FILE_BYTES_MAX];
+        const size_t len = (size_t)snprintf(intact, sizeof(intact), "%s", read_file(names[i]));
+
+        /* Steps 0 to 7 of each byte flip a bit. Step 8 truncates the file there. */
+        for (size_t step = 0; step < len * 9; step++) {
+            char text[MS_IDENTITY_FILE_BYTES_MAX];
+            struct datadir_info found;
+
+            memcpy(text, intact, len);
+            text[step / 9] = (char)(text[step / 9] ^ (1 << step % 9));
+            write_file(names[i], text, step % 9 == 8 ? step / 9 : len);
+            cr_assert_eq(datadir_peek(config.node_dir, &found, NULL), MS_OK, "step %zu", step);
+            cr_assert(found.id == expected.id && found.data_id == expected.data_id &&
+                          found.was_used && found.storage == expected.storage,
+                      "step %zu", step);
+            if (step % 9 == 0 && step / 9 < 16) { /* Syncing for every step would be slow. */
+                make();
+                cr_assert_str_eq(read_file(names[i]), intact, "step %zu", step);
+            }
+        }
+        cr_assert_eq(unlink(path_of(names[i])), 0);
+        make();
+        cr_assert_str_eq(read_file(names[i]), intact);
+    }
+}
+
+/* Release 0.2.0 changes the identity file without updating the copy. */
+Test(datadir, changes_by_an_older_release_are_not_undone)
+{
+    char text[MS_IDENTITY_FILE_BYTES_MAX];
+    struct datadir_info info;
+
+    make();
+    (void)snprintf(text, sizeof(text), "format = 2%sused = yes\n",
+                   strchr(read_file("identity"), '\n'));
+    for (int pass = 0; pass < 2; pass++) {
+        write_file("identity", text, strlen(text));
+        cr_assert_eq(datadir_peek(config.node_dir, &info, NULL), MS_OK);
+        cr_assert_eq(info.damage.status, MS_OK);
+        make();
+        cr_assert_str_eq(read_file("identity"), text);
+        cr_assert_eq(strncmp(read_file(MS_IDENTITY_COPY_NAME), text, strlen(text)), 0);
+        memcpy(strstr(text, "data-id = ") + strlen("data-id = "), "0123456789abcdef", 16);
+    }
+}
+
+Test(datadir, later_version_is_not_mistaken_for_damage)
+{
+    char text[MS_IDENTITY_FILE_BYTES_MAX];
+
+    make_used(MS_CLUSTER_VERSION_2);
+    (void)snprintf(text, sizeof(text), "format = 9%s", strchr(read_file("identity"), '\n'));
+    write_file("identity", text, strlen(text));
+    expect_error(MS_EVERSION, "requires cluster version 9");
 }
 
 Test(datadir, oversized_identity_is_rejected)
