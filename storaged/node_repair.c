@@ -28,7 +28,7 @@ static void keep_state(void *ctx)
     struct node_repair *repair = ctx;
 
     repair->status = quarantine_discard_kept(&repair->config, &repair->err);
-    if (repair->status != MS_OK || repair->is_moved) {
+    if (repair->status != MS_OK || repair->needs_no_copy) {
         return;
     }
     if (repair->corrupt_file.index != 0) {
@@ -79,11 +79,14 @@ static void start_keeping(struct store_node *node)
     repair->config = *node->options.config;
     repair->engine = node->parts.engine;
     repair->state_bytes = stats.used_bytes;
-    repair->is_moved = node->parts.quarantine.is_active && engine_is_on_disk(repair->engine);
     if (!node->parts.quarantine.has_placeholder ||
         snapshot_files_get(node->parts.files, 0, &repair->corrupt_file) != MS_OK) {
         repair->corrupt_file.index = 0;
     }
+    /* A database is moved later, and a placeholder is not worth saving. */
+    repair->needs_no_copy =
+        (node->parts.quarantine.is_active && engine_is_on_disk(repair->engine)) ||
+        (node->parts.quarantine.has_placeholder && repair->corrupt_file.index == 0);
     repair->status = engine_snapshot_begin(repair->engine, &repair->snapshot, &repair->err);
     if (repair->status == MS_OK) {
         ms_work_thread_start(&repair->thread);
@@ -156,10 +159,9 @@ void node_repair_begin(struct store_node *node)
 
 bool node_repair_begin_unreadable(struct store_node *node, const struct ms_err *err)
 {
-    struct engine_snapshot_info info;
-
-    placeholder_describe(node->parts.engine, apply_cluster_version(node->parts.apply), &info);
-    return placeholder_begin(node->options.config, &info, &node->parts.quarantine, err);
+    placeholder_save_summary(node->options.config, node->parts.engine);
+    return placeholder_begin(node->options.config, node->parts.store, node->parts.files,
+                             &node->parts.quarantine, err);
 }
 
 /*

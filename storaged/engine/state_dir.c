@@ -73,11 +73,17 @@ int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err)
 int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err)
 {
     struct state_location location;
-    int rc = state_dir_new_epoch(state_dir, &location, err);
+    int rc = state_dir->is_incomplete ? state_dir_remove(state_dir, state_dir->in_use.epoch, err)
+                                      : MS_OK;
 
+    if (rc == MS_OK) {
+        rc = state_dir_new_epoch(state_dir, &location, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
+    state_dir->is_incomplete = false;
+    state_dir->from_checkpoint = false;
     (void)state_dir_switch(state_dir, &location);
     if (!state_dir->ops->durable) {
         /*

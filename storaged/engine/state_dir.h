@@ -59,6 +59,13 @@ struct state_dir {
     struct state_location in_use;
     /* true if the state in use was loaded from the file that was saved at the last shutdown */
     bool from_checkpoint;
+    /* true if the state in use was never completed; state_dir_reset() then frees its space first */
+    bool is_incomplete;
+    /*
+     * Set by the caller of state_dir_open_existing(): a durable state with a lower applied index is
+     * of no use, and is left unmodified.
+     */
+    raft_index min_applied;
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 
@@ -79,8 +86,8 @@ int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engin
 
 /*
  * Opens the state left by a previous process. If no usable state exists, sets *out to NULL and
- * *invalid_reason to a static string, and returns MS_OK. Returns MS_ECORRUPT if a durable state is
- * corrupt.
+ * *invalid_reason to a static string, and returns MS_OK. If a durable state is damaged, returns an
+ * error for which engine_is_damage() is true.
  */
 int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
                             const char **invalid_reason, struct ms_err *err);

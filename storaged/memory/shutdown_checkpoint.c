@@ -73,7 +73,7 @@ static void encode(const struct header *header, uint8_t dst[HEADER_BYTES])
 struct copy {
     int from;
     off_t from_at;
-    int to;
+    int to; /* -1 if the data is only read. */
     off_t to_at;
     uint64_t len_bytes;
     uint64_t budget_ms; /* Time limit for the copy, or 0 for no limit. */
@@ -113,7 +113,8 @@ static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *
             goto out;
         }
         (void)XXH3_64bits_update(hash, chunk, wanted);
-        if (!ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
+        if (copy->to >= 0 &&
+            !ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
             rc = DISK_IO_ERROR(err, "shutdown checkpoint: cannot write at offset %" PRIu64, done);
             goto out;
         }
@@ -234,28 +235,53 @@ static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
     return *out >= 0 ? MS_OK : DISK_IO_ERROR(err, "cannot create %s", name);
 }
 
+static int copy_verified(int from, const struct header *header, int to, struct ms_err *err)
+{
+    const struct copy copy = {
+        .from = from, .from_at = CONTENT_AT, .to = to, .len_bytes = header->len_bytes};
+    uint64_t checksum = 0;
+    const int rc = copy_all(&copy, &checksum, err);
+
+    return rc == MS_OK && checksum != header->checksum
+               ? ms_err_set(err, MS_ECORRUPT, 0,
+                            "the shutdown checkpoint is corrupt: checksum mismatch")
+               : rc;
+}
+
 /*
  * Copies the checkpoint's contents to a temporary file, and renames the file once its checksum is
  * verified. An interrupted copy therefore leaves no file that LMDB could open.
  */
 static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)
 {
-    struct copy copy = {.from = from, .from_at = CONTENT_AT, .len_bytes = header->len_bytes};
-    uint64_t checksum = 0;
-    int rc = create_in(dir_fd, PART_FILE, &copy.to, err);
+    int to;
+    int rc = create_in(dir_fd, PART_FILE, &to, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    rc = copy_all(&copy, &checksum, err);
-    if (rc == MS_OK && checksum != header->checksum) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "the shutdown checkpoint is corrupt: checksum mismatch");
-    }
+    rc = copy_verified(from, header, to, err);
     if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE);
     }
-    (void)close(copy.to);
+    (void)close(to);
+    return rc;
+}
+
+int shutdown_checkpoint_verify(const char *path, uint64_t data_id, struct ms_err *err)
+{
+    struct header header = {.data_id = data_id};
+    const int from = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    int rc;
+
+    if (from < 0) {
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
+    }
+    rc = read_header(from, path, &header, err);
+    if (rc == MS_OK) {
+        rc = copy_verified(from, &header, -1, err);
+    }
+    (void)close(from);
     return rc;
 }
 

@@ -41,4 +41,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
 int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory,
                              struct ms_err *err);
 
+/* Like shutdown_checkpoint_read(), but only verifies the checkpoint. */
+int shutdown_checkpoint_verify(const char *path, uint64_t data_id, struct ms_err *err);
+
 #endif

@@ -1,21 +1,122 @@
 /*
- * Creates and removes the empty state that stands in for a corrupt one.
+ * Describes, creates and removes the empty state that stands in for a damaged one.
  */
 #include "storaged/recovery/placeholder.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
+
+#include <xxhash.h>
 
 #include "common/conf_state.h"
 #include "common/file.h"
+#include "common/le.h"
 #include "common/log.h"
 #include "common/version.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_epochs.h"
 #include "storaged/engine/version_record.h"
-#include "storaged/rocks/setup.h"
+
+#define CHECKSUM_BYTES 8
+#define HEADER_BYTES   48
+
+/* ---- the summary ---- */
+
+static int write_summary(const struct ms_config *config, const uint8_t *data, size_t len_bytes,
+                         struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int rc = node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, err);
+    int fd;
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    /* Overwriting needs no free space. The log's next sync also flushes the disk's cache. */
+    fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+    if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, 0) ||
+        sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot write %s", path);
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
+void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
+{
+    uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
+    struct ms_store_meta meta;
+    struct ms_err err;
+    size_t conf_bytes;
+    uint32_t version;
+
+    /* A new state has no membership yet, and a damaged one must not spoil the last summary. */
+    if (engine_conf(engine, data + HEADER_BYTES, &conf_bytes, NULL) != MS_OK ||
+        version_record_load(engine, &version, NULL) != MS_OK) {
+        return;
+    }
+    engine_meta(engine, &meta);
+    ms_le_put_u64(data + 8, meta.applied);
+    ms_le_put_u64(data + 16, meta.applied_term);
+    ms_le_put_u64(data + 24, meta.revision);
+    ms_le_put_u64(data + 32, meta.compact_revision);
+    ms_le_put_u32(data + 40, version);
+    ms_le_put_u32(data + 44, (uint32_t)conf_bytes);
+    ms_le_put_u64(data,
+                  XXH3_64bits(data + CHECKSUM_BYTES, HEADER_BYTES - CHECKSUM_BYTES + conf_bytes));
+    if (write_summary(config, data, HEADER_BYTES + conf_bytes, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
+    }
+}
+
+static bool read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
+{
+    uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
+    char path[MS_CONFIG_PATH_BYTES];
+    const int fd = node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, NULL) == MS_OK
+                       ? ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW)
+                       : -1;
+    const ssize_t got = fd < 0 ? -1 : ms_file_read_at(fd, data, sizeof(data), 0);
+    size_t conf_bytes;
+
+    ms_file_close(fd);
+    if (got < HEADER_BYTES) {
+        return false;
+    }
+    conf_bytes = ms_le_get_u32(data + 44);
+    if (conf_bytes > (size_t)got - HEADER_BYTES ||
+        ms_le_get_u64(data) !=
+            XXH3_64bits(data + CHECKSUM_BYTES, HEADER_BYTES - CHECKSUM_BYTES + conf_bytes)) {
+        return false;
+    }
+    *out = (struct engine_snapshot_info){.meta = {.applied = ms_le_get_u64(data + 8),
+                                                  .applied_term = ms_le_get_u64(data + 16),
+                                                  .revision = ms_le_get_u64(data + 24),
+                                                  .compact_revision = ms_le_get_u64(data + 32)},
+                                         .cluster_version = ms_le_get_u32(data + 40),
+                                         .conf_bytes = conf_bytes};
+    memcpy(out->conf, data + HEADER_BYTES, conf_bytes);
+    return true;
+}
+
+bool placeholder_describe(const struct ms_config *config, struct log_store *log,
+                          const struct snapshot_files *snapshots, struct engine_snapshot_info *out)
+{
+    struct snapshot_file file;
+
+    if (read_summary(config, out) &&
+        quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
+        return true;
+    }
+    return snapshot_files_get(snapshots, 0, &file) == MS_OK &&
+           quarantine_fits_log(log, file.index, file.term) &&
+           snapshot_files_info(snapshots, &file, out, NULL) == MS_OK;
+}
+
+/* ---- the placeholder ---- */
 
 static bool has_other_voter(const struct engine_snapshot_info *info, node_id self)
 {
@@ -47,36 +148,30 @@ int placeholder_install(struct engine *engine, const struct engine_snapshot_info
     return rc == MS_OK ? engine_install_finish(engine, &empty, err) : rc;
 }
 
-static int create(const struct ms_config *config, const struct engine_snapshot_info *info,
-                  struct ms_err *err)
+bool placeholder_is_unnecessary(const struct ms_config *config, struct log_store *log)
 {
-    char path[MS_CONFIG_PATH_BYTES];
-    struct state_dir *dir = NULL;
-    struct engine *engine = NULL;
-    int rc = node_dirs_path(config, NODE_DIR_PLACEHOLDER, path, err);
+    struct log_state state;
 
-    if (rc == MS_OK) {
-        rc = rocks_setup_open_state_dir(config, path, &dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = state_dir_reset(dir, &engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = placeholder_install(engine, info, err);
-    }
-    engine_close(engine);
-    state_dir_close(dir, false);
-    return rc;
+    log_store_state(log, &state);
+    return config->storage == MS_STORAGE_ROCKSDB && state.first_index == 1;
 }
 
-void placeholder_describe(struct engine *corrupt, uint32_t cluster_version,
-                          struct engine_snapshot_info *out)
+/* Returns why this member's state cannot be repaired, or NULL if it can. */
+static const char *find_obstacle(const struct ms_config *config, struct log_store *log,
+                                 const struct snapshot_files *snapshots)
 {
-    *out = (struct engine_snapshot_info){.cluster_version = cluster_version};
-    engine_meta(corrupt, &out->meta);
-    if (engine_conf(corrupt, out->conf, &out->conf_bytes, NULL) != MS_OK) {
-        out->conf_bytes = 0;
+    struct engine_snapshot_info info;
+
+    if (placeholder_is_unnecessary(config, log)) {
+        return NULL;
     }
+    if (!placeholder_describe(config, log, snapshots, &info)) {
+        return "the file " MS_NODE_FILE_SUMMARY " is missing, damaged or out of date";
+    }
+    if (!has_other_voter(&info, config->id)) {
+        return "the cluster has no other voter";
+    }
+    return info.cluster_version < MS_CLUSTER_VERSION_2 ? "a repair needs cluster version 2" : NULL;
 }
 
 bool placeholder_is_used(const struct quarantine *quarantine)
@@ -84,26 +179,32 @@ bool placeholder_is_used(const struct quarantine *quarantine)
     return quarantine->has_placeholder && quarantine->index == 0;
 }
 
-bool placeholder_begin(const struct ms_config *config, const struct engine_snapshot_info *corrupt,
-                       struct quarantine *quarantine, const struct ms_err *cause)
+bool placeholder_begin(const struct ms_config *config, struct log_store *log,
+                       const struct snapshot_files *snapshots, struct quarantine *quarantine,
+                       const struct ms_err *cause)
 {
     const struct quarantine next = {
         .is_active = true, .has_placeholder = true, .is_copy = quarantine->is_copy};
+    const char *obstacle = placeholder_is_used(quarantine) ? "the placeholder is damaged too"
+                                                           : find_obstacle(config, log, snapshots);
     struct ms_err err = {.status = MS_OK};
 
-    if (placeholder_is_used(quarantine) || corrupt->cluster_version < MS_CLUSTER_VERSION_2 ||
-        !has_other_voter(corrupt, config->id)) {
+    if (obstacle != NULL) {
+        ms_log(MS_LOG_ERROR,
+               "the damaged state cannot be repaired automatically; if the other members have a "
+               "quorum, replace this member; otherwise restore a backup, or recover what is "
+               "readable with `metastorectl restore --salvage`",
+               MS_F_STR("reason", obstacle), MS_F_STR("dir", config->node_dir));
         return false;
     }
-    if ((config->storage != MS_STORAGE_MEMORY && create(config, corrupt, &err) != MS_OK) ||
-        quarantine_store(config, &next, &err) != MS_OK) {
+    if (quarantine_store(config, &next, &err) != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "cannot begin the repair of the corrupt state", &err);
         return false;
     }
     *quarantine = next;
     ms_log_err(MS_LOG_ERROR,
-               "this member's state is corrupt; it stops serving and will be rebuilt from the "
-               "leader's snapshot",
+               "this member's state is corrupt; it stops serving and will be rebuilt from its "
+               "log or the leader's snapshot",
                cause);
     return true;
 }

@@ -6,7 +6,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -65,7 +67,7 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
         loaded.is_active = true;
         len_bytes = ms_file_read_at(fd, bytes, sizeof(bytes), 0);
     }
-    if ((fd < 0 && errno != ENOENT) || len_bytes < 0) {
+    if (fd < 0 && errno != ENOENT) {
         rc = DISK_IO_ERROR(err, "cannot read %s/" NODE_FILE_QUARANTINE, config->node_dir);
     } else if (len_bytes == FILE_BYTES &&
                ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
@@ -252,6 +254,22 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
     }
     ms_file_close(dir_fd);
     return rc;
+}
+
+int quarantine_keep_database(const struct ms_config *config, const char *path, struct ms_err *err)
+{
+    char to[sizeof(NODE_DIR_DIVERGED) + NAME_MAX + 1];
+    int dir_fd = -1;
+    int rc = quarantine_discard_kept(config, err);
+
+    if (rc == MS_OK) {
+        rc = open_node_dir(config, &dir_fd, err);
+    }
+    (void)snprintf(to, sizeof(to), NODE_DIR_DIVERGED "%s", strrchr(path, '/'));
+    if (rc == MS_OK && renameat(AT_FDCWD, path, dir_fd, to) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot move %s to %s", path, to);
+    }
+    return sync_and_close(config, dir_fd, rc, err);
 }
 
 static int remove_states(int dir_fd, struct ms_err *err)

@@ -49,9 +49,9 @@ struct quarantine {
 };
 
 /*
- * Reads the quarantine file from the node's directory. If the file is corrupt, the member is
+ * Reads the quarantine file from the node's directory. If the file is damaged, the member is
  * treated as quarantined and the repair starts from the beginning. Returns MS_EIO if the file
- * exists but cannot be read.
+ * exists but cannot be opened.
  */
 int quarantine_load(const struct ms_config *config, struct quarantine *out, struct ms_err *err);
 
@@ -100,6 +100,12 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
  */
 int quarantine_keep_file(const struct ms_config *config, const struct snapshot_file *file,
                          struct ms_err *err);
+
+/*
+ * Moves the directory `path`, which holds a closed and damaged database, into NODE_DIR_DIVERGED, in
+ * place of any earlier copy. Returns MS_ENOSPC or MS_EIO on failure.
+ */
+int quarantine_keep_database(const struct ms_config *config, const char *path, struct ms_err *err);
 
 /*
  * Saves a diverged state for the operator, by moving the databases of a closed on-disk engine to

@@ -1,5 +1,5 @@
 /*
- * Opens the newest complete database in the RocksDB state directory, and creates new databases.
+ * Opens the newest database in the RocksDB state directory, and creates new databases.
  */
 #include "storaged/rocks/state_dir.h"
 
@@ -41,35 +41,35 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
                                          const char **invalid_reason, struct ms_err *err)
 {
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
+    raft_index applied = base->min_applied;
+    uint64_t newest = 0;
+    int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
 
     *out = NULL;
     *invalid_reason = "no previous state exists";
-    for (;;) {
-        struct engine *engine = NULL;
-        struct ms_err cause = {0};
-        uint64_t newest = 0;
-        int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
-
-        if (rc != MS_OK || newest == 0) {
-            return rc;
-        }
-        state_dir_use(base, newest);
-        options.directory = base->in_use.path;
-        rc = rocks_engine_open(&options, &engine, &cause);
-        if (rc == MS_OK) {
-            *out = engine;
-            *invalid_reason = NULL;
-            return MS_OK;
-        }
-        if (rc != MS_ENOENT) {
-            return ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
-        }
-        *invalid_reason = "the previous state is incomplete";
-        rc = state_dir_remove(base, newest, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+    if (rc != MS_OK || newest == 0) {
+        return rc;
     }
+    state_dir_use(base, newest);
+    options.directory = base->in_use.path;
+    /*
+     * A damaged MANIFEST can look like an intact one from before the last flushes. Opening the
+     * database for writing would delete the files of those flushes, so first find out whether the
+     * log can replace them.
+     */
+    if (base->min_applied > 0 && options.overlay_dir == NULL) {
+        rc = rocks_engine_peek(&options, &applied, err);
+    }
+    if (rc == MS_OK && applied < base->min_applied) {
+        *invalid_reason = "the state is older than the log's last snapshot";
+        return MS_OK;
+    }
+    if (rc == MS_OK) {
+        rc = rocks_engine_open(&options, out, err);
+    }
+    base->is_incomplete = rc == MS_ENOENT;
+    *invalid_reason = base->is_incomplete ? "the previous state is incomplete" : NULL;
+    return base->is_incomplete ? MS_OK : rc;
 }
 
 static const struct state_dir_ops rocks_state_dir_ops = {

@@ -3,9 +3,9 @@
  *
  *   DIRECTORY/epoch-N/   one database
  *
- * Each database durably records whether it is complete, and the newest complete database is the
- * current state. No separate pointer file is needed. Any newer database is left over from an
- * interrupted build, and any older database is obsolete.
+ * The newest database is the current state, so no separate pointer file is needed. A new database
+ * is started only once the previous one has become useless. Each database durably records whether
+ * it is complete, and an incomplete one is rebuilt.
  */
 #ifndef METASTORE_STORAGED_ROCKS_STATE_DIR_H
 #define METASTORE_STORAGED_ROCKS_STATE_DIR_H

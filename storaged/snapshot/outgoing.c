@@ -43,6 +43,7 @@ struct session {
 struct snapshot_outgoing {
     struct snapshot_files *files; /* borrowed */
     struct snapshot_reverify *reverify;
+    struct snapshot_file scrubbed; /* See snapshot_outgoing_scrub(). Its index is 0 if none. */
     /*
      * True if a corrupt snapshot was found and a new snapshot should be created. See
      * snapshot_outgoing_needs_replacement().
@@ -166,6 +167,16 @@ void snapshot_outgoing_collect(struct snapshot_outgoing *out)
 
     if (snapshot_reverify_found_corrupt(out->reverify, &corrupt, &why)) {
         quarantine_snapshot(out, &corrupt, &why);
+    }
+    /* A backup may be requested much later, so it must not rely on the result of a scrub. */
+    (void)snapshot_reverify_take_valid(out->reverify, &out->scrubbed);
+    out->scrubbed = (struct snapshot_file){0};
+}
+
+void snapshot_outgoing_scrub(struct snapshot_outgoing *out)
+{
+    if (snapshot_files_get(out->files, 0, &out->scrubbed) == MS_OK) {
+        (void)snapshot_outgoing_ensure_verified(out, &out->scrubbed);
     }
 }
 

@@ -42,8 +42,9 @@ static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
 static const char *const on_rocksdb[] = {"--state-check-interval", "100", "--storage", "rocksdb",
                                          NULL};
 static const char *const passive[] = {"--state-check-interval", "0", NULL};
-static const char *const passive_rocksdb[] = {"--state-check-interval", "0", "--storage", "rocksdb",
-                                              NULL};
+static const char *const passive_rocksdb[] = {
+    "--state-check-interval",      "0", "--storage", "rocksdb", "--snapshot-count", "100",
+    "--snapshot-catch-up-entries", "0", NULL};
 static char value[VALUE_BYTES + 1];
 static const char *marker = MARKER;
 static struct http_response response;
@@ -500,6 +501,13 @@ static void start_with_corrupt_sst(size_t at)
     cluster_spawn(&cluster, at);
 }
 
+/* Makes a member compact its log, so that it cannot rebuild its state from the log alone. */
+static void compact_log(size_t at)
+{
+    WAIT_FOR(request(at, "PUT", "/filler", "x") / 100 == 2 &&
+             admin_status_number(node_at(at), "first_index") > 1);
+}
+
 static void assert_corruption_repaired(size_t at)
 {
     char path[FILES_PATH_BYTES];
@@ -526,8 +534,11 @@ static size_t restarts(size_t at)
 
 Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
 {
+    char path[FILES_PATH_BYTES];
+
     skip_without_rocksdb();
     begin_idle(NODES, passive_rocksdb);
+    compact_log(0);
     node_stop(node_at(0));
     start_with_corrupt_sst(0);
     assert_corruption_repaired(0);
@@ -541,6 +552,8 @@ Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
     put_value();
     cluster_kill(&cluster, 0, false);
     cr_assert_eq(truncate(node_at(0)->log_path, 0), 0);
+    files_path(path, sizeof(path), "%s/snap", node_at(0)->node_dir);
+    cr_assert(files_remove_tree(path), "the leader's snapshot would allow a local rebuild");
     start_with_corrupt_sst(0);
     assert_corruption_repaired(0);
     cr_assert_eq(restarts(0), 1, "the startup must find the corruption without a restart");
@@ -554,6 +567,7 @@ Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
     skip_without_rocksdb();
     at = next_of(cluster_begin(passive_rocksdb));
     WAIT_FOR(admin_status_number(node_at(at), "cluster_version") >= 2);
+    compact_log(at);
     put_value();
     node_stop(node_at(at));
     start_with_corrupt_sst(at);

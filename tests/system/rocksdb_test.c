@@ -138,6 +138,8 @@ Test(rocksdb, data_of_another_backend_is_rejected)
     cr_assert(node_log_has(&node, "was created with --storage rocksdb, not memory"));
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = wal}), 1);
     cr_assert(node_log_has(&node, "was created with --raft-log rocksdb, not wal"));
+    files_path(path, sizeof(path), "%s/identity.copy", node.node_dir);
+    cr_assert_eq(unlink(path), 0);
     files_path(path, sizeof(path), "%s/identity", node.node_dir);
     identity = files_read(path, &identity_bytes);
     cr_assert_eq(unlink(path), 0);
@@ -198,12 +200,11 @@ Test(rocksdb, a_crash_of_storaged_costs_no_rebuild)
     node_finish(&node);
 }
 
-Test(rocksdb, a_corrupt_state_is_rejected_and_named)
+Test(rocksdb, a_corrupt_state_is_kept_and_rebuilt_from_a_complete_log)
 {
     char names[NAMES_MAX][256];
     char state[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];
-    const char *arguments[] = {"--rocksdb", NULL};
     size_t count;
 
     node_start(&node, "--rocksdb", NULL);
@@ -217,15 +218,10 @@ Test(rocksdb, a_corrupt_state_is_rejected_and_named)
             cr_assert_eq(truncate(path, 10), 0);
         }
     }
-    cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = arguments}), 1);
-    cr_assert(node_log_has(&node, state), "the message names the directory");
-    /*
-     * Once the corrupt state directory is moved away, the node rebuilds its state from the complete
-     * log.
-     */
-    files_path(path, sizeof(path), "%s/moved", node.dir);
-    cr_assert_eq(rename(state, path), 0);
     node_start(&node, "--rocksdb", NULL);
+    cr_assert(node_log_has(&node, state), "the message names the directory");
+    files_path(path, sizeof(path), "%s/diverged-state%s", node.node_dir, strrchr(state, '/'));
+    cr_assert(files_exist(path));
     reconnect();
     assert_numbers(0, 10);
     node_finish(&node);

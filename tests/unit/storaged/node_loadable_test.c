@@ -93,6 +93,17 @@ static void wait_for_event(void)
     cr_assert_eq(poll(&ready, 1, 60000), 1);
 }
 
+static void wait_for_log_compaction(void)
+{
+    struct log_state log;
+
+    for (log_store_state(f.node->parts.store, &log); log.first_index == 1;
+         log_store_state(f.node->parts.store, &log)) {
+        wait_for_event();
+        fixture_run_until_idle(&f);
+    }
+}
+
 /* Requests a backup, and returns the node's status once the request has ended. */
 static int back_up(bool with_log)
 {
@@ -127,8 +138,8 @@ Test(node_loadable, corrupt_state_is_replaced_instead_of_published)
         cr_assert_eq(snapshot_files_get(f.node->parts.files, 0, &file), MS_ENOENT);
         cr_assert_eq(store_node_exit(f.node), MS_EXIT_INTERNAL);
         fixture_restart(&f, MS_END_CRASHED);
-        cr_assert_eq(f.node->parts.quarantine.has_placeholder, FIXTURE_ON_DISK);
-        cr_assert_eq(key_count(), FIXTURE_ON_DISK ? 0 : KEYS);
+        cr_assert_not(f.node->parts.quarantine.is_active, "the log is complete");
+        cr_assert_eq(key_count(), KEYS);
         fixture_fini(&f);
     }
 }
@@ -138,6 +149,10 @@ Test(node_loadable, corrupt_state_is_replaced_instead_of_published)
 Test(node_loadable, sole_voter_keeps_running_after_a_failed_backup)
 {
     start(1);
+    log_thread_snapshot_done(f.node->log, &(struct log_thread_snapshot_done){.snapshot_index = 1,
+                                                                             .snapshot_term = 1,
+                                                                             .compact_index = 1});
+    wait_for_log_compaction();
     corrupt_state(FLAW_LEASE);
     cr_assert_eq(back_up(false), MS_OK);
     cr_assert_eq(f.failed, 1);
@@ -180,16 +195,11 @@ static void write_corrupt_snapshot(enum flaw flaw)
 {
     struct engine *engine = f.node->parts.engine;
     struct engine_snapshot *snapshot;
-    struct log_state log;
     uint64_t content_bytes;
     int fd;
 
     cr_assert_eq(back_up(false), MS_OK);
-    for (log_store_state(f.node->parts.store, &log); log.first_index == 1;
-         log_store_state(f.node->parts.store, &log)) {
-        wait_for_event();
-        fixture_run_until_idle(&f);
-    }
+    wait_for_log_compaction();
     corrupt_state(flaw);
     fd = open(snapshot_path(NODE_DIR_SNAPSHOTS), O_WRONLY | O_TRUNC | O_CLOEXEC);
     cr_assert_eq(engine_snapshot_begin(engine, &snapshot, NULL), MS_OK);

@@ -140,7 +140,7 @@ Test(rebuild, continues_from_the_newest_snapshot)
     start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 220);
     cr_assert_eq(site.result.entries, 70);
-    cr_assert_eq(site.result.skipped.status, MS_OK);
+    cr_assert_eq(site.result.damage.status, MS_OK);
     expect_state(&site, 290);
     site_fini(&site);
 }
@@ -193,17 +193,19 @@ Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
     log_extend(&site, 300, 300);
     flip_byte(&site, &second, 1000);
 
-    site.log->log.first_index = 100;
-    start(&site, MS_END_CRASHED);
-    cr_assert_eq(site.result.snapshot_index, 120);
-    cr_assert_eq(site.result.skipped.status, MS_ECORRUPT);
-    expect_state(&site, 300);
-    stop(&site);
-
     site.log->log.first_index = 122; /* leaves a gap of one entry after the first snapshot */
     cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "00000000000000000220"), "%s", cause.text);
     cr_assert_not_null(strstr(cause.text, "at byte"), "%s", cause.text);
+    cr_assert(site.result.is_lost);
+    stop(&site);
+
+    site.log->log.first_index = 100;
+    start(&site, MS_END_CRASHED);
+    cr_assert_eq(site.result.snapshot_index, 120);
+    cr_assert_eq(site.result.damage.status, MS_ECORRUPT);
+    cr_assert_eq(snapshot_files_get(site.files, 1, &second), MS_ENOENT, "it is set aside");
+    expect_state(&site, 300);
     stop(&site);
 
     flip_byte(&site, &first, 1000);

@@ -123,7 +123,8 @@ static void make_state_and_begin_another(const char *dir)
     MUST(engine_install_begin(other, &sink, err));
 }
 
-Test(rocks_state_dir, an_incomplete_state_is_ignored)
+/* A second state is built only when the first one has become useless. */
+Test(rocks_state_dir, an_incomplete_state_is_freed_before_a_new_one_is_built)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;
@@ -135,9 +136,10 @@ Test(rocks_state_dir, an_incomplete_state_is_ignored)
     cr_assert_eq(count_states(dir), 2);
     state_dir = open_state_dir(dir);
     MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
-    cr_assert_not_null(engine);
-    cr_assert(has(engine, "old"));
-    cr_assert_eq(count_states(dir), 1);
+    cr_assert_null(engine);
+    cr_assert_eq(count_states(dir), 2);
+    MUST(state_dir_reset(state_dir, &engine, err));
+    cr_assert_eq(count_states(dir), 2);
     engine_close(engine);
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
@@ -152,7 +154,7 @@ static void make_state_without_a_flush(const char *dir)
     put(engine, "k");
 }
 
-Test(rocks_state_dir, a_state_that_was_never_flushed_is_discarded)
+Test(rocks_state_dir, a_state_that_was_never_flushed_is_not_used)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;
@@ -165,7 +167,7 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_discarded)
     MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_null(engine);
     cr_assert_str_eq(invalid_reason, "the previous state is incomplete");
-    cr_assert_eq(count_states(dir), 0);
+    cr_assert_eq(count_states(dir), 1, "a damaged state can look the same");
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
