@@ -306,6 +306,8 @@ def build(jobs):
         targets.insert(0, "all")
     if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients") for job in jobs):
         targets.append("etcd")
+    if any(job.name.endswith("/damage") for job in jobs):
+        targets.append(f"{BUILD}/tests/ctl/unreadable.so")
     if any(job.name.endswith("/upgrade") for job in jobs):
         targets.append(f"{BUILD}/metastore-v1")
     quiet = [] if os.environ.get("V") else ["--silent"]

@@ -1,0 +1,183 @@
+"""The dimensions of the damage matrix: kinds of files, regions in them, and ways to damage them."""
+import collections
+import dataclasses
+import itertools
+import os
+import random
+import re
+import shutil
+
+BACKENDS = ("memory+wal", "rocksdb+wal", "memory+rocksdb", "rocksdb+rocksdb")  # engine+log store
+STOPS = ("clean", "killed")
+PLACEMENTS = ("single", "follower", "leader", "holder", "all")
+REGIONS = ("header", "middle", "last", "trailer")
+SECTOR = 512
+BAD_SECTOR = b"\xba\xd5\xec\x70\x12!EIO"  # see unreadable.c
+LAST_VALUE = "the-last-acknowledged-value"
+
+
+@dataclasses.dataclass(frozen=True)
+class Kind:
+    """A kind of file or directory. `pattern` matches paths below the directory of one machine."""
+    name: str
+    pattern: str
+    backend: str = ""  # a regular expression for the backends that have such files
+    holds: str = ""  # "log" or "state" if the data cannot be served without it
+    stops: tuple = STOPS
+    placements: tuple = PLACEMENTS
+    is_directory: bool = False
+    is_small: bool = False  # not made of records, so that one or two regions are enough
+
+
+def rocksdb_kinds(name, directory, backend, holds):
+    return [
+        Kind(f"{name}-dir", directory, backend, holds, is_directory=True),
+        Kind(f"{name}-log", directory + r"/\d+\.log", backend, holds if holds == "log" else "", is_small=holds != "log"),
+        Kind(f"{name}-sst", directory + r"/\d+\.sst", backend, holds),
+        Kind(f"{name}-manifest", directory + r"/MANIFEST-\d+", backend, holds),
+        Kind(f"{name}-current", directory + "/CURRENT", backend, holds, is_small=True),
+        Kind(f"{name}-options", directory + r"/OPTIONS-\d+", backend, is_small=True),
+        Kind(f"{name}-other", directory + r"/(IDENTITY|LOCK|LOG(\.old\.\d+)?)", backend, is_small=True),
+    ]
+
+
+MEMORY, ROCKSDB, WAL, ROCKSDB_LOG = "^memory", "^rocksdb", "wal$", "rocksdb$"
+REPAIRING = ("repairing",)  # a follower that was stopped while it waited for the leader's snapshot
+KINDS = [
+    Kind("wal-dir", "data/wal", WAL, "log", is_directory=True),
+    *(Kind(f"wal-{which}", r"data/wal/\d+\.wal", WAL, "log") for which in ("earlier", "last")),
+    Kind("wal-spare", r"data/wal/.+", WAL, is_small=True),
+    *rocksdb_kinds("rocks-log", "data/raft-rocksdb", ROCKSDB_LOG, "log"),
+    Kind("log-mark", "data/log-mark"),
+    Kind("states-dir", "data/state-rocksdb", ROCKSDB, "state", is_directory=True),
+    *rocksdb_kinds("state", r"data/state-rocksdb/epoch-\d+", ROCKSDB, "state"),
+    Kind("snapshot-dir", "data/snap", MEMORY, "state", is_directory=True),
+    Kind("snapshot", r"data/snap/[-\d]+\.snap", MEMORY, "state"),
+    Kind("checkpoint", "data/memory-checkpoint", MEMORY, stops=("clean",)),
+    Kind("memory-dir", "memory/[^/]+", MEMORY, stops=("killed",), is_directory=True),
+    Kind("memory-file", r"memory/[^/]+/epoch-\d+/data\.mdb", MEMORY, stops=("killed",)),
+    Kind("memory-other", "memory/.+", MEMORY, stops=("killed",), is_small=True),
+    Kind("identity", "data/identity"),
+    Kind("identity-copy", r"data/identity\.copy", is_small=True),
+    Kind("members", "data/members"),
+    Kind("members-copy", r"data/members\.copy", is_small=True),
+    Kind("summary", "data/state-summary", is_small=True),
+    Kind("events", "data/events"),
+    Kind("lock", "data/lock", is_small=True),
+    Kind("quarantine", "data/quarantine", placements=REPAIRING, is_small=True),
+    Kind("placeholder-dir", "data/placeholder-state", ROCKSDB, placements=REPAIRING, is_directory=True),
+    Kind("placeholder", "data/placeholder-state/.+", ROCKSDB, placements=REPAIRING, is_small=True),
+    # No startup reads the contents of these.
+    Kind("unread", r"data/(admin\.sock|state-copied|(diverged-state|damaged-log)/.+|.+/damaged-MANIFEST)", placements=()),
+]
+
+
+def used_bytes(path):
+    """Returns the contents of a file without the zeros that fill a preallocated file."""
+    with open(path, "rb") as file:
+        return file.read().rstrip(b"\0")
+
+
+def discover(machine):
+    """Returns the relative paths below a machine's directory by the name of their kind, in sorted order."""
+    found = collections.defaultdict(list)
+    for parent, directories, files in os.walk(machine):
+        for name in sorted(directories + files):
+            path = os.path.relpath(os.path.join(parent, name), machine)
+            kind = next((kind for kind in KINDS
+                         if kind.is_directory == (name in directories) and re.fullmatch(kind.pattern, path)), None)
+            assert kind or name in directories, f"{path} is a new kind of file; add it to KINDS in {__file__}"
+            if kind:
+                found[kind.name].append(path)
+    segments = found.pop("wal-earlier", [])
+    written = [path for path in segments if len(used_bytes(f"{machine}/{path}")) > SECTOR]
+    found["wal-earlier"], found["wal-last"] = written[:-1], written[-1:]
+    found["wal-spare"] += [path for path in segments if path not in written]
+    return found
+
+
+@dataclasses.dataclass(frozen=True)
+class Cell:
+    """One case of the matrix."""
+    backend: str
+    stop: str
+    placement: str
+    kind: Kind
+    damage: str
+    region: str  # for an older copy, "run" if it is from an earlier run, or "write" if it lacks only the last writes
+
+    def __str__(self):
+        return f"{self.backend}/{self.stop}/{self.placement}/{self.kind.name}/{self.damage}-{self.region}"
+
+
+def damages(kind, placement):
+    """Returns the pairs of damage and region that apply."""
+    if placement == "all":
+        return [("delete", "whole")] + [(damage, "spread") for damage in ("flip", "zero", "eio") if not kind.is_directory]
+    whole = [("delete", "whole"), ("older", "run")] + ([("older", "write")] if kind.holds == "log" else [])
+    if kind.is_directory:
+        return whole + [("empty", "whole")]
+    if kind.is_small:
+        return whole + [("flip", "middle"), ("zero", "header"), ("truncate", "middle"), ("eio", "header")]
+    return whole + list(itertools.product(("flip", "zero", "truncate", "eio"), REGIONS))
+
+
+def cells(seed=None):
+    """Returns the matrix.
+
+    With a seed, each combination of kind, damage, region and placement runs on only one of the backends that have
+    the kind. The stop is chosen too, unless the kind holds the data.
+    """
+    choose = random.Random(seed).choice
+    for kind in KINDS:
+        backends = [backend for backend in BACKENDS if re.search(kind.backend, backend)
+                    and (os.environ.get("ROCKSDB") != "0" or "rocksdb" not in backend)]
+        for placement in kind.placements if backends else ():
+            for damage, region in damages(kind, placement):
+                for stop in kind.stops if seed is None or kind.holds else [choose(kind.stops)]:
+                    for backend in backends if seed is None else [choose(backends)]:
+                        yield Cell(backend, stop, placement, kind, damage, region)
+
+
+def find_offset(data, region, position, rng):
+    """Returns an offset in a region, where possible at a byte that is not padding. `position` is 0, 1 or 2."""
+    if region == "last" and LAST_VALUE.encode() in data:
+        return data.rindex(LAST_VALUE.encode())
+    start = {"header": rng.randrange(16), "middle": int(len(data) * rng.uniform(0.4, 0.6)),
+             "last": len(data) - rng.randrange(8, 32), "trailer": len(data) - rng.randrange(1, 4),
+             "spread": len(data) * (position + 1) // 4}[region]
+    nonzero = re.compile(b"[^\0]").search(data, max(0, start))
+    return nonzero.start() if nonzero else 0
+
+
+def remove(path):
+    shutil.rmtree(path) if os.path.isdir(path) else os.remove(path)
+
+
+def copy(source, target):
+    (shutil.copytree if os.path.isdir(source) else shutil.copy)(source, target)
+
+
+def inflict(cell, path, older, position, rng):
+    """Damages the file or directory at `path`. `older` is an older copy of it. Returns a description."""
+    if cell.damage in ("delete", "older", "empty"):
+        remove(path)
+        if cell.damage == "empty":
+            os.mkdir(path, 0o700)
+        elif cell.damage == "older" and older:
+            copy(older, path)
+        return path
+    data, size = used_bytes(path), os.path.getsize(path)
+    offset = find_offset(data, cell.region, position, rng)
+    sector = offset - offset % SECTOR
+    length = min(SECTOR, size - sector) or SECTOR
+    with open(path, "r+b") as file:
+        if cell.damage == "truncate":
+            file.truncate(0 if cell.region == "header" else offset)
+        elif cell.damage == "flip":
+            file.seek(offset)
+            file.write(bytes([(data[offset] if data else 0) ^ 1 << rng.randrange(8)]))
+        else:
+            file.seek(sector)
+            file.write(((b"\0" if cell.damage == "zero" else BAD_SECTOR) * SECTOR)[:length])
+    return f"{path} at byte {offset} of {size}"

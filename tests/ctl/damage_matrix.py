@@ -1,0 +1,350 @@
+"""The damage matrix: damages the files of stopped nodes, starts the nodes, and classifies what they do.
+
+Usage: damage_matrix.py [PATTERN]
+
+Without a pattern, MS_SEED chooses the backend of each case. A pattern is a regular expression that selects from the
+names of all cases, such as memory+wal/killed/leader/snapshot/flip-middle. A "+" in it stands for itself.
+"""
+import collections
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import random
+import re
+import socket
+import sys
+import time
+
+import damage
+from fixture import CTL, NODE, TIMEOUT_S, Case, b64, free_ports, until
+
+SEED = int(os.environ.get("MS_SEED") or random.SystemRandom().getrandbits(32))
+PRELOAD = os.path.join(os.path.dirname(NODE), "tests/ctl/unreadable.so")
+ELECTION_TIMEOUT_S = 0.2
+OUTCOMES = HARMLESS, REPAIRED, REFUSED, WRONG, FAILED = "harmless", "repaired", "refused", "silently wrong", "failed"
+DAMAGE = re.compile("damag|corrupt|diverge", re.I)
+REMEDY = re.compile("restore|replace (this|the) member|remove the member", re.I)
+EVERYTHING = {"key": b64("\0"), "range_end": b64("\0")}
+
+
+class Verdict(Exception):
+    """Ends a case with an outcome and its explanation."""
+
+
+class Machine:
+    """One member's directories and ports, and its process while it runs."""
+
+    def __init__(self, root, name, port, peer_port):
+        self.name, self.dir, self.port, self.peer = name, f"{root}/{name}", port, f"http://127.0.0.1:{peer_port}"
+        self.process = None
+
+    def request(self, path, body=None):
+        """Returns the status and the text of the response. The status is 0 if there is no response."""
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)) as connection:
+            try:
+                connection.request("GET" if body is None else "POST", path, body and json.dumps(body))
+                response = connection.getresponse()
+                return response.status, response.read().decode()
+            except (OSError, http.client.HTTPException) as error:
+                return 0, str(error)
+
+    def call(self, path, **fields):
+        status, text = self.request("/v3/" + path, fields)
+        return json.loads(text) if status == 200 else None
+
+    def is_ready(self):
+        return self.request("/readyz")[0] == 200
+
+    def has_exited(self):
+        return self.process.poll() is not None
+
+    def complaints(self):
+        log = os.pread(self.process.log.fileno(), 1 << 20, 0).decode(errors="replace")
+        return "\n".join(line for line in log.splitlines() if not re.match(r"\S+ (info|debug) ", line))
+
+
+class Cluster(Case):
+    """Runs machines. Leaving the `with` block kills them."""
+
+    def __init__(self, backend, machines):
+        super().__init__()
+        self.backend, self.machines = backend, machines
+
+    def __enter__(self):
+        self.setUp()
+        return self
+
+    def __exit__(self, *_):
+        self.doCleanups()
+
+    def start(self, machines, *options, **env):
+        engine, log = self.backend.split("+")
+        for machine in machines:
+            os.makedirs(f"{machine.dir}/memory", exist_ok=True)
+            machine.process = self.spawn(
+                NODE, f"--name={machine.name}", f"--port={machine.port}", f"--data-dir={machine.dir}/data",
+                "--initial-cluster=" + ",".join(f"{each.name}={each.peer}" for each in self.machines),
+                f"--memory-dir={machine.dir}/memory", "--memory-limit=64M", f"--storage={engine}", f"--raft-log={log}",
+                "--max-request-bytes=64K", "--heartbeat-interval=40", f"--election-timeout={ELECTION_TIMEOUT_S * 1000:.0f}",
+                "--request-timeout=1s", "--snapshot-catch-up-entries=0", *options, **env)
+            self.addCleanup(self.kill, machine.process)
+
+    def stop(self, machines, how):
+        for machine in machines:
+            machine.process.terminate() if how == "clean" else machine.process.kill()
+        for machine in machines:
+            self.assertEqual(machine.process.status(), 0 if how == "clean" else -9)
+            self.kill(machine.process)
+
+    def status(self, machine):
+        return self.json("-S", f"{machine.dir}/data/admin.sock", "status")[0]["node"]
+
+    def copy(self, source, target):
+        self.execute("sh", "-c", 'rm -rf "$1" && cp -a --sparse=always "$0" "$1"', source, target)
+
+
+class Scenario(Cluster):
+    """Builds the directories of a stopped cluster once, and runs each of its cases on a copy of them."""
+
+    def __init__(self, backend, stop, layout):
+        super().__init__(backend, [])
+        self.how_stopped, self.layout = stop, layout
+        self.keys, self.revision = {}, 0  # the acknowledged writes
+
+    def put(self, machine, key, value):
+        def is_acknowledged():
+            response = machine.call("kv/put", key=b64(key), value=b64(value))
+            self.revision = int(response["header"]["revision"]) if response else self.revision
+            return response
+        until(is_acknowledged)
+        self.keys[b64(key)] = (b64(value), self.revision)
+
+    def write(self, prefix, count):
+        """Writes through the leader, which it returns. Every tenth value is one that RocksDB stores separately."""
+        def find_leader():
+            return next((each for each in self.machines if self.status(each)["state"] == "leader"), None)
+
+        leaders = []
+        until(lambda: all(each.is_ready() for each in self.machines) and (leaders.append(find_leader()) or leaders[-1]))
+        for number in range(count):
+            self.put(leaders[-1], f"{prefix}/{number % 50}", f"{prefix}-{number}-" * (1 if number % 10 else 200))
+        until(lambda: all(each.call("kv/range", key=b64("a")) for each in self.machines))
+        return leaders[-1]
+
+    def build(self):
+        """Leaves a compacted log, a state or snapshot for the compacted entries, and later entries in several files."""
+        size = 1 if self.layout == "single" else 3
+        self.live, ports = f"{self.dir}/live", free_ports(2 * size)
+        for port in ports:  # keeps other tests from reserving the ports between two cases
+            holder = self.enterContext(socket.socket())
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            holder.bind(("127.0.0.1", port))
+        self.machines = [Machine(self.live, "abc"[i], ports[i], ports[size + i]) for i in range(size)]
+        for run in ("first", "second"):
+            self.start(self.machines, "--snapshot-count=20")
+            self.write(run, 60)
+            if run == "second":
+                while any(self.status(each)["first_index"] <= passed for each in self.machines):
+                    self.write(run, 20)
+            until(lambda: all(self.status(each)["cluster_version"] >= 2 for each in self.machines))
+            passed = self.revision + 40  # the log also has entries that are not writes
+            self.stop(self.machines, "clean")
+            if run == "first":
+                self.copy(self.live, f"{self.dir}/run")
+        self.start(self.machines)
+        self.leader = self.write("third", 1100 if self.backend.endswith("wal") else 200)  # fills a segment
+        self.follower, self.behind = [each for each in self.machines if each is not self.leader] or (None, None)
+        self.copy(self.live, f"{self.dir}/write")
+        running = list(self.machines)
+        if self.layout == "holder":
+            running.remove(self.behind)
+            self.stop([self.behind], "killed")
+        self.put(self.leader, "last", damage.LAST_VALUE)
+        until(lambda: all(each.call("kv/range", key=b64("a")) for each in running))
+        self.stop(running, self.how_stopped)
+        if self.layout == "repairing":
+            self.interrupt_repair(self.follower)
+        self.copy(self.live, f"{self.dir}/intact")
+        self.files = {(age, each): damage.discover(f"{self.dir}/{age}/{each.name}")
+                      for age in ("run", "write", "intact") for each in self.machines}
+
+    def interrupt_repair(self, machine):
+        for name in ("snap", "state-rocksdb", "memory-checkpoint"):
+            self.execute("rm", "-rf", f"{machine.dir}/data/{name}")
+        self.start([machine])
+        until(lambda: DAMAGE.search(machine.request("/readyz")[1]))
+        self.stop([machine], self.how_stopped)
+
+
+class Trial(Cluster):
+    """Runs one case."""
+
+    def __init__(self, scenario, cell):
+        super().__init__(scenario.backend, scenario.machines)
+        self.scenario, self.cell, self.rng = scenario, cell, random.Random(f"{SEED}/{cell}")
+        self.victims = {"single": self.machines, "all": self.machines,
+                        "leader": [scenario.leader]}.get(cell.placement, [scenario.follower])
+        self.paths, self.notes = {}, []
+        self.preload = {"LD_PRELOAD": PRELOAD, "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "")
+                        + ":verify_asan_link_order=0"} if cell.damage == "eio" else {}
+
+    def inflict(self):
+        scenario, cell = self.scenario, self.cell
+        for position, victim in enumerate(self.victims):
+            paths = scenario.files["intact", victim][cell.kind.name]
+            self.assertTrue(paths, "the scenario has no such file")
+            path = self.paths[victim] = self.rng.choice(paths)
+            older = None
+            if cell.damage == "older":  # A file of the same kind stands in for one that did not exist yet.
+                known = scenario.files[cell.region, victim][cell.kind.name]
+                candidates = (f"{scenario.dir}/{cell.region}/{victim.name}/{each}" for each in [path, *known])
+                older = next(filter(os.path.exists, candidates), None)
+            self.notes.append(damage.inflict(cell, f"{victim.dir}/{path}", older, position, self.rng))
+
+    def check_says_valid(self, victim):
+        check = self.spawn(CTL, "check", f"{victim.dir}/data", **self.preload)
+        check.stdout.read()
+        self.assertIn(check.status(), (0, 1))
+        return check.status() == 0
+
+    def serves(self, machine):
+        """Returns true if a linearizable read succeeds. It must then return exactly the acknowledged writes."""
+        response = machine.is_ready() and machine.call("kv/range", **EVERYTHING)
+        if not response:
+            return False
+        found = {kv["key"]: (kv.get("value"), int(kv["mod_revision"])) for kv in response.get("kvs", [])}
+        found.pop(b64("new"), None)
+        if found != self.scenario.keys:
+            wrong = sorted({key for key, _ in found.items() ^ self.scenario.keys.items()})
+            raise Verdict(WRONG, f"{machine.name} serves {len(wrong)} wrong or missing keys")
+        return True
+
+    def accepts_writes(self, machine):
+        response = machine.call("kv/put", key=b64("new"))
+        if response and int(response["header"]["revision"]) <= self.scenario.revision:
+            raise Verdict(WRONG, f"{machine.name} reuses revision {response['header']['revision']}")
+        return response
+
+    def passed_state_check(self, machine):
+        """A state check covers what a read does not return, such as the history."""
+        return len(self.machines) == 1 or re.search(r"^metastore_state_checks_passed_total [1-9]",
+                                                    machine.request("/metrics")[1], re.M)
+
+    def recovers(self):
+        """Returns true once all members work, or false once the damaged ones have exited or given up."""
+        waiting, deadline, hopeful_at = list(self.machines), time.monotonic() + TIMEOUT_S, time.monotonic()
+        while waiting := [each for each in waiting
+                          if not (self.serves(each) and self.accepts_writes(each) and self.passed_state_check(each))]:
+            if any(each.has_exited() for each in self.machines):
+                return False
+            # Members that all wait for a repair do so until an operator acts, so there is no event to wait for.
+            if self.cell.placement != "all" or not all(DAMAGE.search(each.request("/readyz")[1]) for each in self.machines):
+                hopeful_at = time.monotonic()
+            if time.monotonic() > hopeful_at + 10 * ELECTION_TIMEOUT_S:
+                return False
+            if time.monotonic() > deadline:
+                raise Verdict(FAILED, f"{waiting[0].name} does not recover: {waiting[0].request('/readyz')[1].strip()}")
+            time.sleep(0.03)
+        return True
+
+    def start_without_the_intact_holder(self):
+        """Gives the two other members time to elect a leader that lacks the last write."""
+        others = [each for each in self.machines if each is not self.scenario.leader]
+        self.start(others, **self.preload)
+        until(lambda: all(each.has_exited() or each.request("/livez")[0] == 200 for each in others))
+        deadline = time.monotonic() + 8 * ELECTION_TIMEOUT_S
+        while time.monotonic() < deadline and not any(map(self.serves, others)):
+            time.sleep(0.03)
+        self.start([self.scenario.leader], **self.preload)
+
+    def judge_refusal(self):
+        if self.cell.placement not in ("single", "all"):
+            raise Verdict(FAILED, "damage to a minority needs an operator")
+        for victim in [each for each in self.victims if each.has_exited()]:
+            complaints, (directory, name) = victim.complaints(), os.path.split(self.paths[victim])
+            names_it = name in complaints or directory != "data" and directory.split("/")[1] in complaints
+            if victim.process.status() != 1 or not names_it or not REMEDY.search(complaints):
+                raise Verdict(FAILED, f"{victim.name} exits with {victim.process.status()}; expected 1, the file and a remedy")
+        if self.cell.placement == "single":  # The refusal must not have destroyed anything else.
+            (victim, path), = self.paths.items()
+            self.kill(victim.process)
+            self.copy(f"{self.scenario.dir}/intact/{victim.name}/{path}", f"{victim.dir}/{path}")
+            self.start([victim])
+            if not self.recovers():
+                raise Verdict(FAILED, "the node does not start after the damage is undone")
+
+    def classify(self):
+        self.copy(f"{self.scenario.dir}/intact", self.scenario.live)
+        self.inflict()
+        called_valid = [victim for victim in self.victims if self.check_says_valid(victim)]
+        if self.cell.placement == "holder":
+            self.start_without_the_intact_holder()
+        else:
+            self.start(self.machines, **self.preload)
+        has_recovered = self.recovers()
+        affected = [victim for victim in self.victims if victim.has_exited() or DAMAGE.search(victim.complaints())]
+        # In a cluster, only the other members can tell that a log is an older copy.
+        is_detectable = not (self.cell.damage == "older" and self.cell.kind.holds == "log" and len(self.machines) > 1)
+        if self.cell.kind.holds and is_detectable and set(affected) & set(called_valid):
+            raise Verdict(WRONG, "`check` calls the directory valid")
+        if not has_recovered:
+            self.judge_refusal()
+        return REFUSED if not has_recovered else REPAIRED if affected else HARMLESS
+
+    def outcome(self):
+        """Returns the outcome of the case, and prints the details of a bad one."""
+        try:
+            return self.classify()
+        except (Verdict, AssertionError) as error:
+            outcome, reason = error.args if isinstance(error, Verdict) else (FAILED, error)
+            logs = [line[:400] for each in self.victims for line in each.complaints().splitlines()[:8]]
+            print("\n    ".join([f"FAIL {self.cell}: {outcome}: {reason}", *self.notes, *logs]), flush=True)
+            return outcome
+
+
+def layout_of(cell):
+    return cell.backend, cell.stop, "three" if cell.placement in ("follower", "leader", "all") else cell.placement
+
+
+def run_scenario(cells):
+    outcomes = {}
+    with Scenario(*layout_of(cells[0])) as scenario:
+        scenario.build()
+        for cell in cells:
+            with Trial(scenario, cell) as trial:
+                outcomes[cell] = trial.outcome()
+    return outcomes
+
+
+def print_table(outcomes, title, row_of):
+    rows = collections.defaultdict(collections.Counter)
+    for cell, outcome in outcomes.items():
+        rows[row_of(cell)].update(["cases", outcome])
+    rows = sorted(rows.items()) + [("total", sum(rows.values(), collections.Counter()))]
+    columns = ("cases", *OUTCOMES)
+    print(f"\n{title:<20}", *(f"{column:>8}" for column in columns))
+    for name, counts in rows:
+        print(f"{name:<20}", *(f"{counts[column]:>{max(8, len(column))}}" for column in columns))
+
+
+def run(cells):
+    """Runs the cases and prints a summary. Returns the names of those with a bad outcome."""
+    print(f"damage matrix: {len(cells)} cases, MS_SEED={SEED}", flush=True)
+    groups, outcomes = collections.defaultdict(list), {}
+    for cell in cells:
+        groups[layout_of(cell)].append(cell)
+    # A case mostly waits for elections, so several scenarios run on each core.
+    with concurrent.futures.ThreadPoolExecutor(4 * len(os.sched_getaffinity(0))) as pool:
+        for done in pool.map(run_scenario, sorted(groups.values(), key=len, reverse=True)):
+            outcomes |= done
+    print_table(outcomes, "kind of file", lambda cell: cell.kind.name)
+    print_table(outcomes, "placement", lambda cell: cell.placement)
+    return [str(cell) for cell, outcome in outcomes.items() if outcome in (WRONG, FAILED)]
+
+
+if __name__ == "__main__":
+    pattern = "".join(sys.argv[1:]).replace("+", r"\+")
+    selected = [cell for cell in damage.cells(None if pattern else SEED) if re.search(pattern, str(cell))]
+    sys.exit(1 if run(selected) or not selected else 0)
