@@ -464,11 +464,12 @@ static bool get_confirmation(const struct member_reports *reports, struct ms_ins
     return has_leader;
 }
 
-/* Marks a reachable member that nothing vouches for, unless its own report gives a reason. */
-static void apply_confirmation(struct ms_member_health *health, bool is_doubted)
+/* Marks a reachable member that is left out or sends no reports, unless its own report gives a
+ * reason. */
+static void apply_confirmation(struct ms_member_health *health, bool is_left_out)
 {
     if (health->reachability == MS_REACHABLE &&
-        (health->has_report == 0 || (is_doubted && health->report.problems == 0))) {
+        (health->has_report == 0 || (is_left_out && health->report.problems == 0))) {
         health->reachability = MS_REACHABLE_UNCONFIRMED;
     }
 }
@@ -483,7 +484,7 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
                                          .report = own_report(reports)};
     uint64_t confirmed = 0;
     const bool has_confirmation = get_confirmation(reports, now, &confirmed);
-    const uint64_t doubted = has_confirmation ? ~confirmed : 0;
+    const uint64_t left_out = has_confirmation ? ~confirmed : 0;
 
     for (uint32_t i = 0; i < status->member_count; i++) {
         struct ms_status_member *member = &status->members[i];
@@ -491,10 +492,10 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
 
         if (observed != NULL) {
             member->health = health_of(reports, observed, now);
-            apply_confirmation(&member->health, (doubted & observed->voter_bit) != 0);
+            apply_confirmation(&member->health, (left_out & observed->voter_bit) != 0);
         } else if (member->id == reports->self) {
             member->health = own;
-            apply_confirmation(&member->health, (doubted & reports->own_voter_bit) != 0);
+            apply_confirmation(&member->health, (left_out & reports->own_voter_bit) != 0);
         }
     }
     status->lacks_confirmation = has_confirmation ? 0 : 1;

@@ -44,9 +44,21 @@ static void sample_gauges(struct raftd_node *node)
         problem_if(outage == MS_OUTAGE_LAGGING, MS_PROBLEM_LAGGING);
 }
 
+/* Returns true if a leader is known, but requests cannot be forwarded to it. */
+static bool is_cut_off_from_leader(const struct raftd_node *node)
+{
+    const node_id leader = node->basic.lead;
+
+    /* A joining node may not know yet that the leader is a member, and then does not observe it. */
+    return leader != 0 && leader != node->config.id &&
+           (member_reports_is_cut_off(&node->reports, leader, node->now) ||
+            !peers_network_is_connected(&node->options.network, leader));
+}
+
 void raftd_node_sample_health(struct raftd_node *node)
 {
     member_reports_tick(&node->reports, node->now);
+    node->cut_off_ticks = is_cut_off_from_leader(node) ? node->cut_off_ticks + 1 : 0;
     node->sampled_is_unelectable =
         !node->was_member || admission_elections_disabled(&node->admission, node->now) ||
         !member_reports_reaches_quorum(&node->reports, &node->membership.conf, node->now);
@@ -99,8 +111,10 @@ void raftd_node_report_health(struct raftd_node *node, const struct status_write
     own.problems = own_problems(node, inputs);
     member_reports_set_own(&node->reports, &own, node->now);
     if (node->reports.has_changed) {
-        member_reports_publish(&node->reports, status_writer_edit_members(&node->status_writer),
-                               node->now);
+        struct ms_raft_status *status = status_writer_edit_members(&node->status_writer);
+
+        member_reports_publish(&node->reports, status, node->now);
+        status->is_cut_off = node->cut_off_ticks > node->election_ticks ? 1 : 0;
     }
 }
 

@@ -48,7 +48,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
          */
         const uint64_t unavailable_ms = MAX(store.raftd_down_ms, store.raftd_overdue_ms);
 
-        state.has_leader = store.raft.leader != 0 && unavailable_ms <= rest->election_timeout_ms;
+        state.has_leader = store.raft.leader != 0 && store.raft.is_cut_off == 0 &&
+                           unavailable_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
         state.is_learner = store.raft.is_learner != 0;
         state.log_stalled = store.raft.log_stalled != 0;

@@ -11,8 +11,9 @@ static bool is_leaderless(const struct store_health *health, uint64_t limit_ms,
      * While raftd is down, the `leader` field keeps its last value. Therefore also report "no
      * leader" if raftd has been down for longer than limit_ms.
      */
-    return health->raftd_down_ms > limit_ms || (health->raft.leader == 0 && since.ns != 0 &&
-                                                ms_clock_elapsed_ms(since, now) > limit_ms);
+    return health->raftd_down_ms > limit_ms || health->raft.is_cut_off != 0 ||
+           (health->raft.leader == 0 && since.ns != 0 &&
+            ms_clock_elapsed_ms(since, now) > limit_ms);
 }
 
 static void update_lag(struct outage_detector *detector, const struct store_health *health,

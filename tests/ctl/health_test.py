@@ -91,6 +91,9 @@ class Health(ApiCase):
         nodes = self.replace_member_3_without_a_route_to(1)
         until(lambda: self.view(nodes[1])["members"][2]["reachability"] == "unconfirmed")
         self.assert_no_tolerance(*nodes)
+        until(lambda: self.view(nodes[2])["node"].get("outage") == "no_leader")
+        self.assertEqual(self.view(nodes[2])["node"]["leader"], 1)
+        self.send("GET", "/health", status=503)
 
     def test_followers_that_cannot_reach_each_other_cannot_outlast_the_leader(self):
         nodes = self.replace_member_3_without_a_route_to(2)

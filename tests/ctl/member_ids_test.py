@@ -113,6 +113,9 @@ class MemberIds(ApiCase):
                          [ID_MAX, 1, int(third), ID_MAX, int(third)])
         self.node = self.start(1, big, [0, 1], "--join")
         self.assertEqual(self.send("GET", "/key"), b"value")
+        self.assertEqual(self.node.stop(), 0)
+        self.node = self.start(1, big, [0, 1], "--join", "--force-new-cluster")
+        self.assertEqual((self.send("GET", "/key"), list(self.members())), (b"value", [ID_MAX]))
 
     def assert_rejected(self, directory, *options):
         """Starts a copy of an old data directory as member 3, on the address of member 3."""
