@@ -286,6 +286,7 @@ static void enforce(struct store_node *node)
         struct ms_err err;
 
         node->api.halt = MS_OUTAGE_CORRUPT;
+        node->api.withholds_auth = node->parts.quarantine.has_placeholder;
         (void)checkpointer_pause(node->checkpointer);
         (void)ms_err_set(&err, MS_EUNAVAILABLE, 0,
                          "this member's state has diverged; take the backup from another member");

@@ -9,6 +9,7 @@ import collections
 import concurrent.futures
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import random
@@ -133,6 +134,12 @@ class Scenario(Cluster):
         until(lambda: all(each.call("kv/range", key=b64("a")) for each in self.machines))
         return leaders[-1]
 
+    def fill_segment(self):
+        """Writes 4 MiB to the log, in transactions that change nothing, so that the state stays small."""
+        compare = [{"key": b64("absent"), "target": "VALUE", "value": b64("x" * 45000)}]
+        for _ in range(95):
+            until(lambda: self.machines[0].call("kv/txn", compare=compare, success=[{"request_put": {"key": b64("x")}}]))
+
     def build(self):
         """Leaves a compacted log, a state or snapshot for the compacted entries, and later entries in several files."""
         size = 1 if self.layout == "single" else 3
@@ -144,7 +151,7 @@ class Scenario(Cluster):
         self.machines = [Machine(self.live, "abc"[i], ports[i], ports[size + i]) for i in range(size)]
         for run in ("first", "second"):
             self.start(self.machines, "--snapshot-count=20")
-            self.write(run, 60)
+            self.write(run, 30)
             if run == "second":
                 while any(self.status(each)["first_index"] <= passed for each in self.machines):
                     self.write(run, 20)
@@ -154,7 +161,10 @@ class Scenario(Cluster):
             if run == "first":
                 self.copy(self.live, f"{self.dir}/run")
         self.start(self.machines)
-        self.leader = self.write("third", 1100 if self.backend.endswith("wal") else 200)  # fills a segment
+        self.write("third", 30)
+        if self.backend.endswith("wal"):
+            self.fill_segment()
+        self.leader = self.write("fourth", 30)
         self.follower, self.behind = [each for each in self.machines if each is not self.leader] or (None, None)
         self.copy(self.live, f"{self.dir}/write")
         running = list(self.machines)
@@ -232,20 +242,26 @@ class Trial(Cluster):
         return len(self.machines) == 1 or re.search(r"^metastore_state_checks_passed_total [1-9]",
                                                     machine.request("/metrics")[1], re.M)
 
+    def reports_damage(self, machine):
+        """Also verifies what the member serves, because it may be the only one that does."""
+        return not self.serves(machine) and DAMAGE.search(machine.request("/readyz")[1])
+
     def recovers(self):
         """Returns true once all members work, or false once the damaged ones have exited or given up."""
-        waiting, deadline, hopeful_at = list(self.machines), time.monotonic() + TIMEOUT_S, time.monotonic()
-        while waiting := [each for each in waiting
-                          if not (self.serves(each) and self.accepts_writes(each) and self.passed_state_check(each))]:
+        steps = [(each, step) for step in (self.serves, self.accepts_writes, self.passed_state_check, self.serves)
+                 for each in self.machines]
+        deadline, hopeful_at = time.monotonic() + TIMEOUT_S, time.monotonic()
+        while steps := list(itertools.dropwhile(lambda pair: pair[1](pair[0]), steps)):
             if any(each.has_exited() for each in self.machines):
                 return False
             # Members that all wait for a repair do so until an operator acts, so there is no event to wait for.
-            if self.cell.placement != "all" or not all(DAMAGE.search(each.request("/readyz")[1]) for each in self.machines):
+            if self.cell.placement != "all" or not all(map(self.reports_damage, self.machines)):
                 hopeful_at = time.monotonic()
             if time.monotonic() > hopeful_at + 10 * ELECTION_TIMEOUT_S:
                 return False
             if time.monotonic() > deadline:
-                raise Verdict(FAILED, f"{waiting[0].name} does not recover: {waiting[0].request('/readyz')[1].strip()}")
+                machine, step = steps[0]
+                raise Verdict(FAILED, f"{machine.name} never {step.__name__}: {machine.request('/readyz')[1].strip()}")
             time.sleep(0.03)
         return True
 
@@ -299,7 +315,8 @@ class Trial(Cluster):
             return self.classify()
         except (Verdict, AssertionError) as error:
             outcome, reason = error.args if isinstance(error, Verdict) else (FAILED, error)
-            logs = [line[:400] for each in self.victims for line in each.complaints().splitlines()[:8]]
+            logs = [f"{each.name}: {line[:400]}" for each in self.machines if each.process
+                    for line in each.complaints().splitlines()[-12:]]
             print("\n    ".join([f"FAIL {self.cell}: {outcome}: {reason}", *self.notes, *logs]), flush=True)
             return outcome
 

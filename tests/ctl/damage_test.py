@@ -1,9 +1,10 @@
-"""A sample of the damage matrix, which MS_SEED chooses. `make faults` runs the whole matrix."""
+"""A sample of the damage matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
 import random
 import unittest
 
 import damage
 import damage_matrix
+from fixture import until
 
 CASES_PER_SCENARIO = 12
 
@@ -18,3 +19,42 @@ class Sample(unittest.TestCase):
                 sample += rng.sample([cell for cell in cells if damage_matrix.layout_of(cell) == scenario
                                       and bool(cell.kind.holds) == holds_data], count)
         self.assertEqual(damage_matrix.run(sample), [])
+
+
+class Repairs(unittest.TestCase):
+    def build(self, *layout):
+        scenario = self.enterContext(damage_matrix.Scenario(*layout))
+        scenario.build()
+        return scenario
+
+    def test_a_snapshot_that_startup_did_not_read_is_replaced_before_it_is_needed(self):
+        scenario = self.build("memory+wal", "clean", "single")
+        cell = next(cell for cell in damage.cells() if str(cell) == "memory+wal/clean/single/snapshot/flip-middle")
+        trial, (node,) = self.enterContext(damage_matrix.Trial(scenario, cell)), scenario.machines
+        trial.inflict()
+        trial.start([node])
+        until(lambda: node.is_ready() and trial.status(node)["snapshot_index"] > scenario.revision)
+        trial.stop([node], "killed")
+        trial.start([node])
+        self.assertTrue(trial.recovers())
+
+    def test_a_member_that_has_lost_its_users_admits_nobody(self):
+        scenario = self.build("memory+wal", "clean", "three")
+        victim, others = scenario.follower, [scenario.leader, scenario.behind]
+        scenario.start(scenario.machines, "--snapshot-count=20")
+        scenario.write("more", 1)
+        for path, fields in (("user/add", {"name": "root", "password": "secret"}),
+                             ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
+            until(lambda: victim.call("auth/" + path, **fields))
+        scenario.ctl("-S", f"{victim.dir}/data/admin.sock", "snapshot")
+        until(lambda: scenario.status(victim)["first_index"] > scenario.status(victim)["snapshot_index"] > scenario.revision)
+        # The cluster denies this request, but a state without users executes it.
+        self.assertIn("user name is empty", victim.request("/v3/auth/role/add", {"name": "role"})[1])
+        scenario.stop(scenario.machines, "killed")
+        scenario.interrupt_repair(victim)
+        scenario.start([victim])
+        until(lambda: damage_matrix.DAMAGE.search(victim.request("/readyz")[1]))
+        self.assertIn("server stopped", victim.request("/v3/cluster/member/remove", {"ID": 1})[1])
+        scenario.start(others)
+        until(victim.is_ready)
+        self.assertIn("user name is empty", victim.request("/v3/kv/range", damage_matrix.EVERYTHING)[1])
