@@ -156,7 +156,7 @@ class EtcdCommand(Case):
         self.assertEqual(node.stop(), 0)
         return keys
 
-    def assert_refuses(self, text, *flags):
+    def assert_rejected(self, text, *flags):
         before = contents(self.dir)
         self.execute(ETCD, *self.flags, *flags, status=FAILED)
         self.assertIn(text, self.stderr)
@@ -171,7 +171,7 @@ class EtcdCommand(Case):
                     self.create_data(*flags, is_flat=is_flat)
                     self.assertNotEqual(self.spawn("etcd", *self.flags, *flags).status(), 0)
                     if is_flat and "member" in str(flags):
-                        self.assert_refuses("move etcd's files out", *flags)
+                        self.assert_rejected("move etcd's files out", *flags)
                         self.shell("rm -r one.etcd/member/snap")
                     self.assertNotIn("not a metastore file", self.ctl("check", "one.etcd"))
                     self.assertEqual(self.served_keys(*flags), ["/kept"])
@@ -200,9 +200,9 @@ class EtcdCommand(Case):
         self.shell("cp -a one.etcd/member/snap/db backup", "echo data >snapshot.db")
         self.ctl("restore", "backup", "--data-dir=new", status=FAILED)
         self.shell("cp snapshot.db one.etcd/member/snap/db")
-        self.assert_refuses("data in etcd's format")
+        self.assert_rejected("data in etcd's format")
         self.shell("rm -r one.etcd/member/snap/db", "cp snapshot.db one.etcd/member/snap/db")
-        self.assert_refuses("data in etcd's format")
+        self.assert_rejected("data in etcd's format")
 
     def test_a_part_of_the_directory_member_is_not_served(self):
         self.create_data()
@@ -218,11 +218,11 @@ class EtcdCommand(Case):
         self.assertEqual(self.served_keys("--log-outputs=node.log"), ["/kept"])
         self.assertTrue(self.log("not in the subdirectory member"))
         self.shell("test -f one.etcd/member", "mkdir other", "mv one.etcd/member other/")
-        self.assert_refuses("holds no data", "--data-dir=other")
-        self.assert_refuses("data is still there")
+        self.assert_rejected("holds no data", "--data-dir=other")
+        self.assert_rejected("data is still there")
         self.assertEqual(self.served_keys("--data-dir=new"), [])
         self.shell("mv new/member one.etcd/")
-        self.assert_refuses("both")
+        self.assert_rejected("both")
         self.shell("rm -r one.etcd/member", "touch one.etcd/member")
         self.assertEqual(self.served_keys(), ["/kept"])
 

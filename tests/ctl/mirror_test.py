@@ -64,7 +64,7 @@ class Mirror(MirrorCase):
         self.ctl("mirror", "promote")
         self.ctl("put", "k", "v")
 
-    def test_a_standby_stays_within_its_quota_and_sheds_an_alarm(self):
+    def test_a_standby_stays_within_its_quota_and_clears_an_alarm(self):
         options = ("--history=0", "--quota-backend-bytes=2M")
         self.start_pair(*options, source=options)
         self.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=1)

@@ -18,7 +18,7 @@ bool etcd_node_find(char *dst, size_t dst_bytes);
 
 /*
  * Asks the node at the admin socket `path` for its client URLs, and writes them to dst as a
- * comma-separated list. Returns false, and leaves dst empty, if the node does not answer.
+ * comma-separated list. Returns false, and leaves dst empty, if the node does not respond.
  */
 bool etcd_node_client_urls(const char *path, char *dst, size_t dst_bytes);
 

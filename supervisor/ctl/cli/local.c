@@ -90,18 +90,18 @@ static void append_listen_urls(const char *list, char dst[static LOCAL_ENDPOINTS
     }
 }
 
-static bool refuses_connections(uint64_t port)
+static bool is_port_closed(uint64_t port)
 {
     const struct sockaddr_in address = {.sin_family = AF_INET,
                                         .sin_port = htons((uint16_t)port),
                                         .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const bool refuses = fd >= 0 &&
-                         connect(fd, (const struct sockaddr *)&address, sizeof(address)) != 0 &&
-                         errno == ECONNREFUSED;
+    const bool is_closed = fd >= 0 &&
+                           connect(fd, (const struct sockaddr *)&address, sizeof(address)) != 0 &&
+                           errno == ECONNREFUSED;
 
     ms_file_close(fd);
-    return refuses;
+    return is_closed;
 }
 
 /*
@@ -112,7 +112,7 @@ static bool get_etcd_urls(const struct ms_config *usual, char list[static MS_CON
 {
     char path[LOCAL_SOCKET_BYTES];
 
-    return access(usual->node_dir, F_OK) != 0 && refuses_connections(usual->port) &&
+    return access(usual->node_dir, F_OK) != 0 && is_port_closed(usual->port) &&
            etcd_node_find(path, sizeof(path)) &&
            etcd_node_client_urls(path, list, MS_CONFIG_LIST_BYTES);
 }
