@@ -120,10 +120,11 @@ static int check_target(struct migration *migration, struct ms_err *err)
     }
     if (rc == MS_OK && migration->copier.keys > 0 &&
         !arguments_has(migration->ctx->arguments, OPTION_REPLACE)) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the target already has %" PRIu64 " keys in this range; use "
-                          "--replace to overwrite or delete them",
-                          migration->copier.keys);
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "the target already has %" PRIu64 " keys in this range; use "
+            "--replace to overwrite or delete them, or to resume an interrupted import",
+            migration->copier.keys);
     }
     return rc;
 }
