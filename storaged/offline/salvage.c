@@ -173,13 +173,15 @@ static void identify_by_log(struct directory *directory, struct log_store *log)
     raft_index index;
 
     log_store_state(log, &state);
-    if (log_store_conf(log, state.last_index, conf, sizeof(conf), &conf_bytes, &index, NULL) == MS_OK) {
+    if (log_store_conf(log, state.last_index, conf, sizeof(conf), &conf_bytes, &index, NULL) ==
+        MS_OK) {
         directory->has_cluster_id |= note_cluster(directory->salvage, conf, conf_bytes);
     }
 }
 
 /* Looks for the cluster id at the beginning of the directory's logs, which start at logs[first]. */
-static int identify_by_damaged_log(struct directory *directory, size_t first, const char *scratch_dir, struct ms_err *err)
+static int identify_by_corrupt_log(struct directory *directory, size_t first,
+                                   const char *scratch_dir, struct ms_err *err)
 {
     const struct damaged_log_sources *logs = &directory->salvage->logs;
     const struct log_salvage_options options = {.sources = logs->items + first,
@@ -224,7 +226,7 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
         rc = damaged_log_sources_add(&salvage->logs, options->config, err);
     }
     if (rc == MS_OK && !directory.has_cluster_id) {
-        rc = identify_by_damaged_log(&directory, first_log, scratch_dir, err);
+        rc = identify_by_corrupt_log(&directory, first_log, scratch_dir, err);
     }
     if (rc == MS_OK && !directory.has_cluster_id) {
         check_report(&directory.check, MS_OFFLINE_CORRUPT, "overall", options->config->node_dir,

@@ -1,5 +1,5 @@
 /*
- * Creates a backup from whatever is readable in damaged data directories of one cluster.
+ * Creates a backup from whatever is readable in corrupt data directories of one cluster.
  *
  * Every valid state holds only committed entries, so the salvage starts from the newest one of any
  * source, whether or not that source has a log. The readable records of all logs then continue it
@@ -31,7 +31,7 @@ struct salvage {
  * Adds the data directory of a stopped node, and reports its corrupt files as findings.
  * options->config->id and options->data_id may be 0. Returns MS_EINVAL if the directory belongs to
  * another cluster than an earlier source. Can also return MS_EVERSION, MS_ENOSPC, MS_EIO or
- * MS_ENOMEM, but damage is not an error.
+ * MS_ENOMEM, but corruption is not an error.
  */
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,
                           const char *scratch_dir, struct ms_err *err);

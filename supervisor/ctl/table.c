@@ -254,7 +254,7 @@ const struct ctl_command ctl_commands[] = {
                  OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "create a new --data-dir from a backup or from etcd",
      "The source may also be the data directory of a surviving member. If several\n"
-     "sources are given, the one with the most up-to-date log is used. A damaged\n"
+     "sources are given, the one with the most up-to-date log is used. A corrupt\n"
      "source is an error. With --salvage, the readable parts of all sources are\n"
      "combined, and the output says what is missing.\n"
      "\nA snapshot of etcd, or the data directory or member/snap/db of a stopped etcd\n"

@@ -1,4 +1,4 @@
-"""`metastorectl restore` with damaged sources, with and without --salvage."""
+"""`metastorectl restore` with corrupt sources, with and without --salvage."""
 import json
 import pathlib
 import shutil
@@ -74,20 +74,20 @@ class Salvage(Case):
         self.kill(restored)
         return output, keys
 
-    def test_the_state_of_a_stopped_node_survives_any_damage_to_its_log(self):
+    def test_the_state_of_a_stopped_node_survives_any_corruption_of_its_log(self):
         for storage in STORAGES:
             node, = self.start_with_log(1, *storage)
             keys = self.fill(range(KEYS))
             self.assertEqual(node.stop(), 0)
-            for damage in lambda path: flip_entry(path, 10), remove_log, remove_log_and_identity:
-                damage(source := self.copy(node))
+            for corrupt in lambda path: flip_entry(path, 10), remove_log, remove_log_and_identity:
+                corrupt(source := self.copy(node))
                 output, found = self.salvage(node, source)
                 self.assertEqual(found, keys)
                 self.assertNotRegex(output, "(?m)^missing:")
-                if damage is remove_log_and_identity:
+                if corrupt is remove_log_and_identity:
                     self.assertIn("possibly missing: any writes after entry", output)
 
-    def test_the_log_is_used_up_to_the_damage(self):
+    def test_the_log_is_used_up_to_the_corruption(self):
         for storage in STORAGES:
             node, = self.start_with_log(1, *storage)
             self.wait_for_cluster_version(2, node.socket)
@@ -106,7 +106,7 @@ class Salvage(Case):
             self.execute(*node.args, "--force-new-cluster", status=FAILED)
             self.assertIn("restore --salvage", self.stderr)
 
-    def test_members_that_are_damaged_in_different_places_complete_each_other(self):
+    def test_members_that_are_corrupt_in_different_places_complete_each_other(self):
         nodes = self.start_with_log(3)
         self.fill(range(KEYS))
         keys, _, _ = (self.json("-e", node.url, "list") for node in nodes)

@@ -39,7 +39,7 @@ struct restore_source_env {
     void *ctx;
     const char *scratch_dir;  /* Directory with enough free space for a temporary backup. */
     const char *etcd_wal_dir; /* The WAL directory of an etcd member, or NULL for member/wal. */
-    bool salvages;            /* True to use what is readable in damaged sources. */
+    bool salvages;            /* True to use what is readable in corrupt sources. */
     bool skips_hash_check;    /* True to ignore the SHA-256 at the end of a snapshot of etcd. */
     /* Decryption keys. If given, unencrypted backups are rejected. */
     const struct ms_cluster_keys *keys;
@@ -51,7 +51,7 @@ struct restore_source_env {
  * sources, prints each source's last index to standard error. After a salvage,
  * out->info.salvage describes all sources.
  *
- * Returns MS_ECORRUPT if a source is damaged or, for a salvage, if nothing is usable. Returns
+ * Returns MS_ECORRUPT if a source is corrupt or, for a salvage, if nothing is usable. Returns
  * MS_EINVAL if the sources belong to different clusters or if a name is not a valid source, and
  * MS_EBUSY if a node is running on a source directory. Other errors come from the offline helper.
  */

@@ -84,7 +84,7 @@ static const struct option_row rows[OPTION_END] = {
                              .max = MS_IMPORT_NUMBER_MAX},
     [OPTION_KEEP_REVISION] = {"--keep-revision", "",
                               .help = "continue at the source's revision, for a planned move"},
-    [OPTION_SALVAGE] = {"--salvage", "", "recover what is readable in damaged sources",
+    [OPTION_SALVAGE] = {"--salvage", "", "recover what is readable in corrupt sources",
                         .excludes = OPTION(KEEP_REVISION)},
     [OPTION_WAL_DIR] = {"--wal-dir", "DIR", .help = "where to keep the new node's Raft log"},
     [OPTION_BUMP_REVISION] = {"--bump-revision", "N", "raise the revision by at least N",
