@@ -66,22 +66,27 @@ static int handle_append(struct raft *raft, const struct raft_message *message)
         raftlog_append(&raft->log, &entries->entries[known], entries->count - known);
     }
     raftlog_commit_to(&raft->log, message->commit < last_new ? message->commit : last_new);
+    core_repair_advance(raft, message);
     push_append_response(raft, message)->index = last_new;
     return MS_OK;
 }
 
 static int handle_heartbeat(struct raft *raft, const struct raft_message *message)
 {
-    if (message->commit > raftlog_last_index(&raft->log)) {
+    const raft_index commit = raft->repair_id == 0 ? message->commit : 0;
+    struct raft_message *response;
+
+    if (commit > raftlog_last_index(&raft->log)) {
         /*
          * The commit index that the leader sent is beyond the end of the local log. This node must
          * have lost entries that it acknowledged.
          */
         return MS_ECORRUPT;
     }
-    raftlog_commit_to(&raft->log, message->commit);
-    core_outbox_push(raft, RAFT_MSG_HEARTBEAT_RESP, message->from)->read_round =
-        message->read_round;
+    raftlog_commit_to(&raft->log, commit);
+    response = core_outbox_push(raft, RAFT_MSG_HEARTBEAT_RESP, message->from);
+    response->read_round = message->read_round;
+    response->repair_id = raft->repair_id;
     return MS_OK;
 }
 

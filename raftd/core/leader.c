@@ -263,14 +263,15 @@ static int append_response(struct raft *raft, struct progress *progress,
 static int heartbeat_response(struct raft *raft, struct progress *progress,
                               const struct raft_message *message)
 {
+    core_repair_begin(raft, progress, message);
     progress->recent_active = true;
     progress->flow_paused = false;
     /*
      * Send a MsgApp to a peer in the probe state even if the peer is up to date. The peer leaves
-     * the probe state only when it responds to a MsgApp.
+     * the probe state only when it responds to a MsgApp. Likewise, only a MsgApp ends a repair.
      */
     if (progress->match < raftlog_last_index(&raft->log) ||
-        progress->state == RAFT_PROGRESS_PROBE) {
+        progress->state == RAFT_PROGRESS_PROBE || message->repair_id != 0) {
         (void)core_replicate_send(raft, progress, true);
     }
     return core_reads_acknowledge(raft, progress, message->read_round);

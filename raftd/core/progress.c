@@ -135,6 +135,7 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
     progress->vote = QUORUM_VOTE_NONE;
     progress->read_acked = 0;
     progress->session = 0;
+    progress->repair_id = 0;
 }
 
 /* ---- events ---- */

@@ -72,12 +72,13 @@ struct progress {
      */
     uint64_t read_acked;
     /*
-     * Session number of the member, which changes when the member is removed and added again. The
-     * leader ignores responses with an old session number, because the member might have lost its
-     * log since it sent those responses. The number is 0 for a member that has been in the
-     * configuration since the term began.
+     * Session number of the member, which changes when the member is removed and added again, and
+     * when it reports a damaged log. The leader ignores responses with an old session number,
+     * because the member might have lost its log since it sent those responses. The number is 0 for
+     * a member that has been in the configuration since the term began.
      */
     uint64_t session;
+    uint64_t repair_id; /* The last repair that the member has named in this term; see repair.c. */
     /* Size limit for a MsgApp to this member, set by raft_limit_inflight(); 0 if there is none. */
     uint64_t max_message_bytes;
     struct inflights inflights;

@@ -51,6 +51,7 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
 {
     size_t needed = voters->count / 2 + 1;
     size_t yes = 0;
+    size_t conditional = 0;
     size_t undecided = 0;
 
     if (voters->count == 0) {
@@ -64,12 +65,15 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
         enum quorum_vote v = vote(ctx, voters->ids[i]);
 
         yes += v == QUORUM_VOTE_YES;
+        conditional += v == QUORUM_VOTE_CONDITIONAL;
         undecided += v == QUORUM_VOTE_NONE;
     }
-    if (yes >= needed) {
+    if (yes >= needed || yes + conditional == voters->count) {
         return QUORUM_WON;
     }
-    return yes + undecided >= needed ? QUORUM_PENDING : QUORUM_LOST;
+    return yes + undecided >= needed || yes + conditional + undecided == voters->count
+               ? QUORUM_PENDING
+               : QUORUM_LOST;
 }
 
 enum quorum_result quorum_joint_tally(const struct raft_ids *incoming,

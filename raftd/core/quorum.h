@@ -11,6 +11,7 @@ enum quorum_vote {
     QUORUM_VOTE_NONE,
     QUORUM_VOTE_YES,
     QUORUM_VOTE_NO,
+    QUORUM_VOTE_CONDITIONAL, /* Counts only if no voter says no or is missing; see repair.c. */
 };
 
 enum quorum_result {

@@ -263,12 +263,13 @@ struct raft_read_id {
  * and term. The table lists the other fields that each type uses. Unused fields are 0.
  *
  *   MsgProp               entries (the leader assigns their terms and indexes)
- *   MsgApp                index and log_term of the preceding entry, entries, commit, session
+ *   MsgApp                index and log_term of the preceding entry, entries, commit, session,
+ *                         repair_id
  *   MsgAppResp            index, session; if rejected: reject, reject_hint, log_term of the hint
  *   Msg(Pre)Vote          index, log_term (last entry), by_transfer, commit, commit_term
- *   Msg(Pre)VoteResp      reject; if rejected: commit, commit_term
+ *   Msg(Pre)VoteResp      reject; if rejected: commit, commit_term; repair_id
  *   MsgSnap               snapshot, session
- *   MsgHeartbeat(Resp)    commit (request only), read_round
+ *   MsgHeartbeat(Resp)    commit (request only), read_round, repair_id (response only)
  *   MsgReadIndex(Resp)    read_id, index (response only)
  *   MsgTransferLeader     from is the target
  *   MsgTimeoutNow         none
@@ -317,7 +318,15 @@ struct raft_message {
          */
         uint64_t session;
     };
-    struct raft_read_id read_id;
+    union {
+        struct raft_read_id read_id;
+        /*
+         * Names the repair of a log that has lost entries (repair.c), or is 0. The damaged member
+         * sends it in MsgHeartbeatResp, and the leader repeats it in MsgApp. In a vote rejection,
+         * it makes the response a conditional vote.
+         */
+        uint64_t repair_id;
+    };
     struct raft_slice entries;
     struct raft_snapshot *snapshot; /* Owned reference, or NULL. */
     struct raft_message *responses; /* Owned array, or NULL. */
@@ -438,6 +447,14 @@ struct raft_options {
     uint32_t heartbeat_ticks; /* Ticks between heartbeats. Must be positive. */
 
     raft_index applied; /* Last index that the state machine has applied; 0 on first start. */
+
+    /*
+     * The entries that the stored log has lost through damage. The stored term and vote must be
+     * intact. The caller must keep passing the loss after a restart, until is_repairing in struct
+     * raft_basic_status is false and the log writes of that time are durable.
+     */
+    struct ms_log_loss loss;
+    uint64_t repair_id; /* With a loss: a random number other than 0, new for each start. */
 
     /* Limit on the entry bytes in one MsgApp. 0 means one entry per message. */
     uint64_t max_message_bytes;
@@ -751,6 +768,7 @@ struct raft_basic_status {
      * only after that.
      */
     bool term_committed;
+    bool is_repairing; /* True until a leader has made up for raft_options.loss. */
 };
 
 /* Fills *out with a summary of the node's state. */

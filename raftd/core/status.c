@@ -37,6 +37,7 @@ void raft_basic_status(const struct raft *raft, struct raft_basic_status *out)
         .is_voter = tracker_is_voter(&raft->tracker, raft->id),
         .is_learner = raft->is_learner,
         .sole_voter = tracker_is_sole_voter(&raft->tracker, raft->id),
+        .is_repairing = raft->repair_id != 0,
     };
     out->term_committed = raft->state == RAFT_STATE_LEADER &&
                           raftlog_term_or_zero(&raft->log, raft->log.committed) == raft->term;

@@ -182,12 +182,12 @@ void tracker_reset_votes(struct tracker *tracker)
     }
 }
 
-void tracker_record_vote(struct tracker *tracker, node_id id, bool granted)
+void tracker_record_vote(struct tracker *tracker, node_id id, enum quorum_vote vote)
 {
     struct progress *progress = tracker_find(tracker, id);
 
     if (progress != NULL && progress->vote == QUORUM_VOTE_NONE) {
-        progress->vote = granted ? QUORUM_VOTE_YES : QUORUM_VOTE_NO;
+        progress->vote = vote;
     }
 }
 

@@ -78,7 +78,7 @@ bool tracker_quorum_active(const struct tracker *tracker);
 /* Clears all recorded votes. */
 void tracker_reset_votes(struct tracker *tracker);
 /* Records a member's vote. Only the first vote from each member counts. */
-void tracker_record_vote(struct tracker *tracker, node_id id, bool granted);
+void tracker_record_vote(struct tracker *tracker, node_id id, enum quorum_vote vote);
 
 /* Returns the election result, and stores the numbers of granted and rejected votes. */
 enum quorum_result tracker_tally(const struct tracker *tracker, size_t *granted, size_t *rejected);

@@ -164,6 +164,17 @@ void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index 
     memmove(disk->confs, disk->confs + old, disk->conf_count * sizeof(disk->confs[0]));
 }
 
+void disk_erase_after(struct disk *disk, raft_index index)
+{
+    truncate_after(&disk->log, index);
+    if (disk->hard.commit > index) {
+        disk->hard.commit = index;
+    }
+    while (disk->conf_count > 0 && disk->confs[disk->conf_count - 1].index > index) {
+        disk->conf_count--;
+    }
+}
+
 /* ---- reading ---- */
 
 static const struct raft_conf_state *conf_at(const struct disk *disk, raft_index index)

@@ -71,6 +71,7 @@ struct disk_conf {
 struct disk {
     struct entry_log log;
     struct raft_hard_state hard;
+    struct ms_log_loss loss; /* What the log mark says that the log has lost. */
     /* The cluster configuration after each membership change, sorted by log index. */
     struct disk_conf confs[DISK_CONFS_MAX];
     size_t conf_count;
@@ -92,6 +93,9 @@ void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index 
  * compute that configuration without raftd.
  */
 void disk_rebuild(const struct disk *disk, struct machine *machine);
+
+/* Erases the entries after `index`, which must not precede the snapshot, and their traces. */
+void disk_erase_after(struct disk *disk, raft_index index);
 
 /* Frees the disk's log. */
 void disk_fini(struct disk *disk);

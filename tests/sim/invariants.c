@@ -196,6 +196,9 @@ static bool on_disk(struct sim *sim, node_id id, raft_index index, raft_term ter
          */
         return true;
     }
+    if (index <= node->erased.index && term <= node->erased.term) {
+        return true; /* The node may have acknowledged the entry before its log was damaged. */
+    }
     return entry_log_term(&node->disk.log, index, &own) && own == term;
 }
 
@@ -515,7 +518,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
 void check_response_durable(struct sim *sim, const struct sim_node *node,
                             const struct raft_message *message)
 {
-    if (message->from != node->id || message->reject) {
+    /* A rejection with a repair id is a conditional vote. */
+    if (message->from != node->id || (message->reject && message->repair_id == 0)) {
         return;
     }
     if (message->type == RAFT_MSG_VOTE_RESP) {

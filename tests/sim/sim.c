@@ -276,13 +276,13 @@ static struct sim_node *leader(struct sim *sim)
     return newest;
 }
 
-/* Returns true if all listed nodes have applied up to `index`. */
+/* Returns true if all listed nodes have applied up to `index`, and their logs are repaired. */
 static bool all_applied(struct sim *sim, const struct raft_ids *ids, raft_index index)
 {
     for (size_t i = 0; i < ids->count; i++) {
         const struct sim_node *node = sim_node(sim, ids->ids[i]);
 
-        if (!node->exists || node->machine.applied < index) {
+        if (!node->exists || node->machine.applied < index || node->basic.is_repairing) {
             return false;
         }
     }
@@ -355,7 +355,8 @@ static uint64_t election_us(const struct sim *sim)
     return sim->profile.election_ticks * sim->profile.tick_us;
 }
 
-static void recover(struct sim *sim)
+/* Returns false if the cluster stays unavailable because too many logs are damaged. */
+static bool recover(struct sim *sim)
 {
     raft_index after = sim->commit;
     uint64_t deadline;
@@ -376,6 +377,10 @@ static void recover(struct sim *sim)
             probe(sim, node != NULL && sim_chance(sim, 500) ? node : sim_any_node(sim));
             members_leave_joint(sim);
         }
+        if (sim->now > deadline && leader(sim) == NULL && damage_exceeds_minority(sim)) {
+            sim->totals->unrepairable++;
+            return false;
+        }
         if (sim->now > deadline) {
             const struct sim_node *node = leader(sim);
 
@@ -385,6 +390,7 @@ static void recover(struct sim *sim)
                         node == NULL ? 0 : node->id, sim->commit, after);
         }
     }
+    return true;
 }
 
 /*
@@ -474,6 +480,7 @@ static void begin(struct sim *sim)
     profile_draw(sim);
     memory_draw(sim);
     priorities_draw(sim);
+    damage_draw(sim);
     sim->loss_permille = sim->profile.loss_permille;
     check_create(sim);
     clients_create(sim);
@@ -521,6 +528,7 @@ static void count(struct sim *sim)
 void sim_run(uint64_t seed, uint64_t steps_max, struct sim_totals *totals)
 {
     struct sim *sim = report_calloc(1, sizeof(*sim));
+    bool is_available;
     uint64_t steps;
 
     sim->seed = seed;
@@ -533,12 +541,12 @@ void sim_run(uint64_t seed, uint64_t steps_max, struct sim_totals *totals)
         next_event(sim);
     }
     faults_heal(sim);
-    recover(sim);
-    if (sim_chance(sim, 200)) {
+    is_available = recover(sim);
+    if (is_available && sim_chance(sim, 200)) {
         replace_stalled_leader(sim);
-        recover(sim);
+        is_available = recover(sim);
     }
-    if (sim->profile.has_priorities) {
+    if (is_available && sim->profile.has_priorities) {
         settle_leadership(sim);
     }
     clients_check_history(sim);

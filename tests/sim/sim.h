@@ -58,6 +58,7 @@ struct sim_profile {
      */
     bool core_lease;
     bool changes_members;
+    bool damages_logs;           /* If true, power failures can damage the log; see damage.c. */
     bool has_priorities;         /* If true, the nodes have leader priorities; see priorities.c. */
     bool in_order;               /* If true, network links deliver messages in order, like TCP. */
     uint32_t skew_permille;      /* Maximum clock drift. */
@@ -195,6 +196,8 @@ struct sim_node {
     bool page_leader;
 
     struct disk disk;
+    /* The highest term and index that damage has removed from the disk. */
+    struct ms_log_position erased;
 };
 
 /* An entry that some node has committed. */
@@ -216,12 +219,16 @@ struct sim_totals {
     uint64_t histories;  /* Histories checked for linearizability, one per run. */
     /* Histories for which the linearizability check gave up because it reached its search limit. */
     uint64_t undecided;
-    uint64_t index_reads;        /* Reads served with ReadIndex. */
-    uint64_t lease_reads;        /* Reads served from the leader lease. */
-    uint64_t snapshots;          /* Snapshots received from a leader. */
-    uint64_t changes;            /* Membership changes applied, counted per node. */
-    uint64_t crashes;            /* Crashes of raftd or storaged. */
-    uint64_t alloc_failures;     /* Allocation failures injected into the Raft cores. */
+    uint64_t index_reads;    /* Reads served with ReadIndex. */
+    uint64_t lease_reads;    /* Reads served from the leader lease. */
+    uint64_t snapshots;      /* Snapshots received from a leader. */
+    uint64_t changes;        /* Membership changes applied, counted per node. */
+    uint64_t crashes;        /* Crashes of raftd or storaged. */
+    uint64_t alloc_failures; /* Allocation failures injected into the Raft cores. */
+    uint64_t damaged_logs;   /* Logs that lost entries, or may have. */
+    uint64_t repaired_logs;
+    uint64_t
+        unrepairable; /* Runs that ended without a leader, because too many logs were damaged. */
     uint64_t priority_transfers; /* Leadership transfers to a higher priority. */
     uint64_t priority_failures;  /* Failures of preferred nodes, counted per observer. */
 };
@@ -235,6 +242,7 @@ struct sim {
     uint64_t random;
     uint64_t memory_random;   /* Separate random state for allocation failures. */
     uint64_t priority_random; /* Separate random state for leader priorities. */
+    uint64_t damage_random;   /* Separate random state for damage to logs. */
     uint32_t priorities[SIM_NODES_MAX];
     uint64_t now;
     uint64_t step;
@@ -378,6 +386,21 @@ void priorities_tick(struct sim *sim, struct sim_node *node);
 
 /* Returns true if the leader is established and no voter has a higher priority. */
 bool priorities_is_preferred(const struct sim *sim, const struct sim_node *leader);
+
+/* ---- damage.c: damaged logs ---- */
+
+/* Derives from the seed whether the run damages logs. Call it after profile_draw(). */
+void damage_draw(struct sim *sim);
+
+/* Sometimes damages the log of a node that has just lost power. */
+void damage_inject(struct sim *sim, struct sim_node *node);
+
+/* Records on the node's disk that its log is repaired, once that is the case. */
+void damage_record_repair(struct sim *sim, struct sim_node *node);
+
+/* Returns true if so many logs have lost entries that the cluster is allowed to stay unavailable.
+ */
+bool damage_exceeds_minority(const struct sim *sim);
 
 /* ---- node_work.c: raftd's event loop ---- */
 

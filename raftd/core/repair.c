@@ -1,0 +1,76 @@
+/*
+ * Lets a member take part again after its log has lost entries that it may have acknowledged.
+ *
+ * Raft assumes that such entries are durable, in two places. A voter rejects a candidate that lacks
+ * them, and a leader never sends them again. The following rules replace both assumptions. They
+ * follow "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018), but need no requests
+ * for single entries, because ordinary replication refills the log.
+ *
+ * 1. The member votes as if it still had the lost entries, and campaigns only if it could vote for
+ *    itself.
+ * 2. If it does not know how many entries it has lost, its vote is *conditional*: it counts only in
+ *    an election that every voter supports. The winner then has every entry of which an intact copy
+ *    exists. This lets a cluster start after a power failure has torn the last write of all logs.
+ * 3. The member names its repair in each heartbeat response. The leader then forgets the member's
+ *    acknowledgments, and probes its log again. Until the repair ends, the member ignores the
+ * commit index in heartbeats, which relies on those acknowledgments.
+ * 4. The repair ends when the member has every entry that may have been committed with its help.
+ */
+#include "raftd/core/core.h"
+
+/* Sessions otherwise are log indexes, which stay far below this step. */
+#define SESSION_STEP (UINT64_C(1) << 48)
+
+enum quorum_vote core_repair_vote(const struct raft *raft, struct entry_id last)
+{
+    const struct ms_log_position theirs = {.term = last.term, .index = last.index};
+    const struct ms_log_loss *loss = &raft->options.loss;
+
+    if (raft->repair_id == 0) {
+        return QUORUM_VOTE_YES;
+    }
+    if (ms_log_position_before(theirs, loss->end)) {
+        return QUORUM_VOTE_NO;
+    }
+    return loss->doubt_term != 0 && theirs.term <= loss->doubt_term ? QUORUM_VOTE_CONDITIONAL
+                                                                    : QUORUM_VOTE_YES;
+}
+
+/* A conditional vote is sent as a rejection, so that earlier releases do not count it. */
+bool core_repair_is_conditional(const struct raft_message *message)
+{
+    return (message->type == RAFT_MSG_VOTE_RESP || message->type == RAFT_MSG_PRE_VOTE_RESP) &&
+           message->reject && message->repair_id != 0;
+}
+
+void core_repair_begin(struct raft *raft, struct progress *progress,
+                       const struct raft_message *message)
+{
+    const uint64_t session = progress->session;
+
+    if (message->repair_id == 0 || message->repair_id == progress->repair_id) {
+        return;
+    }
+    core_log(raft, INFO, "%lx probes %lx again, because its log has lost entries", raft->id,
+             progress->id);
+    progress_reset(progress, 0, raftlog_last_index(&raft->log) + 1);
+    /* The new session makes the leader ignore acknowledgments that are still in transit. */
+    progress->session = session + SESSION_STEP;
+    progress->repair_id = message->repair_id;
+}
+
+/*
+ * A MsgApp that names the repair was sent after the leader forgot the old acknowledgments, so its
+ * commit index covers all that this leader committed with them. The commits of earlier leaders
+ * precede the first entry of the current term.
+ */
+void core_repair_advance(struct raft *raft, const struct raft_message *message)
+{
+    const raft_index matched = message->index + message->entries.count;
+
+    if (raft->repair_id != 0 && message->repair_id == raft->repair_id &&
+        matched >= message->commit && raftlog_term_or_zero(&raft->log, matched) == raft->term) {
+        core_log(raft, INFO, "%lx repaired its log up to index %lu", raft->id, matched);
+        raft->repair_id = 0;
+    }
+}
