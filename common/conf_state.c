@@ -78,6 +78,17 @@ static size_t name_field_bytes(const struct ms_conf_member *member)
     return put_name_field(member, field);
 }
 
+bool ms_conf_state_has_other_voter(const struct ms_conf_state *conf, node_id self)
+{
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        if (conf->members[i].id != self &&
+            (conf->members[i].flags & (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING)) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 size_t ms_conf_state_encoded_bytes(const struct ms_conf_state *conf)
 {
     size_t total = HEADER_BYTES;

@@ -19,12 +19,14 @@
  * common/ipc/metrics.h must list one gauge for each outage, in the same order as this table. A
  * description is inserted into JSON without escaping.
  */
-#define MS_OUTAGE_LIST(X)                                                           \
-    X(NO_LEADER, "no_leader", "no leader")                                          \
-    X(LAGGING, "lagging", "this member is lagging behind the cluster")              \
-    X(NO_SPACE, "no_space", "this member is lagging because its disk is full")      \
-    X(CORRUPT, "corrupt",                                                           \
-      "the data of this member is damaged or differs from the rest of the cluster") \
+#define MS_OUTAGE_LIST(X)                                                                         \
+    X(NO_LEADER, "no_leader", "no leader")                                                        \
+    X(LAGGING, "lagging", "this member is lagging behind the cluster")                            \
+    X(NO_SPACE, "no_space", "this member is lagging because its disk is full")                    \
+    X(LOG_DAMAGED, "log_damaged",                                                                 \
+      "the Raft log of this member is damaged, and waits for a leader that has the lost entries") \
+    X(CORRUPT, "corrupt",                                                                         \
+      "the data of this member is damaged or differs from the rest of the cluster")               \
     X(HUNG, "hung", "a worker of this member is not responding")
 
 enum ms_outage {

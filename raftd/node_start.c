@@ -187,7 +187,7 @@ static bool has_only_bootstrap_entries(const struct raftd_node *node)
     const struct ms_log_state *state = &node->log.state;
 
     return node->config.join == 0 && state->snapshot_index == 0 &&
-           state->last_term == MEMBERSHIP_BOOTSTRAP_TERM;
+           state->last_term == MEMBERSHIP_BOOTSTRAP_TERM && state->loss.end.index == 0;
 }
 
 static void resume(struct raftd_node *node)
@@ -230,6 +230,13 @@ void raftd_node_start(struct raftd_node *node)
     if (rc != MS_OK) {
         (void)raftd_node_fail(node, MS_ECORRUPT, "cannot decode the stored membership");
         return;
+    }
+    if (state->loss.end.index != 0 &&
+        membership_find(&node->membership.conf, node->config.id) == NULL) {
+        /* The damaged log has lost the entry that added this member. It catches up like a new one.
+         */
+        node->config.join = 1;
+        node->admission.join = true;
     }
     if (log_is_empty(node)) {
         start_with_empty_log(node);

@@ -31,6 +31,7 @@ struct status_writer_inputs {
     raft_index durable_index;
     bool conf_applied; /* True if the state machine has applied the latest membership change. */
     bool is_member;    /* True if the latest membership includes this node. */
+    bool log_damaged;
     bool log_full;
     bool log_stalled;
     bool quorum_stalled;

@@ -189,11 +189,9 @@ def system_jobs(build):
 
 
 def rocksdb_system_jobs():
-    state = {"MS_TEST_STORAGE": "rocksdb"}
-    jobs = [Criterion(f"tests/system/{suite}_test.c", suffix="@rocksdb", suite=suite,
-                      env=state | {"MS_TEST_RAFT_LOG": "rocksdb"}) for suite in ROCKSDB_SUITES]
-    jobs.append(Criterion("tests/system/log_repair_test.c", suffix="@rocksdb", env=state))
-    return jobs
+    env = {"MS_TEST_STORAGE": "rocksdb", "MS_TEST_RAFT_LOG": "rocksdb"}
+    return [Criterion(f"tests/system/{suite}_test.c", suffix="@rocksdb", suite=suite, env=env)
+            for suite in ROCKSDB_SUITES]
 
 
 def compatibility_jobs():

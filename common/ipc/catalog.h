@@ -230,6 +230,9 @@ struct ms_log_state {
     raft_term last_term;
     raft_index snapshot_index;
     raft_term snapshot_term;
+    struct ms_log_loss loss;
+    /* changes when storaged replaces a damaged log; raftd must then start again */
+    uint64_t generation;
 };
 
 /*
@@ -248,6 +251,8 @@ struct ms_log_append {
     raft_index first_index;
     uint32_t count;
     uint32_t has_hard_state;
+    /* 1 if the log has made up for ms_log_state.loss once this request is durable */
+    uint64_t ends_repair;
 };
 
 /* LOG_DURABLE: all writes to the Raft log up to and including sequence number `seq` are on disk. */

@@ -17,17 +17,18 @@
  * The bits are part of the peer wire protocol. Never renumber or reuse them. A bit that this build
  * does not know, because a later release added it, is shown as OTHER.
  */
-#define MS_PROBLEM_LIST(X)                                                           \
-    X(QUARANTINED, 0, "quarantined", "is quarantined because its data has diverged") \
-    X(HUNG, 12, "hung", "has a worker that is not responding")                       \
-    X(OUT_OF_SPACE, 1, "out_of_space", "is out of space")                            \
-    X(STALLED, 2, "stalled", "has a stalled disk")                                   \
-    X(STORAGE_DOWN, 3, "storage_down", "is waiting for storaged to start")           \
-    X(API_DOWN, 4, "api_down", "is waiting for apid to start")                       \
-    X(STOPPING, 5, "stopping", "is stopping")                                        \
-    X(NO_LEADER, 6, "no_leader", "has no contact with the leader")                   \
-    X(LAGGING, 7, "lagging", "is lagging behind the cluster")                        \
-    X(CATCHING_UP, 8, "catching_up", "is catching up")                               \
+#define MS_PROBLEM_LIST(X)                                                            \
+    X(QUARANTINED, 0, "quarantined", "is quarantined because its data has diverged")  \
+    X(HUNG, 12, "hung", "has a worker that is not responding")                        \
+    X(OUT_OF_SPACE, 1, "out_of_space", "is out of space")                             \
+    X(STALLED, 2, "stalled", "has a stalled disk")                                    \
+    X(STORAGE_DOWN, 3, "storage_down", "is waiting for storaged to start")            \
+    X(API_DOWN, 4, "api_down", "is waiting for apid to start")                        \
+    X(STOPPING, 5, "stopping", "is stopping")                                         \
+    X(NO_LEADER, 6, "no_leader", "has no contact with the leader")                    \
+    X(LAGGING, 7, "lagging", "is lagging behind the cluster")                         \
+    X(CATCHING_UP, 8, "catching_up", "is catching up")                                \
+    X(LOG_DAMAGED, 9, "log_damaged", "has a damaged log, which a leader must repair") \
     X(OTHER, 30, "other", "reports a problem that this release does not know")
 
 enum ms_problem {

@@ -5,8 +5,10 @@
 #include "storaged/log/append_staging.h"
 
 #include "common/conf_state.h"
+#include "common/event.h"
 #include "common/identity_file.h"
 #include "common/kv/command.h"
+#include "common/log.h"
 #include "common/version.h"
 
 void append_staging_begin(struct append_staging *staging, uint64_t *seq)
@@ -102,6 +104,13 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
         if (rc == MS_OK) {
             rc = require_versions(staging, err);
         }
+        if (rc == MS_OK && staging->chunk_count > 0) {
+            const struct log_entry *first = &staging->chunk[0];
+
+            rc = log_mark_prepare(
+                staging->mark, (struct ms_log_position){.term = first->term, .index = first->index},
+                err);
+        }
         if (rc != MS_OK) {
             return rc;
         }
@@ -117,6 +126,7 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
         }
         staging->has_chunk = false;
         if (staging->entries_left == 0) {
+            staging->ends_repair |= append->ends_repair != 0;
             return MS_OK;
         }
     }
@@ -138,7 +148,12 @@ static int stage_snapshot(struct append_staging *staging, struct log_store *stor
         !staging->claim(staging->ctx, snapshot->index, snapshot->term)) {
         return MS_EPROTO;
     }
-    rc = log_store_install(store, &install, err);
+    rc = log_mark_prepare(
+        staging->mark, (struct ms_log_position){.term = install.term, .index = install.index}, err);
+    if (rc == MS_OK) {
+        log_mark_set_conf(staging->mark, staging->self, install.conf, install.conf_bytes);
+        rc = log_store_install(store, &install, err);
+    }
     switch (rc) {
     case MS_EBUSY:
         return MS_EAGAIN;
@@ -158,6 +173,7 @@ static int stage_conf(const struct append_staging *staging, struct log_store *st
     if (message->payload_bytes > MS_CONF_STATE_BYTES_MAX) {
         return MS_EPROTO;
     }
+    log_mark_set_conf(staging->mark, staging->self, message->payload, message->payload_bytes);
     return log_store_put_conf(store, conf->index, message->payload, message->payload_bytes, err);
 }
 
@@ -175,6 +191,27 @@ int append_staging_stage(struct append_staging *staging, struct log_store *store
     }
     if (rc == MS_OK) {
         staging->busy = false;
+    }
+    return rc;
+}
+
+int append_staging_synced(struct append_staging *staging, struct log_store *store,
+                          struct ms_err *err)
+{
+    const struct ms_node_event event = {
+        .kind = MS_EVENT_QUARANTINE, .cause = "log_repaired", .member = staging->self};
+    struct log_state state;
+    int rc;
+
+    log_store_state(store, &state);
+    if (!staging->ends_repair) {
+        return log_mark_advance(staging->mark, &state, err);
+    }
+    staging->ends_repair = false;
+    rc = log_mark_end_repair(staging->mark, &state, err);
+    if (rc == MS_OK) {
+        ms_log(MS_LOG_INFO, "the Raft log is repaired", MS_F_U64("last_index", state.last_index));
+        ms_event_record(&event, "the Raft log of member %ju is repaired", (uintmax_t)staging->self);
     }
     return rc;
 }

@@ -16,6 +16,7 @@
 #include "common/err.h"
 #include "common/ipc/entries.h"
 #include "common/ipc/link.h"
+#include "storaged/log/mark.h"
 #include "storaged/log/store.h"
 
 /* Maximum number of entries passed to one log_store_append() call. */
@@ -37,7 +38,10 @@ struct append_staging {
     /* Callback that protects a received snapshot from removal. The caller supplies it. */
     append_staging_claim *claim;
     void *ctx;
-    const char *node_dir; /* Borrowed. The data directory that contains the log. */
+    const char *node_dir;  /* Borrowed. The data directory that contains the log. */
+    struct log_mark *mark; /* Borrowed. */
+    node_id self;
+    bool ends_repair; /* True if the log is repaired once the staged messages are durable. */
     bool busy;
     struct ms_ipc_message message;
     struct ms_entries entries;
@@ -68,5 +72,12 @@ void append_staging_begin(struct append_staging *staging, uint64_t *seq);
  */
 int append_staging_stage(struct append_staging *staging, struct log_store *store,
                          struct ms_err *err);
+
+/*
+ * Updates the log mark. Call this function after each sync of the store, before the messages are
+ * acknowledged. Returns MS_EIO on failure.
+ */
+int append_staging_synced(struct append_staging *staging, struct log_store *store,
+                          struct ms_err *err);
 
 #endif

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "common/conf_state.h"
 #include "common/file.h"
 #include "common/le.h"
 #include "common/log.h"
@@ -122,6 +123,7 @@ int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, 
     if (rc != MS_OK && cause.sys_errno != ENOENT) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     }
+    mark.exists = rc == MS_OK;
     choose_slot(&mark, &content, data_id);
     free(content.data);
     mark.is_exact =
@@ -247,6 +249,24 @@ int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct 
     return write_running(mark, has_new_vote || mark->record.flags != mark->synced_flags, err);
 }
 
+int log_mark_end_repair(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
+{
+    (void)follow(&mark->record, log);
+    mark->record.loss = (struct ms_log_loss){0};
+    return write_running(mark, true, err);
+}
+
+void log_mark_set_conf(struct log_mark *mark, node_id self, const uint8_t *conf, size_t conf_bytes)
+{
+    struct ms_conf_state decoded;
+
+    if (ms_conf_state_decode(conf, conf_bytes, &decoded) == MS_OK && decoded.member_count > 0) {
+        log_mark_set_flag(mark, LOG_MARK_HAS_PEERS,
+                          mark->record.loss.end.index != 0 ||
+                              ms_conf_state_has_other_voter(&decoded, self));
+    }
+}
+
 void log_mark_set_flag(struct log_mark *mark, enum log_mark_flag flag, bool is_set)
 {
     mark->record.flags = is_set ? mark->record.flags | flag : mark->record.flags & ~(uint64_t)flag;
@@ -256,6 +276,9 @@ void log_mark_close(struct log_mark *mark)
 {
     struct ms_err err;
 
+    if (mark->node_dir == NULL) {
+        return;
+    }
     log_mark_set_flag(mark, LOG_MARK_CLOSED, true);
     if (write_running(mark, true, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot close the log mark", &err);

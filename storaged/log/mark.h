@@ -33,9 +33,9 @@
 
 /* These values are stored on disk. */
 enum log_mark_flag {
-    LOG_MARK_HAS_PEERS = 1,   /* The cluster has another voter, which can repair this log. */
-    LOG_MARK_CLOSED = 2,      /* The mark was synced after the last write to the log. */
-    LOG_MARK_MUST_VERIFY = 4, /* A read of the log failed. The next start verifies all of it. */
+    LOG_MARK_HAS_PEERS = 1,  /* The cluster has another voter, which can repair this log. */
+    LOG_MARK_CLOSED = 2,     /* The mark was synced after the last write to the log. */
+    LOG_MARK_DAMAGED = 4,    /* A read of the log has failed. The next start rebuilds the log. */
     LOG_MARK_REBUILDING = 8, /* The damaged log is kept aside, and its replacement is unfinished. */
 };
 
@@ -54,13 +54,14 @@ struct log_mark_record {
 struct log_mark {
     struct log_mark_record record; /* Changes take effect with the next write. */
     bool is_known;                 /* False if there was no valid mark for this data directory. */
+    bool exists;                   /* True if the file exists, even if it is not valid. */
+    bool is_intact;                /* True if both slots were valid. */
     /* True if no write to the mark can have been lost, so nothing after `end` was acknowledged. */
     bool is_exact;
 
     const char *node_dir; /* Borrowed. */
     int fd;               /* -1 until log_mark_sync() has opened the file for writing. */
     unsigned slot;
-    bool is_intact;
     bool is_started;
     uint64_t synced_flags;
 };
@@ -97,10 +98,22 @@ int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, str
 /* Records the state of the log after a sync. Returns MS_EIO on failure. */
 int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err);
 
+/* Like log_mark_advance(), but also durably clears the loss. */
+int log_mark_end_repair(struct log_mark *mark, const struct log_state *log, struct ms_err *err);
+
+/*
+ * Sets or clears LOG_MARK_HAS_PEERS according to an encoded configuration. An empty or invalid one
+ * changes nothing, and neither do the old ones that a repair replays.
+ */
+void log_mark_set_conf(struct log_mark *mark, node_id self, const uint8_t *conf, size_t conf_bytes);
+
 /* Sets or clears a flag in mark->record. */
 void log_mark_set_flag(struct log_mark *mark, enum log_mark_flag flag, bool is_set);
 
-/* Closes the file. If the mark was started, syncs it first. The log must not be written again. */
+/*
+ * Closes the file. If the mark was started, syncs it first, and the log must not be written again.
+ * Accepts a zeroed struct.
+ */
 void log_mark_close(struct log_mark *mark);
 
 #endif

@@ -31,6 +31,8 @@ struct log_thread;
 struct log_thread_options {
     /* Borrowed. Only the log thread may write to the store until the thread is stopped. */
     struct log_store *store;
+    struct log_mark *mark; /* Borrowed in the same way. */
+    node_id self;
     struct ms_metrics *metrics; /* Borrowed. May be NULL. */
     /*
      * Callback that protects a received snapshot from removal. It is called on the log thread, with
@@ -77,17 +79,13 @@ struct log_thread_write_stall {
 struct log_thread_events {
     bool failed; /* True if the log thread has failed and exited. The process must then exit too. */
     struct ms_err failure;
+    bool is_damaged;     /* True if the failure shows that the log must be rebuilt. */
     bool protocol_error; /* True if raftd violated the IPC protocol and its link was closed. */
     struct ms_link_info peer;
     const char *protocol_error_text; /* Static string that describes the violation. */
     bool space_changed;
     bool full;
     struct ms_err full_reason;
-    /*
-     * The index up to which the log must be compacted to remove its corrupt entries, or 0 if it has
-     * none.
-     */
-    raft_index discard_to;
     bool snapshot_recorded; /* True if a log_thread_snapshot_done() request has completed. */
     uint64_t dropped;       /* Number of the last completed log_thread_drop_link() request. */
 };
@@ -124,16 +122,10 @@ void log_thread_snapshot_done(struct log_thread *thread,
                               const struct log_thread_snapshot_done *snapshot);
 
 /*
- * Asks the log to discard an entry that is unreadable but has already been applied. Any thread can
- * call this function.
- *
- * Logs `cause` and asks the log thread to start a new log file with log_store_rotate(). When that
- * is done, log_thread_events.discard_to holds the index up to which the log must be compacted.
- *
- * Does nothing and returns false if the log store cannot recover from this kind of error by
- * discarding entries.
+ * Reports that a read has found the log damaged. The owner gets this as a failure of the log
+ * thread. Any thread can call this function.
  */
-bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause);
+void log_thread_report_damage(struct log_thread *thread, const struct ms_err *cause);
 
 /*
  * Sets the conditions under which raftd must pause writes. They stay in effect until the next call,

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "common/eventfd.h"
-#include "common/log.h"
 #include "storaged/log/thread_private.h"
 
 void log_thread_free_link(struct log_thread_link *link)
@@ -65,20 +64,19 @@ void log_thread_snapshot_done(struct log_thread *thread,
     ms_eventfd_signal(thread->request_fd);
 }
 
-bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause)
+void log_thread_fail(struct log_thread *thread, const struct ms_err *cause, bool is_damaged)
 {
-    if (!log_store_can_discard_corrupt(thread->store, cause->status)) {
-        return false;
-    }
-    ms_log_err(MS_LOG_ERROR,
-               "found corruption in log entries that were already applied; check "
-               "the disk",
-               cause);
     (void)pthread_mutex_lock(&thread->lock);
-    thread->requests.rotate = true;
+    thread->events.failed = true;
+    thread->events.failure = *cause;
+    thread->events.is_damaged |= is_damaged;
     (void)pthread_mutex_unlock(&thread->lock);
-    ms_eventfd_signal(thread->request_fd);
-    return true;
+    ms_eventfd_signal(thread->event_fd);
+}
+
+void log_thread_report_damage(struct log_thread *thread, const struct ms_err *cause)
+{
+    log_thread_fail(thread, cause, true);
 }
 
 void log_thread_set_write_stall(struct log_thread *thread,
@@ -112,7 +110,6 @@ void log_thread_take_requests(struct log_thread *thread)
 
     (void)pthread_mutex_lock(&thread->lock);
     pending->stop = pending->stop || requests->stop;
-    pending->rotate = pending->rotate || requests->rotate;
     if (requests->drop_link) {
         /*
          * If an earlier link is still waiting for the log thread to pick it up, discard that link.

@@ -14,7 +14,6 @@ struct log_thread_requests {
     /* Sequence number of the latest request to close the link to raftd. */
     uint64_t drop_number;
     struct log_thread_link *link; /* New link (owned), or NULL. */
-    bool rotate;
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
     /*
@@ -59,6 +58,9 @@ struct log_thread {
     struct ms_log_space reported_space; /* The last LOG_SPACE message sent on the current link. */
     struct log_store_stats last_stats;
 };
+
+/* Reports a failure to the owner. Any thread may call this function. */
+void log_thread_fail(struct log_thread *thread, const struct ms_err *cause, bool is_damaged);
 
 /* Closes and frees a link that the log thread never used. `link` may be NULL. */
 void log_thread_free_link(struct log_thread_link *link);

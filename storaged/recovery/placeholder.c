@@ -122,15 +122,8 @@ static bool has_other_voter(const struct engine_snapshot_info *info, node_id sel
 {
     struct ms_conf_state conf;
 
-    if (ms_conf_state_decode(info->conf, info->conf_bytes, &conf) != MS_OK) {
-        return false;
-    }
-    for (uint32_t i = 0; i < conf.member_count; i++) {
-        if (conf.members[i].id != self && (conf.members[i].flags & MS_CONF_VOTER) != 0) {
-            return true;
-        }
-    }
-    return false;
+    return ms_conf_state_decode(info->conf, info->conf_bytes, &conf) == MS_OK &&
+           ms_conf_state_has_other_voter(&conf, self);
 }
 
 int placeholder_install(struct engine *engine, const struct engine_snapshot_info *info,

@@ -31,7 +31,7 @@
 
 #define BLOCK_BYTES  32768u
 #define HEADER_BYTES 7u
-#define NAME_BYTES   64
+#define NAME_BYTES   ROCKS_TORN_WRITE_NAME_BYTES
 
 #define LOG_SUFFIX      ".log"
 #define CURRENT_NAME    "CURRENT"
@@ -146,21 +146,25 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
                            size_t *at)
 {
     struct log_bytes log = {.data = data, .len_bytes = len_bytes};
+    size_t complete = 0; /* Offset after the last complete write. */
     size_t torn = 0;
     size_t end;
 
     init_crc(&log);
     while ((end = record_end(&log, torn)) != 0) {
+        if (data[torn + 6] == RECORD_FULL || data[torn + 6] == RECORD_LAST) {
+            complete = next_record(end);
+        }
         torn = next_record(end);
     }
-    if (torn >= len_bytes) {
+    if (complete >= len_bytes) {
         return false;
     }
     if (rule == ROCKS_TORN_WRITE_MULTIPLE) {
-        if (len_bytes - torn > ROCKS_TORN_WRITE_BYTES_MAX) {
+        if (torn < len_bytes && len_bytes - torn > ROCKS_TORN_WRITE_BYTES_MAX) {
             return false;
         }
-        *at = torn;
+        *at = complete;
         return true;
     }
     /*
@@ -181,7 +185,7 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
             return false;
         }
     }
-    *at = torn;
+    *at = complete;
     return true;
 }
 
@@ -351,84 +355,71 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
     return MS_OK;
 }
 
-/*
- * Options for repairing a file: the rule for recognizing a torn write, and whether a torn write is
- * truncated or only detected.
- */
-struct repair_options {
-    enum rocks_torn_write_rule rule;
-    bool detect_only;
-};
-
-static int repair_fd(int fd, const char *name, const struct repair_options *options, bool *torn,
-                     struct ms_err *err)
+/* Clears `name` unless that file ends with a torn write, whose offset is then stored in *at. */
+static int examine(int dir_fd, char name[NAME_BYTES], enum rocks_torn_write_rule rule, size_t *at,
+                   struct ms_err *err)
 {
-    uint8_t *data = NULL;
-    size_t at = 0;
-    struct stat st;
-    int rc = MS_OK;
+    struct disk_content content = {0};
+    struct ms_err cause = {.status = MS_OK};
+    int rc =
+        name[0] != '\0' ? disk_io_read_readable(dir_fd, name, UINT64_MAX, &content, &cause) : MS_OK;
 
-    if (fstat(fd, &st) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot stat %s", name);
+    if (rc != MS_OK && cause.sys_errno != ENOENT) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
     }
-    data = malloc((size_t)st.st_size + 1);
-    if (data == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to read %s", name);
+    rc = content.has_unreadable ? ms_err_set(err, MS_EIO, EIO, "cannot read %s", name) : MS_OK;
+    if (rc != MS_OK || !rocks_torn_write_find(content.data, content.len_bytes, rule, at)) {
+        name[0] = '\0';
     }
-    if (ms_file_read_at(fd, data, (size_t)st.st_size, 0) != (ssize_t)st.st_size) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
-    } else if (rocks_torn_write_find(data, (size_t)st.st_size, options->rule, &at)) {
-        if (!options->detect_only && (ftruncate(fd, (off_t)at) != 0 || fsync(fd) != 0)) {
-            rc = DISK_IO_ERROR(err, "cannot truncate %s at offset %zu", name, at);
-        } else {
-            *torn = true;
-        }
-    }
-    free(data);
+    free(content.data);
     return rc;
 }
 
-static int repair_file(int dir_fd, const char *name, const struct repair_options *options,
-                       bool *torn, struct ms_err *err)
+static int truncate_file(int dir_fd, const char *name, size_t at, const char *copy_name,
+                         struct ms_err *err)
 {
+    int rc = disk_io_copy_readable(dir_fd, name, dir_fd, copy_name, err);
     int fd;
-    int rc;
 
-    if (name[0] == '\0') {
-        return MS_OK;
+    /* A full disk must not keep the node from starting after a power failure. */
+    if (rc != MS_OK && rc != MS_ENOSPC) {
+        return rc;
     }
-    fd = ms_file_open(dir_fd, name, (options->detect_only ? O_RDONLY : O_RDWR) | O_NOFOLLOW);
-    if (fd < 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
-    }
-    rc = repair_fd(fd, name, options, torn, err);
-    (void)close(fd);
+    fd = ms_file_open(dir_fd, name, O_RDWR | O_NOFOLLOW);
+    rc = fd >= 0 && ftruncate(fd, (off_t)at) == 0 && fsync(fd) == 0
+             ? MS_OK
+             : DISK_IO_ERROR(err, "cannot truncate %s at offset %zu", name, at);
+    ms_file_close(fd);
     return rc;
 }
 
-static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_rule rule,
-                                   bool detect_only, bool *torn, struct ms_err *err)
+static int find_and_truncate(const char *directory, enum rocks_torn_write_rule rule, bool truncates,
+                             struct rocks_torn_writes *out, struct ms_err *err)
 {
-    const struct repair_options log_options = {.rule = ROCKS_TORN_WRITE_SINGLE,
-                                               .detect_only = detect_only};
-    const struct repair_options manifest_options = {.rule = rule, .detect_only = detect_only};
-    int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    char name[NAME_BYTES];
+    const int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    size_t manifest_at = 0;
+    size_t log_at = 0;
     int rc;
 
-    *torn = false;
+    *out = (struct rocks_torn_writes){0};
     if (dir_fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
     }
-    rc = newest_log(dir_fd, name, err);
+    rc = newest_log(dir_fd, out->log, err);
     if (rc == MS_OK) {
-        rc = repair_file(dir_fd, name, &log_options, torn, err);
+        rc = examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, &log_at, err);
     }
     if (rc == MS_OK) {
-        rc = current_manifest(dir_fd, name, err);
+        rc = current_manifest(dir_fd, out->manifest, err);
     }
     if (rc == MS_OK) {
-        rc = repair_file(dir_fd, name, &manifest_options, torn, err);
+        rc = examine(dir_fd, out->manifest, rule, &manifest_at, err);
+    }
+    if (rc == MS_OK && truncates && out->log[0] != '\0') {
+        rc = truncate_file(dir_fd, out->log, log_at, "damaged-log", err);
+    }
+    if (rc == MS_OK && truncates && out->manifest[0] != '\0') {
+        rc = truncate_file(dir_fd, out->manifest, manifest_at, "damaged-MANIFEST", err);
     }
     (void)close(dir_fd);
     return rc;
@@ -437,11 +428,15 @@ static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_
 int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired,
                             struct ms_err *err)
 {
-    return repair_log_and_manifest(directory, rule, false, repaired, err);
+    struct rocks_torn_writes torn;
+    const int rc = find_and_truncate(directory, rule, true, &torn, err);
+
+    *repaired = rc == MS_OK && (torn.log[0] != '\0' || torn.manifest[0] != '\0');
+    return rc;
 }
 
-int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
-                            struct ms_err *err)
+int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule,
+                            struct rocks_torn_writes *out, struct ms_err *err)
 {
-    return repair_log_and_manifest(directory, rule, true, torn, err);
+    return find_and_truncate(directory, rule, false, out, err);
 }

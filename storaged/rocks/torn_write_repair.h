@@ -3,7 +3,9 @@
  *
  * A power failure can leave any subset of a write's sectors on disk. RocksDB tolerates missing
  * sectors at the end of the file, but treats a hole inside the last record as corruption. That
- * record was never acknowledged, so this module can safely truncate it.
+ * module truncates that record, and keeps a copy of the file as "damaged-log" or
+ * "damaged-MANIFEST". A corrupt last record looks the same, so the caller must be able to tell
+ * whether data is missing.
  */
 #ifndef METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
 #define METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
@@ -39,6 +41,8 @@ enum rocks_torn_write_rule {
  */
 #define ROCKS_TORN_WRITE_BYTES_MAX (64u << 10)
 
+#define ROCKS_TORN_WRITE_NAME_BYTES 64
+
 /*
  * Examines the contents of a log or MANIFEST file. Returns true if the file ends with a torn write
  * according to `rule`, and stores the offset of the torn write in *at. Returns false if the file is
@@ -55,12 +59,18 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
 int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired,
                             struct ms_err *err);
 
+/* The names of the files that end with a torn write. A name is empty if that file does not. */
+struct rocks_torn_writes {
+    char log[ROCKS_TORN_WRITE_NAME_BYTES];
+    char manifest[ROCKS_TORN_WRITE_NAME_BYTES];
+};
+
 /*
- * Sets *torn if rocks_torn_write_repair() would truncate anything. No file is modified. Returns
+ * Finds the files that rocks_torn_write_repair() would truncate. No file is modified. Returns
  * MS_EIO or MS_ENOMEM on failure.
  */
-int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
-                            struct ms_err *err);
+int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule,
+                            struct rocks_torn_writes *out, struct ms_err *err);
 
 /* Receives one write, or an empty one in place of damaged records. An error ends the reading. */
 typedef int rocks_wal_write_visit(void *ctx, const uint8_t *data, size_t len_bytes,

@@ -40,11 +40,6 @@ struct wal_prealloc {
     uint64_t next_sequence;
     uint64_t segment_bytes; /* Size of segments created from now on. */
     uint64_t release_end;   /* Segments below this sequence number are no longer needed. */
-    /*
-     * Segments below this sequence number are deleted instead of recycled, because their files may
-     * contain bad sectors.
-     */
-    uint64_t no_reuse_end;
     uint64_t reserve_bytes; /* Free disk space to leave for other files. */
     /* Result of the preallocation thread's last loop iteration. The status is MS_OK on success. */
     struct ms_err failure;
@@ -69,16 +64,6 @@ static bool prealloc_size_fits(const struct wal_prealloc *prealloc, const char *
            (uint64_t)st.st_size == prealloc->disk.segment_bytes;
 }
 
-static bool prealloc_may_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
-{
-    bool may_reuse;
-
-    (void)pthread_mutex_lock(&prealloc->lock);
-    may_reuse = sequence >= prealloc->no_reuse_end;
-    (void)pthread_mutex_unlock(&prealloc->lock);
-    return may_reuse;
-}
-
 /*
  * Retires the segments with sequence numbers in [oldest, end): each file is either renamed for
  * later reuse or deleted. The oldest segment is retired first, so that the remaining sequence
@@ -97,7 +82,7 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
             continue;
         }
         if (prealloc->retired_count < WAL_PREALLOC_RETIRED_MAX &&
-            prealloc_may_reuse(prealloc, prealloc->oldest) && prealloc_size_fits(prealloc, name)) {
+            prealloc_size_fits(prealloc, name)) {
             memcpy(prealloc->retired[prealloc->retired_count++], name, WAL_NAME_BYTES);
         } else {
             (void)unlinkat(prealloc->disk.dir_fd, name, 0);
@@ -415,13 +400,6 @@ void wal_prealloc_release(struct wal_prealloc *prealloc, uint64_t sequence)
         prealloc->release_end = sequence;
         (void)pthread_cond_broadcast(&prealloc->changed);
     }
-    (void)pthread_mutex_unlock(&prealloc->lock);
-}
-
-void wal_prealloc_forbid_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
-{
-    (void)pthread_mutex_lock(&prealloc->lock);
-    prealloc->no_reuse_end = sequence;
     (void)pthread_mutex_unlock(&prealloc->lock);
 }
 

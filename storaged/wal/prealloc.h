@@ -84,12 +84,6 @@ void wal_prealloc_reserve(struct wal_prealloc *prealloc, uint64_t bytes);
 void wal_prealloc_release(struct wal_prealloc *prealloc, uint64_t sequence);
 
 /*
- * Prevents the segments with a sequence number below `sequence` from being recycled, because their
- * files may contain bad sectors. These segments are deleted when they are released.
- */
-void wal_prealloc_forbid_reuse(struct wal_prealloc *prealloc, uint64_t sequence);
-
-/*
  * Returns a descriptor that becomes readable when a segment becomes ready or the disk space level
  * changes.
  */

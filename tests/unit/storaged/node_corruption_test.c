@@ -1,6 +1,6 @@
 /*
- * Tests corruption of the Raft log on a running node. The node can discard corrupt entries that it
- * has already applied.
+ * Tests corruption of the Raft log on a running node. storaged then restarts, and rebuilds the log
+ * from its state.
  */
 #include <fcntl.h>
 
@@ -8,9 +8,6 @@
 #include "tests/unit/storaged/node_fixture.h"
 
 #define FIRST_SEGMENT "0000000000000001.wal"
-
-/* Enough entries to reach the second WAL segment, given that each entry occupies one block. */
-#define TWO_SEGMENTS_OF_ENTRIES (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
 
 TestSuite(node_corruption, .timeout = 120);
 
@@ -51,129 +48,89 @@ static void request_all_entries(struct node_fixture *f)
     fixture_send(&f->apply, MS_IPC_LOG_READ, &read);
 }
 
-static void expect_compacted(struct node_fixture *f)
-{
-    struct ms_log_entries entries;
-
-    request_all_entries(f);
-    fixture_expect(f, &f->apply, MS_IPC_LOG_ENTRIES, &entries, sizeof(entries));
-    cr_assert_eq(entries.status, MS_ECOMPACTED);
-}
-
-/* Runs the node until the entry at index has been removed from the log. */
-static void await_log_compaction(struct node_fixture *f, raft_index index)
+/* Runs the node until it finds the corruption, and checks that it asks for a restart. */
+static void expect_exit(struct node_fixture *f)
 {
     struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
+    struct ms_err err = {.status = MS_OK};
+    int rc;
 
-    while (fixture_metric(f, MS_METRIC_LOG_FIRST_INDEX) <= index) {
-        fixture_tick(f);
+    while ((rc = store_node_tick(f->node, ms_clock_now(), &err)) == MS_OK || rc == MS_EAGAIN) {
         (void)poll(&wait, 1, 10);
     }
+    cr_assert_eq(rc, MS_ECORRUPT, "%s", err.text);
+    cr_assert_eq(store_node_exit(f->node), MS_EXIT_DISK);
+    cr_assert_not_null(strstr(err.text, FIRST_SEGMENT ", offset "), "%s", err.text);
 }
 
 /*
- * Waits until the whole log is compacted. Then restarts the node with full verification of the log,
- * and checks that the state, term and vote survived.
+ * Restarts storaged, and then simulates a power failure. The first `applied` entries must be in the
+ * state, and the others in the log.
  */
-static void expect_recovered(struct node_fixture *f)
+static void expect_recovered(struct node_fixture *f, raft_index applied)
 {
     const raft_index last = f->index;
     struct ms_apply_state apply;
     struct ms_log_state log;
 
-    await_log_compaction(f, last);
+    expect_exit(f);
+    fixture_restart(f, MS_END_KILLED);
     store_node_destroy(f->node);
-    fixture_remove_dir(f->config.memory_dir); /* simulates a power failure */
+    fixture_remove_dir(f->config.memory_dir);
     cr_assert_eq(mkdir(f->config.memory_dir, 0700), 0);
     fixture_start(f, MS_END_NONE);
     fixture_connect_raftd(f, &log, &apply);
-    cr_assert_eq(apply.applied, last);
-    cr_assert_eq(fixture_metric(f, MS_METRIC_STORE_KEYS), last);
+    cr_assert_eq(apply.applied, applied);
+    cr_assert_eq(fixture_metric(f, MS_METRIC_STORE_KEYS), applied);
+    cr_assert_eq(log.last_index, last);
     cr_assert_eq(log.hard_state.term, 1);
     cr_assert_eq(log.hard_state.vote, 1);
+    cr_assert_eq(log.generation, 1);
+    cr_assert_not(ms_log_loss_is_pending(&log.loss));
 }
 
-Test(node_corruption, a_log_read_discards_the_corrupt_prefix)
+Test(node_corruption, a_log_read_leads_to_a_rebuild)
 {
     struct node_fixture f;
 
     begin(&f, 10);
     corrupt_entry(&f, 8);
-    expect_compacted(&f);
-    expect_recovered(&f);
+    request_all_entries(&f);
+    expect_recovered(&f, 10);
     fixture_fini(&f);
 }
 
-Test(node_corruption, entries_after_the_corruption_stay_until_applied)
+Test(node_corruption, unapplied_entries_after_the_corruption_are_kept)
 {
-    const struct ms_control_take_snapshot request = {.request = 1};
     struct node_fixture f;
 
     begin(&f, 10);
     fixture_append(&f, 11);
     corrupt_entry(&f, 10);
-    expect_compacted(&f);
-    /* Take a snapshot whose last entry is the corrupt one. */
-    store_node_take_snapshot(f.node, &request);
-    await_log_compaction(&f, 10);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
-    fixture_send_apply(&f, 11, 11);
-    expect_recovered(&f);
+    request_all_entries(&f);
+    expect_recovered(&f, 10);
     fixture_fini(&f);
 }
 
-Test(node_corruption, a_term_lookup_discards_the_corrupt_prefix)
+Test(node_corruption, a_term_lookup_leads_to_a_rebuild)
 {
     const struct ms_log_terms_read read = {.request = 1};
-    struct ms_log_terms terms;
     struct node_fixture f;
 
     begin(&f, 10);
     corrupt_entry(&f, 5);
     fixture_send(&f.apply, MS_IPC_LOG_TERMS_READ, &read);
-    fixture_expect(&f, &f.apply, MS_IPC_LOG_TERMS, &terms, sizeof(terms));
-    cr_assert_gt(terms.first_index, 5);
-    cr_assert_eq(terms.last_index, 10);
-    expect_recovered(&f);
+    expect_recovered(&f, 10);
     fixture_fini(&f);
 }
 
-Test(node_corruption, log_compaction_discards_the_corrupt_prefix)
+Test(node_corruption, log_compaction_leads_to_a_rebuild)
 {
     struct node_fixture f;
 
     begin(&f, 10);
     corrupt_entry(&f, 10 - f.config.snapshot_catch_up_entries);
     f.config.snapshot_count = 10;
-    expect_recovered(&f);
-    fixture_fini(&f);
-}
-
-Test(node_corruption, startup_discards_a_corrupt_segment_covered_by_a_snapshot)
-{
-    struct node_fixture f;
-
-    begin(&f, TWO_SEGMENTS_OF_ENTRIES);
-    f.config.snapshot_catch_up_entries = 100;
-    f.config.snapshot_count = TWO_SEGMENTS_OF_ENTRIES;
-    await_log_compaction(&f, 1);
-    corrupt_entry(&f, TWO_SEGMENTS_OF_ENTRIES - 50);
-    fixture_restart(&f, MS_END_NONE);
-    expect_recovered(&f);
-    fixture_fini(&f);
-}
-
-Test(node_corruption, corruption_in_an_unapplied_entry_is_fatal)
-{
-    struct ms_err err = {.status = MS_OK};
-    struct node_fixture f;
-
-    begin(&f, 2);
-    fixture_append(&f, 3);
-    corrupt_entry(&f, 3);
-    request_all_entries(&f);
-    cr_assert_eq(store_node_run(f.node, ms_clock_now(), &err), MS_ECORRUPT);
-    cr_assert_eq(store_node_exit(f.node), MS_EXIT_CANNOT_RUN);
-    cr_assert_not_null(strstr(err.text, FIRST_SEGMENT ", offset 16384"), "%s", err.text);
+    expect_recovered(&f, 10);
     fixture_fini(&f);
 }
