@@ -13,7 +13,7 @@
  *    exists. This lets a cluster start after a power failure has torn the last write of all logs.
  * 3. The member names its repair in each heartbeat response. The leader then forgets the member's
  *    acknowledgments, and probes its log again. Until the repair ends, the member ignores the
- * commit index in heartbeats, which relies on those acknowledgments.
+ *    heartbeats' commit index, which relies on those acknowledgments.
  * 4. The repair ends when the member has every entry that may have been committed with its help.
  */
 #include "raftd/core/core.h"
