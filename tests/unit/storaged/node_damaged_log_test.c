@@ -6,6 +6,7 @@
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/mark.h"
 #include "storaged/recovery/damaged_log.h"
+#include "storaged/disk/io.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define ENTRIES    10

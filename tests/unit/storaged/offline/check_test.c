@@ -102,7 +102,7 @@ Test(check, log_corruption_is_reported_with_file_and_offset)
 }
 
 /* A torn write left by a crash is not corruption. */
-Test(check, torn_write_is_reported_and_not_repaired)
+Test(check, invalid_last_write_is_reported_and_not_repaired)
 {
     char path[500];
     struct stat before;
@@ -121,8 +121,9 @@ Test(check, torn_write_is_reported_and_not_repaired)
     (void)close(fd);
     site_flip_bit(path, block(last + 1) + 100);
     cr_assert_eq(stat(path, &before), 0);
-    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "log", "torn write at the end"), "%s",
+    /* There is no log mark, so the write may have been acknowledged. */
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "torn or corrupt"), "%s",
                        site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 520"), "%s",
                        site_findings_text(&site));
