@@ -42,8 +42,7 @@ class OperatorCase(Case):
         self.repeatable = []  # (cluster, function) for commands that must have no effect if they run again
 
     def tearDown(self):
-        for machine in self.machines:
-            machine.kill()
+        self.crash(self.machines)
         if self.load:
             self.load.stop()
 
@@ -56,6 +55,9 @@ class OperatorCase(Case):
 
     def chance(self, probability):
         return self.random.random() < probability
+
+    def some(self, items):
+        return self.random.sample(items, self.random.randint(1, len(items)))
 
     def pause(self, longest_s):
         """Lets a random time pass, so that the next action hits a random point of whatever is running."""
@@ -86,6 +88,16 @@ class OperatorCase(Case):
             if not machine.process:
                 self.note(f"start {machine}" + " with --force-new-cluster" * machine.is_forced)
                 machine.start()
+
+    def crash(self, machines):
+        """Kills nodes at the same time."""
+        running = [machine for machine in machines if machine.process]
+        if running:
+            self.note(f"kill {running}")
+        for machine in running:
+            machine.process.kill()
+        for machine in running:
+            machine.kill()
 
     def take_down(self, machine):
         """Stops a node, kills it, or kills it and deletes the memory engine's files as a reboot does."""
@@ -124,8 +136,7 @@ class OperatorCase(Case):
 
     def end_cluster(self):
         """Kills what is left of the current cluster. Its machines may be booted again later."""
-        self.note(f"kill {self.cluster.running()}")
-        self.cluster.kill()
+        self.crash(self.cluster.members)
         self.load.stop()
         self.retired += [(member, self.cluster) for member in self.cluster.members]
 

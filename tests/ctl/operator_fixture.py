@@ -125,6 +125,9 @@ class Machine:
         body = self.send("POST", "/v3/" + path, json.dumps(request))()
         return body and json.loads(body)
 
+    def has_leader(self):
+        return (self.call("maintenance/status") or {}).get("leader")
+
     def read(self, serializable=False):
         """Returns the cluster ID and all keys, or None if the node does not serve the read."""
         response = self.call("kv/range", key=b64("/"), range_end=b64("0"), serializable=serializable)
@@ -154,12 +157,6 @@ class Cluster:
 
     def endpoints(self):
         return ",".join(member.url for member in self.members)
-
-    def kill(self):
-        for member in self.running():
-            member.process.kill()
-        for member in self.members:
-            member.kill()
 
     def wait_for(self, what, attempt):
         """Returns the first result of attempt() that is true. No member may exit meanwhile."""

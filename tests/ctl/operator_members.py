@@ -3,10 +3,12 @@ import contextlib
 import itertools
 import json
 import os
+import shutil
 import signal
 
 from fixture import suspend, until
 from operator_base import OperatorCase
+from operator_fixture import quorum
 from operator_model import require
 
 MEMBERS_MAX = 5
@@ -18,7 +20,7 @@ class MemberSteps(OperatorCase):
         if route in ("socket", "remote"):
             arguments = [machine.peer_url, *["--learner"] * is_learner] if verb == "add" else []
             process = self.launch(*(("-S", via.dir) if route == "socket" else ("-e", via.url)),
-                                  "member", verb, member_id, *arguments)
+                                  "member", verb, *[member_id] * bool(member_id), *arguments)
             return process, lambda: self.finish(process) is not None
         if route == "rest":
             request = ("POST", f"/{member_id}", machine.peer_url) if verb == "add" else ("DELETE", f"/{member_id}")
@@ -55,11 +57,10 @@ class MemberSteps(OperatorCase):
                 self.interrupt(process, 0.05)
             elif may_kill:
                 self.pause(0.05)
-                victim = self.random.choice([member for member in cluster.running() if member is not machine])
-                self.note(f"kill {victim}")
+                victims = self.some([member for member in cluster.running() if member is not machine])
                 self.count("(interrupted)")
-                victim.kill()
-                self.start(victim)
+                self.crash(victims)
+                self.start(*victims)
             wait()
         cluster.wait_for(f"{verb} {machine}", attempt)
         if self.chance(0.3):
@@ -74,11 +75,12 @@ class MemberSteps(OperatorCase):
 
     def add(self, is_learner, predecessor=None):
         cluster = self.cluster
-        route = self.random.choice(["socket", "remote", "etcd", "etcd"] + ["rest"] * 2 * (not is_learner))
-        style = self.random.choice(["name", "etcd"] + ["id"] * 2 * (route != "etcd"))
+        route = self.random.choice(["socket", "remote", "etcd"] + ["rest"] * 2 * (not is_learner))
+        has_assigned_id = route == "etcd" or (route != "rest" and self.chance(0.4))
+        style = self.random.choice(["name", "etcd"] + ["id"] * 2 * (not has_assigned_id))
         machine = self.new_machine(style, predecessor.peer_url if predecessor and self.chance(0.7) else None)
-        machine.has_assigned_id = route == "etcd"
-        if not machine.has_assigned_id:
+        machine.has_assigned_id = has_assigned_id
+        if not has_assigned_id:
             # The lowest free ID is often that of a removed member.
             taken = {member.id for member in cluster.members}
             machine.id = next(number for number in itertools.count(1) if number not in taken)
@@ -124,10 +126,13 @@ class MemberSteps(OperatorCase):
         if self.chance(0.5) and cluster.spare_voters() >= machine.is_voter:
             self.take_down(machine)
         route = self.random.choice(["socket", "remote", "etcd", "rest"])
-        cluster.members.remove(machine)
+        # A member that is killed may forget that the removal was committed, and then needs the old quorum.
         # See "Power loss while shrinking to one voter" in deploy/docs/clustering.md.
-        self.change(route, "remove", machine, lambda entry: not entry,
-                    may_kill=not machine.is_voter or cluster.spare_voters() > 0 or len(cluster.running(others)) > 1)
+        may_kill = len(cluster.running(others)) >= quorum(cluster.voters())
+        cluster.members.remove(machine)
+        if may_kill and self.chance(0.2):
+            self.boot_without_data(machine)
+        self.change(route, "remove", machine, lambda entry: not entry, may_kill)
         cluster.commit()
         machine.kill()
         self.retired.append((machine, cluster))
@@ -141,20 +146,26 @@ class MemberSteps(OperatorCase):
         """Starts a machine that has left its cluster, or whose cluster has ended. It must not get in."""
         cluster = self.cluster
         displaced = [other for other in self.machines if other.process and other.peer_url == machine.peer_url]
-        for other in displaced:
-            self.note(f"kill {other}, which has the same address")
-            other.kill()
+        self.crash(displaced)
 
         def check():
-            # Without a leader, a linearizable read would block for the whole request timeout.
-            status = machine.call("maintenance/status")
-            if status and status.get("leader") and (response := machine.read()):
+            if machine.has_leader() and (response := machine.read()):
                 require(origin is cluster or response[0] != cluster.id, "an old machine got back in", machine)
                 if origin is cluster:  # The leader may send it the log up to its removal.
                     until(lambda: machine.process.poll() is not None, f"the removed member {machine} to exit")
         self.count("(boot of a removed member)" if origin is cluster else "(boot from an earlier cluster)")
         self.observe(machine, check)
         self.start(*displaced)
+
+    def boot_without_data(self, machine):
+        """Starts a member whose disk was not mounted. Its data is back afterwards."""
+        self.crash([machine])
+        self.note(f"unmount the disk of {machine}")
+        self.count("(boot without data)")
+        os.rename(machine.home, machine.home + ".unmounted")
+        self.observe(machine, lambda: machine.has_leader() and self.cluster.read(machine))
+        shutil.rmtree(machine.home)
+        os.rename(machine.home + ".unmounted", machine.home)
 
     def step_add(self):
         """Adds a learner or a voter, and further voters until there are three."""
@@ -194,8 +205,7 @@ class MemberSteps(OperatorCase):
     def step_kill(self):
         """Takes down any members. Those that the quorum does not need stay down."""
         cluster = self.cluster
-        victims = self.random.sample(cluster.members, self.random.randint(1, len(cluster.members)))
-        for victim in victims:
+        for victim in self.some(cluster.members):
             self.take_down(victim)
         for victim in cluster.voters():
             if cluster.spare_voters() < 0 and not victim.process:
@@ -236,10 +246,9 @@ class MemberSteps(OperatorCase):
                 return not failed & serving and status["health"]["failure_tolerance"] >= min(spare, 1) and status
             tolerance = cluster.wait_for(f"a current status at {witness}", current_status)["health"]["failure_tolerance"]
             victims = voters[:tolerance]
-            self.note(f"{witness} reports a tolerance of {tolerance}; kill {victims}")
+            self.note(f"{witness} reports a tolerance of {tolerance}")
             self.count(f"(tolerance of {tolerance})")
             require(tolerance <= spare, "status overstated the tolerance", f"{tolerance} instead of {spare}")
-            for victim in victims:
-                victim.kill()
+            self.crash(victims)
             cluster.wait_for("a write after the tolerated failures", lambda: any(map(cluster.write, voters[tolerance:])))
         self.start(*victims)

@@ -35,9 +35,9 @@ class RecoverySteps(OperatorCase):
         path, arguments = command()
         return path, self.insist(self.cluster, *arguments)["revision"]
 
-    def step_backup(self):
+    def step_backup(self, may_be_local=True):
         cluster = self.cluster
-        via, is_local = self.random.choice(cluster.running()), self.chance(0.3)
+        via, is_local = self.random.choice(cluster.running()), may_be_local and self.chance(0.3)
         cluster.verify(via)
         promised = cluster.contents.acknowledged(via.served if is_local else math.inf)
         path, revision = self.back_up(via, *["--local"] * is_local)
@@ -49,9 +49,9 @@ class RecoverySteps(OperatorCase):
             contents.optional.clear()
         self.backups.append(Backup([path], contents))
 
-    def restore_member(self, machine, sources, contents, token):
+    def restore_member(self, machine, sources, contents, options):
         arguments = ("restore", *sources, *machine.listing, f"--storage={machine.storage}",
-                     f"--raft-log={machine.raft_log}", *token)
+                     f"--raft-log={machine.raft_log}", *options)
         if self.chance(0.3):
             os.makedirs(f"{machine.dir}/lost+found")
         is_complete = False
@@ -69,18 +69,18 @@ class RecoverySteps(OperatorCase):
             require("not empty" in self.stderr, "a restore failed", self.stderr)
         return arguments
 
-    def restore(self, backup):
+    def restore(self, backup, *options):
         """Replaces the cluster, which has ended, with one that is restored from backups or data directories."""
         sources, contents = backup.sources, backup.contents.copy()
         size = 1 if os.path.isdir(sources[0]) else self.random.choice([1, 3])
         members = self.new_members(size, [member.peer_url for member in self.cluster.members if self.chance(0.7)])
         # Several members derive the cluster ID from the source and the peer URLs, so only a token can change it.
-        inputs = (*sources, *sorted(member.peer_url for member in members))
+        inputs = (*sources, *options, *sorted(member.peer_url for member in members))
         token = [f"--token={next(self.numbers)}"] if size > 1 and inputs in self.restored else []
         self.restored.add(inputs)
         for member in members:
             member.initial = contents.acknowledged()
-            arguments = self.restore_member(member, sources, contents, token)
+            arguments = self.restore_member(member, sources, contents, (*options, *token))
         self.serve(self.form(members, contents))
         self.repeatable.append((self.cluster, lambda _: self.run_ctl(*arguments)))
 
@@ -89,6 +89,13 @@ class RecoverySteps(OperatorCase):
             self.step_backup()
         self.end_cluster()
         self.restore(self.random.choice(self.backups))
+
+    def step_move(self):
+        """A planned move, in which the clients stop first."""
+        self.load.stop()
+        self.step_backup(may_be_local=False)
+        self.end_cluster()
+        self.restore(self.backups[-1], "--keep-revision")
 
     # ---- the loss of a quorum ----
 
@@ -108,9 +115,7 @@ class RecoverySteps(OperatorCase):
         voters = cluster.voters()
         others = [member for member in cluster.running() if member not in survivors]
         lost_voters = [voter for voter in voters if voter not in survivors]
-        self.note(f"kill {others}")
-        for member in others:
-            member.kill()
+        self.crash(others)
         self.pause(0.3)  # The survivors may append entries that they cannot commit.
         is_complete = len(lost_voters) < quorum(voters)
         if back_up and is_complete:
@@ -141,7 +146,7 @@ class RecoverySteps(OperatorCase):
     def step_force_new_cluster(self):
         survivor = self.random.choice(self.cluster.members)
         if survivor.is_forced:  # The option works again only after a start without it.
-            survivor.kill()
+            self.crash([survivor])
             survivor.is_forced = False
         contents, _ = self.lose_all_but([survivor])
         self.retired.remove((survivor, self.cluster))

@@ -19,7 +19,7 @@ from operator_recovery import RecoverySteps
 # A run takes these steps in random order.
 STEPS = ["add", "add", "promote", "remove", "replace", "replace", "boot_old_machine", "boot_old_machine",
          "repeat_old_commands", "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup",
-         "restore_backup", "restore_survivors", "force_new_cluster", "mirror", "fail_over", "switch_over"]
+         "restore_backup", "move", "restore_survivors", "force_new_cluster", "mirror", "fail_over", "switch_over"]
 LOG_TAIL_LINES = 25
 
 
