@@ -30,7 +30,8 @@ struct status_writer_inputs {
     /* Index of the last durable log entry that no pending write will overwrite. */
     raft_index durable_index;
     bool conf_applied; /* True if the state machine has applied the latest membership change. */
-    bool is_member;    /* True if the latest membership includes this node. */
+    /* True if the latest membership includes this node, and its log has entries from a leader. */
+    bool is_member;
     bool log_damaged;
     bool log_full;
     bool log_stalled;

@@ -238,13 +238,13 @@ bool store_has_caught_up(struct store *store)
 
 bool store_is_joining(struct store *store)
 {
-    if (store->options.joins && !store->has_joined) {
+    if (!store->has_joined) {
         const struct ms_raft_status *status =
             ms_status_page_current(store->options.status_page, &store->status_cache);
 
         store->has_joined = status != NULL && status->has_joined != 0;
     }
-    return store->options.joins && !store->has_joined;
+    return !store->has_joined;
 }
 
 void store_check_outage(struct store *store, struct ms_instant now)

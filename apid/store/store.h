@@ -401,7 +401,6 @@ struct store_options {
     uint64_t quota_bytes; /* --quota-backend-bytes, or 0 for no quota */
     enum ms_storage_kind storage;
     enum ms_read_mode read_mode;
-    bool joins; /* --join: the node started without data, and gets it from the cluster */
 };
 
 /* Creates the store. The status and metrics pages must outlive it. Returns MS_ENOMEM on failure. */
@@ -482,9 +481,9 @@ void store_get_node_status(struct store *store, struct ms_instant now, struct ms
 bool store_has_caught_up(struct store *store);
 
 /*
- * Returns true if this node is joining a cluster, and has not yet applied the log up to its own
- * addition. Its store is then empty or partial, so a serializable read of keys runs as a
- * linearizable one.
+ * Returns true if this node started without data, and has not yet heard from a leader or applied
+ * the log up to its own addition. Its store is then empty or partial, so a serializable read of
+ * keys runs as a linearizable one.
  */
 bool store_is_joining(struct store *store);
 

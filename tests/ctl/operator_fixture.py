@@ -49,7 +49,7 @@ class Machine:
         self.environment = {"METASTORE_WAL_DIR": f"{self.home}/wal"} if case.chance(0.2) else {}
         self.id = self.process = None
         self.is_voter = self.is_forced = self.has_assigned_id = self.looks_up_id = False
-        self.listing, self.is_joining = [], False
+        self.listing, self.is_joining, self.starts_alone = [], False, False
         self.served = 0  # the revision of the last write that a linearizable read has returned
         self.initial = set()  # writes that the data directory has had from the start
         self.logs = []
@@ -60,7 +60,7 @@ class Machine:
 
     def configure(self, members, is_joining=False):
         """Sets the options that identify the member. `members` includes this machine."""
-        self.is_joining = is_joining
+        self.is_joining, self.starts_alone = is_joining, len(members) == 1
         if self.style == "id":
             urls = {member.id: member.peer_url for member in members if member.id < 100}
             listed = ",".join(urls.get(number, f"http://127.0.0.1:{number}") for number in range(1, max(urls) + 1))

@@ -130,7 +130,8 @@ class MemberSteps(OperatorCase):
         # See "Power loss while shrinking to one voter" in deploy/docs/clustering.md.
         may_kill = len(cluster.running(others)) >= quorum(cluster.voters())
         cluster.members.remove(machine)
-        if may_kill and self.chance(0.2):
+        # Without its data, the only initial member of a cluster would bootstrap a new one.
+        if may_kill and not machine.starts_alone and self.chance(0.2):
             self.boot_without_data(machine)
         self.change(route, "remove", machine, lambda entry: not entry, may_kill)
         cluster.commit()
@@ -163,7 +164,8 @@ class MemberSteps(OperatorCase):
         self.note(f"unmount the disk of {machine}")
         self.count("(boot without data)")
         os.rename(machine.home, machine.home + ".unmounted")
-        self.observe(machine, lambda: machine.has_leader() and self.cluster.read(machine))
+        machine.initial = self.cluster.contents.acknowledged(machine.served)
+        self.observe(machine, lambda: self.cluster.read(machine, serializable=True))
         shutil.rmtree(machine.home)
         os.rename(machine.home + ".unmounted", machine.home)
 

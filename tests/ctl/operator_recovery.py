@@ -150,7 +150,7 @@ class RecoverySteps(OperatorCase):
             survivor.is_forced = False
         contents, _ = self.lose_all_but([survivor])
         self.retired.remove((survivor, self.cluster))
-        survivor.is_forced = survivor.is_voter = True
+        survivor.is_forced = survivor.is_voter = survivor.starts_alone = True
         survivor.has_assigned_id, survivor.served = False, 0
         while self.chance(0.5):
             self.start(survivor)

@@ -90,6 +90,14 @@ class Replicas(ApiCase):
         until(lambda: self.probe(self.node, "/readyz/serializable_read") == "ok")
         self.assertEqual(self.send("GET", "/old?consistency=serializable"), b"before")
 
+    def test_a_member_without_its_data_serves_no_local_read(self):
+        old = self.start_cluster(2)[1]
+        self.ctl("put", "/key", "value")
+        self.kill(old)
+        self.node = self.start_server(*old.args, "--data-dir=empty", "--cluster-token=other")
+        self.node.url = old.url
+        self.send("GET", "/key?consistency=serializable", status=503)
+
     def test_without_the_voters(self):
         self.node = self.add_replica(election_timeout_ms=200)
         # apid notices that the replica has caught up only while there is a leader. A v3 call makes it check.

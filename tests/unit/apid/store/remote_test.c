@@ -21,7 +21,8 @@ static void open_store(raft_index floor)
 /* Starts a single-member node with the RocksDB engine, so that all reads go to storaged. */
 static void start(uint64_t timeout_ms)
 {
-    struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
+    struct ms_raft_status status = {
+        .self = 1, .leader = 1, .sole_voter = 1, .member_count = 1, .has_joined = 1};
 
     fixture.storage = MS_STORAGE_ROCKSDB;
     fixture_start(timeout_ms);
