@@ -26,6 +26,7 @@ class Kind:
     stops: tuple = STOPS
     placements: tuple = PLACEMENTS
     is_directory: bool = False
+    parts: tuple = ()  # other kinds, which are damaged together
     is_small: bool = False  # not made of records, so that one or two regions are enough
 
 
@@ -42,6 +43,7 @@ def rocksdb_kinds(name, directory, backend, holds):
 
 
 MEMORY, ROCKSDB, WAL, ROCKSDB_LOG = "^memory", "^rocksdb", "wal$", "rocksdb$"
+MINORITY = ("follower", "leader", "holder")
 REPAIRING = ("repairing",)  # a follower that was stopped while it waited for the leader's snapshot
 KINDS = [
     Kind("wal-dir", "data/wal", WAL, "log", is_directory=True),
@@ -64,6 +66,10 @@ KINDS = [
     Kind("summary", "data/state-summary", is_small=True),
     Kind("events", "data/events"),
     Kind("lock", "data/lock", is_small=True),
+    Kind("log-and-state", "", holds="log", placements=MINORITY, is_small=True,
+         parts=("wal-last", "rocks-log-log", "snapshot", "checkpoint", "state-manifest")),
+    Kind("log-and-state-dirs", "", holds="log", placements=MINORITY, stops=("killed",), is_directory=True,
+         parts=("wal-dir", "rocks-log-dir", "snapshot-dir", "states-dir")),
     Kind("quarantine", "data/quarantine", placements=REPAIRING, is_small=True),
     Kind("placeholder-dir", "data/placeholder-state", ROCKSDB, placements=REPAIRING, is_directory=True),
     Kind("placeholder", "data/placeholder-state/.+", ROCKSDB, placements=REPAIRING, is_small=True),

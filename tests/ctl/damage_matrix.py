@@ -24,7 +24,7 @@ from fixture import CTL, NODE, TIMEOUT_S, Case, b64, free_ports, until
 SEED = int(os.environ.get("MS_SEED") or random.SystemRandom().getrandbits(32))
 PRELOAD = os.path.join(os.path.dirname(NODE), "tests/ctl/unreadable.so")
 ELECTION_TIMEOUT_S = 0.2
-OUTCOMES = HARMLESS, REPAIRED, REFUSED, WRONG, FAILED = "harmless", "repaired", "refused", "silently wrong", "failed"
+OUTCOMES = HARMLESS, REPAIRED, REJECTED, WRONG, FAILED = "harmless", "repaired", "rejected", "silently wrong", "failed"
 DAMAGE = re.compile("damag|corrupt|diverge", re.I)
 REMEDY = re.compile("restore|replace (this|the) member|remove the member", re.I)
 EVERYTHING = {"key": b64("\0"), "range_end": b64("\0")}
@@ -203,15 +203,16 @@ class Trial(Cluster):
     def inflict(self):
         scenario, cell = self.scenario, self.cell
         for position, victim in enumerate(self.victims):
-            paths = scenario.files["intact", victim][cell.kind.name]
-            self.assertTrue(paths, "the scenario has no such file")
-            path = self.paths[victim] = self.rng.choice(paths)
-            older = None
-            if cell.damage == "older":  # A file of the same kind stands in for one that did not exist yet.
-                known = scenario.files[cell.region, victim][cell.kind.name]
-                candidates = (f"{scenario.dir}/{cell.region}/{victim.name}/{each}" for each in [path, *known])
-                older = next(filter(os.path.exists, candidates), None)
-            self.notes.append(damage.inflict(cell, f"{victim.dir}/{path}", older, position, self.rng))
+            files = scenario.files["intact", victim]
+            for kind in [part for part in cell.kind.parts if files[part]] or [cell.kind.name]:
+                self.assertTrue(files[kind], "the scenario has no such file")
+                path = self.paths[victim] = self.rng.choice(files[kind])
+                older = None
+                if cell.damage == "older":  # A file of the same kind stands in for one that did not exist yet.
+                    known = scenario.files[cell.region, victim][kind]
+                    candidates = (f"{scenario.dir}/{cell.region}/{victim.name}/{each}" for each in [path, *known])
+                    older = next(filter(os.path.exists, candidates), None)
+                self.notes.append(damage.inflict(cell, f"{victim.dir}/{path}", older, position, self.rng))
 
     def check_says_valid(self, victim):
         check = self.spawn(CTL, "check", f"{victim.dir}/data", **self.preload)
@@ -275,7 +276,7 @@ class Trial(Cluster):
             time.sleep(0.03)
         self.start([self.scenario.leader], **self.preload)
 
-    def judge_refusal(self):
+    def judge_rejection(self):
         if self.cell.placement not in ("single", "all"):
             raise Verdict(FAILED, "damage to a minority needs an operator")
         for victim in [each for each in self.victims if each.has_exited()]:
@@ -283,7 +284,7 @@ class Trial(Cluster):
             names_it = name in complaints or directory != "data" and directory.split("/")[1] in complaints
             if victim.process.status() != 1 or not names_it or not REMEDY.search(complaints):
                 raise Verdict(FAILED, f"{victim.name} exits with {victim.process.status()}; expected 1, the file and a remedy")
-        if self.cell.placement == "single":  # The refusal must not have destroyed anything else.
+        if self.cell.placement == "single":  # The rejection must not have destroyed anything else.
             (victim, path), = self.paths.items()
             self.kill(victim.process)
             self.copy(f"{self.scenario.dir}/intact/{victim.name}/{path}", f"{victim.dir}/{path}")
@@ -306,8 +307,8 @@ class Trial(Cluster):
         if self.cell.kind.holds and is_detectable and set(affected) & set(called_valid):
             raise Verdict(WRONG, "`check` calls the directory valid")
         if not has_recovered:
-            self.judge_refusal()
-        return REFUSED if not has_recovered else REPAIRED if affected else HARMLESS
+            self.judge_rejection()
+        return REJECTED if not has_recovered else REPAIRED if affected else HARMLESS
 
     def outcome(self):
         """Returns the outcome of the case, and prints the details of a bad one."""
