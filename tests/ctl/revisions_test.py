@@ -56,6 +56,16 @@ class Revisions(MirrorCase):
         self.restore(source="early")
         self.assertGreater(self.put("/1"), imported)
 
+    def test_a_mirror_that_resumes_does_not_jump_again(self):
+        self.start_pair()
+        self.at_source("put", "/a", "v")
+        self.once()
+        first = self.json("get", "/a")[0]["mod_revision"]
+        self.at_source("put", "/b", "v")
+        self.once()
+        self.assertEqual(self.json("get", "/b")[0]["mod_revision"], first + 1)
+        self.assertEqual(self.raw("get", "/a", f"--revision={first}"), "v")
+
     def test_a_minimum_revision_applies_only_to_new_writes(self):
         minimum = revision_by_clock() + 10**12
         self.node, = self.start_cluster(1)

@@ -2,6 +2,7 @@
 import json
 import pathlib
 import shutil
+from unittest.mock import ANY
 
 from fixture import FAILED, STORAGES, USAGE, Case
 
@@ -81,6 +82,7 @@ class Salvage(Case):
             self.assertEqual(node.stop(), 0)
             for corrupt in lambda path: flip_entry(path, 10), remove_log, remove_log_and_identity:
                 corrupt(source := self.copy(node))
+                self.execute(*node.args, "--data-dir=copy", status=FAILED)
                 output, found = self.salvage(node, source)
                 self.assertEqual(found, keys)
                 self.assertNotRegex(output, "(?m)^missing:")
@@ -98,13 +100,15 @@ class Salvage(Case):
             flip_entry(node.dir, 10)
             output, found = self.salvage(node, node.dir)
             self.assertEqual(found, keys[:10])
-            self.assertRegex(output, f"missing: (the writes in entries {last - 9} to|any writes after entry {last - 10})")
+            self.assertIn(f"missing: the writes in entries {last - 9} to {last},", output)
             report = json.loads(self.ctl("--json", "restore", node.dir, "--data-dir", f"{node.dir}.json", "--salvage"))
             self.assertEqual(report["last_index"], last - 10)
-            self.assertTrue(report["salvage"]["last_lost_index"] == last or report["salvage"]["is_end_unknown"])
+            self.assertEqual(report["salvage"], {"last_lost_index": last, "is_end_unknown": False})
 
             self.execute(*node.args, "--force-new-cluster", status=FAILED)
             self.assertIn("restore --salvage", self.stderr)
+            self.execute(*node.args, status=FAILED)
+            self.assertEqual(self.salvage(node, node.dir), (ANY, found))
 
     def test_members_that_are_corrupt_in_different_places_complete_each_other(self):
         nodes = self.start_with_log(3)
