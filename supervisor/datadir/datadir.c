@@ -19,6 +19,7 @@
 #include "common/file.h"
 #include "common/identity_file.h"
 #include "common/kv/memdb_dirs.h"
+#include "common/node_files.h"
 #include "common/version.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/identity.h"
@@ -212,6 +213,23 @@ static int make_identity(struct datadir *datadir, const struct ms_config *config
     return rc == MS_OK ? write_identity(datadir, config, MS_CLUSTER_VERSION_1, false, err) : rc;
 }
 
+/*
+ * Fails if a shutdown checkpoint is all that is left of a directory without an identity. storaged
+ * would take the directory for a new one, and delete the checkpoint.
+ */
+static int check_no_orphaned_checkpoint(int dir_fd, const char *node_dir, struct ms_err *err)
+{
+    if (faccessat(dir_fd, MS_NODE_FILE_CHECKPOINT, F_OK, 0) != 0 ||
+        faccessat(dir_fd, MS_NODE_DIR_WAL, F_OK, 0) == 0 ||
+        faccessat(dir_fd, MS_NODE_DIR_ROCKS_LOG, F_OK, 0) == 0) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "data dir %s has lost its identity and its log; recover its data with "
+                      "`metastorectl restore --salvage`, or empty the directory",
+                      node_dir);
+}
+
 static int check_identity(struct datadir *datadir, const struct ms_config *config,
                           struct ms_err *err)
 {
@@ -219,7 +237,8 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     int rc = identity_load(datadir->dir_fd, config->node_dir, &found, err);
 
     if (rc == MS_ENOENT) {
-        return make_identity(datadir, config, err);
+        rc = check_no_orphaned_checkpoint(datadir->dir_fd, config->node_dir, err);
+        return rc == MS_OK ? make_identity(datadir, config, err) : rc;
     }
     /*
      * Sync the directory, because the process that wrote the identity file may have died before it

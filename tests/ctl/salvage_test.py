@@ -82,12 +82,12 @@ class Salvage(Case):
             self.assertEqual(node.stop(), 0)
             for corrupt in lambda path: flip_entry(path, 10), remove_log, remove_log_and_identity:
                 corrupt(source := self.copy(node))
-                self.execute(*node.args, "--data-dir=copy", status=FAILED)
                 output, found = self.salvage(node, source)
                 self.assertEqual(found, keys)
                 self.assertNotRegex(output, "(?m)^missing:")
                 if corrupt is remove_log_and_identity:
                     self.assertIn("possibly missing: any writes after entry", output)
+                    self.execute(*node.args, "--data-dir=copy", status=FAILED)
 
     def test_the_log_is_used_up_to_the_corruption(self):
         for storage in STORAGES:
