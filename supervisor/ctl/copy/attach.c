@@ -144,7 +144,7 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
     if (standby->role == MS_STANDBY_ACTIVE) {
         return MS_OK;
     }
-    rc = copier_check_distinct(copier, err);
+    rc = copy_source_check_distinct(&copier->source, copier->sink.client, err);
     return rc == MS_OK ? check_empty(copier, err) : rc;
 }
 
@@ -157,8 +157,9 @@ static int check_source(struct client *client, const struct copy_standby *target
                         uint64_t source_id, struct ms_err *err)
 {
     /*
-     * Compare the cluster ids to see whether the source may be the target. copier_check_distinct()
-     * cannot be used, because it grants a lease, which a standby rejects.
+     * Compare the cluster ids to see whether the source may be the target.
+     * copy_source_check_distinct() cannot be used, because it grants a lease, which a standby
+     * rejects.
      */
     const bool may_be_target =
         source_id == target->cluster_id && target->state.role == MS_STANDBY_ACTIVE;
@@ -258,7 +259,7 @@ int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, stru
         return rc;
     }
     if (target.state.role != MS_STANDBY_ACTIVE) {
-        return copier_check_distinct(copier, err);
+        return copy_source_check_distinct(&copier->source, copier->sink.client, err);
     }
     rc = check_source(copier->source.client, &target, source.cluster_id, err);
     /* MS_EBUSY means that the source is itself a standby, which is normal during a switchover. */

@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "supervisor/ctl/client/lease.h"
 
 /*
  * After this much time without a change in the source store, the copier checks whether the source
@@ -28,9 +27,6 @@
  */
 #define LEASE_SYNC_MS     1000
 #define LEASE_SYNC_FACTOR 10
-
-/* TTL of the temporary lease that copier_check_distinct() grants. */
-#define MARKER_TTL_S 600
 
 void copier_init(struct copier *copier, const struct copy_source *source, struct client *target)
 {
@@ -56,43 +52,6 @@ bool copier_can_recover(int status)
      */
     return status == MS_ETIMEDOUT || status == MS_ECOMPACTED || status == MS_ENOENT ||
            status == MS_ERANGE;
-}
-
-/*
- * Checks that the source and the target are different clusters. Copying a cluster into itself would
- * never end, because each copied change would be copied again.
- *
- * Equal cluster ids prove nothing, because two clusters with the same peer URLs can have the same
- * id. If the ids are equal, this function grants a lease in the target and checks that the lease
- * does not appear in the source.
- */
-int copier_check_distinct(struct copier *copier, struct ms_err *err)
-{
-    struct client *target = copier->sink.client;
-    struct client_lease marker = {.ttl_s = MARKER_TTL_S};
-    uint64_t ttl_s = 0;
-    struct page source_page;
-    struct page target_page = {0};
-    int rc = copy_source_probe(&copier->source, &source_page, err);
-
-    if (rc == MS_OK) {
-        const struct copy_source other = {target, copier->source.prefix};
-
-        rc = copy_source_probe(&other, &target_page, err);
-    }
-    if (rc != MS_OK || source_page.cluster_id != target_page.cluster_id) {
-        return rc;
-    }
-    rc = client_lease_grant(&marker, target, err);
-    if (rc == MS_OK) {
-        rc = client_lease_get_ttl(copier->source.client, marker.id, &ttl_s, err);
-    }
-    if (rc == MS_OK) {
-        rc = client_lease_revoke(&marker, target, err);
-    }
-    return rc == MS_OK && ttl_s != 0
-               ? ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster")
-               : rc;
 }
 
 static int read_source_revision(struct copier *copier, uint64_t *revision, struct ms_err *err)

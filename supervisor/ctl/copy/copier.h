@@ -59,12 +59,6 @@ void copier_init(struct copier *copier, const struct copy_source *source, struct
 /* Frees the copier's memory, and discards changes that have not been written. */
 void copier_fini(struct copier *copier);
 
-/*
- * Returns MS_EUSAGE if the source and the target are the same cluster. The check may grant a lease
- * in the target, so do not call it on a standby, which is read-only.
- */
-int copier_check_distinct(struct copier *copier, struct ms_err *err);
-
 /* Counts the target's keys in the copied range, and stores the result in copier->keys. */
 int copier_count(struct copier *copier, struct ms_err *err);
 

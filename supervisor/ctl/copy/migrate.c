@@ -113,7 +113,8 @@ static int report_difference(void *ctx, const struct record *change, struct ms_e
 
 static int check_target(struct migration *migration, struct ms_err *err)
 {
-    int rc = copier_check_distinct(&migration->copier, err);
+    int rc =
+        copy_source_check_distinct(&migration->copier.source, migration->copier.sink.client, err);
 
     if (rc == MS_OK) {
         rc = copier_count(&migration->copier, err);

@@ -6,6 +6,10 @@
 
 #include "common/file.h"
 #include "supervisor/ctl/client/download.h"
+#include "supervisor/ctl/client/lease.h"
+
+/* TTL of the temporary lease that copy_source_check_distinct() grants. */
+#define MARKER_TTL_S 600
 
 int copy_source_login_init(struct copy_source_login *login, const struct arguments *arguments,
                            struct ms_err *err)
@@ -33,6 +37,43 @@ int copy_source_probe(const struct copy_source *source, struct page *out, struct
 
     *out = (struct page){.revision = 0};
     return scan_page(source->client, message_with(request, "count_only", json_true()), out, err);
+}
+
+/*
+ * Checks that the source and the target are different clusters. Copying a cluster into itself would
+ * never end, because each copied change would be copied again.
+ *
+ * Equal cluster ids prove nothing, because two clusters with the same peer URLs can have the same
+ * id. If the ids are equal, this function grants a lease in the target and checks that the lease
+ * does not appear in the source.
+ */
+int copy_source_check_distinct(const struct copy_source *source, struct client *target,
+                               struct ms_err *err)
+{
+    struct client_lease marker = {.ttl_s = MARKER_TTL_S};
+    uint64_t ttl_s = 0;
+    struct page source_page;
+    struct page target_page = {0};
+    int rc = copy_source_probe(source, &source_page, err);
+
+    if (rc == MS_OK) {
+        const struct copy_source other = {target, source->prefix};
+
+        rc = copy_source_probe(&other, &target_page, err);
+    }
+    if (rc != MS_OK || source_page.cluster_id != target_page.cluster_id) {
+        return rc;
+    }
+    rc = client_lease_grant(&marker, target, err);
+    if (rc == MS_OK) {
+        rc = client_lease_get_ttl(source->client, marker.id, &ttl_s, err);
+    }
+    if (rc == MS_OK) {
+        rc = client_lease_revoke(&marker, target, err);
+    }
+    return rc == MS_OK && ttl_s != 0
+               ? ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster")
+               : rc;
 }
 
 int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,

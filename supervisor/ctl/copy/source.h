@@ -29,6 +29,13 @@ struct copy_source {
 /* Reads the source's current revision and cluster id into *out, without reading any keys. */
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err);
 
+/*
+ * Returns MS_EUSAGE if the source and the target are the same cluster. The check may grant a lease
+ * in the target, so do not call it on a standby, which is read-only.
+ */
+int copy_source_check_distinct(const struct copy_source *source, struct client *target,
+                               struct ms_err *err);
+
 /* Sets *ids to a new array with the ids of all leases. The caller must free the array. */
 int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,
                             struct ms_err *err);
