@@ -211,7 +211,8 @@ class EtcdCommand(Case):
                 self.shell("rm -rf part", "mkdir -p part/member", "cd one.etcd/member", f"cp -r {parts} ../../part/member")
                 self.execute(ETCD, *self.flags, "--data-dir=part", status=FAILED)
         self.shell("rm -r one.etcd/member/wal")
-        self.execute(ETCD, *self.flags, status=FAILED)
+        self.assertEqual(self.served_keys("--log-outputs=node.log"), ["/kept"])
+        self.assertEqual(self.log("rebuilt without loss")[0]["level"], "error")
 
     def test_a_flat_directory_keeps_its_layout_and_notices_changes_of_member(self):
         self.create_data(is_flat=True)
