@@ -216,6 +216,12 @@ int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, 
     /* A later format, or a file that cannot be opened for lack of permission, is not damage. */
     if (copy_rc != MS_OK || (rc == MS_EVERSION && !is_flipped(original.format, copy.format)) ||
         (rc == MS_EIO && cause.sys_errno != EIO)) {
+        if (rc == MS_ECORRUPT) {
+            return ms_err_set(err, rc, 0,
+                              "%s, and it has no valid copy; replace this member, or recover its "
+                              "data with `metastorectl restore --salvage`",
+                              cause.text);
+        }
         if (rc != MS_OK && err != NULL) {
             *err = cause;
         }

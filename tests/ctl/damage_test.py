@@ -1,10 +1,11 @@
 """A sample of the damage matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
+import os
 import random
 import unittest
 
 import damage
 import damage_matrix
-from fixture import until
+from fixture import b64, until
 
 CASES_PER_SCENARIO = 12
 
@@ -58,3 +59,42 @@ class Repairs(unittest.TestCase):
         scenario.start(others)
         until(victim.is_ready)
         self.assertIn("user name is empty", victim.request("/v3/kv/range", damage_matrix.EVERYTHING)[1])
+
+
+class Logs(unittest.TestCase):
+    def build(self, backend, stop, layout, name):
+        """Returns a scenario, and a trial for the case with the given name in it."""
+        if "rocksdb" in backend and os.environ.get("ROCKSDB") == "0":
+            self.skipTest("built without RocksDB")
+        scenario = self.enterContext(damage_matrix.Scenario(backend, stop, layout))
+        scenario.build()
+        cell = next(cell for cell in damage.cells() if str(cell) == f"{backend}/{stop}/{name}")
+        return scenario, self.enterContext(damage_matrix.Trial(scenario, cell))
+
+    def tear_last_write_of_all(self, backend, kind):
+        """After a power failure, the mark does not cover the last write, which nobody has acknowledged."""
+        scenario, trial = self.build(backend, "killed", "three", f"follower/{kind}/truncate-last")
+        trial.victims = scenario.machines
+        trial.inflict()
+        del scenario.keys[b64("last")]
+        scenario.revision -= 1
+        for machine in scenario.machines:
+            scenario.copy(f"{scenario.dir}/write/{machine.name}/data/log-mark", f"{machine.dir}/data/log-mark")
+        trial.start(scenario.machines)
+        self.assertTrue(trial.recovers())
+
+    def test_a_cluster_starts_after_all_wals_are_torn(self):
+        self.tear_last_write_of_all("memory+wal", "wal-last")
+
+    def test_a_cluster_starts_after_all_rocksdb_logs_are_torn(self):
+        self.tear_last_write_of_all("rocksdb+rocksdb", "rocks-log-log")
+
+    def test_a_leader_finds_damage_when_a_follower_needs_the_entry(self):
+        scenario, trial = self.build("memory+wal", "clean", "holder", "holder/wal-last/flip-last")
+        holders = trial.victims = [scenario.leader, scenario.follower]
+        trial.start(holders)
+        until(lambda: all(map(trial.serves, holders)))
+        trial.inflict()
+        trial.start([scenario.behind])
+        self.assertTrue(trial.recovers())
+        self.assertIn("the Raft log is damaged", "".join(each.complaints() for each in holders))

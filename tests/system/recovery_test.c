@@ -302,17 +302,37 @@ static void find_log_end(char *path, size_t path_bytes, off_t *end)
     cr_assert_gt(*end, 0, "no segment with entries");
 }
 
-/* Writes a few entries, kills the node, and copies its data directory. */
+/* Copies the log mark to the test's directory, or back. */
+static void copy_mark(const char *from_dir, const char *to_dir)
+{
+    char path[FILES_PATH_BYTES];
+    size_t len_bytes;
+    char *data;
+
+    files_path(path, sizeof(path), "%s/log-mark", from_dir);
+    data = files_read(path, &len_bytes);
+    files_path(path, sizeof(path), "%s/log-mark", to_dir);
+    files_write(path, data, len_bytes);
+    free(data);
+}
+
+/*
+ * Writes a few entries, kills the node, and copies its data directory. Also saves the log mark from
+ * before the last write.
+ */
 static void prepare_copy(char *copy, size_t copy_bytes)
 {
     node_start(&node, NULL);
-    put_numbers(0, 10);
+    put_numbers(0, 9);
+    copy_mark(node.node_dir, node.dir);
+    put_numbers(9, 10);
     node_kill_all(&node);
     files_path(copy, copy_bytes, "%s/copy", node.dir);
     files_copy_tree(node.data_dir, copy);
 }
 
-static void restore_copy(const char *copy)
+/* Empties shared memory, as a restart of the machine does. */
+static void clear_memory_dir(void)
 {
     char names[NAMES_MAX][256];
     size_t count = files_list(node.memory_dir, "", names, NAMES_MAX);
@@ -323,13 +343,19 @@ static void restore_copy(const char *copy)
         files_path(path, sizeof(path), "%s/%s", node.memory_dir, names[i]);
         cr_assert(files_remove_tree(path));
     }
+}
+
+static void restore_copy(const char *copy)
+{
+    clear_memory_dir();
     cr_assert(files_remove_tree(node.data_dir));
     files_copy_tree(copy, node.data_dir);
 }
 
 /*
- * The segment is truncated inside its last record, as after a file system crash. All earlier
- * records must survive, and the torn record must not be partially applied.
+ * The segment is truncated inside its last record. That is a loss if the log mark covers the
+ * record, and otherwise a torn write. All earlier records must survive a torn write, and the torn
+ * record must not be partially applied.
  */
 Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
 {
@@ -353,11 +379,11 @@ Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
 
         restore_copy(copy);
         cr_assert_eq(truncate(path, cut), 0);
+        cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
+        cr_assert(node_log_has(&node, "restore --salvage"));
+        copy_mark(node.dir, node.node_dir);
         node_start(&node, NULL);
         reconnect();
-        /*
-         * Check only the first nine writes, because the truncation might have destroyed the tenth.
-         */
         assert_numbers(0, 9);
         put_numbers(20, 22);
         node_kill_all(&node);
@@ -492,7 +518,7 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
  * Startup must fail if the Raft log is missing. Without its log the node looks new, but the
  * identity file shows that the data directory has been used before.
  */
-Test(recovery_by_default, missing_log_directory_fails_startup)
+Test(recovery_by_default, missing_log_fails_startup_unless_the_state_holds_every_write)
 {
     char kept[FILES_PATH_BYTES];
 
@@ -500,17 +526,21 @@ Test(recovery_by_default, missing_log_directory_fails_startup)
     files_path(kept, sizeof(kept), "%s/kept", node.dir);
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
-    node_stop(&node);
+    node_kill_all(&node);
+    clear_memory_dir();
     cr_assert_eq(rename(wal_dir, kept), 0);
     for (int i = 0; i < 2; i++) {
-        /* The second startup attempt finds the empty log that the first attempt created. */
         cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
-        cr_assert(node_log_has(&node, "has been used, but its log is empty"));
+        cr_assert(node_log_has(&node, "ends at entry 0, but it has held entry"));
         cr_assert(node_log_has(&node, node.node_dir));
     }
     cr_assert(files_remove_tree(wal_dir));
     cr_assert_eq(rename(kept, wal_dir), 0);
     node_start(&node, NULL);
+    node_stop(&node);
+    cr_assert(files_remove_tree(wal_dir));
+    node_start(&node, NULL);
+    cr_assert(node_log_has(&node, "rebuilt without loss"));
     reconnect();
     ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
