@@ -464,8 +464,7 @@ static bool get_confirmation(const struct member_reports *reports, struct ms_ins
     return has_leader;
 }
 
-/* Marks a reachable member that is left out or sends no reports, unless its own report gives a
- * reason. */
+/* Marks a reachable member that sends no reports, or that is left out without a known problem. */
 static void apply_confirmation(struct ms_member_health *health, bool is_left_out)
 {
     if (health->reachability == MS_REACHABLE &&

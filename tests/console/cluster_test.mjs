@@ -80,7 +80,12 @@ scenario('a follower adds, promotes and removes a member after confirmation', as
     await see('The quorum will be 3 of 4 voters');
     await confirm('Promote');
     await see('voter', row(page, added));
+    await open('#cluster', newcomer);
+    await press(`Make leader: ${added}`);
+    await confirm('Transfer leadership');
+    await see('leader', row(page, added));
     await inspect('cluster-long-id');
+    await open('#cluster', follower);
     await press(`Remove: ${added}`);
     await confirm('Remove');
     await row(page, added).waitFor({state: 'detached'});
