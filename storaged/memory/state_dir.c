@@ -172,7 +172,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
-    } else if (options->distrusts_disk && !is_in_memory(dir->base.dir_fd)) {
+    } else if (options->reuses_only_memory && !is_in_memory(dir->base.dir_fd)) {
         *out = "the previous state is on a disk and cannot be verified";
     }
     return MS_OK;

@@ -51,7 +51,7 @@ struct memory_state_dir_options {
      * kept on disk.
      */
     bool exceeds_memory;
-    bool distrusts_disk; /* True if an existing state is reused only if it is in memory. */
+    bool reuses_only_memory; /* True if an existing state is reused only if it is in memory. */
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
     const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };

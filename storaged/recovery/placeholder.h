@@ -6,7 +6,7 @@
  * instead. The placeholder has an applied index, a membership and a cluster version, but no data.
  * Clients are never served from it.
  *
- * Each startup builds the placeholder anew (rebuild.h), and needs nothing from the damaged files.
+ * Each startup builds the placeholder again (rebuild.h), and needs nothing from the damaged files.
  * Those stay in place until the leader's snapshot has arrived. With RocksDB, the placeholder
  * therefore has its own directory.
  *

@@ -30,7 +30,7 @@ REMEDY = re.compile("restore|replace (this|the) member|remove the member", re.I)
 EVERYTHING = {"key": b64("\0"), "range_end": b64("\0")}
 
 
-class Verdict(Exception):
+class BadOutcome(Exception):
     """Ends a case with an outcome and its explanation."""
 
 
@@ -61,7 +61,7 @@ class Machine:
     def has_exited(self):
         return self.process.poll() is not None
 
-    def complaints(self):
+    def warnings(self):
         log = os.pread(self.process.log.fileno(), 1 << 20, 0).decode(errors="replace")
         return "\n".join(line for line in log.splitlines() if not re.match(r"\S+ (info|debug) ", line))
 
@@ -229,13 +229,13 @@ class Trial(Cluster):
         found.pop(b64("new"), None)
         if found != self.scenario.keys:
             wrong = sorted({key for key, _ in found.items() ^ self.scenario.keys.items()})
-            raise Verdict(WRONG, f"{machine.name} serves {len(wrong)} wrong or missing keys")
+            raise BadOutcome(WRONG, f"{machine.name} serves {len(wrong)} wrong or missing keys")
         return True
 
     def accepts_writes(self, machine):
         response = machine.call("kv/put", key=b64("new"))
         if response and int(response["header"]["revision"]) <= self.scenario.revision:
-            raise Verdict(WRONG, f"{machine.name} reuses revision {response['header']['revision']}")
+            raise BadOutcome(WRONG, f"{machine.name} reuses revision {response['header']['revision']}")
         return response
 
     def passed_state_check(self, machine):
@@ -262,7 +262,7 @@ class Trial(Cluster):
                 return False
             if time.monotonic() > deadline:
                 machine, step = steps[0]
-                raise Verdict(FAILED, f"{machine.name} never {step.__name__}: {machine.request('/readyz')[1].strip()}")
+                raise BadOutcome(FAILED, f"{machine.name} never {step.__name__}: {machine.request('/readyz')[1].strip()}")
             time.sleep(0.03)
         return True
 
@@ -276,21 +276,21 @@ class Trial(Cluster):
             time.sleep(0.03)
         self.start([self.scenario.leader], **self.preload)
 
-    def judge_rejection(self):
+    def check_rejection(self):
         if self.cell.placement not in ("single", "all"):
-            raise Verdict(FAILED, "damage to a minority needs an operator")
+            raise BadOutcome(FAILED, "damage to a minority needs an operator")
         for victim in [each for each in self.victims if each.has_exited()]:
-            complaints, (directory, name) = victim.complaints(), os.path.split(self.paths[victim])
-            names_it = name in complaints or directory != "data" and directory.split("/")[1] in complaints
-            if victim.process.status() != 1 or not names_it or not REMEDY.search(complaints):
-                raise Verdict(FAILED, f"{victim.name} exits with {victim.process.status()}; expected 1, the file and a remedy")
+            warnings, (directory, name) = victim.warnings(), os.path.split(self.paths[victim])
+            names_it = name in warnings or directory != "data" and directory.split("/")[1] in warnings
+            if victim.process.status() != 1 or not names_it or not REMEDY.search(warnings):
+                raise BadOutcome(FAILED, f"{victim.name} exits with {victim.process.status()}; expected 1, the file and a remedy")
         if self.cell.placement == "single":  # The rejection must not have destroyed anything else.
             (victim, path), = self.paths.items()
             self.kill(victim.process)
             self.copy(f"{self.scenario.dir}/intact/{victim.name}/{path}", f"{victim.dir}/{path}")
             self.start([victim])
             if not self.recovers():
-                raise Verdict(FAILED, "the node does not start after the damage is undone")
+                raise BadOutcome(FAILED, "the node does not start after the damage is undone")
 
     def classify(self):
         self.copy(f"{self.scenario.dir}/intact", self.scenario.live)
@@ -301,23 +301,23 @@ class Trial(Cluster):
         else:
             self.start(self.machines, **self.preload)
         has_recovered = self.recovers()
-        affected = [victim for victim in self.victims if victim.has_exited() or DAMAGE.search(victim.complaints())]
+        affected = [victim for victim in self.victims if victim.has_exited() or DAMAGE.search(victim.warnings())]
         # In a cluster, only the other members can tell that a log is an older copy.
         is_detectable = not (self.cell.damage == "older" and self.cell.kind.holds == "log" and len(self.machines) > 1)
         if self.cell.kind.holds and is_detectable and set(affected) & set(called_valid):
-            raise Verdict(WRONG, "`check` calls the directory valid")
+            raise BadOutcome(WRONG, "`check` calls the directory valid")
         if not has_recovered:
-            self.judge_rejection()
+            self.check_rejection()
         return REJECTED if not has_recovered else REPAIRED if affected else HARMLESS
 
     def outcome(self):
         """Returns the outcome of the case, and prints the details of a bad one."""
         try:
             return self.classify()
-        except (Verdict, AssertionError) as error:
-            outcome, reason = error.args if isinstance(error, Verdict) else (FAILED, error)
+        except (BadOutcome, AssertionError) as error:
+            outcome, reason = error.args if isinstance(error, BadOutcome) else (FAILED, error)
             logs = [f"{each.name}: {line[:400]}" for each in self.machines if each.process
-                    for line in each.complaints().splitlines()[-12:]]
+                    for line in each.warnings().splitlines()[-12:]]
             print("\n    ".join([f"FAIL {self.cell}: {outcome}: {reason}", *self.notes, *logs]), flush=True)
             return outcome
 
