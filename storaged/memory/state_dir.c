@@ -11,18 +11,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "common/dir.h"
 #include "common/file.h"
 #include "common/kv/memdb_layout.h"
+#include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_epochs.h"
@@ -132,13 +131,6 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
 
 /* ---- validation ---------------------------------------------------------------------------- */
 
-static bool is_in_memory(int fd)
-{
-    struct statfs fs;
-
-    return fstatfs(fd, &fs) == 0 && (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC);
-}
-
 /*
  * Sets *out to the reason why the state left by the previous storaged cannot be reused. Sets *out
  * to NULL if that state can be reused.
@@ -172,7 +164,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
-    } else if (options->reuses_only_memory && !is_in_memory(dir->base.dir_fd)) {
+    } else if (options->reuses_only_memory && !disk_dir_is_in_memory(dir->base.dir_fd)) {
         *out = "the previous state is on a disk and cannot be verified";
     }
     return MS_OK;

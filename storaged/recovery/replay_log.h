@@ -1,0 +1,22 @@
+/*
+ * Presents a log store as the struct rebuild_log from which recovery replays entries.
+ */
+#ifndef METASTORE_STORAGED_RECOVERY_REPLAY_LOG_H
+#define METASTORE_STORAGED_RECOVERY_REPLAY_LOG_H
+
+#include "common/err.h"
+#include "common/types.h"
+#include "storaged/log/store.h"
+#include "storaged/recovery/rebuild.h"
+
+/*
+ * Fills *log from `store`, which is borrowed. `committed` is an index that is known to be
+ * committed, or 0. Returns MS_ENOMEM or the store's errors, and *log then needs no cleanup.
+ */
+int replay_log_init(struct rebuild_log *log, struct log_store *store, raft_index committed,
+                    struct ms_err *err);
+
+/* Frees the buffer of an initialized log. */
+void replay_log_fini(struct rebuild_log *log);
+
+#endif
