@@ -254,7 +254,7 @@ def plan(quick):
     scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path)
                for path in sources("tests/ctl/*_test.py")]
     scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0,
-                           env={"MS_SEED": os.environ.get("MS_SEED", "2")}))
+                           env={"MS_SEED": setting("MS_SEED", "1")}))
     scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/check_text_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}", exclusive=True)
               for path in sources("tests/stress/*.c")]

@@ -52,7 +52,7 @@ class Machine:
         self.listing, self.is_joining, self.starts_alone = [], False, False
         self.served = 0  # the revision of the last write that a linearizable read has returned
         self.initial = set()  # writes that the data directory has had from the start
-        self.logs = []
+        self.command, self.logs = [], []
         os.mkdir(self.home)
 
     def __repr__(self):
@@ -72,7 +72,8 @@ class Machine:
         self.listing.append(f"--data-dir={self.home}/data")
 
     def start(self):
-        command = [NODE, f"--listen-client-urls={self.url}", "--cluster-token=etcd-cluster", *["--join"] * self.is_joining]
+        command = [NODE, f"--listen-client-urls={self.url}", *["--join"] * self.is_joining,
+                   "--cluster-token=etcd-cluster"]  # the default of etcd's command line
         if self.style == "etcd":
             command = [ETCD, f"--listen-client-urls={self.url}", f"--advertise-client-urls={self.url}",
                        f"--listen-peer-urls={self.peer_url}", f"--initial-advertise-peer-urls={self.peer_url}",
@@ -80,9 +81,10 @@ class Machine:
         # A node exits if it cannot find its ID within the request timeout.
         self.looks_up_id = self.is_joining and self.style != "id" and not self.served
         os.makedirs(f"{self.home}/memory", exist_ok=True)
+        self.command = [*command, *self.listing, *["--force-new-cluster"] * self.is_forced, "--heartbeat-interval=30",
+                        "--election-timeout=300", f"--snapshot-count={self.snapshot_count}"]
         self.process = self.case.spawn(
-            *command, *self.listing, *["--force-new-cluster"] * self.is_forced, "--heartbeat-interval=30",
-            "--election-timeout=300", f"--snapshot-count={self.snapshot_count}", METASTORE_STORAGE=self.storage,
+            *self.command, METASTORE_STORAGE=self.storage,
             METASTORE_RAFT_LOG=self.raft_log, METASTORE_MEMORY_DIR=f"{self.home}/memory",
             METASTORE_MEMORY_LIMIT="256M", METASTORE_SNAPSHOT_CATCH_UP_ENTRIES="10",
             METASTORE_LIVENESS_DEADLINE=f"{2 * TIMEOUT_S}s", METASTORE_MAX_LEARNERS="5",

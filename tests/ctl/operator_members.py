@@ -3,6 +3,7 @@ import contextlib
 import itertools
 import json
 import os
+import pathlib
 import shutil
 import signal
 
@@ -15,17 +16,18 @@ MEMBERS_MAX = 5
 
 
 class MemberSteps(OperatorCase):
-    def send_change(self, via, route, verb, machine, member_id, is_learner=False):
+    def send_change(self, via, route, verb, machine, is_learner=False):
         """Starts a membership change. Returns the process, if any, and a function that waits for the result."""
         if route in ("socket", "remote"):
             arguments = [machine.peer_url, *["--learner"] * is_learner] if verb == "add" else []
             process = self.launch(*(("-S", via.dir) if route == "socket" else ("-e", via.url)),
-                                  "member", verb, *[member_id] * bool(member_id), *arguments)
+                                  "member", verb, *[machine.id] * bool(machine.id), *arguments)
             return process, lambda: self.finish(process) is not None
         if route == "rest":
-            request = ("POST", f"/{member_id}", machine.peer_url) if verb == "add" else ("DELETE", f"/{member_id}")
+            request = ("POST", f"/{machine.id}", machine.peer_url) if verb == "add" else ("DELETE", f"/{machine.id}")
         else:
-            body = {"peerURLs": [machine.peer_url], "isLearner": is_learner} if verb == "add" else {"ID": str(member_id)}
+            added = {"peerURLs": [machine.peer_url], "isLearner": is_learner}
+            body = added if verb == "add" else {"ID": str(machine.id)}
             request = ("POST", f"/v3/cluster/member/{verb}", json.dumps(body))
         self.note(f"{' '.join(request)} at {via}")
         return None, via.send(*request)
@@ -40,7 +42,7 @@ class MemberSteps(OperatorCase):
         self.count(f"({verb} by {route})")
 
         def send():
-            return self.send_change(via, route, verb, machine, machine.id, **options)
+            return self.send_change(via, route, verb, machine, **options)
 
         def entry():
             return cluster.listed(via).get(machine.peer_url)
@@ -138,7 +140,7 @@ class MemberSteps(OperatorCase):
         machine.kill()
         self.retired.append((machine, cluster))
         if machine.has_assigned_id:
-            self.repeatable.append((cluster, lambda via: self.send_change(via, route, "remove", machine, machine.id)[1]()))
+            self.repeatable.append((cluster, lambda via: self.send_change(via, route, "remove", machine)[1]()))
 
     def removable(self):
         return [member for member in self.cluster.members if self.cluster.voters() != [member]]
@@ -216,6 +218,27 @@ class MemberSteps(OperatorCase):
                     self.interrupt_node(victim, 0.3)
                     self.start(victim)
 
+    def step_lose_log(self):
+        """Deletes the files with one member's log entries. The member must get them back by itself."""
+        cluster = self.cluster
+        self.step_heal()
+        for _ in range(3 - len(cluster.voters())):
+            self.step_promote()
+        self.audit()
+        victim = self.random.choice(cluster.members)
+        self.take_down(victim)
+        pattern = "*.wal" if victim.raft_log == "wal" else "[0-9]*.log"
+        home = pathlib.Path(victim.home)
+        paths = [path for path in home.rglob(pattern) if not any(part.startswith("state") for part in path.parts)]
+        require(paths, "the log was not found", victim)
+        self.note(f"delete {' '.join(map(str, paths))}")
+        for path in paths:
+            path.unlink()
+        self.start(victim)
+        if self.chance(0.5):
+            self.interrupt_node(victim, 0.5)
+            self.start(victim)
+
     def step_heal(self):
         self.start(*self.cluster.members)
 
@@ -246,11 +269,11 @@ class MemberSteps(OperatorCase):
                 status = self.status(witness)
                 serving = {int(member["id"]) for member in status["members"] if member["can_serve"]}
                 return not failed & serving and status["health"]["failure_tolerance"] >= min(spare, 1) and status
-            tolerance = cluster.wait_for(f"a current status at {witness}", current_status)["health"]["failure_tolerance"]
+            tolerance = cluster.wait_for(f"a claim by {witness}", current_status)["health"]["failure_tolerance"]
             victims = voters[:tolerance]
             self.note(f"{witness} reports a tolerance of {tolerance}")
             self.count(f"(tolerance of {tolerance})")
             require(tolerance <= spare, "status overstated the tolerance", f"{tolerance} instead of {spare}")
             self.crash(victims)
-            cluster.wait_for("a write after the tolerated failures", lambda: any(map(cluster.write, voters[tolerance:])))
+            cluster.wait_for("a write after the failures", lambda: any(map(cluster.write, voters[tolerance:])))
         self.start(*victims)

@@ -145,9 +145,9 @@ class RecoverySteps(OperatorCase):
 
     def step_force_new_cluster(self):
         survivor = self.random.choice(self.cluster.members)
-        if survivor.is_forced:  # The option works again only after a start without it.
+        if "--force-new-cluster" in survivor.command:  # The option works again only after a start without it.
             self.crash([survivor])
-            survivor.is_forced = False
+        survivor.is_forced = False
         contents, _ = self.lose_all_but([survivor])
         self.retired.remove((survivor, self.cluster))
         survivor.is_forced = survivor.is_voter = survivor.starts_alone = True

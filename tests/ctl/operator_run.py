@@ -19,7 +19,8 @@ from operator_recovery import RecoverySteps
 # A run takes these steps in random order.
 STEPS = ["add", "add", "promote", "remove", "replace", "replace", "boot_old_machine", "boot_old_machine",
          "repeat_old_commands", "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup",
-         "restore_backup", "move", "restore_survivors", "force_new_cluster", "mirror", "fail_over", "switch_over"]
+         "restore_backup", "move", "restore_survivors", "force_new_cluster", "force_new_cluster", "mirror",
+         "fail_over", "switch_over", "lose_log"]
 LOG_TAIL_LINES = 25
 
 
@@ -49,7 +50,8 @@ class Operator(MemberSteps, RecoverySteps):
         for machine in self.machines:
             if machine.process or machine.name in recent:
                 print(f"--- the log of {machine}", *machine.log().splitlines()[-LOG_TAIL_LINES:], sep="\n")
-        print("--- the steps", *self.journal, f"FAILED: repeat these steps with MS_SEED={self.seed}", sep="\n", flush=True)
+        print("--- the steps", *self.journal, sep="\n")
+        print(f"FAILED: repeat these steps with MS_SEED={self.seed}", flush=True)
 
 
 def main(seconds):
