@@ -423,7 +423,7 @@ static void report(const struct ms_config *config, const struct log_mark *mark, 
                                         .severity = MS_EVENT_ERROR,
                                         .cause = "log_damaged",
                                         .member = config->id};
-    const char *outcome = ms_log_loss_is_pending(loss)
+    const char *outcome = loss->end.index != 0
                               ? "the member will fetch the lost entries from the leader"
                               : "it was rebuilt without loss";
     char text[160];
