@@ -14,6 +14,7 @@ from operator_model import Key, keys_of, require
 
 ETCD = os.path.join(os.path.dirname(NODE), "compat", "etcd")
 WITH_ROCKSDB = os.environ.get("ROCKSDB") != "0"
+POSITION_MAX = 64
 WRITERS = 2
 WRITE_PAUSE_S = 0.02
 READ_PAUSE_S = 0.2
@@ -62,9 +63,12 @@ class Machine:
         """Sets the options that identify the member. `members` includes this machine."""
         self.is_joining, self.starts_alone = is_joining, len(members) == 1
         if self.style == "id":
-            urls = {member.id: member.peer_url for member in members if member.id < 100}
-            listed = ",".join(urls.get(number, f"http://127.0.0.1:{number}") for number in range(1, max(urls) + 1))
-            self.listing = [f"--id={self.id}", f"--cluster={listed}"]
+            # A small ID is a position in the list. The members with assigned IDs fill the gaps, or come last.
+            urls = {member.id: member.peer_url for member in members if member.id <= POSITION_MAX}
+            others = [member.peer_url for member in members if member.id > POSITION_MAX]
+            listed = [urls.get(number) or (others.pop() if others else f"http://127.0.0.1:{number}")
+                      for number in range(1, max(urls) + 1)]
+            self.listing = [f"--id={self.id}", f"--cluster={','.join(listed + others)}"]
             self.dir = f"{self.home}/data/{self.id}"
         else:
             listed = ",".join(f"{member.name}={member.peer_url}" for member in members)
