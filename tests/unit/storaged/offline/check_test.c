@@ -101,7 +101,7 @@ Test(check, log_corruption_is_reported_with_file_and_offset)
                        "the check must continue after finding corruption");
 }
 
-/* A torn write left by a crash is not corruption. */
+/* The log alone cannot tell a torn last write from a corrupt one. */
 Test(check, invalid_last_write_is_reported_and_not_repaired)
 {
     char path[500];
@@ -121,7 +121,6 @@ Test(check, invalid_last_write_is_reported_and_not_repaired)
     (void)close(fd);
     site_flip_bit(path, block(last + 1) + 100);
     cr_assert_eq(stat(path, &before), 0);
-    /* There is no log mark, so the write may have been acknowledged. */
     cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "torn or corrupt"), "%s",
                        site_findings_text(&site));
