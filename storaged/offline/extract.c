@@ -225,7 +225,7 @@ static int check_complete(const struct check *check, struct ms_err *err)
                           node_dir, check->state.first_index);
     }
     rc = damaged_log_sources_add(&known, check->options->config, err);
-    if (rc == MS_OK && (known.has_unrepaired || check->min_last_index > check->state.last_index ||
+    if (rc == MS_OK && (check->min_last_index > check->state.last_index ||
                         ms_log_position_before(log_state_end(&check->state), known.stored))) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
                         "the log in %s has lost the entries after index %" PRIu64, node_dir,

@@ -145,7 +145,6 @@ int damaged_log_sources_add(struct damaged_log_sources *sources, const struct ms
     sources->stored = ms_log_position_max(
         sources->stored, ms_log_position_max(mark.record.end, mark.record.loss.end));
     sources->is_uncertain |= !mark.is_exact || mark.record.loss.doubt_term != 0;
-    sources->has_unrepaired |= is_unrepaired;
     rc = node_dirs_path(config, damaged_log_store_name(config), path, err);
     if (rc == MS_OK) {
         rc = add_source(sources, config, path, err);

@@ -45,7 +45,6 @@ struct damaged_log_sources {
     /* True if a node may have stored later entries, because its log mark is missing or not exact.
      */
     bool is_uncertain;
-    bool has_unrepaired; /* True if a node has lost entries and was still waiting for a repair. */
 };
 
 /*

@@ -80,14 +80,24 @@ class Logs(unittest.TestCase):
         scenario.revision -= 1
         for machine in scenario.machines:
             scenario.copy(f"{scenario.dir}/write/{machine.name}/data/log-mark", f"{machine.dir}/data/log-mark")
-        trial.start(scenario.machines)
-        self.assertTrue(trial.recovers())
+        return trial
 
-    def test_a_cluster_starts_after_all_wals_are_torn(self):
-        self.tear_last_write_of_all("memory+wal", "wal-last")
+    def test_a_cluster_starts_after_all_logs_are_torn(self):
+        for backend, kind in (("memory+wal", "wal-last"), ("rocksdb+rocksdb", "rocks-log-log")):
+            with self.subTest(backend):
+                trial = self.tear_last_write_of_all(backend, kind)
+                trial.start(trial.machines)
+                self.assertTrue(trial.recovers())
 
-    def test_a_cluster_starts_after_all_rocksdb_logs_are_torn(self):
-        self.tear_last_write_of_all("rocksdb+rocksdb", "rocks-log-log")
+    def test_a_survivor_with_a_torn_log_can_force_a_new_cluster(self):
+        trial = self.tear_last_write_of_all("memory+wal", "wal-last")
+        survivor = trial.machines[:1]
+        trial.start(survivor)
+        until(lambda: trial.reports_damage(*survivor))
+        trial.stop(survivor, "clean")
+        trial.start(survivor, "--force-new-cluster")
+        until(lambda: survivor[0].is_ready())
+        self.assertIn("no leader has confirmed", survivor[0].warnings())
 
     def test_a_leader_finds_damage_when_a_follower_needs_the_entry(self):
         scenario, trial = self.build("memory+wal", "clean", "holder", "holder/wal-last/flip-last")
@@ -97,4 +107,4 @@ class Logs(unittest.TestCase):
         trial.inflict()
         trial.start([scenario.behind])
         self.assertTrue(trial.recovers())
-        self.assertIn("the Raft log is damaged", "".join(each.complaints() for each in holders))
+        self.assertIn("the Raft log is damaged", "".join(each.warnings() for each in holders))
