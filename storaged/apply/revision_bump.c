@@ -308,6 +308,11 @@ static int write_again(struct apply_step *step, const struct rewrite *rewrite)
 
 /* ---- the bump ---- */
 
+bool apply_has_pending_bump(const struct apply *apply)
+{
+    return apply->has_bump;
+}
+
 bool apply_revision_bump_is_due(const struct apply *apply, const struct apply_entry *entry)
 {
     return apply->has_bump && entry->type == MS_ENTRY_NORMAL && entry->len_bytes == 0 &&
