@@ -7,8 +7,9 @@
 #define MS_NODE_DIR_WAL       "wal"          /* the Raft log with --raft-log wal */
 #define MS_NODE_DIR_ROCKS_LOG "raft-rocksdb" /* the Raft log with --raft-log rocksdb */
 
-#define MS_NODE_FILE_LOG_MARK   "log-mark"    /* how far the Raft log must reach */
-#define MS_NODE_DIR_DAMAGED_LOG "damaged-log" /* damaged files of the Raft log, kept aside */
+#define MS_NODE_FILE_LOG_MARK    "log-mark"    /* how far the Raft log must reach */
+#define MS_NODE_DIR_DAMAGED_LOG  "damaged-log" /* damaged files of the Raft log, kept aside */
+#define MS_NODE_FILE_COMMIT_HINT "commit-hint" /* how far the Raft log is committed */
 
 #define MS_NODE_DIR_ROCKS_STATE "state-rocksdb"
 #define MS_NODE_DIR_SNAPSHOTS   "snap"

@@ -3,6 +3,7 @@
 #define METASTORE_STORAGED_APPLIER_PRIVATE_H
 
 #include "storaged/applier.h"
+#include "storaged/log/commit_hint.h"
 
 struct applier {
     struct applier_options options;
@@ -12,6 +13,10 @@ struct applier {
     bool draining;     /* true if raftd has exited and its remaining messages are being processed */
     bool blocked;      /* true if the last call of applier_run() returned APPLIER_BLOCKED */
     bool out_of_space; /* true if the engine had no space for the next entry of the batch */
+
+    struct commit_hint hint;
+    /* false while this node has been the only voter, whose whole log is known to be committed */
+    bool needs_hint;
 
     /* The state as of the last applied batch. */
     struct ms_store_meta meta;

@@ -139,6 +139,21 @@ static void begin_message(struct applier *applier)
     }
 }
 
+static int handle_conf(struct applier *applier, struct ms_err *err)
+{
+    const struct ms_ipc_message *message = &applier->message;
+    const struct ms_apply_conf *body = message->body;
+    struct ms_conf_state conf;
+
+    /* raftd cannot process the next configuration change until this one is acknowledged. */
+    applier->needs_wakeup = true;
+    if (ms_conf_state_decode(message->payload, message->payload_bytes, &conf) == MS_OK) {
+        applier->needs_hint |= ms_conf_state_has_other_voter(&conf, applier->options.self);
+    }
+    return apply_conf(applier->options.apply, body->index, message->payload, message->payload_bytes,
+                      err);
+}
+
 /*
  * Handles raftd's current message. Returns MS_EFULL if the collected entries must be applied first,
  * MS_EAGAIN if the outgoing ring is full, or MS_EBUSY if a snapshot must be installed first.
@@ -152,10 +167,7 @@ static int handle_message(struct applier *applier, struct ms_err *err)
     case MS_IPC_APPLY_ENTRIES:
         return add_entries(applier);
     case MS_IPC_APPLY_CONF:
-        /* raftd cannot process the next configuration change until this one is acknowledged. */
-        applier->needs_wakeup = true;
-        return apply_conf(applier->options.apply, ((const struct ms_apply_conf *)body)->index,
-                          message->payload, message->payload_bytes, err);
+        return handle_conf(applier, err);
     case MS_IPC_APPLY_SNAPSHOT:
         applier->needs_wakeup = true;
         applier->installing_snapshot = true;

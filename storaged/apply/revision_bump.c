@@ -313,6 +313,11 @@ bool apply_has_pending_bump(const struct apply *apply)
     return apply->has_bump;
 }
 
+bool apply_has_unconfirmed_writes(const struct apply *apply)
+{
+    return apply->has_bump && apply->bump.confirmed_index != 0;
+}
+
 bool apply_revision_bump_is_due(const struct apply *apply, const struct apply_entry *entry)
 {
     return apply->has_bump && entry->type == MS_ENTRY_NORMAL && entry->len_bytes == 0 &&

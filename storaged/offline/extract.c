@@ -11,6 +11,7 @@
 #include "common/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/log/commit_hint.h"
 #include "storaged/offline/check_private.h"
 #include "storaged/recovery/damaged_log.h"
 #include "storaged/recovery/quarantine.h"
@@ -85,12 +86,17 @@ static int find_committed(const struct extract_source *source,
     struct ms_conf_state conf;
     size_t conf_bytes = 0;
     struct log_state log;
+    raft_term term;
     int rc;
 
     log_store_state(source->log, &log);
     rc = log_store_conf(source->log, log.last_index, encoded, sizeof(encoded), &conf_bytes,
                         &scan.last, err);
     *out = source->committed;
+    if (log_store_term(source->log, source->hint.index, &term, NULL) == MS_OK &&
+        term == source->hint.term) {
+        *out = MAX(*out, source->hint.index);
+    }
     if (rc == MS_ENOENT ||
         (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {
         scan.last = info->meta.applied;
@@ -261,6 +267,7 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
     if (rc == MS_OK) {
         const struct extract_source source = {.state = &state,
                                               .log = check.log,
+                                              .hint = commit_hint_read(options->config->node_dir),
                                               .member = options->config->id,
                                               .events = &options->events};
 

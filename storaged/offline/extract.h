@@ -26,8 +26,9 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
 struct extract_source {
     const struct saved_state *state; /* Without a state, the log must begin at index 1. */
     struct log_store *log;
-    raft_index committed; /* An index up to which the log is known to be committed, or 0. */
-    node_id member;       /* The member whose own log this is, or 0. */
+    raft_index committed;        /* An index up to which the log is known to be committed, or 0. */
+    struct ms_log_position hint; /* An entry that is committed, if the log has it. */
+    node_id member;              /* The member whose own log this is, or 0. */
     const struct check_events *events;
 };
 

@@ -8,6 +8,7 @@
 
 #include "common/file.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/log/commit_hint.h"
 #include "storaged/offline/check_private.h"
 #include "storaged/offline/extract.h"
 #include "storaged/recovery/quarantine.h"
@@ -233,6 +234,7 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
                      "no file shows the cluster id; make sure that all sources are of one cluster");
     }
     salvage->seen_index = MAX(salvage->seen_index, directory.check.min_last_index);
+    salvage->hint = ms_log_position_max(salvage->hint, commit_hint_read(options->config->node_dir));
     salvage->member = options->config->id;
     salvage->directory_count++;
     return rc == MS_OK ? check_cluster(salvage, options->config->node_dir, err) : rc;
@@ -271,6 +273,7 @@ int salvage_write(struct salvage *salvage, const char *scratch_dir,
                                                 .base = salvage->base,
                                                 .target_index_max = UINT64_MAX};
     struct extract_source source = {.state = &salvage->state,
+                                    .hint = salvage->hint,
                                     .member = salvage->directory_count == 1 ? salvage->member : 0,
                                     .events = events};
     struct ms_log_position *stored = &salvage->result.stored;

@@ -23,7 +23,8 @@ struct salvage {
     node_id member;      /* The member of the last directory, or 0 if it is unknown. */
     uint64_t cluster_id; /* 0 until a source has revealed it. */
     bool has_other_cluster;
-    raft_index seen_index; /* The highest index of any state, even of a corrupt snapshot. */
+    raft_index seen_index;       /* The highest index of any state, even of a corrupt snapshot. */
+    struct ms_log_position hint; /* The newest commit hint of any directory. */
     struct ms_offline_salvage result;
 };
 

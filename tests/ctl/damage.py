@@ -51,6 +51,7 @@ KINDS = [
     Kind("wal-spare", r"data/wal/.+", WAL, is_small=True),
     *rocksdb_kinds("rocks-log", "data/raft-rocksdb", ROCKSDB_LOG, "log"),
     Kind("log-mark", "data/log-mark"),
+    Kind("commit-hint", "data/commit-hint", placements=("follower", "holder"), is_small=True),
     Kind("states-dir", "data/state-rocksdb", ROCKSDB, "state", is_directory=True),
     *rocksdb_kinds("state", r"data/state-rocksdb/epoch-\d+", ROCKSDB, "state"),
     Kind("snapshot-dir", "data/snap", MEMORY, "state", is_directory=True),

@@ -1,12 +1,9 @@
 """Revisions across recoveries, imports, promotions and restores."""
 import os
 import pathlib
-import re
 import shutil
-import subprocess
-import tempfile
 
-from fixture import CTL, STORAGES, Process, free_ports, suspend, until
+from fixture import STORAGES, Process, free_ports, suspend, until
 from mirror_fixture import REVISIONS_PER_S, MirrorCase, revision_by_clock
 
 
@@ -99,22 +96,12 @@ class Revisions(MirrorCase):
             self.put("/a")
             self.put("/b")
             before = self.json("-e", self.node.url, "list")
-            if is_killed:
-                until(self.has_saved_its_commit_index)
-            else:
+            if not is_killed:
                 self.node.stop()
             for node in self.node, *others:
                 self.kill(node)
             self.node = self.restart(self.node, "--force-new-cluster")
             self.assertEqual(self.json("-e", self.node.url, "list"), before)
-
-    def has_saved_its_commit_index(self):
-        """Checks a copy of the running node's files."""
-        copy = tempfile.mkdtemp(dir=self.dir)
-        subprocess.run(["cp", "-a", os.path.dirname(self.node.socket), copy], stderr=subprocess.DEVNULL)
-        report = subprocess.run([CTL, "check", f"{copy}/1"], capture_output=True, text=True).stdout
-        shutil.rmtree(copy)
-        return re.search(r"entries \d+ to (\d+),.* commit \1,", report)
 
     def test_writes_from_the_log_keep_their_revisions_on_request(self):
         self.node, = self.start_cluster(1)

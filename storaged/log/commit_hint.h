@@ -1,0 +1,35 @@
+/*
+ * The commit hint: a small file that names the last entry that the node has applied.
+ *
+ * Raft needs no commit index on disk, so the log records it only together with later entries. A
+ * restore, however, keeps the revisions only of entries that it knows to be committed. storaged
+ * therefore writes the hint before it applies a batch. The hint is never synced, and losing it
+ * loses no write.
+ *
+ * The file holds three 8-byte little-endian numbers: term, index, and the XXH3-64 of both.
+ */
+#ifndef METASTORE_STORAGED_LOG_COMMIT_HINT_H
+#define METASTORE_STORAGED_LOG_COMMIT_HINT_H
+
+#include <stdbool.h>
+
+#include "common/types.h"
+
+/* A writer. Initialize it with node_dir, and zero the other fields. */
+struct commit_hint {
+    const char *node_dir; /* Borrowed. */
+    int fd;
+    bool is_open;
+    bool has_warned;
+};
+
+/* Records that the entry at `position` is committed. Logs the first failure. */
+void commit_hint_write(struct commit_hint *hint, struct ms_log_position position);
+
+/* Closes the file, if it is open. */
+void commit_hint_close(struct commit_hint *hint);
+
+/* Returns the position in the hint of node_dir, or zeros if there is no valid hint. */
+struct ms_log_position commit_hint_read(const char *node_dir);
+
+#endif
