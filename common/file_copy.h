@@ -1,5 +1,5 @@
 /*
- * Checksummed copies of small text files, from which a damaged original can be restored.
+ * Checksummed copies of small text files, from which a corrupt original can be restored.
  *
  * The copy of NAME is NAME.copy. It holds the same text, followed by the line "checksum = " with
  * the XXH3-64 of the text in 16 hexadecimal digits. The checksum cannot be in the original, because
@@ -14,8 +14,8 @@
 
 #define MS_FILE_COPY_SUFFIX ".copy"
 
-/* The suffix with which a damaged original is kept after it has been restored. */
-#define MS_FILE_COPY_DAMAGED_SUFFIX ".damaged"
+/* The suffix with which a corrupt original is kept after it has been restored. */
+#define MS_FILE_COPY_CORRUPT_SUFFIX ".corrupt"
 
 /* The length of the checksum line. */
 #define MS_FILE_COPY_LINE_BYTES (sizeof("checksum = 0123456789abcdef\n") - 1)

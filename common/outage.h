@@ -23,10 +23,10 @@
     X(NO_LEADER, "no_leader", "no leader")                                                        \
     X(LAGGING, "lagging", "this member is lagging behind the cluster")                            \
     X(NO_SPACE, "no_space", "this member is lagging because its disk is full")                    \
-    X(LOG_DAMAGED, "log_damaged",                                                                 \
-      "the Raft log of this member is damaged, and waits for a leader that has the lost entries") \
+    X(LOG_CORRUPT, "log_corrupt",                                                                 \
+      "the Raft log of this member is corrupt, and waits for a leader that has the lost entries") \
     X(CORRUPT, "corrupt",                                                                         \
-      "the data of this member is damaged or differs from the rest of the cluster")               \
+      "the data of this member is corrupt or differs from the rest of the cluster")               \
     X(HUNG, "hung", "a worker of this member is not responding")
 
 enum ms_outage {

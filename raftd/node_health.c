@@ -87,7 +87,7 @@ static uint32_t own_problems(const struct raftd_node *node,
                       MS_PROBLEM_OUT_OF_SPACE) |
            problem_if(inputs->log_stalled && node->log.have_state, MS_PROBLEM_STALLED) |
            problem_if(!node->log.have_state || !node->apply.have_state, MS_PROBLEM_STORAGE_DOWN) |
-           problem_if(node->basic.is_repairing, MS_PROBLEM_LOG_DAMAGED) |
+           problem_if(node->basic.is_repairing, MS_PROBLEM_LOG_CORRUPT) |
            problem_if(!has_apid(node), MS_PROBLEM_API_DOWN) |
            problem_if(node->draining || inputs->removed, MS_PROBLEM_STOPPING) |
            problem_if(!has_leader, MS_PROBLEM_NO_LEADER) |

@@ -32,7 +32,7 @@ struct status_writer_inputs {
     bool conf_applied; /* True if the state machine has applied the latest membership change. */
     /* True if the latest membership includes this node, and its log has entries from a leader. */
     bool is_member;
-    bool log_damaged;
+    bool log_corrupt;
     bool log_full;
     bool log_stalled;
     bool quorum_stalled;

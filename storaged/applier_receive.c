@@ -142,7 +142,7 @@ static void begin_message(struct applier *applier)
 static int handle_conf(struct applier *applier, struct ms_err *err)
 {
     const struct ms_ipc_message *message = &applier->message;
-    const struct ms_apply_conf *body = message->body;
+    const struct ms_apply_conf *body = (const void *)message->body;
     struct ms_conf_state conf;
 
     /* raftd cannot process the next configuration change until this one is acknowledged. */

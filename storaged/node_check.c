@@ -114,18 +114,18 @@ void node_check_collect(struct store_node *node)
 {
     struct node_check *check = &node->check;
     struct check_job *job = &check->job;
-    bool is_damaged;
+    bool is_corrupt;
 
     if (!ms_work_thread_collect(&check->thread)) {
         return;
     }
     engine_snapshot_end(job->engine, job->snapshot);
-    is_damaged = engine_is_damage(job->status, &job->err);
-    if (is_damaged) {
+    is_corrupt = engine_is_corruption(job->status, &job->err);
+    if (is_corrupt) {
         ms_log_err(MS_LOG_ERROR, "cannot read the state during a state check", &job->err);
         job->hash = MS_CHECK_UNREADABLE;
     }
-    if (job->status == MS_OK || is_damaged) {
+    if (job->status == MS_OK || is_corrupt) {
         check->done = *job;
         check->report_at = (struct ms_instant){0};
     } else if (job->status != MS_EAGAIN) {

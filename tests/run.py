@@ -306,7 +306,7 @@ def build(jobs):
         targets.insert(0, "all")
     if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients") for job in jobs):
         targets.append("etcd")
-    if any(job.name.endswith("/damage") for job in jobs):
+    if any(job.name.endswith("/corruption") for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/unreadable.so")
     if any(job.name.endswith("/upgrade") for job in jobs):
         targets.append(f"{BUILD}/metastore-v1")

@@ -80,8 +80,8 @@ enum ms_outage outage_detect(struct outage_detector *detector, const struct stor
 
     update_lag(detector, health, MAX(limit_ms, detector->request_timeout_ms), now);
     update_staleness(detector, health, now);
-    if (health->raft.log_damaged != 0) {
-        return MS_OUTAGE_LOG_DAMAGED;
+    if (health->raft.log_corrupt != 0) {
+        return MS_OUTAGE_LOG_CORRUPT;
     }
     if (health->raft.lags_without_space != 0) {
         return MS_OUTAGE_NO_SPACE;

@@ -231,7 +231,7 @@ struct ms_log_state {
     raft_index snapshot_index;
     raft_term snapshot_term;
     struct ms_log_loss loss;
-    /* changes when storaged replaces a damaged log; raftd must then start again */
+    /* changes when storaged replaces a corrupt log; raftd must then start again */
     uint64_t generation;
 };
 

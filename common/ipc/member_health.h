@@ -28,7 +28,7 @@
     X(NO_LEADER, 6, "no_leader", "has no contact with the leader")                    \
     X(LAGGING, 7, "lagging", "is lagging behind the cluster")                         \
     X(CATCHING_UP, 8, "catching_up", "is catching up")                                \
-    X(LOG_DAMAGED, 9, "log_damaged", "has a damaged log, which a leader must repair") \
+    X(LOG_CORRUPT, 9, "log_corrupt", "has a corrupt log, which a leader must repair") \
     X(OTHER, 30, "other", "reports a problem that this release does not know")
 
 enum ms_problem {

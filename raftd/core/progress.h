@@ -73,7 +73,7 @@ struct progress {
     uint64_t read_acked;
     /*
      * Session number of the member, which changes when the member is removed and added again, and
-     * when it reports a damaged log. The leader ignores responses with an old session number,
+     * when it reports a corrupt log. The leader ignores responses with an old session number,
      * because the member might have lost its log since it sent those responses. The number is 0 for
      * a member that has been in the configuration since the term began.
      */

@@ -321,7 +321,7 @@ struct raft_message {
     union {
         struct raft_read_id read_id;
         /*
-         * Names the repair of a log that has lost entries (repair.c), or is 0. The damaged member
+         * Names the repair of a log that has lost entries (repair.c), or is 0. The corrupt member
          * sends it in MsgHeartbeatResp, and the leader repeats it in MsgApp. In a vote rejection,
          * it makes the response a conditional vote.
          */
@@ -449,7 +449,7 @@ struct raft_options {
     raft_index applied; /* Last index that the state machine has applied; 0 on first start. */
 
     /*
-     * The entries that the stored log has lost through damage. The stored term and vote must be
+     * The entries that the stored log has lost through corruption. The stored term and vote must be
      * intact. The caller must keep passing the loss after a restart, until is_repairing in struct
      * raft_basic_status is false and the log writes of that time are durable.
      */

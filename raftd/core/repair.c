@@ -32,8 +32,9 @@ enum quorum_vote core_repair_vote(const struct raft *raft, struct entry_id last)
     if (ms_log_position_before(theirs, loss->end)) {
         return QUORUM_VOTE_NO;
     }
-    return loss->doubt_term != 0 && theirs.term <= loss->doubt_term ? QUORUM_VOTE_CONDITIONAL
-                                                                    : QUORUM_VOTE_YES;
+    return loss->uncertain_term != 0 && theirs.term <= loss->uncertain_term
+               ? QUORUM_VOTE_CONDITIONAL
+               : QUORUM_VOTE_YES;
 }
 
 /* A conditional vote is sent as a rejection, so that earlier releases do not count it. */

@@ -86,8 +86,8 @@ int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engin
 
 /*
  * Opens the state left by a previous process. If no usable state exists, sets *out to NULL and
- * *invalid_reason to a static string, and returns MS_OK. If a durable state is damaged, returns an
- * error for which engine_is_damage() is true.
+ * *invalid_reason to a static string, and returns MS_OK. If a durable state is corrupt, returns an
+ * error for which engine_is_corruption() is true.
  */
 int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
                             const char **invalid_reason, struct ms_err *err);

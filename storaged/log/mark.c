@@ -36,7 +36,7 @@ static void encode(const struct log_mark_record *record, uint8_t dst[LOG_MARK_RE
         record->end.index,
         record->loss.end.term,
         record->loss.end.index,
-        record->loss.doubt_term,
+        record->loss.uncertain_term,
         record->generation,
         record->flags,
         record->boot,
@@ -61,7 +61,7 @@ bool log_mark_decode(const uint8_t *bytes, struct log_mark_record *out)
         .vote = ms_le_get_u64(bytes + 32),
         .end = {.term = ms_le_get_u64(bytes + 40), .index = ms_le_get_u64(bytes + 48)},
         .loss = {.end = {.term = ms_le_get_u64(bytes + 56), .index = ms_le_get_u64(bytes + 64)},
-                 .doubt_term = ms_le_get_u64(bytes + 72)},
+                 .uncertain_term = ms_le_get_u64(bytes + 72)},
         .generation = ms_le_get_u64(bytes + 80),
         .flags = ms_le_get_u64(bytes + 88),
         .boot = ms_le_get_u64(bytes + 96),
@@ -218,7 +218,7 @@ int log_mark_start(struct log_mark *mark, const struct log_state *log, struct ms
     mark->record.flags &= LOG_MARK_HAS_PEERS;
     rc = log_mark_sync(mark, &cause);
     if (rc == MS_ENOSPC && (!mark->is_known || cause.sys_errno == EROFS)) {
-        ms_log_err(MS_LOG_WARN, "a damaged log cannot be repaired until the next start", &cause);
+        ms_log_err(MS_LOG_WARN, "a corrupt log cannot be repaired until the next start", &cause);
         return MS_OK;
     }
     mark->is_started = rc == MS_OK;

@@ -5,7 +5,7 @@
  * write at all ("Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, section 3.3.3).
  * The mark tells them apart. It is updated after each sync of the log and before the
  * acknowledgment, so a log that ends before the mark has lost entries. It also keeps the term and
- * the vote safe while the log is damaged.
+ * the vote safe while the log is corrupt.
  *
  * A new term or vote is synced. A new end of the log is not, so a write still costs one sync. After
  * a power failure the mark may therefore be behind the log, but it is never ahead.
@@ -14,7 +14,7 @@
  * torn write leaves the other one intact. A slot holds these 8-byte little-endian numbers:
  *
  *   magic "MSLOGMK1", write count, data id, term, vote, end term, end index, lost term, lost index,
- *   term in doubt, generation, flags, hash of the boot id, XXH3-64 of the preceding numbers
+ *   uncertain term, generation, flags, hash of the boot id, XXH3-64 of the preceding numbers
  *
  * Earlier releases ignore the file. Only one thread at a time may use a struct log_mark.
  */
@@ -35,8 +35,8 @@
 enum log_mark_flag {
     LOG_MARK_HAS_PEERS = 1,  /* The cluster has another voter, which can repair this log. */
     LOG_MARK_CLOSED = 2,     /* The mark was synced after the last write to the log. */
-    LOG_MARK_DAMAGED = 4,    /* A read of the log has failed. The next start rebuilds the log. */
-    LOG_MARK_REBUILDING = 8, /* The damaged log is kept aside, and its replacement is unfinished. */
+    LOG_MARK_CORRUPT = 4,    /* A read of the log has failed. The next start rebuilds the log. */
+    LOG_MARK_REBUILDING = 8, /* The corrupt log is kept aside, and its replacement is unfinished. */
 };
 
 struct log_mark_record {
@@ -70,14 +70,14 @@ struct log_mark {
 bool log_mark_decode(const uint8_t *bytes, struct log_mark_record *out);
 
 /*
- * Reads the mark in node_dir, and modifies nothing. A mark that is missing, damaged, or left by a
+ * Reads the mark in node_dir, and modifies nothing. A mark that is missing, corrupt, or left by a
  * data directory with another id is not an error. data_id 0 accepts any id. Returns MS_ENOMEM, or
- * MS_EIO for a failure that is not damage. On success, call log_mark_close().
+ * MS_EIO for a failure that is not corruption. On success, call log_mark_close().
  */
 int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, struct ms_err *err);
 
 /*
- * Durably writes mark->record, and replaces a damaged file. Returns MS_ENOSPC if the disk is full
+ * Durably writes mark->record, and replaces a corrupt file. Returns MS_ENOSPC if the disk is full
  * or read-only, or MS_EIO.
  */
 int log_mark_sync(struct log_mark *mark, struct ms_err *err);

@@ -1,5 +1,5 @@
 /*
- * Joins the readable records of damaged logs. The new log is tracked as a list of terms, so that a
+ * Joins the readable records of corrupt logs. The new log is tracked as a list of terms, so that a
  * source can be tried out before anything is written.
  */
 #include "storaged/log/salvage.h"
@@ -146,8 +146,8 @@ void log_salvage_gap(struct log_salvage *salvage, const struct ms_err *cause)
 {
     salvage->is_attached = false;
     salvage->result.ends_with_gap = true;
-    if (salvage->result.damage.status == MS_OK) {
-        salvage->result.damage = *cause;
+    if (salvage->result.corruption.status == MS_OK) {
+        salvage->result.corruption = *cause;
     }
 }
 
@@ -190,8 +190,8 @@ static void summarize(struct log_salvage_result *summary, const struct log_salva
     if (trial->hard_state.term >= summary->hard_state.term) {
         summary->hard_state = trial->hard_state;
     }
-    if (summary->damage.status == MS_OK) {
-        summary->damage = trial->damage;
+    if (summary->corruption.status == MS_OK) {
+        summary->corruption = trial->corruption;
     }
     summary->ends_with_gap |= trial->ends_with_gap;
 }
@@ -206,7 +206,7 @@ int log_salvage_run(const struct log_salvage_options *options, struct log_salvag
         .target_index_max = options->target_index_max,
         .base = options->base,
         .result = {.end = options->base, .hard_state.commit = options->base.index}};
-    struct log_salvage_result summary = {.damage.status = MS_OK};
+    struct log_salvage_result summary = {.corruption.status = MS_OK};
     int rc = MS_OK;
 
     /*

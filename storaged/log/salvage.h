@@ -1,5 +1,5 @@
 /*
- * Salvage: builds a valid Raft log from the readable records of damaged logs.
+ * Salvage: builds a valid Raft log from the readable records of corrupt logs.
  *
  * The new log starts after a committed entry, the *base*, whose effects the caller has in a state.
  * A reader passes the records of one log directory to this module, in the order in which they were
@@ -25,8 +25,9 @@ struct log_salvage;
 
 /*
  * Passes all readable records in `directory` to the log_salvage_*() functions below, and modifies
- * nothing. Damaged, unreadable and missing files are gaps, not errors. Returns the errors of those
- * functions, MS_ENOMEM, or MS_EIO for a failure that is not damage, such as a missing permission.
+ * nothing. Corrupt, unreadable and missing files are gaps, not errors. Returns the errors of those
+ * functions, MS_ENOMEM, or MS_EIO for a failure that is not corruption, such as a missing
+ * permission.
  */
 typedef int log_salvage_reader(const char *directory, struct log_salvage *salvage,
                                struct ms_err *err);
@@ -45,8 +46,8 @@ struct log_salvage_result {
     struct ms_hard_state hard_state;
     /* The most up-to-date position at which the readable records of a source end. */
     struct ms_log_position source_end;
-    bool ends_with_gap;   /* True if records may be missing after the last one of a source. */
-    struct ms_err damage; /* Cause of the first gap. Its status is MS_OK if there is no gap. */
+    bool ends_with_gap;       /* True if records may be missing after the last one of a source. */
+    struct ms_err corruption; /* Cause of the first gap. Its status is MS_OK if there is no gap. */
 };
 
 struct log_salvage_options {

@@ -79,7 +79,7 @@ struct log_thread_write_stall {
 struct log_thread_events {
     bool failed; /* True if the log thread has failed and exited. The process must then exit too. */
     struct ms_err failure;
-    bool is_damaged;     /* True if the failure shows that the log must be rebuilt. */
+    bool is_corrupt;     /* True if the failure shows that the log must be rebuilt. */
     bool protocol_error; /* True if raftd violated the IPC protocol and its link was closed. */
     struct ms_link_info peer;
     const char *protocol_error_text; /* Static string that describes the violation. */
@@ -122,10 +122,10 @@ void log_thread_snapshot_done(struct log_thread *thread,
                               const struct log_thread_snapshot_done *snapshot);
 
 /*
- * Reports that a read has found the log damaged. The owner gets this as a failure of the log
+ * Reports that a read has found the log corrupt. The owner gets this as a failure of the log
  * thread. Any thread can call this function.
  */
-void log_thread_report_damage(struct log_thread *thread, const struct ms_err *cause);
+void log_thread_report_corruption(struct log_thread *thread, const struct ms_err *cause);
 
 /*
  * Sets the conditions under which raftd must pause writes. They stay in effect until the next call,

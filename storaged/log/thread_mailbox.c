@@ -64,17 +64,17 @@ void log_thread_snapshot_done(struct log_thread *thread,
     ms_eventfd_signal(thread->request_fd);
 }
 
-void log_thread_fail(struct log_thread *thread, const struct ms_err *cause, bool is_damaged)
+void log_thread_fail(struct log_thread *thread, const struct ms_err *cause, bool is_corrupt)
 {
     (void)pthread_mutex_lock(&thread->lock);
     thread->events.failed = true;
     thread->events.failure = *cause;
-    thread->events.is_damaged |= is_damaged;
+    thread->events.is_corrupt |= is_corrupt;
     (void)pthread_mutex_unlock(&thread->lock);
     ms_eventfd_signal(thread->event_fd);
 }
 
-void log_thread_report_damage(struct log_thread *thread, const struct ms_err *cause)
+void log_thread_report_corruption(struct log_thread *thread, const struct ms_err *cause)
 {
     log_thread_fail(thread, cause, true);
 }

@@ -60,7 +60,7 @@ struct log_thread {
 };
 
 /* Reports a failure to the owner. Any thread may call this function. */
-void log_thread_fail(struct log_thread *thread, const struct ms_err *cause, bool is_damaged);
+void log_thread_fail(struct log_thread *thread, const struct ms_err *cause, bool is_corrupt);
 
 /* Closes and frees a link that the log thread never used. `link` may be NULL. */
 void log_thread_free_link(struct log_thread_link *link);

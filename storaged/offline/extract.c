@@ -13,7 +13,7 @@
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/commit_hint.h"
 #include "storaged/offline/check_private.h"
-#include "storaged/recovery/damaged_log.h"
+#include "storaged/recovery/corrupt_log.h"
 #include "storaged/recovery/quarantine.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
@@ -218,7 +218,7 @@ int extract_write(const struct extract_source *source, int fd, struct ms_err *er
 static int check_complete(const struct check *check, struct ms_err *err)
 {
     const char *node_dir = check->options->config->node_dir;
-    struct damaged_log_sources known = {.count = 0};
+    struct corrupt_log_sources known = {.count = 0};
     int rc;
 
     if (check->log == NULL) {
@@ -230,14 +230,14 @@ static int check_complete(const struct check *check, struct ms_err *err)
                           "state covers the earlier entries",
                           node_dir, check->state.first_index);
     }
-    rc = damaged_log_sources_add(&known, check->options->config, err);
+    rc = corrupt_log_sources_add(&known, check->options->config, err);
     if (rc == MS_OK && (check->min_last_index > check->state.last_index ||
                         ms_log_position_before(log_state_end(&check->state), known.stored))) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
                         "the log in %s has lost the entries after index %" PRIu64, node_dir,
                         check->state.last_index);
     }
-    damaged_log_sources_fini(&known);
+    corrupt_log_sources_fini(&known);
     return rc;
 }
 

@@ -184,7 +184,7 @@ static void identify_by_log(struct directory *directory, struct log_store *log)
 static int identify_by_corrupt_log(struct directory *directory, size_t first,
                                    const char *scratch_dir, struct ms_err *err)
 {
-    const struct damaged_log_sources *logs = &directory->salvage->logs;
+    const struct corrupt_log_sources *logs = &directory->salvage->logs;
     const struct log_salvage_options options = {.sources = logs->items + first,
                                                 .source_count = logs->count - first,
                                                 .target_index_max = BOOTSTRAP_ENTRIES};
@@ -224,7 +224,7 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
     }
     log_store_destroy(directory.check.log);
     if (rc == MS_OK) {
-        rc = damaged_log_sources_add(&salvage->logs, options->config, err);
+        rc = corrupt_log_sources_add(&salvage->logs, options->config, err);
     }
     if (rc == MS_OK && !directory.has_cluster_id) {
         rc = identify_by_corrupt_log(&directory, first_log, scratch_dir, err);
@@ -303,5 +303,5 @@ int salvage_write(struct salvage *salvage, const char *scratch_dir,
 void salvage_fini(struct salvage *salvage)
 {
     close_state(salvage);
-    damaged_log_sources_fini(&salvage->logs);
+    corrupt_log_sources_fini(&salvage->logs);
 }

@@ -12,13 +12,13 @@
 #include "common/ipc/offline.h"
 #include "storaged/offline/check.h"
 #include "storaged/offline/saved_state.h"
-#include "storaged/recovery/damaged_log.h"
+#include "storaged/recovery/corrupt_log.h"
 
 /* Zero-initialize this struct. Only `result` is for the caller. */
 struct salvage {
     struct saved_state state;    /* The newest valid state. This struct owns its descriptor. */
     struct ms_log_position base; /* The last entry in that state. */
-    struct damaged_log_sources logs;
+    struct corrupt_log_sources logs;
     size_t directory_count;
     node_id member;      /* The member of the last directory, or 0 if it is unknown. */
     uint64_t cluster_id; /* 0 until a source has revealed it. */

@@ -15,7 +15,7 @@ static int from_snapshots(struct snapshot_files *files, struct engine_snapshot_i
     while (snapshot_files_get(files, 0, &file) == MS_OK) {
         int rc = snapshot_files_info(files, &file, out, err);
 
-        if (!engine_is_damage(rc, err)) {
+        if (!engine_is_corruption(rc, err)) {
             return rc;
         }
         rc = snapshot_files_quarantine(files, &file, err);
@@ -45,7 +45,7 @@ static int from_engine(const struct state_dir *state_dir, struct engine *engine,
         return rc;
     }
     if (!state_dir->ops->durable) {
-        ms_log(MS_LOG_INFO, "saving the state before the damaged log is replaced",
+        ms_log(MS_LOG_INFO, "saving the state before the corrupt log is replaced",
                MS_F_U64("applied", meta.applied));
         rc = snapshot_files_write(files, engine, snapshot, NULL, &file, err);
     }
@@ -71,5 +71,5 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
         rc = from_engine(state_dir, engine, files, out, err);
     }
     engine_close(engine);
-    return engine_is_damage(rc, err) ? MS_OK : rc;
+    return engine_is_corruption(rc, err) ? MS_OK : rc;
 }

@@ -14,12 +14,12 @@
 #include "common/log.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
-#include "storaged/recovery/damaged_log.h"
+#include "storaged/recovery/corrupt_log.h"
 #include "storaged/rocks/setup.h"
 #include "storaged/wal/prealloc.h"
 #include "storaged/wal/wal.h"
 
-/* The term in doubt if there was no mark, so that even the member's term is uncertain. */
+/* The uncertain term if there was no mark, so that even the member's term is unknown. */
 #define ANY_TERM UINT64_MAX
 
 static bool is_in_rocks(const struct ms_config *config)
@@ -30,11 +30,11 @@ static bool is_in_rocks(const struct ms_config *config)
 static int log_path(const struct ms_config *config, char path[MS_CONFIG_PATH_BYTES],
                     struct ms_err *err)
 {
-    return node_dirs_path(config, damaged_log_store_name(config), path, err);
+    return node_dirs_path(config, corrupt_log_store_name(config), path, err);
 }
 
-/* Returns true if reading the log may have failed with `rc` because of damage. */
-static bool may_be_damage(int rc)
+/* Returns true if reading the log may have failed with `rc` because of corruption. */
+static bool may_be_corruption(int rc)
 {
     return rc == MS_ECORRUPT || rc == MS_EINVAL || rc == MS_EIO;
 }
@@ -87,7 +87,7 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
     int rc = log_salvage_run(&options, &result, err);
 
     out->end = result.source_end;
-    if (rc != MS_OK || result.damage.status == MS_OK ||
+    if (rc != MS_OK || result.corruption.status == MS_OK ||
         (out->end.index == 0 && mark->record.term == 0)) {
         /* If nothing was ever stored, RocksDB decides whether it can create the database. */
         return rc;
@@ -100,7 +100,7 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
         out->end = mark->record.end; /* Unknown until the MANIFEST is truncated. */
     } else if (rc == MS_OK &&
                (!out->has_invalid_tail || ms_log_position_before(out->end, mark->record.end))) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "%s", result.damage.text);
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "%s", result.corruption.text);
     }
     return rc;
 }
@@ -112,7 +112,7 @@ int log_recovery_verify(const struct ms_config *config, const struct log_mark *m
     int rc = log_path(config, path, err);
 
     *out = (struct log_verification){0};
-    if (rc == MS_OK && (mark->record.flags & (LOG_MARK_DAMAGED | LOG_MARK_REBUILDING)) != 0) {
+    if (rc == MS_OK && (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0) {
         return ms_err_set(err, MS_ECORRUPT, 0, "an earlier read of %s has failed", path);
     }
     if (rc == MS_OK && (access(path, F_OK) == 0 || errno != ENOENT)) {
@@ -179,14 +179,14 @@ static int check_kind(const struct ms_config *config, const char *path, struct m
 
 /*
  * Prepares for the truncation of an invalid last write that the mark does not cover. It is most
- * likely torn. But the mark's last update may be lost too, so the member must stay in doubt.
+ * likely torn. But the mark's last update may be lost too, so the member must remain uncertain.
  */
-static int doubt_tail(const struct ms_config *config, struct log_mark *mark, const char *file,
-                      struct ms_err *err)
+static int note_uncertain_tail(const struct ms_config *config, struct log_mark *mark,
+                               const char *file, struct ms_err *err)
 {
     struct ms_log_loss *loss = &mark->record.loss;
     /* RocksDB's files are kept by the code that truncates them. */
-    int rc = is_in_rocks(config) ? MS_OK : damaged_log_keep(config, mark, file, err);
+    int rc = is_in_rocks(config) ? MS_OK : corrupt_log_keep(config, mark, file, err);
 
     if (rc == MS_ENOSPC) {
         ms_log_err(MS_LOG_WARN, "cannot keep a copy of the torn write", err);
@@ -197,7 +197,7 @@ static int doubt_tail(const struct ms_config *config, struct log_mark *mark, con
            "the last write to the Raft log is invalid, as after a power failure; it is dropped, "
            "unless another member has it",
            MS_F_STR("file", file));
-    loss->doubt_term = MAX(loss->doubt_term, mark->is_known ? mark->record.term : ANY_TERM);
+    loss->uncertain_term = MAX(loss->uncertain_term, mark->is_known ? mark->record.term : ANY_TERM);
     rc = log_mark_sync(mark, err);
     /* Nothing is truncated on a read-only disk, so the next start finds the same write. */
     return rc == MS_ENOSPC && (!mark->is_known || err->sys_errno == EROFS) ? MS_OK : rc;
@@ -224,29 +224,29 @@ static int restore_vote(struct log_store *store, const struct log_mark *mark, st
     return rc == MS_OK ? log_salvage_sync(store, err) : rc;
 }
 
-/* Returns the result of reading the log in *damage, and any other failure. */
+/* Returns the result of reading the log in *corruption, and any other failure. */
 static int verify_and_truncate(const struct ms_config *config, const char *path,
-                               struct log_mark *mark, struct ms_err *damage, struct ms_err *err)
+                               struct log_mark *mark, struct ms_err *corruption, struct ms_err *err)
 {
     struct log_verification found;
     int rc;
 
-    if (log_recovery_verify(config, mark, &found, damage) != MS_OK || !found.has_invalid_tail) {
+    if (log_recovery_verify(config, mark, &found, corruption) != MS_OK || !found.has_invalid_tail) {
         return MS_OK;
     }
-    rc = doubt_tail(config, mark, found.tail_file, err);
+    rc = note_uncertain_tail(config, mark, found.tail_file, err);
     if (rc == MS_OK && is_in_rocks(config) && !disk_dir_is_read_only(path)) {
         /* Opening the database deletes files, so first see what the truncation has left. */
         rc = rocks_setup_truncate_log(path, err);
         if (rc == MS_OK) {
-            (void)log_recovery_verify(config, mark, &found, damage);
+            (void)log_recovery_verify(config, mark, &found, corruption);
         }
     }
     return rc;
 }
 
 int log_recovery_open(const struct ms_config *config, bool must_verify, struct log_mark *mark,
-                      struct log_store **out, struct ms_err *damage, struct ms_err *err)
+                      struct log_store **out, struct ms_err *corruption, struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct log_store *store = NULL;
@@ -254,31 +254,31 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
     int rc = log_path(config, path, err);
 
     *out = NULL;
-    *damage = (struct ms_err){.status = MS_OK};
+    *corruption = (struct ms_err){.status = MS_OK};
     if (rc == MS_OK) {
         rc = check_kind(config, path, err);
     }
     if (rc == MS_OK &&
-        (must_verify || (mark->record.flags & (LOG_MARK_DAMAGED | LOG_MARK_REBUILDING)) != 0)) {
-        rc = verify_and_truncate(config, path, mark, damage, err);
+        (must_verify || (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0)) {
+        rc = verify_and_truncate(config, path, mark, corruption, err);
     }
     /* The checkpointer does not know yet how much disk space must stay free for other files. */
-    if (rc == MS_OK && damage->status == MS_OK &&
-        open_store(config, path, mark->record.end, WAL_PREALLOC_RESERVE_ALL, &store, damage) ==
+    if (rc == MS_OK && corruption->status == MS_OK &&
+        open_store(config, path, mark->record.end, WAL_PREALLOC_RESERVE_ALL, &store, corruption) ==
             MS_OK) {
         log_store_state(store, &state);
-        *damage = (struct ms_err){.status = MS_OK};
-        if (check_reaches_mark(path, log_state_end(&state), mark, damage) == MS_OK) {
+        *corruption = (struct ms_err){.status = MS_OK};
+        if (check_reaches_mark(path, log_state_end(&state), mark, corruption) == MS_OK) {
             rc = restore_vote(store, mark, err);
         }
     }
-    if (rc == MS_OK && damage->status == MS_OK) {
+    if (rc == MS_OK && corruption->status == MS_OK) {
         *out = store;
         return MS_OK;
     }
     log_store_destroy(store);
-    if (rc == MS_OK && !may_be_damage(damage->status)) {
-        *err = *damage;
+    if (rc == MS_OK && !may_be_corruption(corruption->status)) {
+        *err = *corruption;
         return err->status;
     }
     return rc;
@@ -305,19 +305,19 @@ bool log_recovery_assess(const struct log_mark *mark, const struct log_salvage_r
     }
     out->end = ms_log_position_max(out->end, highest);
     if (!is_exact && !is_whole) {
-        out->doubt_term = MAX(out->doubt_term, record->term);
+        out->uncertain_term = MAX(out->uncertain_term, record->term);
     }
-    return mark->is_known && out->doubt_term != ANY_TERM && record->term >= highest.term;
+    return mark->is_known && out->uncertain_term != ANY_TERM && record->term >= highest.term;
 }
 
-static int refuse(bool is_vote_safe, const struct log_salvage_result *salvaged,
-                  const struct ms_err *damage, struct ms_err *err)
+static int reject(bool is_vote_safe, const struct log_salvage_result *salvaged,
+                  const struct ms_err *corruption, struct ms_err *err)
 {
     return ms_err_set(
-        err, damage->status, 0,
+        err, corruption->status, 0,
         "%.200s; the entries after %" PRIu64 " may be lost, and %s recover the "
         "remaining data with `metastorectl restore --salvage`, or restore a backup",
-        damage->text, salvaged->end.index,
+        corruption->text, salvaged->end.index,
         is_vote_safe ? "no other voter has them;"
                      : MS_NODE_FILE_LOG_MARK
             " is missing or outdated; replace this member, or if it is the only one,");
@@ -410,38 +410,38 @@ static int replace_store(const struct ms_config *config, struct log_mark *mark,
         return rc;
     }
     mark->record.end = log_state_end(&state);
-    log_mark_set_flag(mark, LOG_MARK_DAMAGED, false);
+    log_mark_set_flag(mark, LOG_MARK_CORRUPT, false);
     log_mark_set_flag(mark, LOG_MARK_REBUILDING, false);
     return log_mark_sync(mark, err);
 }
 
 static void report(const struct ms_config *config, const struct log_mark *mark, const char *kept,
-                   const struct ms_err *damage)
+                   const struct ms_err *corruption)
 {
     const struct ms_log_loss *loss = &mark->record.loss;
     const struct ms_node_event event = {.kind = MS_EVENT_QUARANTINE,
                                         .severity = MS_EVENT_ERROR,
-                                        .cause = "log_damaged",
+                                        .cause = "log_corrupt",
                                         .member = config->id};
     const char *outcome = loss->end.index != 0
                               ? "the member will fetch the lost entries from the leader"
                               : "it was rebuilt without loss";
     char text[160];
 
-    (void)snprintf(text, sizeof(text), "the Raft log is damaged; %s; check the disk", outcome);
-    ms_log(MS_LOG_ERROR, text, MS_F_STR("damage", damage->text), MS_F_STR("kept_in", kept),
+    (void)snprintf(text, sizeof(text), "the Raft log is corrupt; %s; check the disk", outcome);
+    ms_log(MS_LOG_ERROR, text, MS_F_STR("corruption", corruption->text), MS_F_STR("kept_in", kept),
            MS_F_U64("last_index", mark->record.end.index), MS_F_U64("lost_index", loss->end.index));
-    ms_event_record(&event, "the Raft log of member %ju is damaged; %s", (uintmax_t)config->id,
+    ms_event_record(&event, "the Raft log of member %ju is corrupt; %s", (uintmax_t)config->id,
                     outcome);
 }
 
 int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
-                         const struct engine_snapshot_info *base, const struct ms_err *damage,
+                         const struct engine_snapshot_info *base, const struct ms_err *corruption,
                          struct ms_err *err)
 {
     const bool is_kept = (mark->record.flags & LOG_MARK_REBUILDING) != 0;
     char path[MS_CONFIG_PATH_BYTES];
-    const struct log_salvage_source source = {.read = damaged_log_reader(config),
+    const struct log_salvage_source source = {.read = corrupt_log_reader(config),
                                               .directory = path};
     struct log_salvage_options options = {
         .sources = &source,
@@ -450,7 +450,7 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     struct log_salvage_result salvaged;
     struct ms_log_loss loss;
     bool is_vote_safe;
-    int rc = is_kept ? damaged_log_path(config, mark->record.generation, path, err)
+    int rc = is_kept ? corrupt_log_path(config, mark->record.generation, path, err)
                      : log_path(config, path, err);
 
     if (rc == MS_OK) {
@@ -459,17 +459,18 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     if (rc != MS_OK) {
         return rc;
     }
-    if (salvaged.damage.status != MS_OK && (mark->record.flags & LOG_MARK_DAMAGED) != 0) {
-        damage = &salvaged.damage;
-    } else if (salvaged.damage.status == MS_OK && damage->status == MS_EIO) {
-        *err = *damage; /* Everything is readable, so this failure was not caused by damage. */
+    if (salvaged.corruption.status != MS_OK && (mark->record.flags & LOG_MARK_CORRUPT) != 0) {
+        corruption = &salvaged.corruption;
+    } else if (salvaged.corruption.status == MS_OK && corruption->status == MS_EIO) {
+        *err =
+            *corruption; /* Everything is readable, so this failure was not caused by corruption. */
         return err->status;
     }
     is_vote_safe = log_recovery_assess(mark, &salvaged, &loss);
     if (!is_vote_safe || (loss.end.index != 0 && (mark->record.flags & LOG_MARK_HAS_PEERS) == 0)) {
-        return refuse(is_vote_safe, &salvaged, damage, err);
+        return reject(is_vote_safe, &salvaged, corruption, err);
     }
-    rc = is_kept ? MS_OK : damaged_log_keep(config, mark, NULL, err);
+    rc = is_kept ? MS_OK : corrupt_log_keep(config, mark, NULL, err);
     if (rc == MS_OK) {
         mark->record.loss = loss;
         log_mark_set_flag(mark, LOG_MARK_REBUILDING, true);
@@ -478,13 +479,13 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
         rc = log_mark_sync(mark, err);
     }
     if (rc == MS_OK) {
-        rc = damaged_log_path(config, mark->record.generation, path, err);
+        rc = corrupt_log_path(config, mark->record.generation, path, err);
     }
     if (rc == MS_OK) {
         rc = replace_store(config, mark, base, &options, &salvaged, err);
     }
     if (rc == MS_OK) {
-        report(config, mark, path, damage);
+        report(config, mark, path, corruption);
     }
     return rc;
 }

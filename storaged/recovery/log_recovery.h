@@ -1,8 +1,8 @@
 /*
- * Opens the Raft log at startup, and replaces it if it is damaged.
+ * Opens the Raft log at startup, and replaces it if it is corrupt.
  *
- * There is one way to deal with any damage, in either log store. The files are kept aside
- * (damaged_log.h), and a new log is built from the node's newest state and the readable records
+ * There is one way to deal with any corruption, in either log store. The files are kept aside
+ * (corrupt_log.h), and a new log is built from the node's newest state and the readable records
  * after it (storaged/log/salvage.h). The log mark (storaged/log/mark.h) then tells whether entries
  * are missing. If so, the loss is recorded in the mark, and the leader sends the entries again
  * (raftd/core/repair.c). Each step can be repeated after a crash.
@@ -24,7 +24,7 @@ struct log_verification {
     struct ms_log_position end; /* The last intact entry. */
     /*
      * True if the last write is invalid. A power failure may have torn it, or it may have been
-     * acknowledged and then damaged.
+     * acknowledged and then corrupted.
      */
     bool has_invalid_tail;
     char tail_file[64]; /* The file that holds that write. */
@@ -32,7 +32,7 @@ struct log_verification {
 
 /*
  * Reads the whole log of a node, compares it with the mark, and modifies nothing. Returns
- * MS_ECORRUPT, MS_EINVAL or MS_EIO if the log is damaged or ends before the mark. A log that does
+ * MS_ECORRUPT, MS_EINVAL or MS_EIO if the log is corrupt or ends before the mark. A log that does
  * not exist counts as empty. May also return MS_ENOMEM, or MS_EUNAVAILABLE without RocksDB.
  */
 int log_recovery_verify(const struct ms_config *config, const struct log_mark *mark,
@@ -41,31 +41,31 @@ int log_recovery_verify(const struct ms_config *config, const struct log_mark *m
 /*
  * Opens the log, or creates it. If `must_verify` is true, as it must be after a possible power
  * failure, first reads the whole log. An invalid last write beyond the mark is then kept aside and
- * truncated, and the mark records the doubt about it.
+ * truncated, and the mark records the uncertainty about it.
  *
- * If the log is damaged, returns MS_OK, sets *out to NULL and describes the damage in *damage. Call
- * log_recovery_rebuild() next. Otherwise the caller owns *out. Returns the other errors of the log
- * stores.
+ * If the log is corrupt, returns MS_OK, sets *out to NULL and describes the corruption in
+ * *corruption. Call log_recovery_rebuild() next. Otherwise the caller owns *out. Returns the other
+ * errors of the log stores.
  */
 int log_recovery_open(const struct ms_config *config, bool must_verify, struct log_mark *mark,
-                      struct log_store **out, struct ms_err *damage, struct ms_err *err);
+                      struct log_store **out, struct ms_err *corruption, struct ms_err *err);
 
 /*
- * Computes what a damaged log has lost, given its mark and the result of salvaging it. Returns
+ * Computes what a corrupt log has lost, given its mark and the result of salvaging it. Returns
  * false if the member's term and vote may be lost too, in which case no repair is safe.
  */
 bool log_recovery_assess(const struct log_mark *mark, const struct log_salvage_result *salvaged,
                          struct ms_log_loss *out);
 
 /*
- * Replaces a damaged log with one that starts after `base`, a durable state of this node. If the
+ * Replaces a corrupt log with one that starts after `base`, a durable state of this node. If the
  * node has no state, `base` is zeroed. The log must not be open.
  *
  * If entries are lost that no other voter can send, leaves the log unchanged and returns the status
- * of `damage`, with the remedy in err. Can also return MS_ENOSPC, MS_EIO or MS_ENOMEM.
+ * of `corruption`, with the remedy in err. Can also return MS_ENOSPC, MS_EIO or MS_ENOMEM.
  */
 int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
-                         const struct engine_snapshot_info *base, const struct ms_err *damage,
+                         const struct engine_snapshot_info *base, const struct ms_err *corruption,
                          struct ms_err *err);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * Describes, creates and removes the empty state that stands in for a damaged one.
+ * Describes, creates and removes the empty state that stands in for a corrupt one.
  */
 #include "storaged/recovery/placeholder.h"
 
@@ -53,7 +53,7 @@ void placeholder_save_summary(const struct ms_config *config, struct engine *eng
     size_t conf_bytes;
     uint32_t version;
 
-    /* A new state has no membership yet, and a damaged one must not spoil the last summary. */
+    /* A new state has no membership yet, and a corrupt one must not spoil the last summary. */
     if (engine_conf(engine, data + HEADER_BYTES, &conf_bytes, NULL) != MS_OK ||
         version_record_load(engine, &version, NULL) != MS_OK) {
         return;
@@ -159,7 +159,7 @@ static const char *find_obstacle(const struct ms_config *config, struct log_stor
         return NULL;
     }
     if (!placeholder_describe(config, log, snapshots, &info)) {
-        return "the file " MS_NODE_FILE_SUMMARY " is missing, damaged or out of date";
+        return "the file " MS_NODE_FILE_SUMMARY " is missing, corrupt or out of date";
     }
     if (!has_other_voter(&info, config->id)) {
         return "the cluster has no other voter";
@@ -178,13 +178,13 @@ bool placeholder_begin(const struct ms_config *config, struct log_store *log,
 {
     const struct quarantine next = {
         .is_active = true, .has_placeholder = true, .is_copy = quarantine->is_copy};
-    const char *obstacle = placeholder_is_used(quarantine) ? "the placeholder is damaged too"
+    const char *obstacle = placeholder_is_used(quarantine) ? "the placeholder is corrupt too"
                                                            : find_obstacle(config, log, snapshots);
     struct ms_err err = {.status = MS_OK};
 
     if (obstacle != NULL) {
         ms_log(MS_LOG_ERROR,
-               "the damaged state cannot be repaired automatically; if the other members have a "
+               "the corrupt state cannot be repaired automatically; if the other members have a "
                "quorum, replace this member; otherwise restore a backup, or recover what is "
                "readable with `metastorectl restore --salvage`",
                MS_F_STR("reason", obstacle), MS_F_STR("dir", config->node_dir));

@@ -6,7 +6,7 @@
  * instead. The placeholder has an applied index, a membership and a cluster version, but no data.
  * Clients are never served from it.
  *
- * Each startup builds the placeholder again (rebuild.h), and needs nothing from the damaged files.
+ * Each startup builds the placeholder again (rebuild.h), and needs nothing from the corrupt files.
  * Those stay in place until the leader's snapshot has arrived. With RocksDB, the placeholder
  * therefore has its own directory.
  *
@@ -57,17 +57,17 @@ int placeholder_install(struct engine *engine, const struct engine_snapshot_info
                         struct ms_err *err);
 
 /*
- * Returns true if the next startup can replace a damaged RocksDB state without a placeholder,
+ * Returns true if the next startup can replace a corrupt RocksDB state without a placeholder,
  * because the log has never been compacted.
  */
 bool placeholder_is_unnecessary(const struct ms_config *config, struct log_store *log);
 
 /*
- * Records in the quarantine file that this member's state is damaged and needs a placeholder, and
- * logs the outcome. `cause` describes the damage.
+ * Records in the quarantine file that this member's state is corrupt and needs a placeholder, and
+ * logs the outcome. `cause` describes the corruption.
  *
  * Returns false, and logs what the operator can do, if no repair is possible. That is the case if
- * the cluster version is 1, there is no other voter, the damaged state is itself a placeholder or
+ * the cluster version is 1, there is no other voter, the corrupt state is itself a placeholder or
  * cannot be described, or the disk fails.
  */
 bool placeholder_begin(const struct ms_config *config, struct log_store *log,

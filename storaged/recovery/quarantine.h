@@ -49,7 +49,7 @@ struct quarantine {
 };
 
 /*
- * Reads the quarantine file from the node's directory. If the file is damaged, the member is
+ * Reads the quarantine file from the node's directory. If the file is corrupt, the member is
  * treated as quarantined and the repair starts from the beginning. Returns MS_EIO if the file
  * exists but cannot be opened.
  */
@@ -102,7 +102,7 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
                          struct ms_err *err);
 
 /*
- * Moves the directory `path`, which holds a closed and damaged database, into NODE_DIR_DIVERGED, in
+ * Moves the directory `path`, which holds a closed and corrupt database, into NODE_DIR_DIVERGED, in
  * place of any earlier copy. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_keep_database(const struct ms_config *config, const char *path, struct ms_err *err);

@@ -1,8 +1,8 @@
 /*
- * Reads what is left of a damaged RocksDB log store.
+ * Reads what is left of a corrupt RocksDB log store.
  *
  * RocksDB reads the SST files. This module parses the write-ahead log files itself, because RocksDB
- * either stops at the first damaged record, or skips it without saying where. A write in those
+ * either stops at the first corrupt record, or skips it without saying where. A write in those
  * files is a write batch (db/write_batch.cc in RocksDB):
  *
  *   offset size

@@ -53,7 +53,7 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
     state_dir_use(base, newest);
     options.directory = base->in_use.path;
     /*
-     * A damaged MANIFEST can look like an intact one from before the last flushes. Opening the
+     * A corrupt MANIFEST can look like an intact one from before the last flushes. Opening the
      * database for writing would delete the files of those flushes, so first find out whether the
      * log can replace them.
      */

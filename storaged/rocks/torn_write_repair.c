@@ -416,10 +416,10 @@ static int find_and_truncate(const char *directory, enum rocks_torn_write_rule r
         rc = examine(dir_fd, out->manifest, rule, &manifest_at, err);
     }
     if (rc == MS_OK && truncates && out->log[0] != '\0') {
-        rc = truncate_file(dir_fd, out->log, log_at, "damaged-log", err);
+        rc = truncate_file(dir_fd, out->log, log_at, "corrupt-log", err);
     }
     if (rc == MS_OK && truncates && out->manifest[0] != '\0') {
-        rc = truncate_file(dir_fd, out->manifest, manifest_at, "damaged-MANIFEST", err);
+        rc = truncate_file(dir_fd, out->manifest, manifest_at, "corrupt-MANIFEST", err);
     }
     (void)close(dir_fd);
     return rc;

@@ -3,8 +3,8 @@
  *
  * A power failure can leave any subset of a write's sectors on disk. RocksDB tolerates missing
  * sectors at the end of the file, but treats a hole inside the last record as corruption. That
- * module truncates that record, and keeps a copy of the file as "damaged-log" or
- * "damaged-MANIFEST". A corrupt last record looks the same, so the caller must be able to tell
+ * module truncates that record, and keeps a copy of the file as "corrupt-log" or
+ * "corrupt-MANIFEST". A corrupt last record looks the same, so the caller must be able to tell
  * whether data is missing.
  */
 #ifndef METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
@@ -72,12 +72,12 @@ struct rocks_torn_writes {
 int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule,
                             struct rocks_torn_writes *out, struct ms_err *err);
 
-/* Receives one write, or an empty one in place of damaged records. An error ends the reading. */
+/* Receives one write, or an empty one in place of corrupt records. An error ends the reading. */
 typedef int rocks_wal_write_visit(void *ctx, const uint8_t *data, size_t len_bytes,
                                   struct ms_err *err);
 
 /*
- * Calls `visit` for the writes in the contents of a write-ahead log file, and resumes after damaged
+ * Calls `visit` for the writes in the contents of a write-ahead log file, and resumes after corrupt
  * records. Returns MS_ENOMEM or the error of `visit`.
  */
 int rocks_wal_read_writes(const uint8_t *data, size_t len_bytes, rocks_wal_write_visit *visit,

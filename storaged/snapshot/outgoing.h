@@ -74,7 +74,7 @@ void snapshot_outgoing_collect(struct snapshot_outgoing *out);
  */
 bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
                                        const struct snapshot_file *file);
-/* Starts verifying the newest snapshot, if there is one, so that a damaged one is replaced. */
+/* Starts verifying the newest snapshot, if there is one, so that a corrupt one is replaced. */
 void snapshot_outgoing_scrub(struct snapshot_outgoing *out);
 /*
  * Returns true if a snapshot has been found corrupt and taken out of use since the last call. The

@@ -172,7 +172,7 @@ bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint
 
 /*
  * Returns true if the bytes at `start` look like the header of batch `number` of this segment, even
- * if one of its fields is damaged. A header from an earlier use of the file does not.
+ * if one of its fields is corrupt. A header from an earlier use of the file does not.
  */
 bool wal_batch_resembles(const uint8_t *start, const struct wal_header *segment, uint64_t number);
 

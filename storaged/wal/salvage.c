@@ -1,6 +1,6 @@
 /*
- * Reads every valid batch of a damaged WAL. Each batch starts at a block boundary and has its own
- * checksum and number, so the reader can resume after any damage.
+ * Reads every valid batch of a corrupt WAL. Each batch starts at a block boundary and has its own
+ * checksum and number, so the reader can resume after any corruption.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +15,8 @@
 struct salvage_reader {
     struct log_salvage *salvage;
     uint64_t next_number; /* Number of the batch that follows the last valid one, or 0. */
-    /* The first damage found since the last valid batch. Its status is MS_OK if there is none. */
+    /* The first corruption found since the last valid batch. Its status is MS_OK if there is none.
+     */
     struct ms_err suspicion;
 };
 

@@ -370,8 +370,8 @@ static int interpret_identity(const struct identity_files *files, const char *no
 {
     const struct identity *found = &files->identity;
 
-    out->damage = files->damage;
-    out->is_copy_damaged = files->is_copy_damaged;
+    out->corruption = files->corruption;
+    out->is_copy_corrupt = files->is_copy_corrupt;
     out->id = found->id;
     out->data_id = found->data_id;
     out->was_used = found->used;

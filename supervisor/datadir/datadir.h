@@ -18,7 +18,7 @@
  * format is the cluster version that the directory requires (common/identity_file.h). data-id is a
  * random number generated when the directory is created. If a node's data-id changes, the other
  * members know that the node has lost its log and its votes. The "used" line is added later, once
- * the node has applied entries. The id is 0 while a node has not found its id yet. A damaged
+ * the node has applied entries. The id is 0 while a node has not found its id yet. A corrupt
  * or missing file is restored from its copy (identity.h).
  *
  * members_file.h, removal.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe
@@ -96,8 +96,8 @@ struct datadir_info {
     uint32_t raft_log; /* The type of Raft log, as an enum ms_raft_log_kind value. */
     bool was_used;
     /* Unless its status is MS_OK, why the fields above had to be taken from the file's copy. */
-    struct ms_err damage;
-    bool is_copy_damaged;
+    struct ms_err corruption;
+    bool is_copy_corrupt;
 };
 
 /*

@@ -152,7 +152,7 @@ static bool is_same(const struct identity *a, const struct identity *b)
 
 /*
  * Returns true if two data ids were generated separately. They then differ in about 15 digits,
- * whereas damage that leaves the file well-formed changes only a few.
+ * whereas corruption that leaves the file well-formed changes only a few.
  */
 static bool are_unrelated(uint64_t a, uint64_t b)
 {
@@ -173,7 +173,7 @@ static bool is_flipped(uint64_t original, uint64_t copy)
     return original > copy && __builtin_popcountll(original ^ copy) == 1;
 }
 
-/* Merges a well-formed original into *copy. Returns false if the original is damaged. */
+/* Merges a well-formed original into *copy. Returns false if the original is corrupt. */
 static bool merge(const struct identity *original, struct identity *copy)
 {
     if (are_unrelated(original->data_id, copy->data_id)) {
@@ -212,8 +212,8 @@ int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, 
         rc = parse_identity(text, node_dir, &original, &cause);
     }
     *out = (struct identity_files){.identity = copy_rc == MS_OK ? copy : original,
-                                   .is_copy_damaged = copy_rc == MS_ECORRUPT};
-    /* A later format, or a file that cannot be opened for lack of permission, is not damage. */
+                                   .is_copy_corrupt = copy_rc == MS_ECORRUPT};
+    /* A later format, or a file that cannot be opened for lack of permission, is not corruption. */
     if (copy_rc != MS_OK || (rc == MS_EVERSION && !is_flipped(original.format, copy.format)) ||
         (rc == MS_EIO && cause.sys_errno != EIO)) {
         if (rc == MS_ECORRUPT) {
@@ -230,10 +230,11 @@ int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, 
     if (rc == MS_OK && merge(&original, &out->identity)) {
         out->are_current = is_same(&original, &copy);
     } else if (rc == MS_OK || rc == MS_EVERSION) {
-        (void)ms_err_set(&out->damage, MS_ECORRUPT, 0, "%s/%s differs from its checksummed copy",
-                         node_dir, MS_IDENTITY_FILE_NAME);
+        (void)ms_err_set(&out->corruption, MS_ECORRUPT, 0,
+                         "%s/%s differs from its checksummed copy", node_dir,
+                         MS_IDENTITY_FILE_NAME);
     } else {
-        out->damage = cause;
+        out->corruption = cause;
     }
     return MS_OK;
 }
@@ -252,8 +253,8 @@ int identity_repair(const char *node_dir, const struct identity_files *files, st
 {
     struct ms_err cause;
 
-    if (files->damage.status != MS_OK) {
-        text_file_keep_damaged(node_dir, MS_IDENTITY_FILE_NAME, &files->damage);
+    if (files->corruption.status != MS_OK) {
+        text_file_keep_corrupt(node_dir, MS_IDENTITY_FILE_NAME, &files->corruption);
         return identity_store(node_dir, &files->identity, err);
     }
     if (!files->are_current && identity_store(node_dir, &files->identity, &cause) != MS_OK) {

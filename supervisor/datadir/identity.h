@@ -4,7 +4,7 @@
  * The copy can be out of date, because it is written second and release 0.2.0 does not write it at
  * all. The two files are therefore merged. An identity only ever gains a member id, a higher format
  * and the "used" line, unless it is replaced by one with a new data id. Any other difference from a
- * valid copy is damage.
+ * valid copy counts as corruption.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_IDENTITY_H
 #define METASTORE_SUPERVISOR_DATADIR_IDENTITY_H
@@ -27,9 +27,10 @@ struct identity {
 /* What identity_load() found in the two files. */
 struct identity_files {
     struct identity identity;
-    bool are_current;     /* True if both files hold exactly `identity`. */
-    struct ms_err damage; /* What is wrong with the original. Its status is MS_OK if nothing is. */
-    bool is_copy_damaged;
+    bool are_current; /* True if both files hold exactly `identity`. */
+    struct ms_err
+        corruption; /* What is wrong with the original. Its status is MS_OK if nothing is. */
+    bool is_copy_corrupt;
 };
 
 /*
@@ -43,7 +44,7 @@ int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, 
 int identity_store(const char *node_dir, const struct identity *identity, struct ms_err *err);
 
 /*
- * Rewrites the two files unless they are current. Returns MS_EIO if a damaged original cannot be
+ * Rewrites the two files unless they are current. Returns MS_EIO if a corrupt original cannot be
  * restored. Other failures are only logged, so that a node can start on a full disk.
  */
 int identity_repair(const char *node_dir, const struct identity_files *files, struct ms_err *err);

@@ -61,7 +61,7 @@ static bool parse(char *text, struct ms_config *config)
 struct contents {
     char text[TEXT_BYTES]; /* From the copy if that is valid, and otherwise from the original. */
     int copy_status;
-    struct ms_err damage; /* Set if the original differs from a valid copy. */
+    struct ms_err corruption; /* Set if the original differs from a valid copy. */
 };
 
 /*
@@ -84,7 +84,7 @@ static int load(const char *node_dir, struct contents *out, struct ms_err *err)
 
     (void)snprintf(path, sizeof(path), "%s/" FILE_NAME MS_FILE_COPY_SUFFIX, node_dir);
     out->copy_status = ms_file_copy_read(AT_FDCWD, path, seed_of(node_dir), out->text, TEXT_BYTES);
-    out->damage.status = MS_OK;
+    out->corruption.status = MS_OK;
     (void)snprintf(path, sizeof(path), "%s/" FILE_NAME, node_dir);
     fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
     if (fd < 0 || ms_file_read_at(fd, original, TEXT_BYTES - MS_FILE_COPY_LINE_BYTES - 1, 0) < 0) {
@@ -100,9 +100,9 @@ static int load(const char *node_dir, struct contents *out, struct ms_err *err)
         return cause.status;
     }
     if (cause.status != MS_OK) {
-        out->damage = cause;
+        out->corruption = cause;
     } else if (strcmp(original, out->text) != 0) {
-        (void)ms_err_set(&out->damage, MS_ECORRUPT, 0, "%s differs from its checksummed copy",
+        (void)ms_err_set(&out->corruption, MS_ECORRUPT, 0, "%s differs from its checksummed copy",
                          path);
     }
     return MS_OK;
@@ -145,9 +145,9 @@ int members_file_check(const char *node_dir, struct ms_err *err)
     struct contents contents;
     const int rc = load_valid(node_dir, &contents, err);
 
-    if (rc == MS_OK && contents.damage.status != MS_OK) {
+    if (rc == MS_OK && contents.corruption.status != MS_OK) {
         return ms_err_set(err, MS_ECORRUPT, 0, "%s; the next startup restores it from the copy",
-                          contents.damage.text);
+                          contents.corruption.text);
     }
     return rc;
 }
@@ -163,8 +163,8 @@ void members_file_repair(const char *node_dir)
     }
     if (contents.copy_status != MS_OK) {
         rc = text_file_write_copy(node_dir, FILE_NAME, contents.text, seed_of(node_dir), &err);
-    } else if (contents.damage.status != MS_OK) {
-        text_file_keep_damaged(node_dir, FILE_NAME, &contents.damage);
+    } else if (contents.corruption.status != MS_OK) {
+        text_file_keep_corrupt(node_dir, FILE_NAME, &contents.corruption);
         rc = text_file_write(node_dir, FILE_NAME, contents.text, &err);
     }
     if (rc != MS_OK) {

@@ -26,11 +26,12 @@
  */
 int members_file_read(struct ms_config *config, struct ms_err *err);
 
-/* Like members_file_read(), but also returns MS_ECORRUPT for damage that the copy makes up for. */
+/* Like members_file_read(), but also returns MS_ECORRUPT for corruption that the copy makes up for.
+ */
 int members_file_check(const char *node_dir, struct ms_err *err);
 
 /*
- * Restores a damaged file from its copy, or a damaged copy from the file. The caller must hold the
+ * Restores a corrupt file from its copy, or a corrupt copy from the file. The caller must hold the
  * lock of the data directory. A failure is logged and is harmless.
  */
 void members_file_repair(const char *node_dir);

@@ -46,16 +46,16 @@ int text_file_write_copy(const char *dir, const char *name, char *text, uint64_t
     return replace(dir, name, MS_FILE_COPY_SUFFIX, text, err);
 }
 
-void text_file_keep_damaged(const char *dir, const char *name, const struct ms_err *damage)
+void text_file_keep_corrupt(const char *dir, const char *name, const struct ms_err *corruption)
 {
     char path[PATH_MAX];
     char kept[PATH_MAX];
 
-    ms_log_err(MS_LOG_WARN, "restoring a damaged file from its copy", damage);
+    ms_log_err(MS_LOG_WARN, "restoring a corrupt file from its copy", corruption);
     (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
-    (void)snprintf(kept, sizeof(kept), "%s/%s" MS_FILE_COPY_DAMAGED_SUFFIX, dir, name);
+    (void)snprintf(kept, sizeof(kept), "%s/%s" MS_FILE_COPY_CORRUPT_SUFFIX, dir, name);
     if (rename(path, kept) != 0 && errno != ENOENT) {
-        ms_log(MS_LOG_WARN, "cannot keep the damaged file", MS_F_STR("file", path),
+        ms_log(MS_LOG_WARN, "cannot keep the corrupt file", MS_F_STR("file", path),
                MS_F_STR("error", strerror(errno)));
     }
 }

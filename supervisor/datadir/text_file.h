@@ -19,9 +19,9 @@ int text_file_write_copy(const char *dir, const char *name, char *text, uint64_t
                          struct ms_err *err);
 
 /*
- * Logs that the file is about to be restored from its copy, and keeps the damaged file under
- * another name. `damage` says what is wrong with it.
+ * Logs that the file is about to be restored from its copy, and keeps the corrupt file under
+ * another name. `corruption` says what is wrong with it.
  */
-void text_file_keep_damaged(const char *dir, const char *name, const struct ms_err *damage);
+void text_file_keep_corrupt(const char *dir, const char *name, const struct ms_err *corruption);
 
 #endif

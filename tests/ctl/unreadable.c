@@ -1,5 +1,5 @@
 /*
- * Simulates bad sectors for damage_matrix.py, which loads this library with LD_PRELOAD.
+ * Simulates bad sectors for corruption_matrix.py, which loads this library with LD_PRELOAD.
  *
  * A read fails with EIO if the data contains the marker below. The test writes the marker into a
  * file. As on a real disk, the sector is readable again once it has been overwritten.

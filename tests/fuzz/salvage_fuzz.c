@@ -1,5 +1,5 @@
 /*
- * Fuzzes the readers of a damaged log: the log mark, and the salvage of either log store. The input
+ * Fuzzes the readers of a corrupt log: the log mark, and the salvage of either log store. The input
  * gets valid checksums, so that it reaches the parsers behind them. A salvaged log must never end
  * before its base, or call more entries committed than it has.
  */

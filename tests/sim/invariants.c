@@ -197,7 +197,7 @@ static bool on_disk(struct sim *sim, node_id id, raft_index index, raft_term ter
         return true;
     }
     if (index <= node->erased.index && term <= node->erased.term) {
-        return true; /* The node may have acknowledged the entry before its log was damaged. */
+        return true; /* The node may have acknowledged the entry before its log was corrupt. */
     }
     return entry_log_term(&node->disk.log, index, &own) && own == term;
 }

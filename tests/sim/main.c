@@ -165,9 +165,9 @@ static void show_totals(const struct sim_totals *totals)
     (void)printf("%" PRIu64 " transfers to a higher priority, %" PRIu64
                  " failures of preferred nodes observed\n",
                  totals->priority_transfers, totals->priority_failures);
-    (void)printf("%" PRIu64 " damaged logs, %" PRIu64 " repairs, %" PRIu64
-                 " runs without a leader because of too much damage\n",
-                 totals->damaged_logs, totals->repaired_logs, totals->unrepairable);
+    (void)printf("%" PRIu64 " corrupt logs, %" PRIu64 " repairs, %" PRIu64
+                 " runs without a leader because of too much corruption\n",
+                 totals->corrupt_logs, totals->repaired_logs, totals->unrepairable);
     (void)printf("%" PRIu64 " of %" PRIu64 " histories undecided (%.2f%%)\n", totals->undecided,
                  totals->histories, 100.0 * (double)totals->undecided / (double)totals->histories);
 }

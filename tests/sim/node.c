@@ -134,7 +134,7 @@ static struct raft_options options_of(struct sim *sim, struct sim_node *node)
         .heartbeat_ticks = 1,
         .applied = node->machine.applied,
         .loss = node->disk.loss,
-        .repair_id = test_random(&sim->damage_random) | 1,
+        .repair_id = test_random(&sim->corruption_random) | 1,
         .max_message_bytes = profile->max_message_bytes,
         .max_committed_bytes = profile->max_committed_bytes,
         .max_uncommitted_bytes = profile->max_uncommitted_bytes,
@@ -352,7 +352,7 @@ void node_cut_power(struct sim *sim, struct sim_node *node)
     node->page_commit = 0;
     node->page_leader = false;
     roll_back_commit(sim, &node->disk);
-    damage_inject(sim, node);
+    corruption_inject(sim, node);
     disk_rebuild(&node->disk, &node->machine);
     check_rebuilt(sim, node);
 }

@@ -276,7 +276,7 @@ void node_work(struct sim *sim, struct sim_node *node)
         complete_writes(sim, node);
     }
     check_log(sim, node);
-    damage_record_repair(sim, node);
+    corruption_record_repair(sim, node);
     node_write_more(sim, node);
     node_apply_more(sim, node);
 }

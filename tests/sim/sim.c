@@ -355,7 +355,7 @@ static uint64_t election_us(const struct sim *sim)
     return sim->profile.election_ticks * sim->profile.tick_us;
 }
 
-/* Returns false if the cluster stays unavailable because too many logs are damaged. */
+/* Returns false if the cluster stays unavailable because too many logs are corrupt. */
 static bool recover(struct sim *sim)
 {
     raft_index after = sim->commit;
@@ -377,7 +377,7 @@ static bool recover(struct sim *sim)
             probe(sim, node != NULL && sim_chance(sim, 500) ? node : sim_any_node(sim));
             members_leave_joint(sim);
         }
-        if (sim->now > deadline && leader(sim) == NULL && damage_exceeds_minority(sim)) {
+        if (sim->now > deadline && leader(sim) == NULL && corruption_exceeds_minority(sim)) {
             sim->totals->unrepairable++;
             return false;
         }
@@ -480,7 +480,7 @@ static void begin(struct sim *sim)
     profile_draw(sim);
     memory_draw(sim);
     priorities_draw(sim);
-    damage_draw(sim);
+    corruption_draw(sim);
     sim->loss_permille = sim->profile.loss_permille;
     check_create(sim);
     clients_create(sim);

@@ -58,11 +58,11 @@ struct sim_profile {
      */
     bool core_lease;
     bool changes_members;
-    bool damages_logs;           /* If true, power failures can damage the log; see damage.c. */
-    bool has_priorities;         /* If true, the nodes have leader priorities; see priorities.c. */
-    bool in_order;               /* If true, network links deliver messages in order, like TCP. */
-    uint32_t skew_permille;      /* Maximum clock drift. */
-    uint32_t loss_permille;      /* Message loss rate. */
+    bool corrupts_logs;     /* If true, power failures can corrupt the log; see corruption.c. */
+    bool has_priorities;    /* If true, the nodes have leader priorities; see priorities.c. */
+    bool in_order;          /* If true, network links deliver messages in order, like TCP. */
+    uint32_t skew_permille; /* Maximum clock drift. */
+    uint32_t loss_permille; /* Message loss rate. */
     uint32_t duplicate_permille; /* Message duplication rate. */
     uint64_t delay_us;           /* Typical message delay. */
     uint64_t delay_tail_us;      /* Maximum extra delay, applied to a few messages. */
@@ -196,7 +196,7 @@ struct sim_node {
     bool page_leader;
 
     struct disk disk;
-    /* The highest term and index that damage has removed from the disk. */
+    /* The highest term and index that corruption has removed from the disk. */
     struct ms_log_position erased;
 };
 
@@ -225,10 +225,10 @@ struct sim_totals {
     uint64_t changes;        /* Membership changes applied, counted per node. */
     uint64_t crashes;        /* Crashes of raftd or storaged. */
     uint64_t alloc_failures; /* Allocation failures injected into the Raft cores. */
-    uint64_t damaged_logs;   /* Logs that lost entries, or may have. */
+    uint64_t corrupt_logs;   /* Logs that lost entries, or may have. */
     uint64_t repaired_logs;
     uint64_t
-        unrepairable; /* Runs that ended without a leader, because too many logs were damaged. */
+        unrepairable; /* Runs that ended without a leader, because too many logs were corrupt. */
     uint64_t priority_transfers; /* Leadership transfers to a higher priority. */
     uint64_t priority_failures;  /* Failures of preferred nodes, counted per observer. */
 };
@@ -240,9 +240,9 @@ struct cluster_clients; /* The simulated clients; see clients.c. */
 struct sim {
     uint64_t seed;
     uint64_t random;
-    uint64_t memory_random;   /* Separate random state for allocation failures. */
-    uint64_t priority_random; /* Separate random state for leader priorities. */
-    uint64_t damage_random;   /* Separate random state for damage to logs. */
+    uint64_t memory_random;     /* Separate random state for allocation failures. */
+    uint64_t priority_random;   /* Separate random state for leader priorities. */
+    uint64_t corruption_random; /* Separate random state for corruption of logs. */
     uint32_t priorities[SIM_NODES_MAX];
     uint64_t now;
     uint64_t step;
@@ -387,20 +387,20 @@ void priorities_tick(struct sim *sim, struct sim_node *node);
 /* Returns true if the leader is established and no voter has a higher priority. */
 bool priorities_is_preferred(const struct sim *sim, const struct sim_node *leader);
 
-/* ---- damage.c: damaged logs ---- */
+/* ---- corruption.c: corrupt logs ---- */
 
-/* Derives from the seed whether the run damages logs. Call it after profile_draw(). */
-void damage_draw(struct sim *sim);
+/* Derives from the seed whether the run corrupts logs. Call it after profile_draw(). */
+void corruption_draw(struct sim *sim);
 
-/* Sometimes damages the log of a node that has just lost power. */
-void damage_inject(struct sim *sim, struct sim_node *node);
+/* Sometimes corrupts the log of a node that has just lost power. */
+void corruption_inject(struct sim *sim, struct sim_node *node);
 
 /* Records on the node's disk that its log is repaired, once that is the case. */
-void damage_record_repair(struct sim *sim, struct sim_node *node);
+void corruption_record_repair(struct sim *sim, struct sim_node *node);
 
 /* Returns true if so many logs have lost entries that the cluster is allowed to stay unavailable.
  */
-bool damage_exceeds_minority(const struct sim *sim);
+bool corruption_exceeds_minority(const struct sim *sim);
 
 /* ---- node_work.c: raftd's event loop ---- */
 

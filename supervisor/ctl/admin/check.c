@@ -138,15 +138,15 @@ static void show_identity(struct check *check, const struct datadir_info *info, 
 {
     char text[MS_ERR_TEXT_BYTES + 64];
 
-    if (info->damage.status != MS_OK) {
+    if (info->corruption.status != MS_OK) {
         (void)snprintf(text, sizeof(text), "%s; the next startup restores it from the copy",
-                       info->damage.text);
+                       info->corruption.text);
         show(check, MS_OFFLINE_CORRUPT, "identity", MS_IDENTITY_FILE_NAME, text);
         show(check, MS_OFFLINE_OK, "identity", MS_IDENTITY_COPY_NAME, summary);
         return;
     }
     show(check, MS_OFFLINE_OK, "identity", MS_IDENTITY_FILE_NAME, summary);
-    if (info->is_copy_damaged) {
+    if (info->is_copy_corrupt) {
         show(check, MS_OFFLINE_CORRUPT, "identity", MS_IDENTITY_COPY_NAME,
              "unreadable or wrong checksum; the next startup replaces it");
     }

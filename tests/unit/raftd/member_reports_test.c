@@ -222,7 +222,7 @@ static void start_voters(void)
     run_for(TICK_MS, both);
 }
 
-/* Runs the leader while member 2 keeps reporting that it is healthy, and returns its verdict. */
+/* Runs the leader while member 2 keeps reporting that it is healthy, and returns its decision. */
 static uint32_t lead_for(uint64_t duration_ms)
 {
     own.is_leader = 1;

@@ -69,7 +69,7 @@ Test(log_mark, follows_the_log_and_belongs_to_one_data_directory)
     cr_assert_not(load(DATA_ID + 1).is_known);
 }
 
-Test(log_mark, any_damaged_byte_leaves_the_vote_but_ends_exactness)
+Test(log_mark, any_corrupt_byte_leaves_the_vote_but_ends_exactness)
 {
     const struct log_state log = log_at(5, 11);
 

@@ -1,5 +1,5 @@
 /*
- * Salvages randomly damaged copies of random logs, for each log store. Every entry names the term
+ * Salvages randomly corrupt copies of random logs, for each log store. Every entry names the term
  * of its predecessor, so a log that joins entries of different histories is detected.
  */
 #include <criterion/criterion.h>
@@ -121,8 +121,8 @@ static void flip(int fd, off_t offset)
     cr_assert_eq(pwrite(fd, &byte, 1, offset), 1);
 }
 
-/* Damages about a third of the files, each in a random way. */
-static void damage_randomly(const char *directory)
+/* Corrupts about a third of the files, each in a random way. */
+static void corrupt_randomly(const char *directory)
 {
     static const uint8_t zeros[4096];
     struct ms_dir dir = ms_dir_open(AT_FDCWD, directory);
@@ -154,7 +154,7 @@ static void damage_randomly(const char *directory)
     cr_assert_eq(ms_dir_close(&dir, MS_OK, directory, NULL), MS_OK);
 }
 
-static void damage_entry(const char *directory, raft_index index)
+static void corrupt_entry(const char *directory, raft_index index)
 {
     static char content[1 << 20];
     struct ms_dir dir = ms_dir_open(AT_FDCWD, directory);
@@ -234,7 +234,7 @@ static struct log_salvage_result salvage(const struct history *history,
 
 static void assert_complete(const struct history *history, const struct log_salvage_result *result)
 {
-    cr_assert_eq(result->end.index, history->last, "%s", result->damage.text);
+    cr_assert_eq(result->end.index, history->last, "%s", result->corruption.text);
     cr_assert_eq(result->end.term, history->terms[history->last]);
     cr_assert_eq(result->hard_state.commit, history->commit);
 }
@@ -254,10 +254,10 @@ Test(log_salvage, result_is_always_a_valid_log_and_an_intact_source_completes_it
             copy_history(&history, &copies);
             result = salvage(&history, &copies.sources[2], 1, base);
             assert_complete(&history, &result);
-            cr_assert_eq(result.damage.status, MS_OK, "%s", result.damage.text);
+            cr_assert_eq(result.corruption.status, MS_OK, "%s", result.corruption.text);
             cr_assert_not(result.ends_with_gap);
-            damage_randomly(copies.directories[0]);
-            damage_randomly(copies.directories[1]);
+            corrupt_randomly(copies.directories[0]);
+            corrupt_randomly(copies.directories[1]);
             (void)salvage(&history, &copies.sources[0], 1, base);
             (void)salvage(&history, &copies.sources[0], 2, base);
             result = salvage(&history, copies.sources, COPIES, base);
@@ -278,13 +278,13 @@ Test(log_salvage, sources_fill_the_gaps_of_each_other)
 
         write_history(&history, &kinds[kind], false);
         copy_history(&history, &copies);
-        damage_entry(copies.directories[0], 5);
-        damage_entry(copies.directories[1], 12);
-        damage_entry(copies.directories[2], history.last);
+        corrupt_entry(copies.directories[0], 5);
+        corrupt_entry(copies.directories[1], 12);
+        corrupt_entry(copies.directories[2], history.last);
         result = salvage(&history, &copies.sources[0], 1, 0);
         cr_assert_eq(result.end.index, 4);
         cr_assert_eq(result.source_end.index, history.last);
-        cr_assert_eq(result.damage.status, MS_ECORRUPT);
+        cr_assert_eq(result.corruption.status, MS_ECORRUPT);
         cr_assert_not(result.ends_with_gap);
         result = salvage(&history, &copies.sources[2], 1, 0);
         cr_assert_eq(result.end.index, history.last - 1);

@@ -140,7 +140,7 @@ Test(rebuild, continues_from_the_newest_snapshot)
     start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 220);
     cr_assert_eq(site.result.entries, 70);
-    cr_assert_eq(site.result.damage.status, MS_OK);
+    cr_assert_eq(site.result.corruption.status, MS_OK);
     expect_state(&site, 290);
     site_fini(&site);
 }
@@ -203,7 +203,7 @@ Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
     site.log->log.first_index = 100;
     start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 120);
-    cr_assert_eq(site.result.damage.status, MS_ECORRUPT);
+    cr_assert_eq(site.result.corruption.status, MS_ECORRUPT);
     cr_assert_eq(snapshot_files_get(site.files, 1, &second), MS_ENOENT, "it is set aside");
     expect_state(&site, 300);
     stop(&site);

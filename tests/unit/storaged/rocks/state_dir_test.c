@@ -167,7 +167,7 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_not_used)
     MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_null(engine);
     cr_assert_str_eq(invalid_reason, "the previous state is incomplete");
-    cr_assert_eq(count_states(dir), 1, "a damaged state can look the same");
+    cr_assert_eq(count_states(dir), 1, "a corrupt state can look the same");
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }

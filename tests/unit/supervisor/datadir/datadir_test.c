@@ -247,7 +247,7 @@ Test(datadir, changes_by_an_older_release_are_not_undone)
     for (int pass = 0; pass < 2; pass++) {
         write_file("identity", text, strlen(text));
         cr_assert_eq(datadir_peek(config.node_dir, &info, NULL), MS_OK);
-        cr_assert_eq(info.damage.status, MS_OK);
+        cr_assert_eq(info.corruption.status, MS_OK);
         make();
         cr_assert_str_eq(read_file("identity"), text);
         cr_assert_eq(strncmp(read_file(MS_IDENTITY_COPY_NAME), text, strlen(text)), 0);
@@ -255,7 +255,7 @@ Test(datadir, changes_by_an_older_release_are_not_undone)
     }
 }
 
-Test(datadir, later_version_is_not_mistaken_for_damage)
+Test(datadir, later_version_is_not_mistaken_for_corruption)
 {
     char text[MS_IDENTITY_FILE_BYTES_MAX];
 

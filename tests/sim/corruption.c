@@ -1,24 +1,24 @@
 /*
- * Damages the logs of simulated nodes, and records the loss as storaged's recovery does.
+ * Corrupts the logs of simulated nodes, and records the loss as storaged's recovery does.
  *
- * Damage of a known extent can hit any number of nodes at any time, and must never break safety.
- * Damage of an unknown extent is safe only while an intact copy of each entry remains, so it is
- * limited to a minority of a fixed membership. A torn write looks the same but loses nothing, so it
- * can hit all nodes.
+ * Corruption of a known extent can hit any number of nodes at any time, and must never break
+ * safety. Corruption of an unknown extent is safe only while an intact copy of each entry remains,
+ * so it is limited to a minority of a fixed membership. A torn write looks the same but loses
+ * nothing, so it can hit all nodes.
  */
 #include <sys/param.h>
 
 #include "tests/sim/sim.h"
 
-void damage_draw(struct sim *sim)
+void corruption_draw(struct sim *sim)
 {
-    sim->damage_random = sim->seed ^ UINT64_C(0x64616d616765);
-    sim->profile.damages_logs = test_random_below(&sim->damage_random, 3) == 0;
+    sim->corruption_random = sim->seed ^ UINT64_C(0x64616d616765);
+    sim->profile.corrupts_logs = test_random_below(&sim->corruption_random, 3) == 0;
 }
 
 static uint64_t draw(struct sim *sim, uint64_t n)
 {
-    return test_random_below(&sim->damage_random, n);
+    return test_random_below(&sim->corruption_random, n);
 }
 
 /* Counts the nodes whose logs await a repair, except for `skipped`, which may be NULL. */
@@ -54,12 +54,12 @@ static void erase(struct sim *sim, struct sim_node *node, raft_index kept)
     disk_erase_after(&node->disk, end.index - MIN(count, erasable));
 }
 
-void damage_inject(struct sim *sim, struct sim_node *node)
+void corruption_inject(struct sim *sim, struct sim_node *node)
 {
     struct ms_log_loss *loss = &node->disk.loss;
     bool is_minority;
 
-    if (!sim->profile.damages_logs || draw(sim, 2) == 0) {
+    if (!sim->profile.corrupts_logs || draw(sim, 2) == 0) {
         return;
     }
     is_minority = 2 * (count_pending(sim, node) + 1) < sim->profile.nodes;
@@ -67,18 +67,18 @@ void damage_inject(struct sim *sim, struct sim_node *node)
         loss->end = ms_log_position_max(loss->end, end_of(&node->disk));
         erase(sim, node, 0);
     } else {
-        loss->doubt_term = node->disk.hard.term;
+        loss->uncertain_term = node->disk.hard.term;
         if (is_minority && !sim->profile.changes_members) {
             /* The mark is synced with the first term, so it always covers the bootstrap entries. */
             erase(sim, node, sim->profile.nodes);
         }
     }
-    sim->totals->damaged_logs++;
-    REPORT(node->id, "log damaged", "", "last lost_term lost_index doubt_term",
-           entry_log_last(&node->disk.log), loss->end.term, loss->end.index, loss->doubt_term);
+    sim->totals->corrupt_logs++;
+    REPORT(node->id, "log corrupt", "", "last lost_term lost_index uncertain_term",
+           entry_log_last(&node->disk.log), loss->end.term, loss->end.index, loss->uncertain_term);
 }
 
-void damage_record_repair(struct sim *sim, struct sim_node *node)
+void corruption_record_repair(struct sim *sim, struct sim_node *node)
 {
     if (ms_log_loss_is_pending(&node->disk.loss) && !node->basic.is_repairing &&
         STAILQ_EMPTY(&node->journal.writes)) {
@@ -88,7 +88,7 @@ void damage_record_repair(struct sim *sim, struct sim_node *node)
     }
 }
 
-bool damage_exceeds_minority(const struct sim *sim)
+bool corruption_exceeds_minority(const struct sim *sim)
 {
     bool has_known_loss = false;
 

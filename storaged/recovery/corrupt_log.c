@@ -1,7 +1,7 @@
 /*
- * Manages the directory of damaged log files.
+ * Manages the directory of corrupt log files.
  */
-#include "storaged/recovery/damaged_log.h"
+#include "storaged/recovery/corrupt_log.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -18,23 +18,23 @@
 #include "storaged/rocks/setup.h"
 #include "storaged/wal/wal.h"
 
-const char *damaged_log_store_name(const struct ms_config *config)
+const char *corrupt_log_store_name(const struct ms_config *config)
 {
     return config->raft_log == MS_RAFT_LOG_ROCKSDB ? NODE_DIR_ROCKS_LOG : NODE_DIR_WAL;
 }
 
-log_salvage_reader *damaged_log_reader(const struct ms_config *config)
+log_salvage_reader *corrupt_log_reader(const struct ms_config *config)
 {
     return config->raft_log == MS_RAFT_LOG_ROCKSDB ? rocks_setup_read_log : wal_salvage_read;
 }
 
-int damaged_log_path(const struct ms_config *config, uint64_t generation,
+int corrupt_log_path(const struct ms_config *config, uint64_t generation,
                      char path[MS_CONFIG_PATH_BYTES], struct ms_err *err)
 {
     char name[64];
 
-    (void)snprintf(name, sizeof(name), MS_NODE_DIR_DAMAGED_LOG "/%s-%" PRIu64,
-                   damaged_log_store_name(config), generation);
+    (void)snprintf(name, sizeof(name), MS_NODE_DIR_CORRUPT_LOG "/%s-%" PRIu64,
+                   corrupt_log_store_name(config), generation);
     return node_dirs_path(config, name, path, err);
 }
 
@@ -75,17 +75,17 @@ static int keep_files(const char *log_path, const char *only, int to_fd, struct 
         }
     }
     if (rc == MS_OK && fsync(to_fd) != 0) {
-        rc = DISK_IO_ERROR(err, "cannot sync " MS_NODE_DIR_DAMAGED_LOG);
+        rc = DISK_IO_ERROR(err, "cannot sync " MS_NODE_DIR_CORRUPT_LOG);
     }
     return ms_dir_close(&dir, rc, log_path, err);
 }
 
-int damaged_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
+int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
                      struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     int to_fd = -1;
-    int rc = node_dirs_path(config, MS_NODE_DIR_DAMAGED_LOG, path, err);
+    int rc = node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err);
 
     if (rc == MS_OK && !ms_log_loss_is_pending(&mark->record.loss)) {
         remove_generations(path);
@@ -94,7 +94,7 @@ int damaged_log_keep(const struct ms_config *config, struct log_mark *mark, cons
         rc = disk_dir_open(path, NULL, err);
     }
     if (rc == MS_OK) {
-        rc = damaged_log_path(config, mark->record.generation + 1, path, err);
+        rc = corrupt_log_path(config, mark->record.generation + 1, path, err);
     }
     if (rc == MS_OK) {
         rc = disk_dir_open(path, &to_fd, err);
@@ -103,7 +103,7 @@ int damaged_log_keep(const struct ms_config *config, struct log_mark *mark, cons
         rc = ms_dir_remove_files(to_fd, NULL, path, err); /* Left by an interrupted attempt. */
     }
     if (rc == MS_OK) {
-        rc = node_dirs_path(config, damaged_log_store_name(config), path, err);
+        rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
     }
     if (rc == MS_OK) {
         rc = keep_files(path, name, to_fd, err);
@@ -113,7 +113,7 @@ int damaged_log_keep(const struct ms_config *config, struct log_mark *mark, cons
     return rc;
 }
 
-static int add_source(struct damaged_log_sources *sources, const struct ms_config *config,
+static int add_source(struct corrupt_log_sources *sources, const struct ms_config *config,
                       const char *path, struct ms_err *err)
 {
     char *directory = strdup(path);
@@ -124,11 +124,11 @@ static int add_source(struct damaged_log_sources *sources, const struct ms_confi
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to list the logs");
     }
     sources->items[sources->count++] =
-        (struct log_salvage_source){.read = damaged_log_reader(config), .directory = directory};
+        (struct log_salvage_source){.read = corrupt_log_reader(config), .directory = directory};
     return MS_OK;
 }
 
-int damaged_log_sources_add(struct damaged_log_sources *sources, const struct ms_config *config,
+int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms_config *config,
                             struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
@@ -144,13 +144,13 @@ int damaged_log_sources_add(struct damaged_log_sources *sources, const struct ms
         ms_log_loss_is_pending(&mark.record.loss) || (mark.record.flags & LOG_MARK_REBUILDING) != 0;
     sources->stored = ms_log_position_max(
         sources->stored, ms_log_position_max(mark.record.end, mark.record.loss.end));
-    sources->is_uncertain |= !mark.is_exact || mark.record.loss.doubt_term != 0;
-    rc = node_dirs_path(config, damaged_log_store_name(config), path, err);
+    sources->is_uncertain |= !mark.is_exact || mark.record.loss.uncertain_term != 0;
+    rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
     if (rc == MS_OK) {
         rc = add_source(sources, config, path, err);
     }
     for (uint64_t at = mark.record.generation; rc == MS_OK && is_unrepaired && at > 0; at--) {
-        rc = damaged_log_path(config, at, path, err);
+        rc = corrupt_log_path(config, at, path, err);
         if (rc != MS_OK || access(path, F_OK) != 0) {
             break;
         }
@@ -159,11 +159,11 @@ int damaged_log_sources_add(struct damaged_log_sources *sources, const struct ms
     return rc;
 }
 
-void damaged_log_sources_fini(struct damaged_log_sources *sources)
+void corrupt_log_sources_fini(struct corrupt_log_sources *sources)
 {
     for (size_t i = 0; i < sources->count; i++) {
         free((void *)sources->items[i].directory);
     }
     free(sources->items);
-    *sources = (struct damaged_log_sources){0};
+    *sources = (struct corrupt_log_sources){0};
 }

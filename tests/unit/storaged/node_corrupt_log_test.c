@@ -1,18 +1,18 @@
 /*
- * Tests how storaged starts with a damaged Raft log, and what it then tells raftd.
+ * Tests how storaged starts with a corrupt Raft log, and what it then tells raftd.
  */
 #include "common/dir.h"
 #include "common/file.h"
+#include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/mark.h"
-#include "storaged/recovery/damaged_log.h"
-#include "storaged/disk/io.h"
+#include "storaged/recovery/corrupt_log.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define ENTRIES    10
 #define MARK_BYTES (DISK_BLOCK_BYTES + LOG_MARK_RECORD_BYTES)
 
-TestSuite(node_damaged_log, .timeout = 120);
+TestSuite(node_corrupt_log, .timeout = 120);
 
 struct saved_mark {
     uint8_t bytes[MARK_BYTES];
@@ -117,7 +117,7 @@ static void flip_entry(const struct node_fixture *f, raft_index index)
 {
     uint8_t data[256];
 
-    cr_assert_eq(find_bytes(f, damaged_log_store_name(&f->config), data,
+    cr_assert_eq(find_bytes(f, corrupt_log_store_name(&f->config), data,
                             fixture_encode_put(index, data), true),
                  1);
 }
@@ -135,8 +135,8 @@ static bool is_kept_aside(const struct node_fixture *f, raft_index index)
 {
     char directory[64];
 
-    (void)snprintf(directory, sizeof(directory), MS_NODE_DIR_DAMAGED_LOG "/%s-1",
-                   damaged_log_store_name(&f->config));
+    (void)snprintf(directory, sizeof(directory), MS_NODE_DIR_CORRUPT_LOG "/%s-1",
+                   corrupt_log_store_name(&f->config));
     return has_flipped_entry(f, directory, index) ||
            (f->config.raft_log == MS_RAFT_LOG_ROCKSDB &&
             has_flipped_entry(f, NODE_DIR_ROCKS_LOG, index));
@@ -159,7 +159,7 @@ static void restore_mark(const struct node_fixture *f, const struct saved_mark *
     (void)close(fd);
 }
 
-Test(node_damaged_log, the_only_voter_refuses_to_drop_any_entry)
+Test(node_corrupt_log, the_only_voter_stops_instead_of_dropping_any_entry)
 {
     for (raft_index index = ENTRIES - 1; index <= ENTRIES; index++) {
         struct ms_err err = {.status = MS_OK};
@@ -172,12 +172,12 @@ Test(node_damaged_log, the_only_voter_refuses_to_drop_any_entry)
             cr_assert_eq(fixture_try_start(&f, MS_END_NONE, &err), MS_ECORRUPT);
             cr_assert_not_null(strstr(err.text, "restore --salvage"), "%s", err.text);
         }
-        cr_assert(has_flipped_entry(&f, damaged_log_store_name(&f.config), index));
+        cr_assert(has_flipped_entry(&f, corrupt_log_store_name(&f.config), index));
         fixture_fini(&f);
     }
 }
 
-Test(node_damaged_log, a_loss_is_remembered_until_the_repair_ends)
+Test(node_corrupt_log, a_loss_is_remembered_until_the_repair_ends)
 {
     for (raft_index index = 3; index <= ENTRIES; index += ENTRIES - 3) {
         struct ms_log_append end = {.ends_repair = 1};
@@ -192,7 +192,7 @@ Test(node_damaged_log, a_loss_is_remembered_until_the_repair_ends)
             log = start(&f);
             cr_assert_lt(log.last_index, index);
             cr_assert_eq(log.loss.end.index, ENTRIES);
-            cr_assert_eq(log.loss.doubt_term, 0);
+            cr_assert_eq(log.loss.uncertain_term, 0);
             cr_assert_eq(log.hard_state.term, 1);
             cr_assert_eq(log.hard_state.vote, 1);
             cr_assert(is_kept_aside(&f, index));
@@ -211,7 +211,7 @@ Test(node_damaged_log, a_loss_is_remembered_until_the_repair_ends)
     }
 }
 
-Test(node_damaged_log, a_deleted_log_keeps_its_term_and_vote)
+Test(node_corrupt_log, a_deleted_log_keeps_its_term_and_vote)
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct ms_log_state log;
@@ -219,7 +219,7 @@ Test(node_damaged_log, a_deleted_log_keeps_its_term_and_vote)
 
     begin(&f, 3, ENTRIES);
     stop(&f);
-    cr_assert_eq(node_dirs_path(&f.config, damaged_log_store_name(&f.config), path, NULL), MS_OK);
+    cr_assert_eq(node_dirs_path(&f.config, corrupt_log_store_name(&f.config), path, NULL), MS_OK);
     fixture_remove_dir(path);
     log = start(&f);
     cr_assert_eq(log.last_index, 0);
@@ -229,7 +229,7 @@ Test(node_damaged_log, a_deleted_log_keeps_its_term_and_vote)
     fixture_fini(&f);
 }
 
-Test(node_damaged_log, an_invalid_write_beyond_the_mark_leaves_a_doubt)
+Test(node_corrupt_log, an_invalid_write_beyond_the_mark_leaves_uncertainty)
 {
     for (uint32_t voters = 1; voters <= 3; voters += 2) {
         struct saved_mark saved;
@@ -247,14 +247,14 @@ Test(node_damaged_log, an_invalid_write_beyond_the_mark_leaves_a_doubt)
             log = start(&f);
             cr_assert_eq(log.last_index, ENTRIES - 1);
             cr_assert_eq(log.loss.end.index, 0);
-            cr_assert_eq(log.loss.doubt_term, 1);
+            cr_assert_eq(log.loss.uncertain_term, 1);
             cr_assert(is_kept_aside(&f, ENTRIES));
         }
         fixture_fini(&f);
     }
 }
 
-Test(node_damaged_log, a_damaged_mark_alone_is_harmless)
+Test(node_corrupt_log, a_corrupt_mark_alone_is_harmless)
 {
     const struct saved_mark garbage = {{1}};
     struct ms_log_state log;
@@ -269,7 +269,7 @@ Test(node_damaged_log, a_damaged_mark_alone_is_harmless)
     fixture_fini(&f);
 }
 
-Test(node_damaged_log, without_a_mark_the_vote_is_not_safe)
+Test(node_corrupt_log, without_a_mark_the_vote_is_not_safe)
 {
     const struct saved_mark garbage = {{1}};
     struct ms_err err = {.status = MS_OK};

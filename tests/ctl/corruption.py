@@ -1,4 +1,4 @@
-"""The dimensions of the damage matrix: kinds of files, regions in them, and ways to damage them."""
+"""The dimensions of the corruption matrix: kinds of files, regions in them, and ways to corrupt them."""
 import collections
 import dataclasses
 import itertools
@@ -26,7 +26,7 @@ class Kind:
     stops: tuple = STOPS
     placements: tuple = PLACEMENTS
     is_directory: bool = False
-    parts: tuple = ()  # other kinds, which are damaged together
+    parts: tuple = ()  # other kinds, which are corrupted together
     is_small: bool = False  # not made of records, so that one or two regions are enough
 
 
@@ -75,7 +75,7 @@ KINDS = [
     Kind("placeholder-dir", "data/placeholder-state", ROCKSDB, placements=REPAIRING, is_directory=True),
     Kind("placeholder", "data/placeholder-state/.+", ROCKSDB, placements=REPAIRING, is_small=True),
     # No startup reads the contents of these.
-    Kind("unread", r"data/(admin\.sock|state-copied|(diverged-state|damaged-log)/.+|.+/damaged-MANIFEST|.+\.(tmp|new|part|dbtmp))", placements=()),
+    Kind("unread", r"data/(admin\.sock|state-copied|(diverged-state|corrupt-log)/.+|.+/corrupt-MANIFEST|.+\.(tmp|new|part|dbtmp))", placements=()),
 ]
 
 
@@ -110,17 +110,17 @@ class Cell:
     stop: str
     placement: str
     kind: Kind
-    damage: str
+    corruption: str
     region: str  # for an older copy, "run" if it is from an earlier run, or "write" if it lacks only the last writes
 
     def __str__(self):
-        return f"{self.backend}/{self.stop}/{self.placement}/{self.kind.name}/{self.damage}-{self.region}"
+        return f"{self.backend}/{self.stop}/{self.placement}/{self.kind.name}/{self.corruption}-{self.region}"
 
 
-def damages(kind, placement):
-    """Returns the pairs of damage and region that apply."""
+def corruptions(kind, placement):
+    """Returns the pairs of corruption and region that apply."""
     if placement == "all":
-        return [("delete", "whole")] + [(damage, "spread") for damage in ("flip", "zero", "eio") if not kind.is_directory]
+        return [("delete", "whole")] + [(corruption, "spread") for corruption in ("flip", "zero", "eio") if not kind.is_directory]
     whole = [("delete", "whole"), ("older", "run")] + ([("older", "write")] if kind.holds == "log" else [])
     if kind.is_directory:
         return whole + [("empty", "whole")]
@@ -132,7 +132,7 @@ def damages(kind, placement):
 def cells(seed=None):
     """Returns the matrix.
 
-    With a seed, each combination of kind, damage, region and placement runs on only one of the backends that have
+    With a seed, each combination of kind, corruption, region and placement runs on only one of the backends that have
     the kind. The stop is chosen too, unless the kind holds the data.
     """
     choose = random.Random(seed).choice
@@ -140,10 +140,10 @@ def cells(seed=None):
         backends = [backend for backend in BACKENDS if re.search(kind.backend, backend)
                     and (os.environ.get("ROCKSDB") != "0" or "rocksdb" not in backend)]
         for placement in kind.placements if backends else ():
-            for damage, region in damages(kind, placement):
+            for corruption, region in corruptions(kind, placement):
                 for stop in kind.stops if seed is None or kind.holds else [choose(kind.stops)]:
                     for backend in backends if seed is None else [choose(backends)]:
-                        yield Cell(backend, stop, placement, kind, damage, region)
+                        yield Cell(backend, stop, placement, kind, corruption, region)
 
 
 def find_offset(data, region, position, rng):
@@ -166,12 +166,12 @@ def copy(source, target):
 
 
 def inflict(cell, path, older, position, rng):
-    """Damages the file or directory at `path`. `older` is an older copy of it. Returns a description."""
-    if cell.damage in ("delete", "older", "empty"):
+    """Corrupts the file or directory at `path`. `older` is an older copy of it. Returns a description."""
+    if cell.corruption in ("delete", "older", "empty"):
         remove(path)
-        if cell.damage == "empty":
+        if cell.corruption == "empty":
             os.mkdir(path, 0o700)
-        elif cell.damage == "older" and older:
+        elif cell.corruption == "older" and older:
             copy(older, path)
         return path
     data, size = used_bytes(path), os.path.getsize(path)
@@ -179,12 +179,12 @@ def inflict(cell, path, older, position, rng):
     sector = offset - offset % SECTOR
     length = min(SECTOR, size - sector) or SECTOR
     with open(path, "r+b") as file:
-        if cell.damage == "truncate":
+        if cell.corruption == "truncate":
             file.truncate(0 if cell.region == "header" else offset)
-        elif cell.damage == "flip":
+        elif cell.corruption == "flip":
             file.seek(offset)
             file.write(bytes([(data[offset] if data else 0) ^ 1 << rng.randrange(8)]))
         else:
             file.seek(sector)
-            file.write(((b"\0" if cell.damage == "zero" else BAD_SECTOR) * SECTOR)[:length])
+            file.write(((b"\0" if cell.corruption == "zero" else BAD_SECTOR) * SECTOR)[:length])
     return f"{path} at byte {offset} of {size}"

@@ -1,12 +1,12 @@
 /*
- * Keeps damaged files of the Raft log aside, and finds all readable copies of a node's log.
+ * Keeps corrupt files of the Raft log aside, and finds all readable copies of a node's log.
  *
- * The files go to NODE_DIR/damaged-log/STORE-GENERATION, where STORE is the name of the log's own
- * directory and GENERATION comes from the log mark. They stay there until the next damage, and for
- * as long as the log is not repaired, because they may hold the last intact copy of an entry.
+ * The files go to NODE_DIR/corrupt-log/STORE-GENERATION, where STORE is the name of the log's own
+ * directory and GENERATION comes from the log mark. They stay there until the next corruption, and
+ * for as long as the log is not repaired, because they may hold the last intact copy of an entry.
  */
-#ifndef METASTORE_STORAGED_RECOVERY_DAMAGED_LOG_H
-#define METASTORE_STORAGED_RECOVERY_DAMAGED_LOG_H
+#ifndef METASTORE_STORAGED_RECOVERY_CORRUPT_LOG_H
+#define METASTORE_STORAGED_RECOVERY_CORRUPT_LOG_H
 
 #include <stddef.h>
 #include <stdint.h>
@@ -17,13 +17,13 @@
 #include "storaged/log/salvage.h"
 
 /* Returns the name of the Raft log's directory for config->raft_log. */
-const char *damaged_log_store_name(const struct ms_config *config);
+const char *corrupt_log_store_name(const struct ms_config *config);
 
 /* Returns the salvage reader for config->raft_log. */
-log_salvage_reader *damaged_log_reader(const struct ms_config *config);
+log_salvage_reader *corrupt_log_reader(const struct ms_config *config);
 
 /* Builds the path of the kept files of one generation. Returns MS_EINVAL if it is too long. */
-int damaged_log_path(const struct ms_config *config, uint64_t generation,
+int corrupt_log_path(const struct ms_config *config, uint64_t generation,
                      char path[MS_CONFIG_PATH_BYTES], struct ms_err *err);
 
 /*
@@ -32,11 +32,11 @@ int damaged_log_path(const struct ms_config *config, uint64_t generation,
  * kept, as hard links if possible, so the caller must delete the originals and never modify them.
  * Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
  */
-int damaged_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
+int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
                      struct ms_err *err);
 
 /* The log directories of one or more nodes, for log_salvage_run(). Zero-initialize this struct. */
-struct damaged_log_sources {
+struct corrupt_log_sources {
     struct log_salvage_source *items; /* Owned, as are the directory names. */
     size_t count;
     size_t capacity;
@@ -48,14 +48,14 @@ struct damaged_log_sources {
 };
 
 /*
- * Adds the log of a stopped node. If that log was never repaired after damage, also adds the kept
- * files. Uses only config->node_dir and config->raft_log. Returns MS_ENOMEM, MS_EINVAL or MS_EIO on
- * failure.
+ * Adds the log of a stopped node. If that log was never repaired after corruption, also adds the
+ * kept files. Uses only config->node_dir and config->raft_log. Returns MS_ENOMEM, MS_EINVAL or
+ * MS_EIO on failure.
  */
-int damaged_log_sources_add(struct damaged_log_sources *sources, const struct ms_config *config,
+int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms_config *config,
                             struct ms_err *err);
 
 /* Frees the list. */
-void damaged_log_sources_fini(struct damaged_log_sources *sources);
+void corrupt_log_sources_fini(struct corrupt_log_sources *sources);
 
 #endif

@@ -1,6 +1,6 @@
-"""The damage matrix: damages the files of stopped nodes, starts the nodes, and classifies what they do.
+"""The corruption matrix: corrupts the files of stopped nodes, starts the nodes, and classifies what they do.
 
-Usage: damage_matrix.py [PATTERN]
+Usage: corruption_matrix.py [PATTERN]
 
 Without a pattern, MS_SEED chooses the backend of each case. A pattern is a regular expression that selects from the
 names of all cases, such as memory+wal/killed/leader/snapshot/flip-middle. A "+" in it stands for itself.
@@ -18,14 +18,14 @@ import socket
 import sys
 import time
 
-import damage
+import corruption
 from fixture import CTL, NODE, TIMEOUT_S, Case, b64, free_ports, until
 
 SEED = int(os.environ.get("MS_SEED") or random.SystemRandom().getrandbits(32))
 PRELOAD = os.path.join(os.path.dirname(NODE), "tests/ctl/unreadable.so")
 ELECTION_TIMEOUT_S = 0.2
 OUTCOMES = HARMLESS, REPAIRED, REJECTED, WRONG, FAILED = "harmless", "repaired", "rejected", "silently wrong", "failed"
-DAMAGE = re.compile("damag|corrupt|diverge", re.I)
+CORRUPTION = re.compile("corrupt|diverge", re.I)
 REMEDY = re.compile("restore|replace (this|the) member|remove the member", re.I)
 EVERYTHING = {"key": b64("\0"), "range_end": b64("\0")}
 
@@ -171,20 +171,20 @@ class Scenario(Cluster):
         if self.layout == "holder":
             running.remove(self.behind)
             self.stop([self.behind], "killed")
-        self.put(self.leader, "last", damage.LAST_VALUE)
+        self.put(self.leader, "last", corruption.LAST_VALUE)
         until(lambda: all(each.call("kv/range", key=b64("a")) for each in running))
         self.stop(running, self.how_stopped)
         if self.layout == "repairing":
             self.interrupt_repair(self.follower)
         self.copy(self.live, f"{self.dir}/intact")
-        self.files = {(age, each): damage.discover(f"{self.dir}/{age}/{each.name}")
+        self.files = {(age, each): corruption.discover(f"{self.dir}/{age}/{each.name}")
                       for age in ("run", "write", "intact") for each in self.machines}
 
     def interrupt_repair(self, machine):
         for name in ("snap", "state-rocksdb", "memory-checkpoint"):
             self.execute("rm", "-rf", f"{machine.dir}/data/{name}")
         self.start([machine])
-        until(lambda: DAMAGE.search(machine.request("/readyz")[1]))
+        until(lambda: CORRUPTION.search(machine.request("/readyz")[1]))
         self.stop([machine], self.how_stopped)
 
 
@@ -198,7 +198,7 @@ class Trial(Cluster):
                         "leader": [scenario.leader]}.get(cell.placement, [scenario.follower])
         self.paths, self.notes = {}, []
         self.preload = {"LD_PRELOAD": PRELOAD, "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "")
-                        + ":verify_asan_link_order=0"} if cell.damage == "eio" else {}
+                        + ":verify_asan_link_order=0"} if cell.corruption == "eio" else {}
 
     def inflict(self):
         scenario, cell = self.scenario, self.cell
@@ -208,11 +208,11 @@ class Trial(Cluster):
                 self.assertTrue(files[kind], "the scenario has no such file")
                 path = self.paths[victim] = self.rng.choice(files[kind])
                 older = None
-                if cell.damage == "older":  # A file of the same kind stands in for one that did not exist yet.
+                if cell.corruption == "older":  # A file of the same kind stands in for one that did not exist yet.
                     known = scenario.files[cell.region, victim][kind]
                     candidates = (f"{scenario.dir}/{cell.region}/{victim.name}/{each}" for each in [path, *known])
                     older = next(filter(os.path.exists, candidates), None)
-                self.notes.append(damage.inflict(cell, f"{victim.dir}/{path}", older, position, self.rng))
+                self.notes.append(corruption.inflict(cell, f"{victim.dir}/{path}", older, position, self.rng))
 
     def check_says_valid(self, victim):
         check = self.spawn(CTL, "check", f"{victim.dir}/data", **self.preload)
@@ -243,12 +243,12 @@ class Trial(Cluster):
         return len(self.machines) == 1 or re.search(r"^metastore_state_checks_passed_total [1-9]",
                                                     machine.request("/metrics")[1], re.M)
 
-    def reports_damage(self, machine):
+    def reports_corruption(self, machine):
         """Also verifies what the member serves, because it may be the only one that does."""
-        return not self.serves(machine) and DAMAGE.search(machine.request("/readyz")[1])
+        return not self.serves(machine) and CORRUPTION.search(machine.request("/readyz")[1])
 
     def recovers(self):
-        """Returns true once all members work, or false once the damaged ones have exited or given up."""
+        """Returns true once all members work, or false once the corrupt ones have exited or given up."""
         steps = [(each, step) for step in (self.serves, self.accepts_writes, self.passed_state_check, self.serves)
                  for each in self.machines]
         deadline, hopeful_at = time.monotonic() + TIMEOUT_S, time.monotonic()
@@ -256,7 +256,7 @@ class Trial(Cluster):
             if any(each.has_exited() for each in self.machines):
                 return False
             # Members that all wait for a repair do so until an operator acts, so there is no event to wait for.
-            if self.cell.placement != "all" or not all(map(self.reports_damage, self.machines)):
+            if self.cell.placement != "all" or not all(map(self.reports_corruption, self.machines)):
                 hopeful_at = time.monotonic()
             if time.monotonic() > hopeful_at + 10 * ELECTION_TIMEOUT_S:
                 return False
@@ -278,7 +278,7 @@ class Trial(Cluster):
 
     def check_rejection(self):
         if self.cell.placement not in ("single", "all"):
-            raise BadOutcome(FAILED, "damage to a minority needs an operator")
+            raise BadOutcome(FAILED, "corruption of a minority needs an operator")
         for victim in [each for each in self.victims if each.has_exited()]:
             warnings, (directory, name) = victim.warnings(), os.path.split(self.paths[victim])
             names_it = name in warnings or directory != "data" and directory.split("/")[1] in warnings
@@ -290,7 +290,7 @@ class Trial(Cluster):
             self.copy(f"{self.scenario.dir}/intact/{victim.name}/{path}", f"{victim.dir}/{path}")
             self.start([victim])
             if not self.recovers():
-                raise BadOutcome(FAILED, "the node does not start after the damage is undone")
+                raise BadOutcome(FAILED, "the node does not start after the corruption is undone")
 
     def classify(self):
         self.copy(f"{self.scenario.dir}/intact", self.scenario.live)
@@ -301,9 +301,9 @@ class Trial(Cluster):
         else:
             self.start(self.machines, **self.preload)
         has_recovered = self.recovers()
-        affected = [victim for victim in self.victims if victim.has_exited() or DAMAGE.search(victim.warnings())]
+        affected = [victim for victim in self.victims if victim.has_exited() or CORRUPTION.search(victim.warnings())]
         # In a cluster, only the other members can tell that a log is an older copy.
-        is_detectable = not (self.cell.damage == "older" and self.cell.kind.holds == "log" and len(self.machines) > 1)
+        is_detectable = not (self.cell.corruption == "older" and self.cell.kind.holds == "log" and len(self.machines) > 1)
         if self.cell.kind.holds and is_detectable and set(affected) & set(called_valid):
             raise BadOutcome(WRONG, "`check` calls the directory valid")
         if not has_recovered:
@@ -349,7 +349,7 @@ def print_table(outcomes, title, row_of):
 
 def run(cells):
     """Runs the cases and prints a summary. Returns the names of those with a bad outcome."""
-    print(f"damage matrix: {len(cells)} cases, MS_SEED={SEED}", flush=True)
+    print(f"corruption matrix: {len(cells)} cases, MS_SEED={SEED}", flush=True)
     groups, outcomes = collections.defaultdict(list), {}
     for cell in cells:
         groups[layout_of(cell)].append(cell)
@@ -364,5 +364,5 @@ def run(cells):
 
 if __name__ == "__main__":
     pattern = "".join(sys.argv[1:]).replace("+", r"\+")
-    selected = [cell for cell in damage.cells(None if pattern else SEED) if re.search(pattern, str(cell))]
+    selected = [cell for cell in corruption.cells(None if pattern else SEED) if re.search(pattern, str(cell))]
     sys.exit(1 if run(selected) or not selected else 0)

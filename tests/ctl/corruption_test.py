@@ -1,10 +1,10 @@
-"""A sample of the damage matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
+"""A sample of the corruption matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
 import os
 import random
 import unittest
 
-import damage
-import damage_matrix
+import corruption
+import corruption_matrix
 from fixture import b64, until
 
 CASES_PER_SCENARIO = 12
@@ -13,25 +13,25 @@ CASES_PER_SCENARIO = 12
 class Sample(unittest.TestCase):
     def test_sample(self):
         """Building a scenario takes longer than a case, so the sample uses only one of each layout."""
-        rng, cells, sample = random.Random(damage_matrix.SEED), list(damage.cells()), []
+        rng, cells, sample = random.Random(corruption_matrix.SEED), list(corruption.cells()), []
         for layout in ("single", "three", "holder"):
-            scenario = rng.choice(sorted({each for each in map(damage_matrix.layout_of, cells) if each[2] == layout}))
+            scenario = rng.choice(sorted({each for each in map(corruption_matrix.layout_of, cells) if each[2] == layout}))
             for holds_data, count in ((True, CASES_PER_SCENARIO * 2 // 3), (False, CASES_PER_SCENARIO // 3)):
-                sample += rng.sample([cell for cell in cells if damage_matrix.layout_of(cell) == scenario
+                sample += rng.sample([cell for cell in cells if corruption_matrix.layout_of(cell) == scenario
                                       and bool(cell.kind.holds) == holds_data], count)
-        self.assertEqual(damage_matrix.run(sample), [])
+        self.assertEqual(corruption_matrix.run(sample), [])
 
 
 class Repairs(unittest.TestCase):
     def build(self, *layout):
-        scenario = self.enterContext(damage_matrix.Scenario(*layout))
+        scenario = self.enterContext(corruption_matrix.Scenario(*layout))
         scenario.build()
         return scenario
 
     def test_a_snapshot_that_startup_did_not_read_is_replaced_before_it_is_needed(self):
         scenario = self.build("memory+wal", "clean", "single")
-        cell = next(cell for cell in damage.cells() if str(cell) == "memory+wal/clean/single/snapshot/flip-middle")
-        trial, (node,) = self.enterContext(damage_matrix.Trial(scenario, cell)), scenario.machines
+        cell = next(cell for cell in corruption.cells() if str(cell) == "memory+wal/clean/single/snapshot/flip-middle")
+        trial, (node,) = self.enterContext(corruption_matrix.Trial(scenario, cell)), scenario.machines
         trial.inflict()
         trial.start([node])
         until(lambda: node.is_ready() and trial.status(node)["snapshot_index"] > scenario.revision)
@@ -54,11 +54,11 @@ class Repairs(unittest.TestCase):
         scenario.stop(scenario.machines, "killed")
         scenario.interrupt_repair(victim)
         scenario.start([victim])
-        until(lambda: damage_matrix.DAMAGE.search(victim.request("/readyz")[1]))
+        until(lambda: corruption_matrix.CORRUPTION.search(victim.request("/readyz")[1]))
         self.assertIn("server stopped", victim.request("/v3/cluster/member/remove", {"ID": 1})[1])
         scenario.start(others)
         until(victim.is_ready)
-        self.assertIn("user name is empty", victim.request("/v3/kv/range", damage_matrix.EVERYTHING)[1])
+        self.assertIn("user name is empty", victim.request("/v3/kv/range", corruption_matrix.EVERYTHING)[1])
 
 
 class Logs(unittest.TestCase):
@@ -66,10 +66,10 @@ class Logs(unittest.TestCase):
         """Returns a scenario, and a trial for the case with the given name in it."""
         if "rocksdb" in backend and os.environ.get("ROCKSDB") == "0":
             self.skipTest("built without RocksDB")
-        scenario = self.enterContext(damage_matrix.Scenario(backend, stop, layout))
+        scenario = self.enterContext(corruption_matrix.Scenario(backend, stop, layout))
         scenario.build()
-        cell = next(cell for cell in damage.cells() if str(cell) == f"{backend}/{stop}/{name}")
-        return scenario, self.enterContext(damage_matrix.Trial(scenario, cell))
+        cell = next(cell for cell in corruption.cells() if str(cell) == f"{backend}/{stop}/{name}")
+        return scenario, self.enterContext(corruption_matrix.Trial(scenario, cell))
 
     def tear_last_write_of_all(self, backend, kind):
         """After a power failure, the mark does not cover the last write, which nobody has acknowledged."""
@@ -93,13 +93,13 @@ class Logs(unittest.TestCase):
         trial = self.tear_last_write_of_all("memory+wal", "wal-last")
         survivor = trial.machines[:1]
         trial.start(survivor)
-        until(lambda: trial.reports_damage(*survivor))
+        until(lambda: trial.reports_corruption(*survivor))
         trial.stop(survivor, "clean")
         trial.start(survivor, "--force-new-cluster")
         until(lambda: survivor[0].is_ready())
         self.assertIn("no leader has confirmed", survivor[0].warnings())
 
-    def test_a_leader_finds_damage_when_a_follower_needs_the_entry(self):
+    def test_a_leader_finds_corruption_when_a_follower_needs_the_entry(self):
         scenario, trial = self.build("memory+wal", "clean", "holder", "holder/wal-last/flip-last")
         holders = trial.victims = [scenario.leader, scenario.follower]
         trial.start(holders)
@@ -107,4 +107,4 @@ class Logs(unittest.TestCase):
         trial.inflict()
         trial.start([scenario.behind])
         self.assertTrue(trial.recovers())
-        self.assertIn("the Raft log is damaged", "".join(each.warnings() for each in holders))
+        self.assertIn("the Raft log is corrupt", "".join(each.warnings() for each in holders))

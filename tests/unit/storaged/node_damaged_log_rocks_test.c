@@ -1,7 +1,0 @@
-/*
- * Runs the tests of damaged logs with the RocksDB engine and the RocksDB log store.
- */
-#define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB
-#define FIXTURE_RAFT_LOG MS_RAFT_LOG_ROCKSDB
-
-#include "tests/unit/storaged/node_damaged_log_test.c" /* NOLINT(bugprone-suspicious-include) */
