@@ -230,6 +230,15 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
     return true;
 }
 
+bool health_check_read_index(const struct health *health, raft_index index, raft_index applied)
+{
+    raft_term term;
+
+    /* A read index always belongs to an entry of the leader's term. */
+    return index > applied || entry_store_term(health->store, applied, &term) != MS_OK ||
+           term >= health->basic->term;
+}
+
 void health_record_commit(struct health *health, raft_index index)
 {
     health->leader_commit = MAX(health->leader_commit, index);

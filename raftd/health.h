@@ -94,6 +94,12 @@ void health_leader_changed(struct health *health);
 bool health_check_leader_message(struct health *health, const struct raft_message *message,
                                  raft_index applied);
 
+/*
+ * Returns false if the leader's read index shows that this node has applied entries that the leader
+ * lacks. A read must then be rejected. A read index from an earlier term may give false too.
+ */
+bool health_check_read_index(const struct health *health, raft_index index, raft_index applied);
+
 /* Records that a leader has committed `index`, even if this node cannot store that entry yet. */
 void health_record_commit(struct health *health, raft_index index);
 

@@ -12,6 +12,7 @@
  */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/event.h"
@@ -277,21 +278,36 @@ static void notify_raftd(struct store_node *node, raft_index wanted_index, struc
 static void enforce(struct store_node *node)
 {
     const bool is_quarantined = node->parts.quarantine.is_active;
+    const bool is_rolled_back = applier_meta(node->applier)->applied < node->repair.serves_from;
+    struct ms_err err;
 
     snapshot_outgoing_forbid(node->out, is_wrong(node));
     if (node->options.metrics != NULL) {
         ms_metrics_set(node->options.metrics, MS_METRIC_STATE_QUARANTINED, is_quarantined);
     }
+    node->api.halt = is_quarantined   ? MS_OUTAGE_CORRUPT
+                     : is_rolled_back ? MS_OUTAGE_LOG_CORRUPT
+                                      : MS_OUTAGE_NONE;
+    node->api.withholds_auth = is_rolled_back || node->parts.quarantine.has_placeholder;
     if (is_quarantined) {
-        struct ms_err err;
-
-        node->api.halt = MS_OUTAGE_CORRUPT;
-        node->api.withholds_auth = node->parts.quarantine.has_placeholder;
         (void)checkpointer_pause(node->checkpointer);
         (void)ms_err_set(&err, MS_EUNAVAILABLE, 0,
                          "this member's state has diverged; take the backup from another member");
         snapshot_requests_fail(&node->snapshot_requests, UINT64_MAX, &err);
+    } else if (is_rolled_back) {
+        (void)ms_err_set(&err, MS_EUNAVAILABLE, 0,
+                         "this member's Raft log has lost entries; use another member, or stop the "
+                         "node and run `metastorectl restore --salvage`");
+        snapshot_requests_fail(&node->snapshot_requests, UINT64_MAX, &err);
     }
+}
+
+void node_repair_on_log_repaired(struct store_node *node)
+{
+    struct log_state state;
+
+    log_store_state(node->parts.store, &state);
+    node->repair.serves_from = MIN(node->repair.serves_from, state.hard_state.commit);
 }
 
 int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_err *err)
@@ -337,6 +353,7 @@ int node_repair_init(struct store_node *node, struct ms_err *err)
         record_quarantine(node, "storaged started with a diverged or corrupt state");
         require_newer_snapshot(node);
     }
+    node->repair.serves_from = node->parts.mark.record.loss.end.index != 0 ? UINT64_MAX : 0;
     enforce(node);
     return ms_work_thread_init(&node->repair.thread, keep_state, &node->repair, err);
 }

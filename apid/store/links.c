@@ -98,20 +98,15 @@ static bool get_private_payload(struct store *store, const struct ms_ipc_message
 
 static void set_halt(struct store *store, enum ms_outage halt)
 {
-    const bool was_corrupt = store->halt == MS_OUTAGE_CORRUPT;
+    const bool was_halted = store->halt != MS_OUTAGE_NONE;
 
     store->halt = halt;
-    if (!was_corrupt && halt == MS_OUTAGE_CORRUPT) {
-        /*
-         * This member's data has diverged from the rest of the cluster. Fail the pending store
-         * calls, because their results could be wrong.
+    if (!was_halted && halt != MS_OUTAGE_NONE) {
+        /* This member's data is wrong or was rolled back, so pending calls could get wrong results.
          */
         call_fail_all(store);
-    } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
-        /*
-         * This member's data was diverged and is now valid again. apid ignored the results of
-         * proposals while the data was diverged, so send the pending proposals again.
-         */
+    } else if (was_halted && halt == MS_OUTAGE_NONE) {
+        /* apid may have ignored the results of proposals during the halt. */
         proposals_send_again(store);
     }
 }

@@ -19,7 +19,7 @@ void store_change_member(struct store *store, struct store_member_change *change
     struct store_call *call = &change->call;
 
     /* A corrupt state may lack the users, so the client may not have been authorized properly. */
-    if (store->halt == MS_OUTAGE_CORRUPT) {
+    if (store->halt != MS_OUTAGE_NONE) {
         call_reject_halted(call);
         return;
     }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -245,7 +246,12 @@ int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, str
 int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
 {
     const bool has_new_vote = follow(&mark->record, log);
+    struct stat st;
 
+    /* If the node's files were deleted or replaced, the next start would not find this write. */
+    if (mark->is_started && fstat(mark->fd, &st) == 0 && st.st_nlink == 0) {
+        return ms_err_set(err, MS_EIO, 0, "%s/" NAME " was deleted or replaced", mark->node_dir);
+    }
     return write_running(mark, has_new_vote || mark->record.flags != mark->synced_flags, err);
 }
 

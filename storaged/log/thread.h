@@ -86,6 +86,7 @@ struct log_thread_events {
     bool space_changed;
     bool full;
     struct ms_err full_reason;
+    bool is_repaired;       /* True if a leader has just refilled a log that had lost entries. */
     bool snapshot_recorded; /* True if a log_thread_snapshot_done() request has completed. */
     uint64_t dropped;       /* Number of the last completed log_thread_drop_link() request. */
 };

@@ -86,6 +86,7 @@ static int find_committed(const struct extract_source *source,
     struct ms_conf_state conf;
     size_t conf_bytes = 0;
     struct log_state log;
+    raft_index hinted;
     raft_term term;
     int rc;
 
@@ -93,9 +94,10 @@ static int find_committed(const struct extract_source *source,
     rc = log_store_conf(source->log, log.last_index, encoded, sizeof(encoded), &conf_bytes,
                         &scan.last, err);
     *out = source->committed;
-    if (log_store_term(source->log, source->hint.index, &term, NULL) == MS_OK &&
-        term == source->hint.term) {
-        *out = MAX(*out, source->hint.index);
+    /* A salvaged log may end before the hint. Earlier entries of its term are committed too. */
+    hinted = MIN(source->hint.index, log.last_index);
+    if (log_store_term(source->log, hinted, &term, NULL) == MS_OK && term == source->hint.term) {
+        *out = MAX(*out, hinted);
     }
     if (rc == MS_ENOENT ||
         (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {

@@ -425,7 +425,8 @@ static void report(const struct ms_config *config, const struct log_mark *mark, 
                                         .member = config->id};
     const char *outcome = loss->end.index != 0
                               ? "the member will fetch the lost entries from the leader"
-                              : "it was rebuilt without loss";
+                          : loss->uncertain_term != 0 ? "it was rebuilt up to its last valid write"
+                                                      : "it was rebuilt without loss";
     char text[160];
 
     (void)snprintf(text, sizeof(text), "the Raft log is corrupt; %s; check the disk", outcome);

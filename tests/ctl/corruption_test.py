@@ -5,7 +5,7 @@ import unittest
 
 import corruption
 import corruption_matrix
-from fixture import b64, until
+from fixture import FAILED, b64, until
 
 CASES_PER_SCENARIO = 12
 
@@ -108,3 +108,29 @@ class Logs(unittest.TestCase):
         trial.start([scenario.behind])
         self.assertTrue(trial.recovers())
         self.assertIn("the Raft log is corrupt", "".join(each.warnings() for each in holders))
+
+    def test_a_member_with_lost_entries_serves_nothing_until_it_is_repaired(self):
+        scenario, trial = self.build("memory+wal", "killed", "three", "follower/wal-earlier/flip-middle")
+        victim, others = scenario.follower, [scenario.leader, scenario.behind]
+        read = {"key": b64("last"), "serializable": True}
+        trial.inflict()
+        trial.start([victim])
+        until(lambda: trial.reports_corruption(victim))
+        self.assertEqual(victim.request("/v3/kv/range", read)[0], 503)
+        trial.ctl("-S", f"{victim.dir}/data/admin.sock", "backup", "--local", "backup", status=FAILED)
+        self.assertIn("lost entries", trial.stderr)
+        trial.start(others)
+        until(lambda: victim.call("kv/range", **read))
+        self.assertEqual(victim.call("kv/range", **read)["count"], "1")
+
+    def test_no_write_is_acknowledged_into_files_that_were_replaced(self):
+        scenario, trial = self.build("memory+wal", "killed", "single", "single/log-mark/delete-whole")
+        node, = scenario.machines
+        trial.start([node])
+        until(node.is_ready)
+        trial.execute("sh", "-ec", 'cd "$0"; for f in wal/*.wal log-mark; do cp $f copy; mv copy $f; done',
+                      f"{node.dir}/data")
+        scenario.put(node, "later", "value")
+        trial.stop([node], "killed")
+        trial.start([node])
+        self.assertTrue(trial.recovers())

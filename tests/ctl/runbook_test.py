@@ -55,7 +55,7 @@ class Runbook:
             elif "member promote" in line:
                 until(lambda: self.succeeds(*self.script(line, machine)))
             else:
-                self.output = self.execute(*self.script(line, machine))
+                self.output = self.execute(*self.script(line.removesuffix("&&"), machine))
 
     def succeeds(self, *args):
         return subprocess.run(args, env=self.env, cwd=self.dir, capture_output=True, check=False).returncode == 0
@@ -129,9 +129,14 @@ class Runbook:
         for machine in self.machines:
             self.kill(machine.node)
         shutil.rmtree(self.data(self.machines[2]).parent)
-        for machine in self.machines:
-            self.run_block(BACKUP, machine)
-        self.assert_recovered()
+        keys = list(self.keys)
+        for self.env["TOKEN"] in "second", "third":
+            for machine in self.machines:
+                self.kill(machine.node)
+            for machine in self.machines:
+                self.run_block(BACKUP, machine)
+            self.keys = list(keys)
+            self.assert_recovered()
 
 
 class NativeOptions(Runbook, Case):

@@ -227,11 +227,10 @@ Test(rocksdb, a_corrupt_state_is_kept_and_rebuilt_from_a_complete_log)
     node_finish(&node);
 }
 
-Test(rocksdb, log_older_than_the_state_is_rejected)
+Test(rocksdb, log_older_than_the_state_is_rebuilt)
 {
     char kept[FILES_PATH_BYTES];
     char wal[FILES_PATH_BYTES];
-    const char *arguments[] = {"--rocksdb", NULL};
 
     files_path(wal, sizeof(wal), "%s/wal", node.node_dir);
     files_path(kept, sizeof(kept), "%s/kept", node.dir);
@@ -245,8 +244,10 @@ Test(rocksdb, log_older_than_the_state_is_rejected)
     node_stop(&node);
     cr_assert(files_remove_tree(wal));
     files_copy_tree(kept, wal);
-    cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = arguments}), 1);
-    cr_assert(node_log_has(&node, "the state is ahead of the log"));
+    node_start(&node, "--rocksdb", NULL);
+    reconnect();
+    assert_numbers(0, 10);
+    cr_assert(node_log_has(&node, "rebuilt without loss"));
     node_finish(&node);
 }
 

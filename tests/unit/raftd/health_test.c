@@ -117,6 +117,25 @@ Test(health, leader_with_diverged_log_is_not_followed)
     cluster_destroy(cluster);
 }
 
+Test(health, read_index_of_a_later_term_cannot_be_applied_already)
+{
+    struct cluster *cluster = with_learner();
+    const struct ms_raft_status status = cluster_status(cluster, 2);
+    const struct raftd_node *node = cluster->worlds[2]->node;
+    const struct peers_events *events = &cluster->events[2];
+    const struct raft_message heartbeat = {
+        .type = RAFT_MSG_HEARTBEAT, .from = 3, .to = 2, .term = status.term + 1};
+    const raft_index applied = node->apply.applied;
+
+    cr_assert(health_check_read_index(&node->health, applied, applied));
+    cluster_isolate(cluster, 2, true);
+    events->message(events->ctx, &heartbeat);
+    cluster_tick(cluster, 1);
+    cr_assert_not(health_check_read_index(&node->health, applied, applied));
+    cr_assert(health_check_read_index(&node->health, applied + 1, applied));
+    cluster_destroy(cluster);
+}
+
 Test(health, leader_with_lower_commit_index_is_not_followed)
 {
     struct cluster *cluster = with_learner();
