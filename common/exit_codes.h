@@ -23,6 +23,8 @@ enum ms_exit {
     MS_EXIT_NO_SPACE = 74,
     /* a file that the worker needs was replaced, and only a new sandbox can grant access to it */
     MS_EXIT_SANDBOX = 75,
+    /* raftd only: the log lacks entries that it has acknowledged; the node must not run again */
+    MS_EXIT_OUTDATED = 76,
 };
 
 #endif

@@ -8,6 +8,7 @@
 #define MS_NODE_DIR_ROCKS_LOG "raft-rocksdb" /* the Raft log with --raft-log rocksdb */
 
 #define MS_NODE_FILE_LOG_MARK    "log-mark"    /* how far the Raft log must reach */
+#define MS_NODE_FILE_LOG_LOSS    "log-loss"    /* a copy of the mark while entries are lost */
 #define MS_NODE_DIR_CORRUPT_LOG  "corrupt-log" /* corrupt files of the Raft log, kept aside */
 #define MS_NODE_FILE_COMMIT_HINT "commit-hint" /* how far the Raft log is committed */
 

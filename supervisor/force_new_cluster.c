@@ -22,6 +22,7 @@
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
+#include "supervisor/datadir/outdated.h"
 #include "supervisor/datadir/removal.h"
 #include "supervisor/datadir/wal_dir.h"
 #include "supervisor/helper.h"
@@ -127,6 +128,7 @@ static int copy_data(const struct supervisor *s, struct ms_offline_request *requ
     rc = describe_cluster(request, err);
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
+        request->data_id = s->datadir.data_id;
         rc = run_step(s, request, backup_fd, &done, err);
     }
     if (rc == MS_ECORRUPT) {
@@ -260,11 +262,11 @@ static int forget_members(struct ms_config *config, struct ms_err *err)
 
 static int install(struct supervisor *s, struct ms_err *err)
 {
-    static const char *const obsolete[] = {MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE,
-                                           MS_NODE_DIR_PLACEHOLDER, MS_NODE_FILE_CHECKPOINT,
-                                           MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
-                                           MS_NODE_FILE_SUMMARY,    MS_NODE_FILE_LOG_MARK,
-                                           MS_NODE_DIR_CORRUPT_LOG, REMOVAL_FILE_NAME};
+    static const char *const obsolete[] = {
+        MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE, MS_NODE_DIR_PLACEHOLDER,
+        MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
+        MS_NODE_FILE_SUMMARY,    MS_NODE_FILE_LOG_MARK,   MS_NODE_DIR_CORRUPT_LOG,
+        MS_NODE_FILE_LOG_LOSS,   OUTDATED_FILE_NAME,      REMOVAL_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
     int rc = MS_OK;

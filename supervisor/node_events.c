@@ -96,6 +96,7 @@ static const char *explain_status(int status)
 {
     switch (status) {
     case MS_EXIT_CANNOT_RUN:
+    case MS_EXIT_OUTDATED:
         return " (it cannot run; see the log)";
     case MS_EXIT_MEMORY:
         return " (the memory engine must be rebuilt)";

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "common/file.h"
@@ -29,7 +30,7 @@ void commit_hint_write(struct commit_hint *hint, struct ms_log_position position
 
     ms_le_put_u64(bytes, position.term);
     ms_le_put_u64(bytes + 8, position.index);
-    ms_le_put_u64(bytes + CHECKSUM_AT, XXH3_64bits(bytes, CHECKSUM_AT));
+    ms_le_put_u64(bytes + CHECKSUM_AT, XXH3_64bits_withSeed(bytes, CHECKSUM_AT, hint->data_id));
     if (!hint->is_open) {
         hint->fd = open_hint(hint->node_dir, O_WRONLY | O_CREAT);
         hint->is_open = hint->fd >= 0;
@@ -50,15 +51,28 @@ void commit_hint_close(struct commit_hint *hint)
     }
 }
 
-struct ms_log_position commit_hint_read(const char *node_dir)
+struct ms_log_position commit_hint_read(const char *node_dir, uint64_t data_id)
 {
     const int fd = open_hint(node_dir, O_RDONLY);
     uint8_t bytes[HINT_BYTES];
-    const bool is_valid = fd >= 0 && ms_file_read_at(fd, bytes, sizeof(bytes), 0) == HINT_BYTES &&
-                          ms_le_get_u64(bytes + CHECKSUM_AT) == XXH3_64bits(bytes, CHECKSUM_AT);
+    const bool is_valid =
+        fd >= 0 && ms_file_read_at(fd, bytes, sizeof(bytes), 0) == HINT_BYTES &&
+        ms_le_get_u64(bytes + CHECKSUM_AT) == XXH3_64bits_withSeed(bytes, CHECKSUM_AT, data_id);
 
     ms_file_close(fd);
     return is_valid ? (struct ms_log_position){.term = ms_le_get_u64(bytes),
                                                .index = ms_le_get_u64(bytes + 8)}
                     : (struct ms_log_position){0};
+}
+
+raft_index commit_hint_index(struct ms_log_position hint, struct log_store *log)
+{
+    struct log_state state;
+    raft_index index;
+    raft_term term;
+
+    /* A salvaged log may end before the hint. Earlier entries of its term are committed too. */
+    log_store_state(log, &state);
+    index = MIN(hint.index, state.last_index);
+    return log_store_term(log, index, &term, NULL) == MS_OK && term == hint.term ? index : 0;
 }

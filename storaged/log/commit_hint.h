@@ -3,10 +3,11 @@
  *
  * Raft needs no commit index on disk, so the log records it only together with later entries. A
  * restore, however, keeps the revisions only of entries that it knows to be committed. storaged
- * therefore writes the hint before it applies a batch. The hint is never synced, and losing it
- * loses no write.
+ * therefore writes the hint before it applies a batch. Startup applies the log up to the hint.
+ * The hint is never synced, and losing it loses no write.
  *
- * The file holds three 8-byte little-endian numbers: term, index, and the XXH3-64 of both.
+ * The file holds three 8-byte little-endian numbers: term, index, and the XXH3-64 of both, with the
+ * data id as its seed.
  */
 #ifndef METASTORE_STORAGED_LOG_COMMIT_HINT_H
 #define METASTORE_STORAGED_LOG_COMMIT_HINT_H
@@ -14,10 +15,12 @@
 #include <stdbool.h>
 
 #include "common/types.h"
+#include "storaged/log/store.h"
 
-/* A writer. Initialize it with node_dir, and zero the other fields. */
+/* A writer. Initialize it with node_dir and data_id, and zero the other fields. */
 struct commit_hint {
     const char *node_dir; /* Borrowed. */
+    uint64_t data_id;
     int fd;
     bool is_open;
     bool has_warned;
@@ -29,7 +32,10 @@ void commit_hint_write(struct commit_hint *hint, struct ms_log_position position
 /* Closes the file, if it is open. */
 void commit_hint_close(struct commit_hint *hint);
 
-/* Returns the position in the hint of node_dir, or zeros if there is no valid hint. */
-struct ms_log_position commit_hint_read(const char *node_dir);
+/* Returns the position in the hint of node_dir, or zeros if there is no valid hint for data_id. */
+struct ms_log_position commit_hint_read(const char *node_dir, uint64_t data_id);
+
+/* Returns the index up to which `hint` shows that the log is committed, or 0. */
+raft_index commit_hint_index(struct ms_log_position hint, struct log_store *log);
 
 #endif

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -21,6 +22,7 @@
 
 #define NAME        MS_NODE_FILE_LOG_MARK
 #define NEW_NAME    MS_NODE_FILE_LOG_MARK ".new"
+#define LOSS_NAME   MS_NODE_FILE_LOG_LOSS
 #define MAGIC       UINT64_C(0x314b4d474f4c534d)
 #define SLOTS       2
 #define CHECKSUM_AT (LOG_MARK_RECORD_BYTES - 8)
@@ -109,6 +111,24 @@ static void choose_slot(struct log_mark *mark, const struct disk_content *conten
     mark->is_intact = valid == SLOTS;
 }
 
+/* Adds the loss in the copy of the mark, in case the mark itself has lost it. */
+static int load_loss(struct log_mark *mark, int dir_fd, uint64_t data_id, struct ms_err *err)
+{
+    struct log_mark_record *record = &mark->record;
+    struct disk_content content = {0};
+    struct log_mark_record copy;
+    const int rc = disk_io_read_readable(dir_fd, LOSS_NAME, LOG_MARK_RECORD_BYTES, &content, err);
+
+    if (rc == MS_OK && content.len_bytes == LOG_MARK_RECORD_BYTES &&
+        log_mark_decode(content.data, &copy) && (data_id == 0 || copy.data_id == data_id)) {
+        record->loss.end = ms_log_position_max(record->loss.end, copy.loss.end);
+        record->loss.uncertain_term = MAX(record->loss.uncertain_term, copy.loss.uncertain_term);
+        record->generation = MAX(record->generation, copy.generation);
+    }
+    free(content.data);
+    return rc;
+}
+
 int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, struct ms_err *err)
 {
     struct log_mark mark = {.record.data_id = data_id, .node_dir = node_dir, .fd = -1};
@@ -119,14 +139,17 @@ int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, 
 
     if (rc == MS_OK) {
         rc = disk_io_read_readable(dir_fd, NAME, SLOTS * DISK_BLOCK_BYTES, &content, &cause);
-        (void)close(dir_fd);
-    }
-    if (rc != MS_OK && cause.sys_errno != ENOENT) {
-        return ms_err_set(err, rc, 0, "%s", cause.text);
     }
     mark.exists = rc == MS_OK;
     choose_slot(&mark, &content, data_id);
     free(content.data);
+    if (dir_fd >= 0 && (rc == MS_OK || cause.sys_errno == ENOENT)) {
+        rc = load_loss(&mark, dir_fd, data_id, &cause);
+    }
+    ms_file_close(dir_fd);
+    if (rc != MS_OK && cause.sys_errno != ENOENT) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
+    }
     mark.is_exact =
         mark.is_intact && ((mark.record.flags & LOG_MARK_CLOSED) != 0 ||
                            (mark.record.boot != 0 && mark.record.boot == current_boot()));
@@ -174,21 +197,41 @@ static bool open_file(struct log_mark *mark, int dir_fd)
     return mark->fd >= 0 && fdatasync(mark->fd) == 0 && write_both_slots(mark);
 }
 
+/* A rebuilt log is valid, so without this copy nothing but the mark would show the loss. */
+static bool write_loss(const struct log_mark *mark, int dir_fd)
+{
+    const int fd = openat(dir_fd, LOSS_NAME, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    uint8_t bytes[LOG_MARK_RECORD_BYTES];
+    bool is_written;
+
+    encode(&mark->record, bytes);
+    is_written = fd >= 0 && ms_file_write_at(fd, bytes, sizeof(bytes), 0) && fdatasync(fd) == 0;
+    ms_file_close(fd);
+    return is_written;
+}
+
+static bool write_mark(struct log_mark *mark, int dir_fd)
+{
+    if (mark->fd >= 0) {
+        return write_both_slots(mark);
+    }
+    return mark->is_intact ? open_file(mark, dir_fd) : create_file(mark, dir_fd);
+}
+
 int log_mark_sync(struct log_mark *mark, struct ms_err *err)
 {
+    const bool was_open = mark->fd >= 0;
     int dir_fd = -1;
-    int rc;
+    int rc = open_node_dir(mark, &dir_fd, err);
 
-    if (mark->fd >= 0) {
-        return write_both_slots(mark) ? MS_OK : DISK_IO_ERROR(err, "cannot write " NAME);
-    }
-    rc = open_node_dir(mark, &dir_fd, err);
     if (rc != MS_OK) {
         return rc;
     }
-    if (!(mark->is_intact ? open_file(mark, dir_fd) : create_file(mark, dir_fd)) ||
-        fsync(dir_fd) != 0) {
+    if (!write_mark(mark, dir_fd) ||
+        (mark->record.loss.end.index != 0 && !write_loss(mark, dir_fd)) || fsync(dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot write %s/" NAME, mark->node_dir);
+    }
+    if (rc != MS_OK && !was_open) {
         ms_file_close(mark->fd);
         mark->fd = -1;
         (void)unlinkat(dir_fd, NEW_NAME, 0);
@@ -257,6 +300,17 @@ int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct 
 
 int log_mark_end_repair(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
 {
+    int dir_fd = -1;
+    int rc = mark->is_started ? open_node_dir(mark, &dir_fd, err) : MS_OK;
+
+    if (dir_fd >= 0 &&
+        (unlinkat(dir_fd, LOSS_NAME, 0) == 0 ? fsync(dir_fd) != 0 : errno != ENOENT)) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot delete %s/" LOSS_NAME, mark->node_dir);
+    }
+    ms_file_close(dir_fd);
+    if (rc != MS_OK) {
+        return rc;
+    }
     (void)follow(&mark->record, log);
     mark->record.loss = (struct ms_log_loss){0};
     return write_running(mark, true, err);

@@ -16,7 +16,9 @@
  *   magic "MSLOGMK1", write count, data id, term, vote, end term, end index, lost term, lost index,
  *   uncertain term, generation, flags, hash of the boot id, XXH3-64 of the preceding numbers
  *
- * Earlier releases ignore the file. Only one thread at a time may use a struct log_mark.
+ * While entries are lost, a second file holds a copy of one slot.
+ *
+ * Earlier releases ignore both files. Only one thread at a time may use a struct log_mark.
  */
 #ifndef METASTORE_STORAGED_LOG_MARK_H
 #define METASTORE_STORAGED_LOG_MARK_H

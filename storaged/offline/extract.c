@@ -86,19 +86,12 @@ static int find_committed(const struct extract_source *source,
     struct ms_conf_state conf;
     size_t conf_bytes = 0;
     struct log_state log;
-    raft_index hinted;
-    raft_term term;
     int rc;
 
     log_store_state(source->log, &log);
     rc = log_store_conf(source->log, log.last_index, encoded, sizeof(encoded), &conf_bytes,
                         &scan.last, err);
-    *out = source->committed;
-    /* A salvaged log may end before the hint. Earlier entries of its term are committed too. */
-    hinted = MIN(source->hint.index, log.last_index);
-    if (log_store_term(source->log, hinted, &term, NULL) == MS_OK && term == source->hint.term) {
-        *out = MAX(*out, hinted);
-    }
+    *out = MAX(source->committed, commit_hint_index(source->hint, source->log));
     if (rc == MS_ENOENT ||
         (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {
         scan.last = info->meta.applied;
@@ -267,11 +260,12 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
         rc = saved_state_locate(options->config, check.base_name, &state, err);
     }
     if (rc == MS_OK) {
-        const struct extract_source source = {.state = &state,
-                                              .log = check.log,
-                                              .hint = commit_hint_read(options->config->node_dir),
-                                              .member = options->config->id,
-                                              .events = &options->events};
+        const struct extract_source source = {
+            .state = &state,
+            .log = check.log,
+            .hint = commit_hint_read(options->config->node_dir, options->data_id),
+            .member = options->config->id,
+            .events = &options->events};
 
         rc = extract_write(&source, fd, err);
     }

@@ -234,7 +234,8 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
                      "no file shows the cluster id; make sure that all sources are of one cluster");
     }
     salvage->seen_index = MAX(salvage->seen_index, directory.check.min_last_index);
-    salvage->hint = ms_log_position_max(salvage->hint, commit_hint_read(options->config->node_dir));
+    salvage->hint = ms_log_position_max(
+        salvage->hint, commit_hint_read(options->config->node_dir, options->data_id));
     salvage->member = options->config->id;
     salvage->directory_count++;
     return rc == MS_OK ? check_cluster(salvage, options->config->node_dir, err) : rc;

@@ -211,6 +211,27 @@ Test(node_corrupt_log, a_loss_is_remembered_until_the_repair_ends)
     }
 }
 
+Test(node_corrupt_log, a_loss_outlasts_the_mark)
+{
+    struct saved_mark marks[2] = {{{1}}};
+    struct node_fixture f;
+
+    begin(&f, 3, 1);
+    save_mark(&f, &marks[1]);
+    while (f.index < ENTRIES) {
+        fixture_append(&f, f.index + 1);
+    }
+    stop(&f);
+    flip_entry(&f, 3);
+    (void)start(&f);
+    for (size_t i = 0; i < 2; i++) {
+        stop(&f);
+        restore_mark(&f, &marks[i]);
+        cr_assert_eq(start(&f).loss.end.index, ENTRIES);
+    }
+    fixture_fini(&f);
+}
+
 Test(node_corrupt_log, a_deleted_log_keeps_its_term_and_vote)
 {
     char path[MS_CONFIG_PATH_BYTES];
