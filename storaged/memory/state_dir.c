@@ -141,17 +141,15 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
 {
     char text[OWNER_BYTES_MAX];
     struct stat marker;
-    int rc = state_files_read_text(dir->owner_fd, text, sizeof(text), err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
     if (fstat(dir->marker_fd, &marker) != 0) {
         return ms_err_set(err, MS_EIO, errno, "memory directory: cannot stat " MARKER_FILE);
     }
     *out = NULL;
     if (dir->base.in_use.epoch == 0) {
         *out = "no previous state exists";
+    } else if (state_files_read_text(dir->owner_fd, text, sizeof(text), NULL) != MS_OK) {
+        *out = "the file " OWNER_FILE " is unreadable";
     } else if (strcmp(text, expected) != 0) {
         *out = "the previous state is from an earlier boot or a replaced data directory";
     } else if (options->previous_end == MS_END_CRASHED) {

@@ -31,6 +31,7 @@
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
+#include "supervisor/datadir/outdated.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
@@ -181,6 +182,9 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     rc = members_file_check(path, &fault);
     if (rc != MS_OK && rc != MS_ENOENT) {
         show(check, MS_OFFLINE_CORRUPT, "identity", "members", fault.text);
+    }
+    if (outdated_check(path, info.data_id, &fault) != MS_OK) {
+        show(check, MS_OFFLINE_CORRUPT, "identity", OUTDATED_FILE_NAME, fault.text);
     }
     check->request.data_id = info.data_id;
     (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
