@@ -21,7 +21,15 @@ struct replay {
     size_t count;
     size_t count_max;
     bool failed; /* true if an allocation failed */
+    bool *is_corrupt;
 };
+
+/* Returns the status of a read of the log, and notes whether it shows corruption. */
+static int note_status(const struct replay *replay, int rc)
+{
+    *replay->is_corrupt |= rc == MS_ECORRUPT || rc == MS_EIO;
+    return rc;
+}
 
 static bool replay_visit(void *ctx, const struct log_entry *entry)
 {
@@ -69,7 +77,7 @@ static int replay_read(void *ctx, raft_index low, raft_index high, size_t max_by
     replay->entries = entries;
     replay->count = 0;
     replay->count_max = *count;
-    rc = log_store_entries(replay->store, &range, replay_visit, replay, err);
+    rc = note_status(replay, log_store_entries(replay->store, &range, replay_visit, replay, err));
     if (rc == MS_OK && replay->failed) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory replaying entry %" PRIu64, low);
     }
@@ -83,7 +91,7 @@ static int replay_term(void *ctx, raft_index index, raft_term *out)
 {
     const struct replay *replay = ctx;
 
-    return log_store_term(replay->store, index, out, NULL);
+    return note_status(replay, log_store_term(replay->store, index, out, NULL));
 }
 
 static int replay_conf(void *ctx, raft_index index, uint8_t *dst, size_t *len_bytes)
@@ -93,7 +101,7 @@ static int replay_conf(void *ctx, raft_index index, uint8_t *dst, size_t *len_by
     int rc =
         log_store_conf(replay->store, index, dst, MS_CONF_STATE_BYTES_MAX, len_bytes, &found, NULL);
 
-    return rc == MS_OK && found != index ? MS_ENOENT : rc;
+    return rc == MS_OK && found != index ? MS_ENOENT : note_status(replay, rc);
 }
 
 /*
@@ -111,11 +119,11 @@ static int newest_conf(struct replay *replay, raft_index last_index, raft_index 
         *out = 0;
         return MS_OK;
     }
-    return rc;
+    return note_status(replay, rc);
 }
 
 int replay_log_init(struct rebuild_log *log, struct log_store *store, raft_index committed,
-                    struct ms_err *err)
+                    bool *is_corrupt, struct ms_err *err)
 {
     struct replay *replay = malloc(sizeof(*replay));
     uint8_t *data = malloc(REPLAY_BYTES);
@@ -127,7 +135,8 @@ int replay_log_init(struct rebuild_log *log, struct log_store *store, raft_index
         free(data);
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory allocating the log replay buffer");
     }
-    *replay = (struct replay){.store = store, .data = data, .capacity = REPLAY_BYTES};
+    *replay = (struct replay){
+        .store = store, .data = data, .capacity = REPLAY_BYTES, .is_corrupt = is_corrupt};
     log_store_state(store, &state);
     *log = (struct rebuild_log){.first_index = state.first_index,
                                 .last_index = state.last_index,

@@ -11,10 +11,11 @@
 
 /*
  * Fills *log from `store`, which is borrowed. `committed` is an index that is known to be
- * committed, or 0. Returns MS_ENOMEM or the store's errors, and *log then needs no cleanup.
+ * committed, or 0. *is_corrupt is set whenever a read finds corruption. Returns MS_ENOMEM or the
+ * store's errors, and *log then needs no cleanup.
  */
 int replay_log_init(struct rebuild_log *log, struct log_store *store, raft_index committed,
-                    struct ms_err *err);
+                    bool *is_corrupt, struct ms_err *err);
 
 /* Frees the buffer of an initialized log. */
 void replay_log_fini(struct rebuild_log *log);

@@ -224,11 +224,12 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
 static int print_recovered_entries(const struct restore *restore, const char *cluster)
 {
     const struct ms_offline_response *info = &restore->event;
-    int done = printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", new cluster id %s\n"
-                      "entries %" PRIu64 " to %" PRIu64 " were recovered from the log of %s; the "
-                      "node applies them at its first start, to a state with %" PRIu64 " keys\n",
-                      restore->config.id, restore->config.node_dir, info->last_index, info->last_term, cluster,
-                      info->index + 1, info->last_index, restore->source.name, info->keys);
+    int done = printf(
+        "restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", new cluster id %s\n"
+        "entries %" PRIu64 " to %" PRIu64 " were recovered from the log of %s; the "
+        "node applies them at its first start, to a state with %" PRIu64 " keys\n",
+        restore->config.id, restore->config.node_dir, info->last_index, info->last_term, cluster,
+        info->index + 1, info->last_index, restore->source.name, info->keys);
 
     if (done >= 0 && info->commit_index < info->last_index) {
         done = printf("entries %" PRIu64 " to %" PRIu64 " are not known to be committed, but may "
@@ -320,11 +321,12 @@ static int report(const struct restore *restore, struct ms_err *err)
         done = ctl_json_print(info);
         json_decref(info);
     } else {
-        done = event->last_index > event->index ? print_recovered_entries(restore, cluster) :
-               printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", "
-                      "revision %" PRIu64 ", %" PRIu64 " keys, new cluster id %s\n",
-                      restore->config.id, restore->config.node_dir, event->index, event->term,
-                      event->revision, event->keys, cluster);
+        done = event->last_index > event->index
+                   ? print_recovered_entries(restore, cluster)
+                   : printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", "
+                            "revision %" PRIu64 ", %" PRIu64 " keys, new cluster id %s\n",
+                            restore->config.id, restore->config.node_dir, event->index, event->term,
+                            event->revision, event->keys, cluster);
         done = done >= 0 ? print_missing(restore) : done;
     }
     if (done < 0 || fflush(stdout) != 0) {
