@@ -23,13 +23,15 @@
 
 static bool is_trusted(uid_t owner)
 {
-    const struct passwd *etcd = getpwnam("etcd");
+    struct passwd *etcd = NULL;
+    struct passwd entry;
+    char strings[4096];
 
+    (void)getpwnam_r("etcd", &entry, strings, sizeof(strings), &etcd);
     return owner == 0 || owner == geteuid() || (etcd != NULL && owner == etcd->pw_uid);
 }
 
-/* Returns the path in a line of /proc/net/unix if it is the admin socket of such a node, or NULL.
- */
+/* Returns the path in a line of /proc/net/unix if it is such a node's admin socket, or NULL. */
 static const char *socket_in(char *line)
 {
     const char *path = strchr(line, '/');
