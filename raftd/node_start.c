@@ -233,8 +233,7 @@ void raftd_node_start(struct raftd_node *node)
     }
     if (state->loss.end.index != 0 &&
         membership_find(&node->membership.conf, node->config.id) == NULL) {
-        /* The corrupt log has lost the entry that added this member. It catches up like a new one.
-         */
+        /* The log has lost the entry that added this member. It catches up like a new one. */
         node->config.join = 1;
         node->admission.join = true;
     }

@@ -102,8 +102,7 @@ static void set_halt(struct store *store, enum ms_outage halt)
 
     store->halt = halt;
     if (!was_halted && halt != MS_OUTAGE_NONE) {
-        /* This member's data is wrong or was rolled back, so pending calls could get wrong results.
-         */
+        /* The data is wrong or was rolled back, so pending calls could get wrong results. */
         call_fail_all(store);
     } else if (was_halted && halt == MS_OUTAGE_NONE) {
         /* apid may have ignored the results of proposals during the halt. */

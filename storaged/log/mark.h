@@ -97,8 +97,10 @@ int log_mark_start(struct log_mark *mark, const struct log_state *log, struct ms
  */
 int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, struct ms_err *err);
 
-/* Records the state of the log after a sync. Returns MS_EIO on failure, or if the file has been
- * deleted or replaced. */
+/*
+ * Records the state of the log after a sync. Returns MS_EIO on failure, or if the file has been
+ * deleted or replaced.
+ */
 int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err);
 
 /* Like log_mark_advance(), but also durably clears the loss. */

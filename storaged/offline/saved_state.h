@@ -38,8 +38,7 @@ int saved_state_locate(const struct ms_config *config, const char *name, struct 
 int saved_state_read(const struct saved_state *state, const struct snapshot_verify_options *options,
                      struct snapshot_summary *summary, struct ms_err *err);
 
-/* Creates a temporary directory in scratch_dir. Returns MS_ENOSPC, MS_EIO or MS_EINVAL on failure.
- */
+/* Creates a temporary directory in scratch_dir. Can return MS_ENOSPC, MS_EIO or MS_EINVAL. */
 int saved_state_make_scratch(const char *scratch_dir, char path[static MS_CONFIG_PATH_BYTES],
                              struct ms_err *err);
 

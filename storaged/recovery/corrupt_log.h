@@ -42,8 +42,7 @@ struct corrupt_log_sources {
     size_t capacity;
     /* The most up-to-date entry that any of the nodes is known to have stored. */
     struct ms_log_position stored;
-    /* True if a node may have stored later entries, because its log mark is missing or not exact.
-     */
+    /* True if a node may have stored later entries: its log mark is missing or not exact. */
     bool is_uncertain;
 };
 

@@ -15,8 +15,7 @@
 struct salvage_reader {
     struct log_salvage *salvage;
     uint64_t next_number; /* Number of the batch that follows the last valid one, or 0. */
-    /* The first corruption found since the last valid batch. Its status is MS_OK if there is none.
-     */
+    /* The first corruption since the last valid batch. Its status is MS_OK if there is none. */
     struct ms_err suspicion;
 };
 

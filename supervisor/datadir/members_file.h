@@ -26,8 +26,7 @@
  */
 int members_file_read(struct ms_config *config, struct ms_err *err);
 
-/* Like members_file_read(), but also returns MS_ECORRUPT for corruption that the copy makes up for.
- */
+/* Like members_file_read(), but returns MS_ECORRUPT even if the copy is valid. */
 int members_file_check(const char *node_dir, struct ms_err *err);
 
 /*

@@ -398,8 +398,7 @@ void corruption_inject(struct sim *sim, struct sim_node *node);
 /* Records on the node's disk that its log is repaired, once that is the case. */
 void corruption_record_repair(struct sim *sim, struct sim_node *node);
 
-/* Returns true if so many logs have lost entries that the cluster is allowed to stay unavailable.
- */
+/* Returns true if so many logs have lost entries that the cluster may stay unavailable. */
 bool corruption_exceeds_minority(const struct sim *sim);
 
 /* ---- node_work.c: raftd's event loop ---- */

@@ -83,8 +83,7 @@ static struct ms_log_state start(struct node_fixture *f)
     return log;
 }
 
-/* Returns the number of files in `directory` that contain `wanted`. Optionally flips a bit there.
- */
+/* Counts the files in `directory` that contain `wanted`. Optionally flips a bit there. */
 static int find_bytes(const struct node_fixture *f, const char *directory, uint8_t *wanted,
                       size_t len_bytes, bool flips)
 {
