@@ -247,6 +247,11 @@ class Trial(Cluster):
         """Also verifies what the member serves, because it may be the only one that does."""
         return not self.serves(machine) and CORRUPTION.search(machine.request("/readyz")[1])
 
+    def waits_for_operator(self):
+        """A member that has lost nothing itself only reports that there is no leader."""
+        waiting = [each for each in self.machines if self.reports_corruption(each)]
+        return waiting and all(each in waiting or "no leader" in each.request("/readyz")[1] for each in self.machines)
+
     def recovers(self):
         """Returns true once all members work, or false once the corrupt ones have exited or given up."""
         steps = [(each, step) for step in (self.serves, self.accepts_writes, self.passed_state_check, self.serves)
@@ -256,7 +261,7 @@ class Trial(Cluster):
             if any(each.has_exited() for each in self.machines):
                 return False
             # Members that all wait for a repair do so until an operator acts, so there is no event to wait for.
-            if self.cell.placement != "all" or not all(map(self.reports_corruption, self.machines)):
+            if self.cell.placement != "all" or not self.waits_for_operator():
                 hopeful_at = time.monotonic()
             if time.monotonic() > hopeful_at + 10 * ELECTION_TIMEOUT_S:
                 return False
