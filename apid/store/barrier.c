@@ -60,6 +60,14 @@ static bool passes_floor(struct barrier *barrier)
     return barrier->floor_passed;
 }
 
+bool barrier_allows_stale(struct barrier *barrier)
+{
+    if (barrier->stale_floor != 0 && has_applied(barrier, barrier->stale_floor)) {
+        barrier->stale_floor = 0;
+    }
+    return barrier->stale_floor == 0;
+}
+
 static bool is_sole_voter(const struct ms_raft_status *status)
 {
     return status->sole_voter != 0 && status->leader == status->self;
@@ -359,8 +367,10 @@ void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_
     while ((node = ms_queue_first(&waiting)) != NULL) {
         struct barrier_read *op = op_of(node);
         raft_index index = 0;
-        enum barrier_wait gate = op->from != 0 ? barrier_check_from(barrier, op->from, &index)
-                                               : barrier_check(barrier, op->serializable, &index);
+        enum barrier_wait gate =
+            op->from != 0
+                ? barrier_check_from(barrier, op->from, &index)
+                : barrier_check(barrier, op->serializable && barrier_allows_stale(barrier), &index);
 
         ms_queue_remove(node);
         if (gate == BARRIER_NOW && barrier->port.has_budget(barrier->port.ctx)) {

@@ -111,6 +111,7 @@ struct barrier {
     uint64_t response_ns;     /* estimated READ_INDEX latency; rises slowly and falls at once */
     uint64_t applied_request; /* id of the outstanding WAIT_APPLIED, or 0 */
     uint64_t last_request;
+    raft_index stale_floor; /* see ms_store_opened */
 };
 
 enum barrier_wait {
@@ -186,5 +187,8 @@ void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_
 
 /* Marks the store as unreadable. Reads wait until barrier_on_store_opened(). */
 void barrier_on_store_closed(struct barrier *barrier);
+
+/* Returns true if barrier->stale_floor has been applied. */
+bool barrier_allows_stale(struct barrier *barrier);
 
 #endif

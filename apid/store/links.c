@@ -36,6 +36,7 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
         ms_log(MS_LOG_DEBUG, "store opened", MS_F_U64("epoch", opened->epoch),
                MS_F_U64("read_floor", opened->read_floor));
     }
+    store->barrier.stale_floor = opened->stale_floor;
     barrier_on_store_opened(&store->barrier, opened->read_floor, is_new);
 }
 
@@ -48,6 +49,7 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
 {
     ms_log(MS_LOG_DEBUG, "store opened", MS_F_U64("epoch", opened->epoch),
            MS_F_U64("read_floor", opened->read_floor));
+    store->barrier.stale_floor = opened->stale_floor;
     barrier_on_store_opened(&store->barrier, opened->read_floor, true);
 }
 

@@ -200,7 +200,8 @@ static const struct store_call_kind reads_kind = {
 
 static bool may_be_stale(struct store *store, const struct store_read_request *req)
 {
-    return req->serializable && (req->op == NULL || !store_is_joining(store));
+    return req->serializable &&
+           (req->op == NULL || (!store_is_joining(store) && barrier_allows_stale(&store->barrier)));
 }
 
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,

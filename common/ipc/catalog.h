@@ -596,6 +596,9 @@ struct ms_apply_snapshot {
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */
     raft_index read_floor;
+    /* The index that a serializable read of keys needs. Until then it runs as a linearizable one.
+     */
+    raft_index stale_floor;
 };
 
 /*
