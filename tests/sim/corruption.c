@@ -13,7 +13,8 @@
 void corruption_draw(struct sim *sim)
 {
     sim->corruption_random = sim->seed ^ UINT64_C(0x64616d616765);
-    sim->profile.corrupts_logs = test_random_below(&sim->corruption_random, 3) == 0;
+    /* This leaves the regression seeds for other bugs (main.c) without corruption. */
+    sim->profile.corrupts_logs = sim->seed % 5 == 4;
 }
 
 static uint64_t draw(struct sim *sim, uint64_t n)
