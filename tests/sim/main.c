@@ -38,6 +38,14 @@ static const uint64_t regressions[] = {
     77,  /* A node voted for a candidate whose last log entry had an older term than its own. */
     111, /* A follower voted for another node while the leader's lease was still valid. */
     140, /* A response from a removed member was credited to a new member with the same ID. */
+    /* These expose faults in the repair of a corrupt log, such as a vote that ignores lost entries.
+     */
+    19,
+    79,
+    109,
+    229,
+    324,
+    709,
     143, /* A node installed an outdated snapshot. */
     /*
      * A node overwrote log entries, and treated the new entries as durable when only the old ones
