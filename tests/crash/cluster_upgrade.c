@@ -279,8 +279,8 @@ void cluster_upgrade_run(struct cluster *cluster, struct cluster_clients *client
     struct upgrade upgrade = {
         .cluster = cluster, .clients = clients, .old_binary = old_binary, .old_version = old};
 
-    check_that(old >= MS_CLUSTER_VERSION_1 && old < ms_version_cluster_max(),
-               "%s supports cluster version %" PRIu64 ", so it is not an older release", old_binary,
+    check_that(old >= MS_CLUSTER_VERSION_1 && old <= ms_version_cluster_max(),
+               "%s supports cluster version %" PRIu64 ", so it is not an older build", old_binary,
                old);
     expect_version(&upgrade, old);
     for (size_t i = 0; i <= last; i++) {
@@ -294,7 +294,8 @@ void cluster_upgrade_run(struct cluster *cluster, struct cluster_clients *client
     }
     expect_placements(cluster);
     expect_equal_hashes(cluster);
-    for (size_t i = 0; i <= last; i++) {
+    /* An earlier build of the same cluster version may always take over again. */
+    for (size_t i = 0; old < ms_version_cluster_max() && i <= last; i++) {
         expect_rollback_rejected(&upgrade, i);
     }
     expect_placements(cluster);
