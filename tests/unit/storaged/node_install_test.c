@@ -298,7 +298,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     fixture_restart(&f, MS_END_KILLED);
     expect_states(&f, 41, 41, 41);
     fixture_restart(&f, MS_END_CRASHED);
-    expect_states(&f, 41, 41, FIXTURE_ON_DISK ? 41 : 40);
+    expect_states(&f, 41, 41, 41);
     fixture_fini(&f);
     free_shipped_snapshot(&shipped_snapshot);
 }
@@ -439,7 +439,7 @@ static void crash_at(enum crash_point crash_point, enum ms_worker_end end,
     resume_install(&f, crash_point, shipped_snapshot);
     fixture_restart(&f, MS_END_CRASHED);
     expect_states(&f, shipped_snapshot->index + 1, shipped_snapshot->index + 1,
-                  shipped_snapshot->index + (FIXTURE_ON_DISK ? 1 : 0));
+                  shipped_snapshot->index + 1);
     fixture_fini(&f);
 }
 
