@@ -24,31 +24,75 @@ static int open_hint(const char *node_dir, int flags)
     return open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
 }
 
-void commit_hint_write(struct commit_hint *hint, struct ms_log_position position)
+static bool write_position(int fd, uint64_t data_id, struct ms_log_position position)
 {
     uint8_t bytes[HINT_BYTES];
 
     ms_le_put_u64(bytes, position.term);
     ms_le_put_u64(bytes + 8, position.index);
-    ms_le_put_u64(bytes + CHECKSUM_AT, XXH3_64bits_withSeed(bytes, CHECKSUM_AT, hint->data_id));
-    if (!hint->is_open) {
-        hint->fd = open_hint(hint->node_dir, O_WRONLY | O_CREAT);
-        hint->is_open = hint->fd >= 0;
+    ms_le_put_u64(bytes + CHECKSUM_AT, XXH3_64bits_withSeed(bytes, CHECKSUM_AT, data_id));
+    return ms_file_write_at(fd, bytes, sizeof(bytes), 0);
+}
+
+/* Waits for a position other than *position. Returns false if the thread must stop instead. */
+static bool await_change(struct commit_hint *hint, struct ms_log_position *position)
+{
+    bool has_changed;
+
+    (void)pthread_mutex_lock(&hint->lock);
+    while (hint->position.index == position->index && !hint->is_stopping) {
+        (void)pthread_cond_wait(&hint->changed, &hint->lock);
     }
-    if ((!hint->is_open || !ms_file_write_at(hint->fd, bytes, sizeof(bytes), 0)) &&
-        !hint->has_warned) {
-        ms_log(MS_LOG_WARN, "cannot write " MS_NODE_FILE_COMMIT_HINT,
-               MS_F_STR("error", strerror(errno)));
-        hint->has_warned = true;
+    has_changed = hint->position.index != position->index;
+    *position = hint->position;
+    (void)pthread_mutex_unlock(&hint->lock);
+    return has_changed;
+}
+
+static void *run_writer(void *arg)
+{
+    struct commit_hint *hint = arg;
+    struct ms_log_position position = {0};
+    bool has_warned = false;
+    int fd = -1;
+
+    while (await_change(hint, &position)) {
+        fd = fd >= 0 ? fd : open_hint(hint->node_dir, O_WRONLY | O_CREAT);
+        if ((fd < 0 || !write_position(fd, hint->data_id, position)) && !has_warned) {
+            ms_log(MS_LOG_WARN, "cannot write " MS_NODE_FILE_COMMIT_HINT,
+                   MS_F_STR("error", strerror(errno)));
+            has_warned = true;
+        }
     }
+    ms_file_close(fd);
+    return NULL;
+}
+
+void commit_hint_write(struct commit_hint *hint, struct ms_log_position position)
+{
+    if (!hint->is_started) {
+        hint->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+        hint->changed = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+        /* If no thread can be created now, the next call tries again. */
+        hint->is_started = pthread_create(&hint->thread, NULL, run_writer, hint) == 0;
+    }
+    (void)pthread_mutex_lock(&hint->lock);
+    hint->position = position;
+    (void)pthread_mutex_unlock(&hint->lock);
+    (void)pthread_cond_signal(&hint->changed);
 }
 
 void commit_hint_close(struct commit_hint *hint)
 {
-    if (hint->is_open) {
-        ms_file_close(hint->fd);
-        hint->is_open = false;
+    if (!hint->is_started) {
+        return;
     }
+    (void)pthread_mutex_lock(&hint->lock);
+    hint->is_stopping = true;
+    (void)pthread_mutex_unlock(&hint->lock);
+    (void)pthread_cond_signal(&hint->changed);
+    (void)pthread_join(hint->thread, NULL);
+    hint->is_started = false;
 }
 
 struct ms_log_position commit_hint_read(const char *node_dir, uint64_t data_id)

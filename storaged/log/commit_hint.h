@@ -3,7 +3,7 @@
  *
  * Raft needs no commit index on disk, so the log records it only together with later entries. A
  * restore, however, keeps the revisions only of entries that it knows to be committed. storaged
- * therefore writes the hint before it applies a batch. Startup applies the log up to the hint.
+ * therefore updates the hint whenever it applies a batch. Startup applies the log up to the hint.
  * The hint is never synced, and losing it loses no write.
  *
  * The file holds three 8-byte little-endian numbers: term, index, and the XXH3-64 of both, with the
@@ -12,6 +12,7 @@
 #ifndef METASTORE_STORAGED_LOG_COMMIT_HINT_H
 #define METASTORE_STORAGED_LOG_COMMIT_HINT_H
 
+#include <pthread.h>
 #include <stdbool.h>
 
 #include "common/types.h"
@@ -21,15 +22,18 @@
 struct commit_hint {
     const char *node_dir; /* Borrowed. */
     uint64_t data_id;
-    int fd;
-    bool is_open;
-    bool has_warned;
+    bool is_started;
+    pthread_t thread; /* Writes the file, so that a stalled disk does not block the caller. */
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    struct ms_log_position position; /* Protected by `lock`, like is_stopping. */
+    bool is_stopping;
 };
 
-/* Records that the entry at `position` is committed. Logs the first failure. */
+/* Has the thread record that the entry at `position` is committed. Failures are only logged. */
 void commit_hint_write(struct commit_hint *hint, struct ms_log_position position);
 
-/* Closes the file, if it is open. */
+/* Waits until the last position is written, and stops the thread, if there is one. */
 void commit_hint_close(struct commit_hint *hint);
 
 /* Returns the position in the hint of node_dir, or zeros if there is no valid hint for data_id. */
