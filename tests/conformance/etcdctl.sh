@@ -97,7 +97,7 @@ etcdctl move-leader $member
 etcdctl move-leader 77
 etcdctl member add learner --learner --peer-urls=http://127.0.0.1:1 | sed '/CLUSTER=/d'
 etcdctl member add another --learner --peer-urls=http://127.0.0.1:2
-etcdctl member add same --peer-urls=$(etcdctl member list | grep ^$member | cut -d, -f4)
+etcdctl member add same --peer-urls=$(etcdctl member list | grep ^$member, | cut -d, -f4)
 etcdctl member add bad --peer-urls=nonsense
 etcdctl member list | sort -t, -k2
 learner=$(etcdctl member list | sed -n 's/, unstarted.*//p')
