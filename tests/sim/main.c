@@ -53,7 +53,7 @@ static const uint64_t regressions[] = {
      */
     416,
     /* A read was wrongly confirmed by the response to a heartbeat that preceded the read. */
-    1326,
+    5836,
     /*
      * This seed found a bug: a leader that was no longer a voter kept serving reads after another
      * node had become the leader.
