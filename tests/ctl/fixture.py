@@ -23,6 +23,9 @@ FAILED, USAGE, NOT_FOUND, CONDITION, UNAVAILABLE, UNKNOWN, COMPACTED, LOST = ran
 STORAGES = [[]] + [["--storage=rocksdb", "--raft-log=rocksdb"]] * (os.environ.get("ROCKSDB") != "0")
 DEAD_URL = "http://127.0.0.1:1"
 
+# A shell's background job ignores SIGINT. Its children would inherit that, and miss a signal that arrives early.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
 needs_etcd = unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd is not installed")
 
 
