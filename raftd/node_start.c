@@ -235,7 +235,7 @@ void raftd_node_start(struct raftd_node *node)
         membership_find(&node->membership.conf, node->config.id) == NULL) {
         /* The log has lost the entry that added this member. It catches up like a new one. */
         node->config.join = 1;
-        node->admission.join = true;
+        admission_rejoin(&node->admission);
     }
     if (log_is_empty(node)) {
         start_with_empty_log(node);

@@ -55,7 +55,8 @@ static enum peers_rejection check_while_joining(struct admission *admission,
                        admission->self, admission->adopted_cluster_id);
         return PEERS_REJECTED_CLUSTER;
     }
-    if (admission->adopted_cluster_id == 0 && !admission_is_listed(admission, peer_hello->from)) {
+    if (admission->adopted_cluster_id == 0 && !admission->rejoins &&
+        !admission_is_listed(admission, peer_hello->from)) {
         (void)snprintf(text, text_bytes,
                        "member %" PRIu64 " is joining, and its --cluster has no URL for member "
                        "%" PRIu64,

@@ -610,6 +610,25 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
                  "the peer is also joining");
 }
 
+Test(admission, member_without_its_log_admits_the_successors_of_the_listed_members)
+{
+    struct admission a;
+    struct admission c;
+    struct peers_hello hello;
+    const struct ms_conf_state none = {0};
+
+    init_member(&a, 1, true, 7);
+    init(&c, 3, THREE, false);
+    admission_rejoin(&c);
+    admission_set_membership(&c, &none, 0);
+    hello = hello_to(&a, 3);
+    hello.from = 9;
+    cr_assert_eq(check_hello_at(&c, &hello, 0), PEERS_ADMITTED);
+    admission_set_membership(&c, &a.conf, 7);
+    hello.cluster_id++;
+    cr_assert_eq(check_hello_at(&c, &hello, 0), PEERS_REJECTED_CLUSTER);
+}
+
 /*
  * While a joining node replays the log, it applies old memberships that do not include it yet. It
  * must not be treated as removed because of them.
