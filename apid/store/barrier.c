@@ -62,7 +62,11 @@ static bool passes_floor(struct barrier *barrier)
 
 bool barrier_allows_stale(struct barrier *barrier)
 {
-    if (barrier->stale_floor != 0 && has_applied(barrier, barrier->stale_floor)) {
+    raft_index applied;
+
+    /* has_applied() would rely on storaged to wait, but a serializable read carries no index. */
+    if (barrier->stale_floor != 0 && barrier->port.applied(barrier->port.ctx, &applied) &&
+        applied >= barrier->stale_floor) {
         barrier->stale_floor = 0;
     }
     return barrier->stale_floor == 0;

@@ -56,8 +56,8 @@ struct barrier_port {
     const struct ms_raft_status *(*status)(void *ctx);
     struct ms_instant (*now)(void *ctx);
     /*
-     * Gets the applied index. Returns false if the store cannot be read. Not called if storaged
-     * performs the reads (store_waits is true).
+     * Gets the applied index. Returns false if the store cannot be read. If storaged performs
+     * the reads (store_waits is true), the index may lag, and is only compared with stale_floor.
      */
     bool (*applied)(void *ctx, raft_index *out);
     /*
