@@ -266,7 +266,8 @@ static int install(struct supervisor *s, struct ms_err *err)
         MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE, MS_NODE_DIR_PLACEHOLDER,
         MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
         MS_NODE_FILE_SUMMARY,    MS_NODE_FILE_LOG_MARK,   MS_NODE_DIR_CORRUPT_LOG,
-        MS_NODE_FILE_LOG_LOSS,   OUTDATED_FILE_NAME,      REMOVAL_FILE_NAME};
+        MS_NODE_FILE_LOG_LOSS,   OUTDATED_FILE_NAME,      OUTDATED_COPY_NAME,
+        REMOVAL_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
     int rc = MS_OK;

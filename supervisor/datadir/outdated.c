@@ -1,46 +1,53 @@
 #include "supervisor/datadir/outdated.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 
-#include "common/decimal.h"
-#include "common/file.h"
 #include "supervisor/datadir/text_file.h"
 
-#define TEXT_BYTES 32
+#define TEXT_BYTES (32 + MS_FILE_COPY_LINE_BYTES)
+
+static void format_id(uint64_t data_id, char text[static TEXT_BYTES])
+{
+    (void)snprintf(text, TEXT_BYTES, "%" PRIu64 "\n", data_id);
+}
 
 int outdated_write(const char *node_dir, uint64_t data_id, struct ms_err *err)
 {
     char text[TEXT_BYTES];
+    int rc;
 
-    (void)snprintf(text, sizeof(text), "%" PRIu64 "\n", data_id);
-    return text_file_write(node_dir, OUTDATED_FILE_NAME, text, err);
+    format_id(data_id, text);
+    /* This appends the checksum line to the text, so that both files have it. */
+    rc = text_file_write_copy(node_dir, OUTDATED_FILE_NAME, text, 0, err);
+    return rc == MS_OK ? text_file_write(node_dir, OUTDATED_FILE_NAME, text, err) : rc;
 }
 
-int outdated_check(const char *node_dir, uint64_t data_id, struct ms_err *err)
+static int check_file(const char *node_dir, const char *name, uint64_t data_id, struct ms_err *err)
 {
     char path[PATH_MAX];
+    char expected[TEXT_BYTES];
     char text[TEXT_BYTES];
-    ssize_t len_bytes;
-    uint64_t marked;
-    int fd;
+    int rc;
 
-    (void)snprintf(path, sizeof(path), "%s/" OUTDATED_FILE_NAME, node_dir);
-    fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
-    if (fd < 0 && errno == ENOENT) {
-        return MS_OK;
-    }
-    len_bytes = fd >= 0 ? ms_file_read(fd, text, sizeof(text)) : -1;
-    ms_file_close(fd);
-    if (len_bytes > 1 && ms_decimal_parse(text, (size_t)len_bytes - 1, &marked) &&
-        marked != data_id) {
+    (void)snprintf(path, sizeof(path), "%s/%s", node_dir, name);
+    format_id(data_id, expected);
+    rc = ms_file_copy_read(AT_FDCWD, path, 0, text, sizeof(text));
+    if (rc == MS_ENOENT || (rc == MS_OK && strcmp(text, expected) != 0)) {
         return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "%s records that this directory is an older copy, or has lost synced writes; "
                       "remove the member, add it again, and start it with an empty data directory",
                       path);
+}
+
+int outdated_check(const char *node_dir, uint64_t data_id, struct ms_err *err)
+{
+    const int rc = check_file(node_dir, OUTDATED_FILE_NAME, data_id, err);
+
+    return rc == MS_OK ? check_file(node_dir, OUTDATED_COPY_NAME, data_id, err) : rc;
 }
