@@ -7,6 +7,8 @@
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/mark.h"
 #include "storaged/recovery/corrupt_log.h"
+#include "storaged/wal/format.h"
+#include "storaged/wal/wal.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define ENTRIES    10
@@ -303,3 +305,29 @@ Test(node_corrupt_log, without_a_mark_the_vote_is_not_safe)
     cr_assert_not_null(strstr(err.text, "replace this member"), "%s", err.text);
     fixture_fini(&f);
 }
+
+#ifndef WITHOUT_WAL_TESTS
+/* After a crash of storaged, opening the WAL does not read its older segments. */
+Test(node_corrupt_log, corruption_that_only_the_replay_finds_is_repaired)
+{
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+    struct node_fixture f;
+    raft_index last;
+
+    begin(&f, 3, ENTRIES);
+    /* Each write takes at least one block, so these writes fill the first segment. */
+    last = wal_segment_bytes_for(f.config.max_request_bytes) / WAL_BLOCK_BYTES + ENTRIES;
+    while (f.index < last) {
+        fixture_append(&f, f.index + 1);
+    }
+    stop(&f);
+    flip_entry(&f, 3);
+    fixture_start(&f, MS_END_CRASHED);
+    fixture_connect_raftd(&f, &log, &apply);
+    cr_assert_lt(log.last_index, 3);
+    cr_assert_eq(log.loss.end.index, last);
+    cr_assert(is_kept_aside(&f, 3));
+    fixture_fini(&f);
+}
+#endif

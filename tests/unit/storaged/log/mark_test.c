@@ -45,13 +45,13 @@ static struct log_mark load(uint64_t data_id)
     return mark;
 }
 
-static void flip(off_t offset)
+static void flip(const char *file, off_t offset)
 {
     char name[FIXTURE_PATH_BYTES + 16];
     uint8_t byte = 0;
     int fd;
 
-    (void)snprintf(name, sizeof(name), "%s/" MS_NODE_FILE_LOG_MARK, path);
+    (void)snprintf(name, sizeof(name), "%s/%s", path, file);
     fd = open(name, O_RDWR | O_CLOEXEC);
     cr_assert_eq(pread(fd, &byte, 1, offset), 1);
     byte ^= 1;
@@ -78,12 +78,12 @@ Test(log_mark, any_corrupt_byte_leaves_the_vote_but_ends_exactness)
         for (off_t at = slot; at < slot + LOG_MARK_RECORD_BYTES; at++) {
             struct log_mark mark;
 
-            flip(at);
+            flip(MS_NODE_FILE_LOG_MARK, at);
             mark = load(DATA_ID);
             cr_assert(mark.is_known && !mark.is_exact);
             cr_assert_eq(mark.record.term, 5);
             cr_assert_eq(mark.record.vote, 2);
-            flip(at);
+            flip(MS_NODE_FILE_LOG_MARK, at);
         }
     }
 }
@@ -104,4 +104,39 @@ Test(log_mark, after_a_reboot_only_a_closed_mark_is_exact)
     cr_assert_not(load(DATA_ID).is_exact);
     log_mark_close(&running);
     cr_assert(load(DATA_ID).is_exact);
+}
+
+/* Checks that the loss is unchanged, and that a sync writes a valid copy again. */
+static void expect_loss_and_new_copy(const char *copy)
+{
+    const struct log_mark_record record = load(DATA_ID).record;
+    uint8_t bytes[LOG_MARK_RECORD_BYTES];
+    struct log_mark_record decoded;
+    int fd;
+
+    cr_assert_arr_eq(&record.loss, &running.record.loss, sizeof(record.loss));
+    cr_assert_eq(record.generation, running.record.generation);
+    cr_assert_eq(log_mark_sync(&running, NULL), MS_OK);
+    fd = open(copy, O_RDONLY | O_CLOEXEC);
+    cr_assert_eq(read(fd, bytes, sizeof(bytes)), LOG_MARK_RECORD_BYTES);
+    cr_assert(log_mark_decode(bytes, &decoded));
+    cr_assert_eq(decoded.loss.end.index, record.loss.end.index);
+    (void)close(fd);
+}
+
+Test(log_mark, a_corrupt_copy_does_not_change_the_loss)
+{
+    char copy[FIXTURE_PATH_BYTES + 16];
+
+    (void)snprintf(copy, sizeof(copy), "%s/" MS_NODE_FILE_LOG_LOSS, path);
+    running.record.loss.end = (struct ms_log_position){.term = 4, .index = 20};
+    cr_assert_eq(log_mark_sync(&running, NULL), MS_OK);
+    for (off_t at = 0; at < LOG_MARK_RECORD_BYTES; at++) {
+        flip(MS_NODE_FILE_LOG_LOSS, at);
+        expect_loss_and_new_copy(copy);
+        cr_assert_eq(truncate(copy, at), 0);
+        expect_loss_and_new_copy(copy);
+    }
+    cr_assert_eq(unlink(copy), 0);
+    expect_loss_and_new_copy(copy);
 }

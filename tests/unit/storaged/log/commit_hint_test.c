@@ -1,0 +1,82 @@
+/*
+ * Tests that a failed write of the commit hint is only logged, and that later writes still work.
+ */
+#include <criterion/criterion.h>
+#include <poll.h>
+
+#include "common/log.h"
+#include "common/node_files.h"
+#include "storaged/log/commit_hint.h"
+#include "tests/timeouts.h"
+#include "tests/unit/storaged/store_fixture.h"
+
+#define DATA_ID 7
+
+static char dir[FIXTURE_PATH_BYTES];
+static char path[FIXTURE_PATH_BYTES + 16];
+static struct commit_hint hint = {.node_dir = dir, .data_id = DATA_ID};
+static int log_fd;
+
+static void setup(void)
+{
+    int ends[2];
+
+    fixture_make_dir(dir);
+    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_FILE_COMMIT_HINT, dir);
+    cr_assert_eq(pipe2(ends, O_CLOEXEC | O_NONBLOCK), 0);
+    cr_assert_geq(dup2(ends[1], STDERR_FILENO), 0);
+    log_fd = ends[0];
+    ms_log_init("test", MS_LOG_TEXT, MS_LOG_WARN);
+}
+
+static void teardown(void)
+{
+    fixture_remove_dir(dir);
+}
+
+TestSuite(commit_hint, .init = setup, .fini = teardown);
+
+static void write_index(raft_index index)
+{
+    commit_hint_write(&hint, (struct ms_log_position){.term = 1, .index = index});
+}
+
+static void await_warning(void)
+{
+    struct pollfd wait = {.fd = log_fd, .events = POLLIN};
+    char line[512] = "";
+
+    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1);
+    cr_assert_gt(read(log_fd, line, sizeof(line) - 1), 0);
+    cr_assert_not_null(strstr(line, "cannot write " MS_NODE_FILE_COMMIT_HINT), "%s", line);
+}
+
+Test(commit_hint, a_failed_open_is_logged_and_tried_again)
+{
+    cr_assert_eq(mkdir(path, 0700), 0);
+    write_index(5);
+    await_warning();
+    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 0);
+    cr_assert_eq(rmdir(path), 0);
+    write_index(6);
+    commit_hint_close(&hint);
+    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 6);
+}
+
+Test(commit_hint, failed_writes_are_logged_once)
+{
+    char byte;
+    int reader;
+
+    /* A FIFO that has a reader can be opened, but not written at an offset. */
+    cr_assert_eq(mkfifo(path, 0600), 0);
+    reader = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    cr_assert_geq(reader, 0);
+    write_index(5);
+    await_warning();
+    write_index(6);
+    commit_hint_close(&hint);
+    cr_assert_eq(read(log_fd, &byte, 1), -1);
+    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 0);
+    (void)close(reader);
+}
