@@ -72,7 +72,7 @@ void placeholder_save_summary(const struct ms_config *config, struct engine *eng
     }
 }
 
-static bool read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
+bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
 {
     uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
     char path[MS_CONFIG_PATH_BYTES];
@@ -107,7 +107,7 @@ bool placeholder_describe(const struct ms_config *config, struct log_store *log,
 {
     struct snapshot_file file;
 
-    if (read_summary(config, out) &&
+    if (placeholder_read_summary(config, out) &&
         quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
         return true;
     }

@@ -42,6 +42,9 @@
  */
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine);
 
+/* Reads the summary into *out. Returns false if it is missing or corrupt. */
+bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out);
+
 /*
  * Describes in *out a state from which the log continues, using the summary or else the header of a
  * snapshot. Returns false if neither is usable.
