@@ -10,13 +10,13 @@
 #include "common/version.h"
 #include "supervisor/datadir/datadir.h"
 
-static bool has_entry(const char *dir, const char *name)
+bool layout_has_entry(const char *dir, const char *name)
 {
     char path[PATH_MAX];
     struct stat st;
+    const int len = snprintf(path, sizeof(path), "%s/%s", dir, name);
 
-    (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
-    return lstat(path, &st) == 0;
+    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &st) == 0;
 }
 
 /*
@@ -29,7 +29,7 @@ static bool is_used(const char *dir)
                                         MS_NODE_DIR_ETCD_GUARD "/.", DATADIR_RESTORE_NAME};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (has_entry(dir, names[i])) {
+        if (layout_has_entry(dir, names[i])) {
             return true;
         }
     }

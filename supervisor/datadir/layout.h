@@ -14,6 +14,9 @@
 #include "common/config/config.h"
 #include "common/err.h"
 
+/* Returns true if `dir` has an entry `name` of any type, even a dangling symbolic link. */
+bool layout_has_entry(const char *dir, const char *name);
+
 /*
  * Returns the directory that holds the node's files in the existing data directory `dir`. That is
  * either `dir` itself, or its subdirectory `member`, whose path is then written to `buffer`.

@@ -277,22 +277,14 @@ static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 
 /* ---- finding node directories ---------------------------------------------------------------- */
 
-static bool has_entry(const char *dir, const char *name)
-{
-    char path[PATH_MAX];
-    struct stat st;
-    int len = snprintf(path, sizeof(path), "%s/%s", dir, name);
-
-    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &st) == 0;
-}
-
 /*
  * Returns true if `path` looks like a node's directory, which is named DIR/N for member id N. The
  * identity file does not need to exist.
  */
 static bool is_node_dir(const char *path)
 {
-    return has_entry(path, "identity") || has_entry(path, "lock") || has_entry(path, "wal");
+    return layout_has_entry(path, "identity") || layout_has_entry(path, "lock") ||
+           layout_has_entry(path, "wal");
 }
 
 /* Filter for scandir() that accepts names that are node ids. */

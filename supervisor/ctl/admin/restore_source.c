@@ -33,29 +33,20 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
     return MS_OK;
 }
 
-static bool has_entry(const char *dir, const char *name)
-{
-    char path[PATH_MAX];
-    struct stat st;
-
-    (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
-    return lstat(path, &st) == 0;
-}
-
 /* Infers a directory's options from its files. Returns false if it has no files of storaged. */
 static bool infer_identity(const char *node_dir, struct datadir_info *out)
 {
-    const bool has_rocks_log = has_entry(node_dir, MS_NODE_DIR_ROCKS_LOG);
-    const bool has_rocks_state = has_entry(node_dir, MS_NODE_DIR_ROCKS_STATE);
+    const bool has_rocks_log = layout_has_entry(node_dir, MS_NODE_DIR_ROCKS_LOG);
+    const bool has_rocks_state = layout_has_entry(node_dir, MS_NODE_DIR_ROCKS_STATE);
 
     *out =
         (struct datadir_info){.lock_fd = -1,
                               .storage = has_rocks_state ? MS_STORAGE_ROCKSDB : MS_STORAGE_MEMORY,
                               .raft_log = has_rocks_log ? MS_RAFT_LOG_ROCKSDB : MS_RAFT_LOG_WAL,
                               .was_used = true};
-    return has_rocks_log || has_rocks_state || has_entry(node_dir, MS_NODE_DIR_WAL) ||
-           has_entry(node_dir, MS_NODE_DIR_SNAPSHOTS) ||
-           has_entry(node_dir, MS_NODE_FILE_CHECKPOINT);
+    return has_rocks_log || has_rocks_state || layout_has_entry(node_dir, MS_NODE_DIR_WAL) ||
+           layout_has_entry(node_dir, MS_NODE_DIR_SNAPSHOTS) ||
+           layout_has_entry(node_dir, MS_NODE_FILE_CHECKPOINT);
 }
 
 /* Describes the data directory `name` in *request. The caller must close *lock_fd. */
