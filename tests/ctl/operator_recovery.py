@@ -63,7 +63,8 @@ class RecoverySteps(OperatorCase):
             self.interrupt(process, 0.2)
             is_complete = self.finish(process) is not None
             if self.chance(0.6):
-                self.observe(machine, lambda: Cluster([machine], contents.copy()).read(machine, serializable=True))
+                early = Cluster([machine], contents.copy())
+                self.observe(machine, lambda: early.read(machine, serializable=True))
         # If the signal came too late to stop the restore, the directory is complete, and is rejected.
         if not is_complete and self.run_ctl(*arguments) is None:
             require("not empty" in self.stderr, "a restore failed", self.stderr)
