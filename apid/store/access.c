@@ -104,7 +104,7 @@ bool access_permits_leases(struct store *store, const struct store_read_request 
                          denial)) {
         return false;
     }
-    while (req->leases->kind == MS_LEASE_READ_KEYS &&
+    while (req->leases->kind != MS_LEASE_READ_LIST &&
            ms_lease_payload_next_key(&payload, &key.key, &key.key_bytes)) {
         if (!store_authorize_range(store, req->user, &key, denial)) {
             /* omit the key's name from the error, because the user may not access that key */

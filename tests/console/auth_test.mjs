@@ -52,6 +52,12 @@ scenario('a user browses and watches only the permitted keys', async (tools) => 
     await asRoot('role revoke-permission app /app/ --prefix');
     await item('/app/').waitFor({state: 'detached'});
 
+    await asRoot('put /vault/leased x --ttl 600');
+    await asRoot('put /shared/motd hello --ttl 600');
+    await open('#leases');
+    await page.getByRole('row', {name: /motd/}).waitFor();
+    assert.equal(await page.locator('td:first-child').count(), 1);
+
     await open('#users');
     await see('This page shows only your own roles');
     await see('read: key /shared/motd');

@@ -1,4 +1,5 @@
 """Tests of the commands for users and roles, and of logging in."""
+import json
 import os
 import pty
 import select
@@ -7,7 +8,7 @@ import signal
 import subprocess
 import termios
 
-from fixture import CTL, FAILED, NOT_FOUND, TIMEOUT_S, USAGE, NodeCase, Process
+from fixture import CTL, FAILED, NOT_FOUND, STORAGES, TIMEOUT_S, USAGE, ApiCase, NodeCase, Process, b64
 
 ROOT = "--user=root:rootpw"
 
@@ -136,3 +137,26 @@ class Auth(NodeCase):
         self.assertIn("--from-user", self.stderr)
         self.ctl(*args, "--from-user=alice", "--from-password-file=-", stdin="rootpw\ns3cret\n")
         self.assertEqual(self.raw(ROOT, "get", "/app/k"), "v")
+
+
+class LeaseListing(ApiCase):
+    def test_a_user_must_be_able_to_read_the_keys_of_all_leases(self):
+        """The keys are checked in pages of 2048 leases or 64 KiB. The forbidden key is at each kind of boundary."""
+        for storage in STORAGES:
+            self.node, = self.start_cluster(1, *storage)
+            self.execute("curl", "-fsS", "--noproxy", "*", "-Z", "-K-", stdin="next\n".join(
+                f"url={self.node.url}/v3/lease/grant\nnoproxy=*\ndata={json.dumps(json.dumps({'ID': lease, 'TTL': 600}))}\n"
+                for lease in range(1, 2051)))
+            self.call("kv/txn", success=[{"request_put": {"key": b64(f"/app/{number:04000}"), "lease": 2049}}
+                                         for number in range(40)])
+            self.enable()
+            for command in ("user add alice:s3cret", "role add app", "user grant-role alice app",
+                            "role grant-permission app read /app/ --prefix"):
+                self.ctl("--user=root:root-secret", *command.split())
+            for lease in 1, 2047, 2048, 2049, 2050:
+                self.call("kv/put", "root:root-secret", key=b64("/secret"), lease=lease)
+                self.assertEqual(self.call("lease/leases", "alice:s3cret", 403)["message"],
+                                 "etcdserver: permission denied")
+            self.assertEqual(len(self.call("lease/leases", "root:root-secret")["leases"]), 2050)
+            self.call("kv/put", "root:root-secret", key=b64("/secret"))
+            self.assertEqual(len(self.call("lease/leases", "alice:s3cret")["leases"]), 2050)

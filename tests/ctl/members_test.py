@@ -117,6 +117,8 @@ class Members(Case):
         self.join_fails("no member of the cluster has the peer URL", "b", *join)
         self.ctl("-S", "a", "member", "add", "90", self.peer["c"], "--learner")
         added = self.add("b", "a", isLearner=True)["member"]["ID"]
+        updated = self.call("a", "cluster/member/update", ID=added, peerURLs=[self.peer["b"]])["members"]
+        self.assertEqual([member.get("isLearner") for member in updated if member["ID"] == added], [True])
         self.assertIn("too many learner", self.add("d", "a", isLearner=True)["message"])
         self.wait_for_names("a", ["a", "", ""])
 
@@ -135,6 +137,25 @@ class Members(Case):
                         f"--listen-peer-urls={self.peer['d']}")
         self.ctl("-S", "a", "member", "remove", added)
         self.assertEqual(node.status(), 0)
+
+    def test_errors_of_changes_that_would_lose_the_quorum(self):
+        def error(path, **request):
+            return self.call("a", "cluster/member/" + path, **request).get("message", "")
+
+        def start(name):
+            return self.start(name, self.listing("abc"), "--election-timeout=1000")
+
+        start("a"), start("b")
+        self.wait_for_names("a", ["a", "b", ""])
+        changes = [("remove", {"ID": self.header("b")["member_id"]}), ("add", {"peerURLs": [self.peer["d"]]})]
+        for path, request in changes:
+            self.assertIn("not enough started members", error(path, **request))
+        third = start("c")
+        self.wait_for_names("a", "abc")
+        self.kill(third)
+        until(lambda: all(self.json("-S", name, "status")[0]["health"]["members_unreachable"] == 1 for name in "ab"))
+        for path, request in changes:
+            self.assertEqual(error(path, **request), "etcdserver: unhealthy cluster")
 
     def test_restore_with_the_options_of_etcdutl(self):
         node = self.start("c", self.listing("c"))

@@ -68,7 +68,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_LEASE_KEEP_ALIVE, WRITE, "{'ID':1}", "\010\001", NULL},
     {ID_LEASE_TIME_TO_LIVE, USER, "{'ID':1}", "\010\001", NULL},
     {ID_LEASE_TIME_TO_LIVE, READ, "{'ID':1,'keys':true}", "\010\001\020\001", NULL},
-    {ID_LEASE_LEASES, USER, "{}", "", NULL},
+    {ID_LEASE_LEASES, READ, "{}", "", NULL},
     {ID_MEMBER_ADD, ROOT, "{}", "", "URLs are invalid"},
     {ID_MEMBER_REMOVE, ROOT, "{'ID':9}", "\010\011", "member not found"},
     {ID_MEMBER_UPDATE, ROOT, "{}", "", "URLs are invalid"},
@@ -254,7 +254,9 @@ static bool response_has(const char *text)
 /* Sends the request as JSON, or as gRPC if json_path is NULL, and checks the response. */
 static void check_rpc(struct identity *who, const struct rpc_case *row, const char *json_path)
 {
-    const bool is_permitted = (row->needs & ~who->rights) == 0;
+    /* AuthStatus needs no credentials, but rejects wrong ones in a header. */
+    const bool is_permitted = (row->needs & ~who->rights) == 0 ||
+                              (row->id == ID_AUTH_STATUS && who->header.line[0] == '\0');
     const char *error = is_permitted ? row->error : who->error;
     struct users_json body = users_json(json_path != NULL ? row->json : "");
     char path[128];

@@ -52,6 +52,26 @@ Test(etcd, both_apis_see_the_same_keys)
     node_finish(&node);
 }
 
+Test(etcd, a_watch_from_a_negative_revision_is_canceled)
+{
+    const char *body = "{\"create_request\":{\"key\":\"aw==\",\"start_revision\":-1}}";
+
+    node_start(&node, NULL);
+    (void)http_send(client,
+                    &(struct http_request){.method = "POST",
+                                           .path = "/v3/watch",
+                                           .body = body,
+                                           .body_bytes = strlen(body),
+                                           .is_stream = true},
+                    &response);
+    cr_assert_not_null(
+        strstr(response.body,
+               "\"watch_id\":\"-1\",\"created\":true,\"canceled\":true,\"cancel_reason\":"
+               "\"etcdserver: mvcc: required revision has been compacted\""),
+        "%s", response.body);
+    node_finish(&node);
+}
+
 /*
  * A key attached to a lease exists as long as the lease is renewed, and is deleted when the lease
  * ends. Lock sessions rely on this behavior.

@@ -256,11 +256,22 @@ export async function create(key, value, ttlSeconds) {
 
 /* ---- leases; an ID is a decimal string, because a Number cannot hold 64 bits ---- */
 
-/** Returns the IDs of all leases, in the order in which they expire. */
+/**
+ * Returns the IDs of all leases, in the order in which they expire. A user who may not list them
+ * gets the leases of the keys that the user may read.
+ */
 export async function listLeases(signal) {
-    const {leases = []} = await call('lease/leases', {}, {signal, deadlineMs: LIST_DEADLINE_MS});
+    try {
+        const {leases = []} = await call('lease/leases', {}, {signal, deadlineMs: LIST_DEADLINE_MS});
 
-    return leases.map(({ID}) => ID);
+        return leases.map(({ID}) => ID);
+    } catch (error) {
+        if (!error.isDenied) throw error;
+    }
+    const ids = new Set();
+
+    for await (const batch of searchLeases('', signal)) batch.forEach((id) => ids.add(id));
+    return [...ids];
 }
 
 /** Returns {granted, left, keys} with TTLs in seconds, or null if the lease does not exist. */

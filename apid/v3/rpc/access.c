@@ -11,7 +11,8 @@
 struct rule {
     enum ms_auth_need need;
     bool is_public;
-    bool is_linearizable; /* see struct auth_call */
+    bool is_login_optional; /* Credentials are checked only if the client sends any. */
+    bool is_linearizable;   /* see struct auth_call */
 };
 
 /*
@@ -50,7 +51,7 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_EVENTS] = {MS_NEED_ANY_USER},
     [V3_CALL_STATUS] = {MS_NEED_ANY_USER},
 
-    [V3_CALL_AUTH_STATUS] = {MS_NEED_ANY_USER, .is_linearizable = true},
+    [V3_CALL_AUTH_STATUS] = {MS_NEED_ANY_USER, .is_login_optional = true},
     [V3_CALL_USER_GET] = {MS_NEED_OWN_USER, .is_linearizable = true},
     [V3_CALL_ROLE_GET] = {MS_NEED_OWN_ROLE, .is_linearizable = true},
     [V3_CALL_USER_LIST] = {MS_NEED_ROOT, .is_linearizable = true},
@@ -139,6 +140,7 @@ void access_serve(struct rpc *rpc)
                                          strrchr(rpc->reply.call->grpc_path, '/') + 1);
     }
     if (rule->is_public || is_watch_cancellation(rpc) ||
+        (rule->is_login_optional && http_credentials(rpc->reply.exchange).len_bytes == 0) ||
         (!rule->is_linearizable &&
          auth_admit_now(rpc->v3->auth, rpc->reply.exchange, &request, &rpc->user))) {
         auth_name_user(rpc->v3->auth, rpc->user, rpc->origin);

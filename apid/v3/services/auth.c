@@ -240,13 +240,23 @@ void v3_auth_authenticate(struct rpc *rpc)
 
 /* ---- queries ---- */
 
-void v3_auth_status(struct rpc *rpc)
+static void respond_with_status(struct rpc *rpc, const struct store_result *result)
 {
     const struct ms_auth *state = store_auth(rpc->v3->store);
 
+    (void)result;
+    if (state == NULL) {
+        rpc_reject(rpc, V3_ERROR_STOPPED);
+        return;
+    }
     rpc_respond(rpc, &(struct v3_auth_status_response){.header = current_header(rpc),
                                                        .enabled = state->is_enabled,
                                                        .auth_revision = state->revision});
+}
+
+void v3_auth_status(struct rpc *rpc)
+{
+    rpc_read_barrier(rpc, respond_with_status);
 }
 
 /*

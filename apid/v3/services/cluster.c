@@ -115,7 +115,31 @@ static bool has_bad_urls(const struct rpc *rpc)
                                                    change->id != 0 && change->id <= MS_NODE_ID_MAX);
 }
 
-static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
+/*
+ * Returns true if the voters that have ever started would be no quorum after the requested addition
+ * or removal. etcd distinguishes this case from that of voters that are down.
+ */
+static bool lacks_started_voters(struct rpc *rpc)
+{
+    const bool is_removal = rpc->change.operation == MS_MEMBER_REMOVE;
+    size_t voters = rpc->change.operation == MS_MEMBER_ADD_VOTER ? 1 : 0;
+    size_t started = 0;
+    struct v3_member *members;
+    size_t count;
+
+    if (!read_members(rpc, &members, &count)) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (!members[i].is_learner && !(is_removal && members[i].id == rpc->change.id)) {
+            voters++;
+            started += members[i].name.len_bytes > 0 ? 1 : 0;
+        }
+    }
+    return started <= voters / 2;
+}
+
+static enum v3_error error_of(struct rpc *rpc, uint32_t code)
 {
     const bool is_promote = rpc->reply.call->id == V3_CALL_MEMBER_PROMOTE;
 
@@ -133,8 +157,7 @@ static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
         if (is_promote) {
             return V3_ERROR_LEARNER_NOT_READY;
         }
-        return rpc->reply.call->id == V3_CALL_MEMBER_REMOVE ? V3_ERROR_FEW_MEMBERS
-                                                            : V3_ERROR_MEMBERS_UNHEALTHY;
+        return lacks_started_voters(rpc) ? V3_ERROR_FEW_MEMBERS : V3_ERROR_MEMBERS_UNHEALTHY;
     case MS_MEMBER_NO_LEADER:
         return V3_ERROR_NO_LEADER;
     case MS_MEMBER_BUSY:

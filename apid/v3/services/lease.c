@@ -204,11 +204,47 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
     }
 }
 
-void v3_lease_leases(struct rpc *rpc)
+static void list_leases(struct rpc *rpc)
 {
-    if (rpc_alloc_state(rpc, sizeof(struct v3_list)) == NULL) {
+    if (rpc_alloc_state(rpc, sizeof(struct v3_list)) != NULL) {
+        rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_LIST};
+        rpc_read_leases(rpc, on_leases);
+    }
+}
+
+/* Continues after a page of keys, all of which the store has found the user may read. */
+static void on_keys_permitted(struct rpc *rpc, const struct store_result *result)
+{
+    const struct ms_lease_info *info = result->leases;
+
+    if (info->more == 0) {
+        list_leases(rpc);
         return;
     }
-    rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_LIST};
-    rpc_read_leases(rpc, on_leases);
+    rpc->lease_read.lease = info->lease;
+    rpc->lease_read.from_revision = info->next_revision;
+    rpc->lease_read.from_sub = info->next_sub;
+    rpc_read_leases(rpc, on_keys_permitted);
+}
+
+/* As in etcd, the user must be permitted to read the keys of all leases. */
+static void check_keys(struct rpc *rpc, const struct store_result *result)
+{
+    static const uint8_t zero;
+    const struct ms_key_range all = {.key = &zero, .key_bytes = 1, .end = &zero, .end_bytes = 1};
+    struct store_result denial;
+
+    (void)result;
+    if (store_authorize_range(rpc->v3->store, rpc->user, &all, &denial)) {
+        list_leases(rpc);
+    } else {
+        rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_ALL_KEYS};
+        rpc_read_leases(rpc, on_keys_permitted);
+    }
+}
+
+void v3_lease_leases(struct rpc *rpc)
+{
+    /* Catch up first, because the permissions may have changed. */
+    rpc_read_barrier(rpc, check_keys);
 }

@@ -231,19 +231,13 @@ static const char *reason_of(int rc)
     switch (rc) {
     case MS_EEXIST:
         return "mvcc: duplicate watch ID provided on the WatchStream";
+    case MS_ECOMPACTED:
+        return v3_error_text(V3_ERROR_COMPACTED);
     case MS_EINVAL:
         return "mvcc: watcher range is empty";
     default:
         return v3_error_text(V3_ERROR_BUSY);
     }
-}
-
-static uint64_t first_revision(const struct v3_watch_create_request *request, uint64_t current)
-{
-    if (request->start_revision == 0) {
-        return current + 1;
-    }
-    return request->start_revision < 0 ? 1 : (uint64_t)request->start_revision;
 }
 
 static void create_watch(struct watcher *watcher, const struct v3_watch_create_request *request)
@@ -262,12 +256,14 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
                   .key_bytes = key.len_bytes,
                   .end = request->range_end.data,
                   .end_bytes = request->range_end.len_bytes},
-        .from = first_revision(request, current),
+        .from = request->start_revision > 0 ? (uint64_t)request->start_revision : current + 1,
         .id = request->watch_id,
         .flags = flags_of(request) | (accepts_large_messages(rpc) ? WATCH_BATCH : 0u),
     };
     struct v3_watch_response response = {.header = rpc_header(rpc, current), .created = true};
-    int rc = watch_add(&watcher->stream, &watch, &response.watch_id);
+    const int rc = request->start_revision < 0
+                       ? MS_ECOMPACTED
+                       : watch_add(&watcher->stream, &watch, &response.watch_id);
 
     if (rc != MS_OK) {
         response.watch_id = WATCH_ALL;
