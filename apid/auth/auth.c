@@ -258,7 +258,10 @@ static void sync_state(struct auth_call *call, void (*resume)(struct auth_call *
 
     call->resume = resume;
     call->barrier = (struct store_read_request){
-        .call = {.done = on_synced, .ctx = call, .deadline = call->deadline},
+        .call = {.done = on_synced,
+                 .ctx = call,
+                 .deadline = call->deadline,
+                 .waits_for_leader = call->waits_for_leader && call->is_linearizable},
         .serializable = is_in_outage && !call->is_linearizable};
     call->pending = &call->barrier.call;
     store_read(call->auth->options.store, &call->barrier);
@@ -330,6 +333,19 @@ static bool is_state_too_old(const struct auth_call *call, const struct ms_auth 
             !call->auth->has_caught_up);
 }
 
+static void admit(struct auth_call *call);
+
+/* Handles a call that needs a newer auth state, which is unavailable because of `status`. */
+static void wait_or_fail(struct auth_call *call, enum store_status status)
+{
+    if (status == STORE_NO_LEADER && call->waits_for_leader && !call->is_linearizable) {
+        call->is_linearizable = true;
+        sync_state(call, admit);
+    } else {
+        fail_with_status(call, status);
+    }
+}
+
 static void admit(struct auth_call *call)
 {
     struct store *store = call->auth->options.store;
@@ -351,11 +367,11 @@ static void admit(struct auth_call *call)
     if (!call->has_synced && (!is_permitted || identity.suggests_newer_state)) {
         sync_state(call, admit);
     } else if (is_state_too_old(call, state, &identity)) {
-        fail_with_status(call, STORE_NO_LEADER);
+        wait_or_fail(call, STORE_NO_LEADER);
     } else if (is_permitted) {
         succeed(call, "");
     } else if (identity.code != MS_RESULT_NO_CREDENTIALS && call->sync_status != STORE_OK) {
-        fail_with_status(call, call->sync_status); /* A newer state might permit the request. */
+        wait_or_fail(call, call->sync_status); /* A newer state might permit the request. */
     } else if (identity.code != MS_RESULT_OK) {
         reject(call, identity.code);
     } else {
@@ -394,12 +410,14 @@ static void add_key(struct auth_call *call, struct ms_auth_bytes public_key)
     ms_auth_change_encode(
         &(struct ms_auth_change){.action = MS_AUTH_ADD_TOKEN_KEY, .name = public_key},
         call->change);
-    call->proposal = (struct store_proposal){
-        .call = {.done = on_key_added, .ctx = call, .deadline = call->deadline},
-        .command = {.kind = MS_COMMAND_AUTH,
-                    .user = MS_USER_SYSTEM,
-                    .body = call->change,
-                    .body_bytes = sizeof(call->change)}};
+    call->proposal = (struct store_proposal){.call = {.done = on_key_added,
+                                                      .ctx = call,
+                                                      .deadline = call->deadline,
+                                                      .waits_for_leader = call->waits_for_leader},
+                                             .command = {.kind = MS_COMMAND_AUTH,
+                                                         .user = MS_USER_SYSTEM,
+                                                         .body = call->change,
+                                                         .body_bytes = sizeof(call->change)}};
     call->pending = &call->proposal.call;
     store_propose(call->auth->options.store, &call->proposal);
 }

@@ -55,6 +55,7 @@ struct auth_call {
      * then fails if the cluster has no quorum.
      */
     bool is_linearizable;
+    bool waits_for_leader; /* see struct store_call; applies only to the steps that need a leader */
     /* The user's ID, as for *user in auth_admit_now(). It is set even if permission is denied. */
     uint32_t user;
     bool is_recorded; /* true if the call was already counted as a failed login */

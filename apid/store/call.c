@@ -37,6 +37,7 @@ void call_unlink(struct store_call *call)
 {
     struct store *store = call->store;
 
+    call_unpark(call);
     call->kind->detach(call);
     ms_heap_remove(&store->deadlines, &call->timer);
     store->calls_bytes -= call->bytes;
@@ -103,18 +104,51 @@ enum store_status status_of_reject_reason(uint32_t reason)
     }
 }
 
+bool call_park(struct store_call *call)
+{
+    struct store *store = call->store;
+
+    /* Leave half of the capacity to the calls that work without a leader. */
+    if (!call->waits_for_leader || store->is_draining ||
+        store->deadlines.count > STORE_CALLS_MAX / 2 ||
+        store->calls_bytes - call->bytes > store->options.calls_bytes_max / 2) {
+        return false;
+    }
+    call_unpark(call);
+    ms_queue_append(&store->parked, &call->parked);
+    return true;
+}
+
+void call_unpark(struct store_call *call)
+{
+    if (ms_queue_is_linked(&call->parked)) {
+        ms_queue_remove(&call->parked);
+    }
+}
+
+void call_retry_parked(struct store *store)
+{
+    struct store_call *call;
+
+    while ((call = MS_QUEUE_FIRST(&store->parked, struct store_call, parked)) != NULL) {
+        call_unpark(call);
+        call->kind->retry(call);
+    }
+}
+
 void call_expire_due(struct store *store, struct ms_instant now)
 {
     struct ms_heap_node *first;
 
     while ((first = ms_heap_first(&store->deadlines)) != NULL && first->key <= now.ns) {
         struct store_call *call = MS_CONTAINER_OF(first, struct store_call, timer);
+        const bool is_parked = ms_queue_is_linked(&call->parked);
 
-        if (call->kind->extend == NULL || !call->kind->extend(call, now)) {
+        if (is_parked || call->kind->extend == NULL || !call->kind->extend(call, now)) {
             if (call->trace != NULL) {
                 call->trace->has_timed_out = true;
             }
-            call_fail(call, call->kind->timeout_status);
+            call_fail(call, is_parked ? STORE_NO_LEADER : call->kind->timeout_status);
         }
     }
 }

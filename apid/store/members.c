@@ -7,12 +7,23 @@
 
 static void detach(struct store_call *call)
 {
-    ms_queue_remove(&((struct store_member_change *)call)->node);
+    struct store_member_change *change = (struct store_member_change *)call;
+
+    if (ms_queue_is_linked(&change->node)) {
+        ms_queue_remove(&change->node);
+    }
     call->store->changes_count--;
 }
 
-static const struct store_call_kind changes_kind = {
-    .timeout_status = STORE_TIMEOUT, .detach = detach, .audit = audit_records_member_change};
+static void retry(struct store_call *call)
+{
+    ms_queue_append(&call->store->changes_unsent, &((struct store_member_change *)call)->node);
+}
+
+static const struct store_call_kind changes_kind = {.timeout_status = STORE_TIMEOUT,
+                                                    .detach = detach,
+                                                    .retry = retry,
+                                                    .audit = audit_records_member_change};
 
 void store_change_member(struct store *store, struct store_member_change *change)
 {
@@ -83,7 +94,12 @@ void members_on_response(struct store *store, const struct ms_member_response *r
 {
     struct store_member_change *change = find_sent(store, response->request);
 
-    if (change != NULL) { /* `change` is NULL if the membership change was canceled or timed out */
+    if (change == NULL) {
+        return; /* The membership change was canceled or has timed out. */
+    }
+    if (response->code == MS_MEMBER_NO_LEADER && call_park(&change->call)) {
+        ms_queue_remove(&change->node);
+    } else {
         change->id = response->id;
         call_finish(&change->call, &(struct store_result){.status = STORE_OK,
                                                           .code = response->code,

@@ -79,6 +79,8 @@ struct store {
     struct ms_heap deadlines; /* all pending store calls, earliest deadline first */
     size_t calls_bytes;       /* memory held by pending store calls */
     uint64_t calls_started;
+    struct ms_queue parked; /* calls that wait for a leader; see call_park() */
+    bool is_draining;
 
     struct inflight proposals;
     size_t proposal_count;         /* number of entries in `proposals` */
@@ -118,7 +120,7 @@ struct store {
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
-    size_t changes_count; /* number of membership changes in changes_unsent and changes_sent */
+    size_t changes_count; /* number of pending membership changes */
     uint64_t last_change;
 
     struct ms_queue backups_unsent; /* backups whose next chunk has not been requested yet */
@@ -167,6 +169,8 @@ struct store_call_kind {
      * others.
      */
     bool (*outlasts_halt)(const struct store_call *call);
+    /* Queues a parked call for sending again. Required for the kinds that use call_park(). */
+    void (*retry)(struct store_call *call);
     /* Optional. Runs before `detach` if the caller cancels the call. */
     void (*cancel)(struct store_call *call);
     /*
@@ -203,6 +207,18 @@ void call_finish(struct store_call *call, const struct store_result *result);
 
 /* Removes a store call from all queues and completes it with an error status. */
 void call_fail(struct store_call *call, enum store_status status);
+
+/*
+ * Handles a call that raftd has rejected for lack of a leader, and that has certainly had no
+ * effect. Returns true if the call now waits for call_retry_parked(), or false if it must fail.
+ */
+bool call_park(struct store_call *call);
+
+/* Ends the wait of a parked call. Does nothing for any other call. */
+void call_unpark(struct store_call *call);
+
+/* Queues all parked calls for sending again, in the order in which they were parked. */
+void call_retry_parked(struct store *store);
 
 /* Fails the store calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);

@@ -5,7 +5,8 @@
  * the same id, and the state machine discards duplicates. A proposal is resent when:
  *
  *   - raftd or storaged restarts,
- *   - raftd sends PROPOSALS_LOST, or
+ *   - raftd sends PROPOSALS_LOST,
+ *   - it has been waiting for a leader, and there is one now, or
  *   - this member is a follower and has had no result for an election timeout.
  */
 #include "apid/store/private.h"
@@ -42,9 +43,15 @@ static bool outlasts_halt(const struct store_call *call)
     return ((const struct store_proposal *)call)->on_overdue != NULL;
 }
 
+static void retry(struct store_call *call)
+{
+    inflight_resend(&call->store->proposals, &((struct store_proposal *)call)->inflight);
+}
+
 static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT,
                                                       .detach = detach,
                                                       .extend = extend,
+                                                      .retry = retry,
                                                       .outlasts_halt = outlasts_halt,
                                                       .counts_failures = true,
                                                       .audit = audit_records_proposal};
@@ -195,6 +202,7 @@ void proposals_send(struct store *store)
         if (rc == MS_OK) {
             const struct ms_instant now = ms_clock_now();
 
+            call_unpark(&proposal->call); /* This copy might be applied. */
             inflight_mark_sent(&store->proposals, &proposal->inflight, now);
             store_trace_enter(proposal->call.trace, STORE_STAGE_REPLICATION, now);
         } else if (rc == MS_ERANGE) {
@@ -338,7 +346,9 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
      * Otherwise a copy might be in the Raft log, so keep waiting for the result or the deadline.
      */
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
-        call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
+        if (rejected->reason != MS_REJECTED_NO_LEADER || !call_park(&proposal->call)) {
+            call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
+        }
     } else if (rejected->reason == MS_REJECTED_REMOVED) {
         /* this node was removed from the cluster, so it will never receive the proposal's result */
         call_fail(&proposal->call, STORE_REMOVED_IN_FLIGHT);

@@ -195,8 +195,17 @@ static void cancel(struct store_call *call)
     remote_cancel(call->store, (struct store_read_request *)call);
 }
 
-static const struct store_call_kind reads_kind = {
-    .timeout_status = STORE_READ_TIMEOUT, .detach = detach, .extend = extend, .cancel = cancel};
+static void retry(struct store_call *call)
+{
+    barrier_add(&call->store->barrier, &((struct store_read_request *)call)->gate,
+                BARRIER_FOR_INDEX, 0);
+}
+
+static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_TIMEOUT,
+                                                  .detach = detach,
+                                                  .extend = extend,
+                                                  .retry = retry,
+                                                  .cancel = cancel};
 
 static bool may_be_stale(struct store *store, const struct store_read_request *req)
 {
@@ -375,10 +384,14 @@ static void port_on_index(void *ctx, struct barrier_read *gate)
 
 static void port_reject(void *ctx, struct barrier_read *gate, uint32_t reason)
 {
+    struct store_call *call = &request_of(gate)->call;
+
     (void)ctx;
-    call_fail(&request_of(gate)->call, reason == MS_REJECTED_NO_SPACE
-                                           ? STORE_LAGGING_NO_SPACE
-                                           : status_of_reject_reason(reason));
+    if (reason == MS_REJECTED_NO_SPACE) {
+        call_fail(call, STORE_LAGGING_NO_SPACE);
+    } else if (reason != MS_REJECTED_NO_LEADER || !call_park(call)) {
+        call_fail(call, status_of_reject_reason(reason));
+    }
 }
 
 void reads_init(struct store *store)

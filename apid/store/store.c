@@ -90,6 +90,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     ms_metrics_set_outage(options->metrics, MS_OUTAGE_NONE);
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
+    ms_queue_init(&store->parked);
     ms_queue_init(&store->changes_unsent);
     ms_queue_init(&store->changes_sent);
     ms_queue_init(&store->backups_unsent);
@@ -107,6 +108,12 @@ int store_create(const struct store_options *options, struct store **out, struct
     }
     *out = store;
     return MS_OK;
+}
+
+void store_drain(struct store *store)
+{
+    store->is_draining = true;
+    call_retry_parked(store);
 }
 
 void store_audit_pending(struct store *store)
@@ -256,6 +263,9 @@ void store_check_outage(struct store *store, struct ms_instant now)
         store_get_health(store, now, &health);
         if (health.has_raft) {
             store->detected = outage_detect(&store->detector, &health, now);
+        }
+        if (health.has_raft && health.raft.leader != 0) {
+            call_retry_parked(store);
         }
         record_catch_up(store, &health);
         ms_metrics_set(store->options.metrics, MS_METRIC_STALENESS,

@@ -117,7 +117,13 @@ struct store_call {
     /* If not NULL, the store records the call in the audit log if it is a change or is denied. */
     const struct audit_origin *origin;
     struct store_trace *trace; /* the trace of the request that makes the call, or NULL */
+    /*
+     * If false, a call that needs a leader fails with STORE_NO_LEADER once there has been none for
+     * an election timeout. If true, it fails with that status only at its deadline.
+     */
+    bool waits_for_leader;
     /* The remaining fields are private to the store. */
+    struct ms_queue_node parked; /* linked while the call waits for a leader */
     /* the store that is executing this call; NULL unless the call is pending */
     struct store *store;
     const struct store_call_kind *kind;
@@ -300,8 +306,8 @@ void store_audit_denial(const struct audit_origin *origin, const struct ms_op *o
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * A request to change the membership. It is never resent, even if raftd dies. The leader might
- * already have received the request, and a duplicate could undo a later membership change.
+ * A request to change the membership. It is not resent if raftd dies. The leader might already have
+ * received the request, and a duplicate could undo a later membership change.
  */
 struct store_member_change {
     struct store_call call;
@@ -406,6 +412,9 @@ struct store_options {
 /* Creates the store. The status and metrics pages must outlive it. Returns MS_ENOMEM on failure. */
 int store_create(const struct store_options *options, struct store **out, struct ms_err *err);
 
+/* Makes all calls stop waiting for a leader, so that they do not delay a shutdown. */
+void store_drain(struct store *store);
+
 /* Records the pending changes in the audit log, with an unknown outcome. Call it before exiting. */
 void store_audit_pending(struct store *store);
 
@@ -492,7 +501,8 @@ bool store_is_joining(struct store *store);
 
 /*
  * Checks whether this member can serve current data, and updates the result of store_outage(). A
- * change is logged and published in the metrics. The function returns quickly if no check is due.
+ * change is logged and published in the metrics. If there is a leader, the calls that wait for one
+ * continue. The function returns quickly if no check is due.
  */
 void store_check_outage(struct store *store, struct ms_instant now);
 

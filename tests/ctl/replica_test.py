@@ -112,7 +112,7 @@ class Replicas(ApiCase):
         self.assertEqual(self.probe(self.node, "/readyz"), "no leader")
         self.assertEqual(self.probe(self.node, "/readyz/serializable_read"), "ok")
         self.send("GET", "/old", status=503)
-        self.assertIn("no leader", self.call("kv/put", key=b64("/key"), status=503)["message"])
+        self.assertIn("no leader", self.send("POST", "/v3/kv/put", '{"key":"aw=="}', status=503, hasleader="true").decode())
 
         # After a restart, the replica cannot catch up, and responds as a learner of etcd does.
         self.assertEqual(self.node.stop(), 0)

@@ -10,11 +10,11 @@ from fixture import TIMEOUT_S, Case, suspend, until
 
 
 class Sessions(Case):
-    def begin(self, node, path, request=None):
+    def begin(self, node, path, request=None, **headers):
         """Sends a request without reading the response. Without `request`, the method is GET."""
         connection = http.client.HTTPConnection(node.url, timeout=TIMEOUT_S)
         self.addCleanup(connection.close)
-        connection.request("POST" if request is not None else "GET", path, request and json.dumps(request))
+        connection.request("POST" if request is not None else "GET", path, request and json.dumps(request), headers)
         return connection
 
     def attempt(self, node, method, **request):
@@ -66,12 +66,12 @@ class Sessions(Case):
 
         until(transfer_and_check)
 
-    def test_a_waiter_on_a_member_without_a_leader_is_rejected_and_withdrawn(self):
+    def test_a_waiter_that_requires_a_leader_is_rejected_and_withdrawn(self):
         nodes = self.start_cluster(3, "--liveness-deadline=10m")
         name = base64.b64encode(b"name").decode()
         holder, waiter = (self.call(nodes[0], "lease/grant", TTL=600)["ID"] for _ in range(2))
         key = self.call(nodes[0], "lock/lock", name=name, lease=holder)["key"]
-        waiting = self.begin(nodes[0], "/v3/lock/lock", {"name": name, "lease": waiter})
+        waiting = self.begin(nodes[0], "/v3/lock/lock", {"name": name, "lease": waiter}, hasleader="true")
         has_ended = lambda: select.select([waiting.sock], [], [], 0)[0]
         until(lambda: has_ended() or self.ctl("list", "--count", "-oraw").strip() == "2")
         suspended = [self.suspend(node, "raftd") for node in nodes[1:]]
@@ -81,6 +81,20 @@ class Sessions(Case):
             os.kill(pid, signal.SIGCONT)
         self.call(nodes[1], "lock/unlock", key=key)
         until(lambda: self.ctl("list") == "")
+
+    def test_a_waiter_keeps_its_place_while_there_is_no_leader(self):
+        nodes = self.start_cluster(3, "--liveness-deadline=10m", "--request-timeout=30s")
+        name = base64.b64encode(b"name").decode()
+        holder, waiter = (self.call(nodes[0], "lease/grant", TTL=600)["ID"] for _ in range(2))
+        key = self.call(nodes[0], "lock/lock", name=name, lease=holder)["key"]
+        waiting = self.begin(nodes[0], "/v3/lock/lock", {"name": name, "lease": waiter})
+        until(lambda: self.ctl("list", "--count", "-oraw").strip() == "2")
+        suspended = [self.suspend(node, "raftd") for node in nodes[1:]]
+        until(lambda: self.json("-S", nodes[0].socket, "status")[0]["node"].get("outage") == "no_leader")
+        for pid in suspended:
+            os.kill(pid, signal.SIGCONT)
+        self.call(nodes[1], "lock/unlock", key=key)
+        self.assertIn("key", json.load(waiting.getresponse()))
 
     def test_a_watch_ends_on_a_member_that_does_not_apply(self):
         nodes = self.start_cluster(3, "--liveness-deadline=10m", "--request-timeout=1s")

@@ -88,7 +88,11 @@ async function send(path, options, toError = (text) => new ServerError(text)) {
 
 const post = (path, messages, token, signal, scheme = 'Bearer') => send(`/v3/${path}`, {
     method: 'POST',
-    headers: {'Content-Type': 'application/json', ...token && {Authorization: `${scheme} ${token}`}},
+    headers: {
+        'Content-Type': 'application/json',
+        'hasleader': 'if-needed', /* Report a missing leader at once, instead of waiting for one. */
+        ...token && {Authorization: `${scheme} ${token}`},
+    },
     body: messages.map((message) => JSON.stringify(message)).join('\n'),
     signal,
 }, (text) => errorOf(text, path, token));

@@ -92,9 +92,13 @@ static void serve(struct rpc *rpc)
 
     if (raft->is_learner != 0 && !new_learner_serves(rpc) && !store_has_caught_up(rpc->v3->store)) {
         rpc_reject(rpc, V3_ERROR_LEARNER);
-    } else if (raft->leader == 0 && rpc_requires_leader(rpc)) {
+    } else if (raft->leader == 0 && rpc->requires_leader) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else {
+        if (raft->leader == 0) {
+            /* Do not propose a waiting write long after its client has given up. */
+            http_detect_disconnect(rpc->reply.exchange);
+        }
         rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
         access_serve(rpc);
     }
@@ -421,6 +425,19 @@ void rpc_stream_response(struct rpc *rpc)
     http_stream_response(rpc->reply.exchange, &events);
 }
 
+/* Reads the metadata `hasleader`. The value "if-needed" is an extension of etcd's API. */
+static void read_leader_option(struct rpc *rpc)
+{
+    struct request_text value = http_header(rpc->reply.exchange, "hasleader");
+
+    if (value.data == NULL) {
+        /* etcd's JSON gateway uses this header name. */
+        value = http_header(rpc->reply.exchange, "grpc-metadata-hasleader");
+    }
+    rpc->requires_leader = request_text_equals(value, "true");
+    rpc->waits_for_leader = !rpc->requires_leader && !request_text_equals(value, "if-needed");
+}
+
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
                     const struct request_input *input)
 {
@@ -437,6 +454,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     rpc->reply = *reply;
     rpc->reply.metrics = v3->metrics;
     ms_metrics_rpc_started(v3->metrics, reply->call->id);
+    read_leader_option(rpc);
     rpc->has_client_deadline = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->has_client_deadline ? input->timeout_ms : v3->timeout_ms;
     if (input->timeout_ms > v3->timeout_ms) {
@@ -444,7 +462,6 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     }
     if (rpc_is_long_lived(reply->call)) {
         rpc->opened = ms_clock_now();
-        rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
         if (!http_admit_long_lived(exchange, reply->call->id == V3_CALL_LEASE_KEEP_ALIVE
                                                  ? HTTP_SHARE_RENEWAL

@@ -171,9 +171,24 @@ static bool is_client_timeout(const struct rpc *rpc)
            (rpc->scan_deadline.ns != 0 && rpc->scan_deadline.ns <= ms_clock_now().ns);
 }
 
+/* Returns etcd's error for a call that has waited for a leader until its deadline. */
+static enum v3_error leader_timeout_error(const struct rpc *rpc)
+{
+    const enum v3_call_id id = rpc->reply.call->id;
+
+    if (rpc->has_client_deadline) {
+        return V3_ERROR_DEADLINE;
+    }
+    return id == V3_CALL_LEASE_KEEP_ALIVE || id == V3_CALL_LEASE_TIME_TO_LIVE ? V3_ERROR_NO_LEADER
+                                                                              : V3_ERROR_TIMED_OUT;
+}
+
 void rpc_reject(struct rpc *rpc, enum v3_error error)
 {
-    if (error == V3_ERROR_TIMED_OUT && is_client_timeout(rpc)) {
+    if (error == V3_ERROR_NO_LEADER && rpc->waits_for_leader &&
+        ms_clock_elapsed_ms(rpc->started, ms_clock_now()) >= rpc->timeout_ms) {
+        error = leader_timeout_error(rpc);
+    } else if (error == V3_ERROR_TIMED_OUT && is_client_timeout(rpc)) {
         error = V3_ERROR_DEADLINE;
     } else if (error == V3_ERROR_PERMISSION_DENIED) {
         ms_metrics_add(rpc->v3->metrics, MS_METRIC_AUTH_DENIALS, 1);
@@ -236,6 +251,7 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
                                .ctx = rpc,
                                .origin = rpc->origin,
                                .trace = &rpc->trace,
+                               .waits_for_leader = rpc->waits_for_leader,
                                .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
 }
 
@@ -366,31 +382,13 @@ struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next)
     call->done = on_store;
     call->ctx = rpc;
     call->deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms);
+    call->waits_for_leader = rpc->waits_for_leader;
     call->exchange = rpc->reply.exchange;
     call->origin = rpc->origin;
     call->user = rpc->user;
     rpc->auth_call = call;
     rpc->next = next;
     return call;
-}
-
-/* ---- client metadata ---- */
-
-bool rpc_has_require_leader_header(struct http_exchange *exchange)
-{
-    struct request_text value = http_header(exchange, "hasleader");
-
-    if (value.data == NULL) {
-        /* etcd's JSON gateway uses this header name. */
-        value = http_header(exchange, "grpc-metadata-hasleader");
-    }
-    return request_text_equals(value, "true");
-}
-
-bool rpc_requires_leader(const struct rpc *rpc)
-{
-    return rpc_is_long_lived(rpc->reply.call) ? rpc->requires_leader
-                                              : rpc_has_require_leader_header(rpc->reply.exchange);
 }
 
 /* ---- responses ---- */

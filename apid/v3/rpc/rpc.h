@@ -76,6 +76,9 @@ struct rpc {
     struct ms_instant opened;
     struct store_trace trace; /* Used only by calls that are not long-lived. */
     uint64_t timeout_ms;
+    /* The client sent `hasleader: true`, so the call fails whenever the member has no leader. */
+    bool requires_leader;
+    bool waits_for_leader; /* See struct store_call. */
     /*
      * Extended deadline for range scans, or 0 for none. It is set to the client's deadline if the
      * client is willing to wait longer than the node's request timeout.
@@ -107,11 +110,6 @@ struct rpc {
     bool is_busy;       /* A request is in progress. */
     /* True if the client's timeout is shorter than the node's request timeout. */
     bool has_client_deadline;
-    /*
-     * True if a long-lived call was started with the metadata `hasleader: true`; see
-     * rpc_requires_leader().
-     */
-    bool requires_leader;
     struct ms_instant deadline; /* Client deadline of a long-lived call, or 0 for none. */
     rpc_next *next;
     struct store_call *pending_call; /* The store call in progress, or NULL. */
@@ -206,13 +204,6 @@ void rpc_send(struct rpc *rpc, const void *response);
  */
 void rpc_send_with_fields(struct rpc *rpc, const void *response, struct v3_span fields);
 
-/*
- * Returns true if the client sent the metadata `hasleader: true`. Such a client wants its call to
- * fail when the member has no leader, for example during a partition. requests.c and streams.c send
- * that error, so services do not have to.
- */
-bool rpc_requires_leader(const struct rpc *rpc);
-
 /* ---- response headers ---- */
 
 /*
@@ -246,9 +237,6 @@ struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 
 /* Returns true if calls of this method may stay open indefinitely: streams, Lock and Campaign. */
 bool rpc_is_long_lived(const struct v3_call *call);
-
-/* Returns true if the request has the metadata `hasleader: true`. */
-bool rpc_has_require_leader_header(struct http_exchange *exchange);
 
 /* Calls the service's on_request_end callback, and frees the memory of the current request. */
 void rpc_release_request(struct rpc *rpc);

@@ -20,16 +20,12 @@
  */
 static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
 {
-    if (outage == MS_OUTAGE_NO_LEADER && rpc_requires_leader(rpc)) {
-        return true;
+    if (outage == MS_OUTAGE_NO_LEADER) {
+        /* As in etcd, the other calls stay open, for example during a partition. */
+        return rpc->requires_leader;
     }
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
-        /*
-         * End a watch only if the outage affects this member alone. As in etcd, a watch stays open
-         * while there is no leader, for example during a partition.
-         */
-        return ms_outage_is_local(outage);
     case V3_CALL_LEASE_KEEP_ALIVE:
     case V3_CALL_LOCK:
     case V3_CALL_CAMPAIGN:

@@ -163,6 +163,7 @@ void v3_lease_keep_alive(struct rpc *rpc)
         (struct store_call){.done = on_renewed,
                             .ctx = renewal,
                             .origin = rpc->origin,
+                            .waits_for_leader = rpc->waits_for_leader,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
     renewal->proposal.command = (struct ms_command){
         .kind = MS_COMMAND_LEASE_RENEW, .user = rpc->user, .lease.lease = (uint64_t)request->id};

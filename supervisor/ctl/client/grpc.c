@@ -436,9 +436,8 @@ static int submit(struct grpc_call *call, const struct grpc_request *request, st
     headers[count++] = header("content-type", "application/grpc");
     headers[count++] = header("te", "trailers");
     headers[count++] = header("user-agent", "metastorectl/" MS_VERSION);
-    if (request->needs_leader) {
-        headers[count++] = header("hasleader", "true");
-    }
+    /* Never wait for a leader on one endpoint, because another endpoint may have one. */
+    headers[count++] = header("hasleader", request->needs_leader ? "true" : "if-needed");
     if (request->token != NULL) {
         headers[count++] = header("token", request->token);
     }

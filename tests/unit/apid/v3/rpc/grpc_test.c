@@ -111,6 +111,35 @@ Test(grpc, call_without_hasleader_waits_for_a_leader)
     EXPECT("(\0\0\0\0\6\n\4\x10\1\x18\7)");
 }
 
+Test(grpc, waiting_write_keeps_its_operation_id)
+{
+    struct ms_command command;
+    struct ms_op_id id;
+
+    START("\0\0\0\0\6\n\1a\x12\1b");
+    fixture_status(1, 1);
+    call("/etcdserverpb.KV/Put");
+    id = expect_command(&command);
+    for (int i = 0; i < 2; i++) {
+        fixture_reject(id, MS_REJECTED_NO_LEADER);
+        cr_assert_eq(expect_command(&command).seq, id.seq);
+    }
+    fixture_apply(id, MS_RESULT_OK, 7);
+    EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, write_does_not_wait_if_half_of_the_memory_for_calls_is_used)
+{
+    struct ms_command command;
+
+    START("\0\0\0\0\6\n\1a\x12\1b");
+    fixture_status(0, 1);
+    fixture.apid.store->calls_bytes = fixture.apid.store->options.calls_bytes_max / 2 + 1;
+    call("/etcdserverpb.KV/Put");
+    fixture_reject(expect_command(&command), MS_REJECTED_NO_LEADER);
+    http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
+}
+
 /*
  * A put that only sets a value is proposed as MS_COMMAND_PUT, which has a smaller encoding than a
  * general operation.
@@ -495,13 +524,13 @@ Test(grpc, a_new_watch_is_rejected_on_a_lagging_member)
     http2_expect(&client, DISK_FULL_END);
 }
 
-Test(grpc, an_election_cannot_be_observed_without_a_leader)
+Test(grpc, an_election_cannot_be_observed_on_a_lagging_member)
 {
     START("\0\0\0\0\3\n\1a");
-    lose_leader(60000);
-    await_outage(MS_OUTAGE_NO_LEADER);
+    fill_disk();
+    await_outage(MS_OUTAGE_NO_SPACE);
     call("/v3electionpb.Election/Observe");
-    http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
+    http2_expect(&client, DISK_FULL_END);
 }
 
 Test(grpc, health_watch_reports_an_outage)
