@@ -134,6 +134,7 @@ Test(config, defaults_match_the_manual)
     cr_assert_eq(config.restart_intensity, 10);
     cr_assert_eq(config.restart_period_ms, 60000);
     cr_assert_eq(config.liveness_deadline_ms, 2000);
+    cr_assert_eq(config.idle_timeout_ms, 300000);
     cr_assert_not_null(getcwd(cwd, sizeof(cwd)));
     (void)snprintf(want, sizeof(want), "%s/data/1", cwd);
     cr_assert_str_eq(config.node_dir, want);
