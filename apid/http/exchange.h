@@ -159,7 +159,7 @@ enum http_stream_share {
  * Checks whether the connection can accept another long-lived call, and if so, extends its send
  * timeout. Call this function once, after http_stream().
  *
- * Returns false if the connection is too full, in which case the caller must reject the call.
+ * Returns false if the connection is too full or no longer trusted. The call must then be rejected.
  * `share` gives the threshold in eighths: with a share of 6, the connection is too full at 6/8 of
  * its stream limit or its memory limit.
  */

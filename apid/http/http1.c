@@ -512,7 +512,15 @@ static bool is_idle(const struct http_connection *connection)
  */
 static void close_connection(struct http_connection *connection, enum http_close how)
 {
-    if (how == HTTP_CLOSE_WHEN_IDLE || how == HTTP_CLOSE_REJECT_INCOMPLETE) {
+    const struct http1_exchange *exchange = connection->protocol_state;
+
+    if (how == HTTP_CLOSE_UNTRUSTED) {
+        if (exchange != NULL && exchange->base.events == NULL) {
+            exchange->request->http1_is_persistent = 0;
+        } else {
+            http_connection_abort(connection);
+        }
+    } else if (how == HTTP_CLOSE_WHEN_IDLE || how == HTTP_CLOSE_REJECT_INCOMPLETE) {
         /*
          * Shut down the reading side, so that libh2o sees end of input when it tries to read the
          * next request.

@@ -209,7 +209,8 @@ static bool is_idle(const struct http_connection *base)
 
 /*
  * Sends a REFUSED_STREAM reset on every stream whose request has not been passed to an API front
- * end. The client can safely retry those requests.
+ * end. The client can safely retry those requests. An untrusted client also loses its long-lived
+ * calls. gRPC reports this code as Unavailable, so the client resumes them on a new connection.
  */
 static void reject_incomplete(struct http2_connection *connection)
 {
@@ -217,7 +218,7 @@ static void reject_incomplete(struct http2_connection *connection)
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
-        if (!stream->is_dispatched) {
+        if (!stream->is_dispatched || (stream->is_long_lived && connection->base->is_untrusted)) {
             http2_reset(stream, NGHTTP2_REFUSED_STREAM);
         }
     }
@@ -239,7 +240,7 @@ static void close_connection(struct http_connection *base, enum http_close how)
                                     nghttp2_session_get_last_proc_stream_id(connection->session),
                                     NGHTTP2_NO_ERROR, NULL, 0);
     }
-    if (how == HTTP_CLOSE_REJECT_INCOMPLETE) {
+    if (how == HTTP_CLOSE_REJECT_INCOMPLETE || how == HTTP_CLOSE_UNTRUSTED) {
         reject_incomplete(connection);
     }
     http2_schedule_flush(connection);

@@ -26,6 +26,11 @@ enum http_close {
     HTTP_CLOSE_WHEN_IDLE, /* Close as soon as no request is in progress. */
     /* Like HTTP_CLOSE_WHEN_IDLE, but reject requests that have not fully arrived. */
     HTTP_CLOSE_REJECT_INCOMPLETE,
+    /*
+     * The client's certificate is no longer accepted. Long-lived calls end at once. Other requests
+     * in progress complete, so that the client knows their outcome.
+     */
+    HTTP_CLOSE_UNTRUSTED,
 };
 
 /*

@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import socket
 import ssl
 import struct
@@ -12,7 +13,7 @@ import subprocess
 import sys
 import unittest
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, Process, free_ports, until
+from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, Process, free_ports, suspend, until
 
 HEADERS, SETTINGS, PING, GOAWAY = 1, 4, 6, 7
 END_STREAM_AND_HEADERS, ENHANCE_YOUR_CALM = 5, 11
@@ -160,6 +161,37 @@ class Clients(ListenerCase):
         with concurrent.futures.ThreadPoolExecutor() as executor:
             self.assertRaises(OSError, executor.submit(served, connections.pop()).result)
         self.assertTrue(all(map(served, connections)))
+
+    def test_a_client_that_is_no_longer_trusted_loses_its_watches_but_completes_its_writes(self):
+        self.make_certificate("ca")
+        self.make_certificate("other")
+        self.issue("client", "clientAuth")
+        port, = free_ports(1)
+        self.start("--auto-tls", "--tls-client-ca=ca.crt", "--liveness-deadline=60s", "--request-timeout=60s",
+                   f"--listen-client-urls=unix://plain.sock,https://127.0.0.1:{port}")
+
+        def curl(path, *options):
+            return [self.spawn("curl", "-fsSkN", "--noproxy", "*", "--cert", "client.crt", "--key", "client.key",
+                               version, f"https://127.0.0.1:{port}{path}", *options)
+                    for version in ("--http1.1", "--http2")]
+
+        def wait_for_metric(line):
+            until(lambda: f"\n{line}\n" in self.get("unix://plain.sock", "/metrics")[1], line)
+
+        watches = curl("/key?watch=true")
+        wait_for_metric("etcd_debugging_mvcc_watcher_total 2")
+        workers = self.json("-S", "data/1/admin.sock", "status")[0]["workers"]
+        raftd = next(worker["pid"] for worker in workers if worker["name"] == "raftd")
+        suspend(raftd)
+        writes = curl("/key", "-XPUT", "-dvalue")
+        wait_for_metric("etcd_server_proposals_pending 2")
+        os.rename(f"{self.dir}/other.crt", f"{self.dir}/ca.crt")
+        wait_for_metric("etcd_debugging_mvcc_watcher_total 0")
+        os.kill(raftd, signal.SIGCONT)
+        self.assertEqual([write.status() for write in writes], [0, 0])
+        for watch in watches:
+            self.assertNotEqual(watch.status(), 0)
+            self.assertNotIn(b"event: put", watch.stdout.read())
 
     def test_each_exposed_url_is_checked_by_its_scheme(self):
         self.make_certificate("ca")
