@@ -52,6 +52,15 @@ Test(etcd, both_apis_see_the_same_keys)
     node_finish(&node);
 }
 
+Test(etcd, status_has_the_fields_of_etcd_3_6)
+{
+    node_start(&node, NULL);
+    ASSERT_STATUS(call("/v3/maintenance/status", "{}"), 200);
+    cr_assert_str_eq(field("storageVersion", NULL), "3.6.0");
+    cr_assert_not_null(strstr(response.body, "\"downgradeInfo\":{}"), "%s", response.body);
+    node_finish(&node);
+}
+
 Test(etcd, a_watch_from_a_negative_revision_is_canceled)
 {
     const char *body = "{\"create_request\":{\"key\":\"aw==\",\"start_revision\":-1}}";

@@ -138,6 +138,7 @@ static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
 static void respond_with_status(struct rpc *rpc, const struct store_result *result)
 {
     const int64_t size_bytes = (int64_t)gauge(rpc, MS_METRIC_DB_BYTES);
+    struct v3_downgrade_info no_downgrade = {.enabled = false};
     struct v3_status_response response;
     struct store_health health;
     struct v3_list errors = {0};
@@ -158,7 +159,9 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
         .raft_applied_index = health.applied,
         .db_size_in_use = size_bytes,
         .is_learner = rpc->v3->raft.is_learner != 0,
+        .storage_version = V3_TEXT(MS_ETCD_VERSION),
         .db_size_quota = (int64_t)gauge(rpc, MS_METRIC_QUOTA_BYTES),
+        .downgrade_info = &no_downgrade,
     };
     response.errors.items = errors.items;
     response.errors.count = errors.count;
