@@ -85,3 +85,13 @@ void ms_clock_format_duration(uint64_t ms, char dst[static MS_CLOCK_DURATION_BYT
                        seconds % 86400 / 3600);
     }
 }
+
+bool ms_clock_take_token(struct ms_instant *full_at, struct ms_instant now, uint64_t interval_ms,
+                         uint64_t burst)
+{
+    if (ms_clock_elapsed_ms(now, *full_at) > (burst - 1) * interval_ms) {
+        return false;
+    }
+    *full_at = ms_clock_add_ms(now.ns > full_at->ns ? now : *full_at, interval_ms);
+    return true;
+}

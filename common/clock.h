@@ -4,6 +4,7 @@
 #ifndef METASTORE_COMMON_CLOCK_H
 #define METASTORE_COMMON_CLOCK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/types.h"
@@ -34,6 +35,13 @@ uint64_t ms_clock_elapsed_ms(struct ms_instant earlier, struct ms_instant later)
 
 /* Returns the instant delay_ms after `at`. The result saturates on overflow. */
 struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms);
+
+/*
+ * A token bucket that holds `burst` tokens and regains one every interval_ms. Takes a token and
+ * returns true, or returns false if there is none. *full_at is the bucket's state, initially 0.
+ */
+bool ms_clock_take_token(struct ms_instant *full_at, struct ms_instant now, uint64_t interval_ms,
+                         uint64_t burst);
 
 #define MS_CLOCK_DURATION_BYTES 32
 

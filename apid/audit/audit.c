@@ -14,6 +14,10 @@
 
 #define BUFFER_BYTES ((size_t)4 << 20)
 
+/* The rate limit on the records of all untrusted clients together. */
+#define UNTRUSTED_BURST       1000
+#define UNTRUSTED_INTERVAL_MS 100
+
 /* Delay before sending again after the socket was full. */
 #define RETRY_MS 1
 
@@ -25,6 +29,7 @@ struct audit {
     uint64_t dropped; /* dropped records that the supervisor has not been told about */
     size_t start;     /* the bytes from `start` to `end` have not been sent */
     size_t end;
+    struct ms_instant untrusted_bucket; /* see ms_clock_take_token() */
     uint8_t buffer[BUFFER_BYTES];
 };
 
@@ -94,6 +99,12 @@ void audit_write(const struct audit_origin *origin, const struct ms_audit_record
     struct ms_audit_record full = *record;
     char address[AUDIT_ADDRESS_BYTES];
 
+    if (origin->is_untrusted &&
+        !ms_clock_take_token(&origin->audit->untrusted_bucket, ms_clock_now(),
+                             UNTRUSTED_INTERVAL_MS, UNTRUSTED_BURST)) {
+        origin->audit->dropped++;
+        return;
+    }
     audit_format_address(origin, address);
     ms_audit_set_text(&full, MS_AUDIT_API, origin->api);
     ms_audit_set_text(&full, MS_AUDIT_ADDRESS, address);
@@ -113,7 +124,7 @@ void audit_pump(struct audit *audit)
 {
     ssize_t sent;
 
-    if (audit == NULL || audit->start == audit->end) {
+    if (audit == NULL || (audit->start == audit->end && audit->dropped == 0)) {
         return;
     }
     sent = send(audit->fd, audit->buffer + audit->start, audit->end - audit->start, MSG_NOSIGNAL);

@@ -26,7 +26,8 @@ struct audit_origin {
         struct sockaddr_in v4;
         struct sockaddr_in6 v6;
     } address;
-    bool is_unix; /* if true, `process` identifies the client instead of `address` */
+    bool is_untrusted; /* the client has no role, so the rate of its records is limited */
+    bool is_unix;      /* if true, `process` identifies the client instead of `address` */
     struct ucred process;
     /* The names are copied, because the request itself may delete or replace its user. */
     size_t user_bytes; /* can exceed the size of `user`, if the name was truncated */

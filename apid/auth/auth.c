@@ -161,6 +161,26 @@ static struct identity identify(struct auth *auth, struct http_exchange *exchang
     return (struct identity){.code = MS_RESULT_WRONG_PASSWORD};
 }
 
+/* Trusts the request's connection if `user`, who has been authenticated, has a role. */
+static void trust(const struct ms_auth *state, struct http_exchange *exchange, uint32_t user)
+{
+    if (user != MS_USER_ANONYMOUS && !http_is_trusted(exchange) &&
+        ms_auth_has_any_role(state, user)) {
+        http_trust(exchange);
+    }
+}
+
+void auth_trust_early(struct auth *auth, struct http_exchange *exchange)
+{
+    const struct ms_auth *state = store_auth(auth->options.store);
+    struct credentials credentials;
+
+    credentials_parse(http_credentials(exchange), &credentials);
+    if (state != NULL && credentials.kind != CREDENTIALS_PASSWORD) {
+        trust(state, exchange, identify(auth, exchange, MS_USER_ANONYMOUS, &credentials).user);
+    }
+}
+
 bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
                     const struct ms_auth_request *request, uint32_t *user)
 {
@@ -174,6 +194,7 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
     }
     identity = identify(auth, exchange, *user, &credentials);
     *user = identity.user;
+    trust(state, exchange, identity.user);
     if (!state->is_enabled) {
         return !identity.suggests_newer_state;
     }
@@ -360,6 +381,7 @@ static void admit(struct auth_call *call)
     }
     identity = identify(call->auth, call->exchange, call->user, &call->credentials);
     call->user = identity.user;
+    trust(state, call->exchange, identity.user);
     if (state->is_enabled && identity.code != MS_RESULT_OK && try_password(call, state, admit)) {
         return;
     }
@@ -431,6 +453,7 @@ static void issue_token(struct auth_call *call)
     struct ms_raft_status status;
     char text[TOKEN_TEXT_BYTES];
 
+    trust(store_auth(auth->options.store), call->exchange, call->user);
     read_status(auth, &status);
     if (call->user == MS_USER_ANONYMOUS) {
         reject(call, MS_RESULT_WRONG_PASSWORD);
@@ -497,8 +520,11 @@ struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchang
     struct audit_origin *origin = http_alloc(exchange, sizeof(*origin));
     const struct request_text name = http_client_name(exchange);
 
-    *origin = (struct audit_origin){
-        .audit = audit, .api = api, .method = method, .certificate_bytes = name.len_bytes};
+    *origin = (struct audit_origin){.audit = audit,
+                                    .api = api,
+                                    .method = method,
+                                    .certificate_bytes = name.len_bytes,
+                                    .is_untrusted = http_is_limited(exchange)};
     origin->is_unix = http_client_process(exchange, &origin->process);
     http_client_socket_address(exchange, &origin->address.any);
     if (name.len_bytes > 0) {
@@ -515,6 +541,7 @@ void auth_name_user(const struct auth *auth, uint32_t user, struct audit_origin 
 
     if (row != NULL) {
         audit_set_user(origin, row->value.name.data, row->value.name.len_bytes);
+        origin->is_untrusted = origin->is_untrusted && !ms_auth_has_any_role(state, user);
     }
 }
 

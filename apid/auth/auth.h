@@ -97,6 +97,12 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
                     const struct ms_auth_request *request, uint32_t *user);
 
 /*
+ * Calls http_trust() if the request's token or certificate identifies a user who has a role, as
+ * admitting the request would. A password is ignored, because this check is not throttled.
+ */
+void auth_trust_early(struct auth *auth, struct http_exchange *exchange);
+
+/*
  * Like auth_admit_now(), but waits if necessary. A rejection has one of the codes
  * MS_RESULT_NO_CREDENTIALS, MS_RESULT_INVALID_TOKEN, MS_RESULT_WRONG_PASSWORD and
  * MS_RESULT_PERMISSION_DENIED.

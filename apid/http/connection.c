@@ -1,9 +1,12 @@
 /*
- * Polling, lingering close and timeouts of a client connection.
+ * Polling, lingering close, address and timeouts of a client connection.
  */
 #include "apid/http/connection.h"
 
 #include <fcntl.h>
+#include <netinet/in.h>
+
+#include "common/be.h"
 
 void http_refresh_poll(h2o_socket_t *socket)
 {
@@ -30,6 +33,47 @@ void http_connection_abort(const struct http_connection *connection)
 {
     /* shutdown() fails only if the client has already disconnected. */
     (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RDWR);
+}
+
+bool http_connection_process(const struct http_connection *connection, struct ucred *out)
+{
+    socklen_t size_bytes = sizeof(*out);
+
+    return connection->is_unix && getsockopt(h2o_socket_get_fd(connection->socket), SOL_SOCKET,
+                                             SO_PEERCRED, out, &size_bytes) == 0;
+}
+
+struct http_address http_connection_address(const struct http_connection *connection)
+{
+    struct http_address address = {{0}};
+    union {
+        struct sockaddr_storage storage;
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } peer;
+    struct ucred process;
+
+    if (http_connection_process(connection, &process)) {
+        /*
+         * Build an address from the user ID. It starts with 0xff, the IPv6 multicast prefix, so
+         * that it cannot equal the address of a TCP client.
+         */
+        address.bytes[0] = 0xff;
+        ms_be_put_u32(address.bytes + 4, process.uid);
+        return address;
+    }
+    peer.any.sa_family = AF_UNSPEC;
+    (void)h2o_socket_getpeername(connection->socket, &peer.any); /* libh2o caches it. */
+    if (peer.any.sa_family == AF_INET) {
+        /* Store the address as an IPv4-mapped IPv6 address (RFC 4291 2.5.5.2). */
+        memset(address.bytes + 10, 0xff, 2);
+        memcpy(address.bytes + 12, &peer.v4.sin_addr, 4);
+    } else if (peer.any.sa_family == AF_INET6) {
+        memcpy(address.bytes, &peer.v6.sin6_addr,
+               IN6_IS_ADDR_V4MAPPED(&peer.v6.sin6_addr) ? 16 : 8);
+    }
+    return address;
 }
 
 enum http_phase http_connection_phase(const struct http_connection *connection)

@@ -24,6 +24,12 @@ void http_linger_on_close(struct http_connection *connection);
 /* Makes the next read or write on the connection fail, so that the event loop closes it. */
 void http_connection_abort(const struct http_connection *connection);
 
+/* Implements http_client_process(). */
+bool http_connection_process(const struct http_connection *connection, struct ucred *out);
+
+/* Implements http_client_address(). */
+struct http_address http_connection_address(const struct http_connection *connection);
+
 /*
  * Returns whether a connection is idle, receiving a request or responding, based on the state of
  * its socket. This function is not used for HTTP/2 connections.

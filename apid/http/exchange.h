@@ -26,6 +26,24 @@ bool http_is_multiplexed(const struct http_exchange *exchange);
 bool http_is_monitoring(const struct http_exchange *exchange);
 
 /*
+ * Exempts the request's connection from the limits of untrusted.h until it closes. Call it when a
+ * request comes from a user who has a role.
+ */
+void http_trust(struct http_exchange *exchange);
+
+/* Returns true if http_trust() has been called for the request's connection. */
+bool http_is_trusted(const struct http_exchange *exchange);
+
+/* Returns true if requests need credentials, and the request's connection is not trusted. */
+bool http_is_limited(const struct http_exchange *exchange);
+
+/*
+ * Charges an untrusted connection for memory that the API front end holds for a decompressed or
+ * decoded request. When it frees that memory, the front end must pass the negated amount.
+ */
+void http_add_decoded_bytes(struct http_exchange *exchange, ssize_t more_bytes);
+
+/*
  * Returns true for a HEAD request. The response body is then never sent, even for an error (RFC
  * 9110 9.3.2).
  */
@@ -44,15 +62,6 @@ struct request_text http_header(struct http_exchange *exchange, const char *name
  * "grpc-metadata-".
  */
 struct request_text http_credentials(const struct http_exchange *exchange);
-
-/*
- * The address of a client. Only the first 64 bits of an IPv6 address are kept, because one host can
- * own all addresses that share those bits. On a Unix-domain socket, each local user counts as one
- * address.
- */
-struct http_address {
-    uint8_t bytes[16];
-};
 
 /* If the request came through a Unix-domain socket, identifies its sender and returns true. */
 bool http_client_process(const struct http_exchange *exchange, struct ucred *out);
@@ -159,7 +168,7 @@ enum http_stream_share {
  * Checks whether the connection can accept another long-lived call, and if so, extends its send
  * timeout. Call this function once, after http_stream().
  *
- * Returns false if the connection is too full or no longer trusted. The call must then be rejected.
+ * Returns false if the connection is too full or is being closed. The call must then be rejected.
  * `share` gives the threshold in eighths: with a share of 6, the connection is too full at 6/8 of
  * its stream limit or its memory limit.
  */

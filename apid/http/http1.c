@@ -18,6 +18,7 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
+#include "apid/http/untrusted.h"
 #include "common/clock.h"
 
 /*
@@ -39,6 +40,12 @@
  * body, libh2o responds with 413 and closes the connection.
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
+
+/*
+ * libh2o serves pipelined requests without returning to the event loop, so an untrusted connection
+ * is closed after this many in a row.
+ */
+#define UNTRUSTED_PIPELINED_MAX 8
 
 /* Passed to h2o_start_response() to mark a response as created by apid, not by libh2o itself. */
 static h2o_generator_t apid_generator;
@@ -192,6 +199,17 @@ static struct request_text authority_of(const h2o_req_t *request)
     return http_text_of(request->input.authority);
 }
 
+/* Returns true if an untrusted connection has sent too many requests without waiting. */
+static bool pipelines_too_much(struct http_connection *connection)
+{
+    const struct ms_instant iteration = http_now(connection->server);
+    const bool is_pipelined = connection->requested_at.ns == iteration.ns;
+
+    connection->requested_at = iteration;
+    connection->pipelined_count = is_pipelined ? connection->pipelined_count + 1 : 0;
+    return connection->pipelined_count >= UNTRUSTED_PIPELINED_MAX;
+}
+
 static int on_request(h2o_handler_t *self, h2o_req_t *request)
 {
     struct http_connection *connection = connection_of(request);
@@ -217,14 +235,16 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     };
     http_read_headers(&request->headers, &input);
     http_add_cors(&exchange->base, &request->res.headers);
-    if (input.framing != FRAMING_VALID) {
-        /* The start of the next request cannot be determined, so close the connection. */
+    /* After a framing defect, the start of the next request cannot be determined. */
+    if (input.framing != FRAMING_VALID ||
+        (untrusted_is_limited(connection) && pipelines_too_much(connection))) {
         request->http1_is_persistent = 0;
         http_linger_on_close(connection);
     }
     http_dispatch(&exchange->base, &input);
-    if (request->res.status == 0 && exchange->request_buffer == NULL &&
-        !connection->has_tls_alert) {
+    if (request->res.status == 0 && connection->has_tls_alert) {
+        track(exchange);
+    } else if (request->res.status == 0 && exchange->request_buffer == NULL) {
         /*
          * Keep reading, so that the socket stays registered with epoll. Removing and re-adding the
          * socket would raise the cost of a PUT from two system calls to four.
@@ -514,7 +534,7 @@ static void close_connection(struct http_connection *connection, enum http_close
 {
     const struct http1_exchange *exchange = connection->protocol_state;
 
-    if (how == HTTP_CLOSE_UNTRUSTED) {
+    if (how == HTTP_CLOSE_CERTIFICATE) {
         if (exchange != NULL && exchange->base.events == NULL) {
             exchange->request->http1_is_persistent = 0;
         } else {
@@ -526,6 +546,21 @@ static void close_connection(struct http_connection *connection, enum http_close
          * next request.
          */
         (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RD);
+    }
+}
+
+/* Frees the connection's request now, instead of when libh2o has read or written the rest. */
+static void abort_connection(struct http_connection *connection)
+{
+    const struct http1_exchange *exchange = connection->protocol_state;
+    h2o_socket_t *socket = connection->socket;
+
+    http_connection_abort(connection);
+    if (exchange != NULL && !exchange->client_disconnected) {
+        on_client_read(socket, h2o_socket_error_closed);
+    } else if (exchange == NULL && h2o_socket_is_reading(socket) &&
+               !h2o_socket_is_writing(socket)) {
+        socket->_cb.read(socket, h2o_socket_error_closed);
     }
 }
 
@@ -550,15 +585,23 @@ static void reject(h2o_req_t *request, int status)
     h2o_send_error_generic(request, status, "", "", H2O_SEND_ERROR_HTTP1_CLOSE_CONNECTION);
 }
 
+static size_t held_bytes_of(const struct http_connection *connection)
+{
+    const struct http1_exchange *exchange = connection->protocol_state;
+
+    return exchange != NULL && exchange->request_buffer != NULL ? exchange->request_buffer->size
+                                                                : 0;
+}
+
 static int check_request(h2o_req_t *request, void *ctx)
 {
     struct http_usage *usage = ctx;
     struct http_connection *connection = connection_of(request);
     struct http1_exchange *exchange = connection->protocol_state;
-    const h2o_buffer_t *request_buffer = exchange != NULL ? exchange->request_buffer : NULL;
 
-    http_usage_add(usage, connection->socket->input->size +
-                              (request_buffer != NULL ? request_buffer->size : 0));
+    if (!untrusted_is_limited(connection)) {
+        http_usage_add(usage, connection->socket->input->size + held_bytes_of(connection));
+    }
     if (exchange != NULL) {
         (void)http_end_stalled(&exchange->base,
                                ms_clock_elapsed_ms(connection->last_sent_at, usage->at));
@@ -592,6 +635,7 @@ static int evict_request(h2o_req_t *request, void *ctx)
     size_t held_bytes = connection->socket->input->size;
 
     if (held_bytes > usage->share_bytes && phase_of(connection) == HTTP_ARRIVING &&
+        !untrusted_is_limited(connection) &&
         ms_clock_elapsed_ms(connection->phase_since, usage->at) >= usage->min_age_ms) {
         usage->held_bytes -= held_bytes;
         reject(request, 503);
@@ -613,6 +657,8 @@ const struct http_protocol http1_protocol = {
     .detect_disconnect = detect_disconnect,
     .is_idle = is_idle,
     .close = close_connection,
+    .abort = abort_connection,
+    .held_bytes = held_bytes_of,
     .check_all = check_all,
     .evict = evict,
 };

@@ -9,6 +9,7 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/http2_stream.h"
+#include "apid/http/untrusted.h"
 #include "common/clock.h"
 
 /* Initial flow control window for the body of each request. */
@@ -22,6 +23,8 @@
  * collected after each slice.
  */
 #define READ_BYTES 16384
+/* An untrusted connection's turn can end only between slices, so its slices hold few requests. */
+#define UNTRUSTED_READ_BYTES 256
 
 #define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
@@ -53,6 +56,10 @@ static void destroy(struct http2_connection *connection)
     nghttp2_session_del(connection->session);
     free(connection->out);
     free(connection->writing);
+    /* With TLS, the socket outlives this call until its last record is sent. Treat it as a new one.
+     */
+    connection->base->protocol = connection->server->protocols[0];
+    connection->base->protocol_state = NULL;
     h2o_socket_close(connection->base->socket);
     free(connection);
 }
@@ -135,13 +142,18 @@ static bool is_stalled(const struct http2_connection *connection)
 static bool receive(struct http2_connection *connection)
 {
     h2o_socket_t *socket = connection->base->socket;
+    const bool is_limited = untrusted_is_limited(connection->base);
+    const struct ms_instant began = is_limited ? ms_clock_now() : (struct ms_instant){0};
+    const size_t slice_bytes = is_limited ? UNTRUSTED_READ_BYTES : READ_BYTES;
     size_t done_bytes = 0;
+    bool has_turn = true;
 
-    while (done_bytes < socket->input->size && !is_stalled(connection) && connection->credit >= 0) {
+    while (has_turn && done_bytes < socket->input->size && !is_stalled(connection) &&
+           connection->credit >= 0) {
         size_t left_bytes = socket->input->size - done_bytes;
         ssize_t consumed_bytes = nghttp2_session_mem_recv(
             connection->session, (const uint8_t *)socket->input->bytes + done_bytes,
-            left_bytes < READ_BYTES ? left_bytes : READ_BYTES);
+            left_bytes < slice_bytes ? left_bytes : slice_bytes);
 
         if (consumed_bytes < 0 || !collect_frames(connection)) {
             return false;
@@ -156,9 +168,11 @@ static bool receive(struct http2_connection *connection)
              */
             start_writing(connection);
         }
+        has_turn = !untrusted_is_limited(connection->base) ||
+                   untrusted_may_continue(connection->base, began);
     }
     h2o_buffer_consume(&socket->input, done_bytes);
-    if (is_stalled(connection) || connection->credit < 0) {
+    if (!has_turn || is_stalled(connection) || connection->credit < 0) {
         connection->is_paused = true;
         h2o_socket_read_stop(socket);
     }
@@ -176,6 +190,22 @@ static void on_read(h2o_socket_t *socket, const char *error)
     http2_schedule_flush(connection);
 }
 
+/* Continues reading, unless the connection must wait for its turn, and sends pending frames. */
+static void resume(struct http_connection *base)
+{
+    struct http2_connection *connection = base->protocol_state;
+
+    if (connection->is_paused && connection->credit >= 0 && !ms_queue_is_linked(&base->turn_node)) {
+        connection->is_paused = false;
+        h2o_socket_read_start(base->socket, on_read);
+        if (!receive(connection)) {
+            destroy(connection);
+            return;
+        }
+    }
+    flush(connection);
+}
+
 static void on_written(h2o_socket_t *socket, const char *error)
 {
     struct http2_connection *connection = socket->data;
@@ -185,17 +215,9 @@ static void on_written(h2o_socket_t *socket, const char *error)
     connection->writing = NULL;
     if (error != NULL) {
         destroy(connection);
-        return;
+    } else {
+        resume(connection->base);
     }
-    if (connection->is_paused && connection->credit >= 0) {
-        connection->is_paused = false;
-        h2o_socket_read_start(socket, on_read);
-        if (!receive(connection)) {
-            destroy(connection);
-            return;
-        }
-    }
-    flush(connection);
 }
 
 /* ---- closing ---- */
@@ -209,7 +231,7 @@ static bool is_idle(const struct http_connection *base)
 
 /*
  * Sends a REFUSED_STREAM reset on every stream whose request has not been passed to an API front
- * end. The client can safely retry those requests. An untrusted client also loses its long-lived
+ * end. The client can safely retry those requests. A rejected client also loses its long-lived
  * calls. gRPC reports this code as Unavailable, so the client resumes them on a new connection.
  */
 static void reject_incomplete(struct http2_connection *connection)
@@ -218,7 +240,7 @@ static void reject_incomplete(struct http2_connection *connection)
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
-        if (!stream->is_dispatched || (stream->is_long_lived && connection->base->is_untrusted)) {
+        if (!stream->is_dispatched || (stream->is_long_lived && connection->base->is_rejected)) {
             http2_reset(stream, NGHTTP2_REFUSED_STREAM);
         }
     }
@@ -240,13 +262,27 @@ static void close_connection(struct http_connection *base, enum http_close how)
                                     nghttp2_session_get_last_proc_stream_id(connection->session),
                                     NGHTTP2_NO_ERROR, NULL, 0);
     }
-    if (how == HTTP_CLOSE_REJECT_INCOMPLETE || how == HTTP_CLOSE_UNTRUSTED) {
+    if (how == HTTP_CLOSE_REJECT_INCOMPLETE || how == HTTP_CLOSE_CERTIFICATE) {
         reject_incomplete(connection);
     }
     http2_schedule_flush(connection);
 }
 
+static void abort_connection(struct http_connection *base)
+{
+    http_connection_abort(base);
+    destroy(base->protocol_state);
+}
+
 /* ---- timeouts and the memory limit ---- */
+
+static size_t held_bytes_of(const struct http_connection *base)
+{
+    const struct http2_connection *connection = base->protocol_state;
+
+    return connection->body_bytes + UNTRUSTED_SHARED_WEIGHT * connection->header_bytes +
+           connection->out_capacity_bytes + (connection->writing != NULL ? HTTP2_WRITE_BYTES : 0);
+}
 
 static void ping(struct http2_connection *connection, struct ms_instant now)
 {
@@ -327,7 +363,9 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
 
 static void measure_and_check(struct http2_connection *connection, struct http_usage *usage)
 {
-    http_usage_add(usage, connection->body_bytes);
+    if (!untrusted_is_limited(connection->base)) {
+        http_usage_add(usage, connection->body_bytes);
+    }
     switch (keepalive_check(&connection->keepalive, &connection->server->options.keepalive,
                             usage->at)) {
     case KEEPALIVE_WAIT:
@@ -347,7 +385,7 @@ static void evict_streams(struct http2_connection *connection, struct http_usage
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
 
     for (; node != NULL && usage->held_bytes > usage->max_bytes &&
-           connection->body_bytes > usage->share_bytes;
+           connection->body_bytes > usage->share_bytes && !untrusted_is_limited(connection->base);
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
@@ -398,6 +436,9 @@ const struct http_protocol http2_protocol = {
     .admit = http2_admit,
     .is_idle = is_idle,
     .close = close_connection,
+    .abort = abort_connection,
+    .held_bytes = held_bytes_of,
+    .resume = resume,
     .check_all = check_all,
     .evict = evict,
 };

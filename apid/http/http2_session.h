@@ -63,7 +63,8 @@ struct http2_connection {
     size_t out_capacity_bytes;
     uint8_t *writing;           /* Buffer that is being written to the socket, or NULL. */
     struct ms_instant write_at; /* Start time of the current write. */
-    /* The server has stopped reading from the socket until the client reads the pending output. */
+    /* The server has stopped reading from the socket until the client reads the pending output, or
+     * until the turn of an untrusted connection. */
     bool is_paused;
     /* Total buffered body bytes of this connection's requests, complete or not. */
     size_t body_bytes;

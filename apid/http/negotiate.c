@@ -102,16 +102,10 @@ void http_protocols_init(struct http_server *server)
     http1_setup(server);
 }
 
-void http_negotiate(struct http_connection *connection, bool may_be_plain)
+void http_negotiate(struct http_connection *connection)
 {
-    /*
-     * Assume HTTP/1 until the protocol is known, so that the HTTP/1 code can close the connection
-     * during negotiation.
-     */
-    connection->protocol = &http1_protocol;
     connection->socket->data = connection;
-    connection->is_negotiating = true;
-    if (may_be_plain) {
+    if (connection->may_be_plain) {
         h2o_socket_read_start(connection->socket, on_first_bytes);
     } else {
         start_tls(connection);

@@ -13,10 +13,7 @@
  */
 void http_protocols_init(struct http_server *server);
 
-/*
- * Detects whether a new connection uses HTTP/1 or HTTP/2, and starts the matching handler. Unless
- * may_be_plain is true, the client must use TLS.
- */
-void http_negotiate(struct http_connection *connection, bool may_be_plain);
+/* Detects whether a new connection uses HTTP/1 or HTTP/2, and starts the matching handler. */
+void http_negotiate(struct http_connection *connection);
 
 #endif

@@ -27,6 +27,9 @@ struct http_options {
      * wait.
      */
     size_t connections_max;
+    /* Limits on the number and memory of untrusted connections; see untrusted.h. */
+    size_t untrusted_connections_max;
+    size_t untrusted_bytes_max;
     uint32_t streams_max; /* Maximum number of concurrent streams on one HTTP/2 connection. */
     /* A request that takes longer than this to arrive is rejected with 408. */
     uint64_t arrival_timeout_ms;
@@ -56,7 +59,7 @@ struct http_options {
     bool (*wants_stream)(void *ctx, const struct request_input *input);
     /*
      * Optional callback. Returns true if requests need credentials. The Host header is then not
-     * checked against allowed_hosts.
+     * checked against allowed_hosts, and untrusted connections are limited.
      */
     bool (*requires_credentials)(void *ctx);
     /* Called before a request is rejected for its origin or its Host header. May be NULL. */

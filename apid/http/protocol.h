@@ -30,7 +30,7 @@ enum http_close {
      * The client's certificate is no longer accepted. Long-lived calls end at once. Other requests
      * in progress complete, so that the client knows their outcome.
      */
-    HTTP_CLOSE_UNTRUSTED,
+    HTTP_CLOSE_CERTIFICATE,
 };
 
 /*
@@ -85,6 +85,12 @@ struct http_protocol {
     bool (*is_idle)(const struct http_connection *connection);
     /* Asks the connection to close. The connection stays valid until the event loop runs again. */
     void (*close)(struct http_connection *connection, enum http_close how);
+    /* Closes the connection without waiting for its requests. May free it. */
+    void (*abort)(struct http_connection *connection);
+    /* Returns the memory of the connection's requests, other than the socket's input buffer. */
+    size_t (*held_bytes)(const struct http_connection *connection);
+    /* Processes more input after untrusted_may_continue() has failed. NULL if that is not used. */
+    void (*resume)(struct http_connection *connection);
 
     /* Enforces the timeouts of all the protocol's connections, and adds their memory to `usage`. */
     void (*check_all)(struct http_server *server, struct http_usage *usage);

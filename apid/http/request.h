@@ -62,6 +62,15 @@ static inline bool request_is_console_path(struct request_text path)
     return request_text_skip(&path, "/ui") && (path.len_bytes == 0 || path.data[0] == '/');
 }
 
+/*
+ * The address of a client. Only the first 64 bits of an IPv6 address are kept, because one host can
+ * own all addresses that share those bits. On a Unix-domain socket, each local user counts as one
+ * address.
+ */
+struct http_address {
+    uint8_t bytes[16];
+};
+
 struct request_input {
     struct request_text method;
     struct request_text target; /* Path and query string, not percent-decoded. */

@@ -9,7 +9,7 @@
  * While the total exceeds half of the memory limit, the check rejects incomplete requests that
  * arrive slowly. While it exceeds the whole limit, the check also rejects other incomplete
  * requests. It starts with the oldest connection, and skips connections that use little memory (see
- * share_bytes).
+ * share_bytes). Untrusted connections are left out, because they have their own budget.
  */
 #include "apid/http/request_limits.h"
 
@@ -17,6 +17,7 @@
 
 #include "apid/http/connection.h"
 #include "apid/http/protocol.h"
+#include "apid/http/untrusted.h"
 #include "common/clock.h"
 
 #define CHECK_AFTER_MS 10
@@ -52,7 +53,7 @@ static void check_write(struct http_connection *connection, struct ms_instant no
 
 /*
  * Closes connections that take too long to negotiate a protocol, and shuts down those that received
- * a TLS alert.
+ * a TLS alert. Measures the untrusted connections.
  */
 static void check_sockets(const struct http_server *server, struct ms_instant now)
 {
@@ -62,6 +63,9 @@ static void check_sockets(const struct http_server *server, struct ms_instant no
         struct http_connection *connection = MS_CONTAINER_OF(node, struct http_connection, node);
 
         node = ms_queue_next(&server->connections, node);
+        if (untrusted_is_limited(connection)) {
+            untrusted_measure(connection);
+        }
         if (connection->is_unix) {
             check_write(connection, now);
         }

@@ -32,7 +32,7 @@ void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *ch
     queue->last = chunk;
     queue->len_bytes += len_bytes;
     *queue->total_bytes += chunk->counted_bytes;
-    *queue->connection_bytes += len_bytes;
+    *queue->connection_bytes += chunk->counted_bytes;
 }
 
 void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes)
@@ -59,7 +59,6 @@ void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chun
     last->spare_bytes -= len_bytes;
     last->len_bytes += len_bytes;
     queue->len_bytes += len_bytes;
-    *queue->connection_bytes += len_bytes;
     free(chunk);
 }
 
@@ -84,7 +83,7 @@ void http_send_queue_drop_first(struct http_send_queue *queue)
     queue->first = chunk->next;
     queue->len_bytes -= chunk->len_bytes;
     *queue->total_bytes -= chunk->counted_bytes;
-    *queue->connection_bytes -= chunk->len_bytes;
+    *queue->connection_bytes -= chunk->counted_bytes;
     free(chunk);
 }
 
@@ -102,7 +101,6 @@ size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t cap
         chunk->bytes += part_bytes;
         chunk->len_bytes -= part_bytes;
         queue->len_bytes -= part_bytes;
-        *queue->connection_bytes -= part_bytes;
         if (chunk->len_bytes == 0) {
             http_send_queue_drop_first(queue);
         }

@@ -25,7 +25,7 @@ struct http_send_queue {
     struct http_chunk *last;
     size_t len_bytes;
     size_t *total_bytes;      /* Points to the server's count of unsent response bytes. */
-    size_t *connection_bytes; /* Points to the connection's count of unsent response bytes. */
+    size_t *connection_bytes; /* Points to the connection's part of total_bytes. */
 };
 
 /* Allocates a chunk. The caller fills its buffer and passes it to http_send_queue_append(). */

@@ -21,6 +21,14 @@
 #include "common/config/config.h"
 #include "common/ipc/metrics.h"
 
+/* The text of the last response to /metrics. */
+struct rest_metrics {
+    char *text; /* Owned until the process exits. NULL before the first request. */
+    size_t len_bytes;
+    size_t capacity_bytes;
+    struct ms_instant bucket; /* See ms_clock_take_token(). */
+};
+
 struct rest {
     struct store *store;
     struct watch_hub *watches;
@@ -34,6 +42,7 @@ struct rest {
     uint64_t down_limit_ms;
     size_t body_max;
     enum ms_storage_kind storage;
+    struct rest_metrics last_metrics;
     bool draining;
 };
 
@@ -42,8 +51,8 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
 
 /* ---- status_endpoints.c ---- */
 
-/* Returns the response for /health, /livez, /readyz, /metrics or /version. */
-struct response status_endpoints_response(const struct rest *rest, struct http_exchange *exchange,
+/* Returns the response for /health, /livez, /readyz, /metrics or /version. Send it at once. */
+struct response status_endpoints_response(struct rest *rest, struct http_exchange *exchange,
                                           const struct api_request *request, struct ms_instant now);
 
 #endif

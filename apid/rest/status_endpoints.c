@@ -2,6 +2,7 @@
  * Serves /health, /livez, /readyz, /metrics and /version. This file collects the node's state, and
  * health.c evaluates it.
  */
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -10,11 +11,12 @@
 #include "common/etcd_version.h"
 #include "common/kv/alarm.h"
 
-/*
- * Initial buffer size for /metrics. If the output does not fit, it is rendered again into a larger
- * buffer.
- */
-#define METRICS_BYTES ((size_t)128 << 10)
+/* Space for the metrics text to grow before its buffer must be replaced. */
+#define METRICS_SPARE_BYTES ((size_t)16 << 10)
+
+/* Above this rate, untrusted connections get the metrics text that was rendered last. */
+#define METRICS_BURST       50
+#define METRICS_INTERVAL_MS 20
 
 static struct health_state collect_health(const struct rest *rest, struct ms_instant now)
 {
@@ -79,27 +81,37 @@ static void sample_cluster_health(const struct rest *rest, struct ms_instant now
     ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_ZONES_CRITICAL, health.zones_critical);
 }
 
-static struct response metrics_response(const struct rest *rest, struct http_exchange *exchange)
+/* Renders the metrics into `cache`. Returns false if memory is exhausted. */
+static bool render_metrics(const struct rest *rest, struct rest_metrics *cache)
 {
-    size_t capacity_bytes = METRICS_BYTES;
-    char *text = http_alloc(exchange, capacity_bytes);
-    size_t len_bytes = ms_metrics_render(rest->metrics, text, capacity_bytes);
+    while ((cache->len_bytes = ms_metrics_render(rest->metrics, cache->text,
+                                                 cache->capacity_bytes)) >= cache->capacity_bytes) {
+        free(cache->text);
+        cache->text = malloc(cache->len_bytes + METRICS_SPARE_BYTES);
+        cache->capacity_bytes = cache->text != NULL ? cache->len_bytes + METRICS_SPARE_BYTES : 0;
+        if (cache->text == NULL) {
+            return false;
+        }
+    }
+    return true;
+}
 
-    if (len_bytes >= capacity_bytes) {
-        /*
-         * Allocate extra space, because the metrics text can grow before the next attempt to render
-         * it.
-         */
-        capacity_bytes = len_bytes + METRICS_BYTES;
-        text = http_alloc(exchange, capacity_bytes);
-        len_bytes = ms_metrics_render(rest->metrics, text, capacity_bytes);
-        len_bytes = len_bytes < capacity_bytes ? len_bytes : capacity_bytes - 1;
+static struct response metrics_response(struct rest *rest, const struct http_exchange *exchange,
+                                        struct ms_instant now)
+{
+    struct rest_metrics *cache = &rest->last_metrics;
+
+    if (cache->text == NULL || !http_is_limited(exchange) ||
+        ms_clock_take_token(&cache->bucket, now, METRICS_INTERVAL_MS, METRICS_BURST)) {
+        sample_cluster_health(rest, now);
+        if (!render_metrics(rest, cache)) {
+            return response_error(API_ERROR_BUSY);
+        }
     }
     return (struct response){.status = 200,
                              .type = RESPONSE_PROMETHEUS,
-                             .body = text,
-                             .body_bytes = len_bytes,
-                             .body_is_stable = true};
+                             .body = cache->text,
+                             .body_bytes = cache->len_bytes};
 }
 
 static struct response version_response(enum ms_storage_kind storage)
@@ -134,7 +146,7 @@ static struct response probe_response(const struct health_state *state,
     return probe.is_liveness ? livez_response(state) : readyz_response(state);
 }
 
-struct response status_endpoints_response(const struct rest *rest, struct http_exchange *exchange,
+struct response status_endpoints_response(struct rest *rest, struct http_exchange *exchange,
                                           const struct api_request *request, struct ms_instant now)
 {
     struct health_state state;
@@ -150,8 +162,7 @@ struct response status_endpoints_response(const struct rest *rest, struct http_e
         state = collect_health(rest, now);
         return probe_response(&state, exchange, request);
     case API_METRICS:
-        sample_cluster_health(rest, now);
-        return metrics_response(rest, exchange);
+        return metrics_response(rest, exchange, now);
     case API_VERSION:
         return version_response(rest->storage);
     case API_GET:

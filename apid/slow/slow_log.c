@@ -23,18 +23,6 @@ void slow_log_set_threshold(struct slow_log *log, uint64_t threshold_ms)
     log->threshold_ns = threshold_ms == 0 ? UINT64_MAX : threshold_ms * MS_CLOCK_NS_PER_MS;
 }
 
-/* Returns true if the rate limit allows another line, and counts that line. */
-static bool may_log(struct slow_log *log, struct ms_instant now)
-{
-    if (ms_clock_elapsed_ms(now, log->refilled_at) >
-        (uint64_t)(SLOW_LOG_BURST - 1) * SLOW_LOG_INTERVAL_MS) {
-        return false;
-    }
-    log->refilled_at = ms_clock_add_ms(now.ns > log->refilled_at.ns ? now : log->refilled_at,
-                                       SLOW_LOG_INTERVAL_MS);
-    return true;
-}
-
 /* Truncates the bytes, and percent-encodes those that are not printable ASCII. Returns dst. */
 static const char *escape(const uint8_t *data, size_t len_bytes, char dst[static ESCAPED_BYTES])
 {
@@ -120,7 +108,7 @@ void slow_log_report(struct slow_log *log, const struct slow_request *request)
     size_t count = 0;
 
     ms_metrics_add(log->metrics, MS_METRIC_SLOW_REQUESTS, 1);
-    if (!may_log(log, end)) {
+    if (!ms_clock_take_token(&log->refilled_at, end, SLOW_LOG_INTERVAL_MS, SLOW_LOG_BURST)) {
         log->suppressed++;
         return;
     }

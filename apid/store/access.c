@@ -24,6 +24,12 @@ bool store_requires_credentials(const struct store *store)
     return store->auth.is_enabled;
 }
 
+bool store_lacks_role(const struct store *store, uint32_t user)
+{
+    return store->auth.is_enabled && user != MS_USER_SYSTEM &&
+           !ms_auth_has_any_role(&store->auth, user);
+}
+
 void access_out_of_memory(void)
 {
     ms_log_plain(MS_LOG_ERROR,

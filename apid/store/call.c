@@ -78,6 +78,10 @@ void call_reject_halted(const struct store_call *call)
 
 void store_cancel(struct store_call *call)
 {
+    if (call->recheck != NULL) {
+        recheck_cancel(call);
+        return;
+    }
     if (call->kind->cancel != NULL) {
         call->kind->cancel(call);
     }

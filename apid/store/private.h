@@ -182,6 +182,22 @@ struct store_call_kind {
     bool counts_failures;
 };
 
+/* The operations of a kind of call that recheck.c needs. */
+struct recheck_kind {
+    /* Returns true if apid's auth state permits the call. Otherwise fills in *denial. */
+    bool (*is_permitted)(struct store *store, const struct store_call *call,
+                         struct store_result *denial);
+    void (*start)(struct store *store, struct store_call *call);
+    void (*audit)(const struct store_call *call, const struct store_result *result);
+};
+
+/* Brings the auth state up to date, and then starts or fails a call that has just been denied. */
+void recheck_begin(struct store *store, struct store_call *call, const struct recheck_kind *kind,
+                   bool serializable);
+
+/* Implements store_cancel() for a call that waits in recheck_begin(). */
+void recheck_cancel(struct store_call *call);
+
 /*
  * Accepts a new store call and registers its deadline. The caller must then queue the store call.
  * If the pending calls are too many or use too much memory, fails the new call with STORE_BUSY and

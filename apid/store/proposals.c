@@ -111,10 +111,10 @@ static bool grows_store(const struct store_proposal *proposal)
            (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
 }
 
-void store_propose(struct store *store, struct store_proposal *proposal)
+static void start(struct store *store, struct store_call *call)
 {
+    struct store_proposal *proposal = (struct store_proposal *)call;
     struct ms_command *command = &proposal->command;
-    struct store_call *call = &proposal->call;
 
     /*
      * Reject proposals while storaged reports that this member cannot serve clients. The exception
@@ -153,6 +153,49 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     (void)inflight_add(&store->proposals, &proposal->inflight);
     store->proposal_count++;
     proposals_send(store);
+}
+
+/* Only storaged knows the keys of a lease, so it alone can deny the use of one. */
+static int assume_lease_is_permitted(void *ctx, uint64_t lease)
+{
+    (void)ctx;
+    (void)lease;
+    return MS_OK;
+}
+
+static bool may_be_permitted(struct store *store, const struct store_call *call,
+                             struct store_result *denial)
+{
+    const struct store_proposal *proposal = (const struct store_proposal *)call;
+    const struct ms_command *command = &proposal->command;
+    const struct ms_auth_request request = {.need = MS_NEED_COMMAND,
+                                            .command = command,
+                                            .op = proposal->op,
+                                            .check_lease = assume_lease_is_permitted};
+
+    if (!store_authorize(store, command->user, &request, denial)) {
+        return false;
+    }
+    /*
+     * A user without a role could otherwise revoke everyone's leases that have no keys yet, and
+     * fill the log with operations on empty ranges.
+     */
+    *denial = (struct store_result){.status = STORE_OK, .code = MS_RESULT_PERMISSION_DENIED};
+    return (command->kind != MS_COMMAND_LEASE_REVOKE && command->kind != MS_COMMAND_OP) ||
+           !store_lacks_role(store, command->user);
+}
+
+void store_propose(struct store *store, struct store_proposal *proposal)
+{
+    static const struct recheck_kind kind = {
+        .is_permitted = may_be_permitted, .start = start, .audit = audit_records_proposal};
+    struct store_result denial;
+
+    if (!store->auth.is_enabled || may_be_permitted(store, &proposal->call, &denial)) {
+        start(store, &proposal->call);
+    } else {
+        recheck_begin(store, &proposal->call, &kind, false);
+    }
 }
 
 /* ---- to raftd -------------------------------------------------------------------------------- */

@@ -268,8 +268,9 @@ uint64_t store_known_revision(struct store *store)
     return store->known_revision;
 }
 
-void store_read(struct store *store, struct store_read_request *req)
+static void start(struct store *store, struct store_call *call)
 {
+    struct store_read_request *req = (struct store_read_request *)call;
     enum barrier_wait wait;
     raft_index index = 0;
 
@@ -293,6 +294,31 @@ void store_read(struct store *store, struct store_read_request *req)
         remote_start(store, req);
     } else {
         barrier_add(&store->barrier, &req->gate, wait, index);
+    }
+}
+
+static bool is_permitted(struct store *store, const struct store_call *call,
+                         struct store_result *denial)
+{
+    return access_permits_op(store, (const struct store_read_request *)call, denial);
+}
+
+static void audit_denial(const struct store_call *call, const struct store_result *result)
+{
+    store_audit_denial(call->origin, ((const struct store_read_request *)call)->op, result);
+}
+
+void store_read(struct store *store, struct store_read_request *req)
+{
+    static const struct recheck_kind kind = {
+        .is_permitted = is_permitted, .start = start, .audit = audit_denial};
+    struct store_result denial;
+
+    /* read_view() checks the permission before it reads, but storaged would scan the range. */
+    if (is_for_view(store, req) || access_permits_op(store, req, &denial)) {
+        start(store, &req->call);
+    } else {
+        recheck_begin(store, &req->call, &kind, req->serializable);
     }
 }
 

@@ -107,6 +107,7 @@ bool store_is_outcome_unknown(const struct store_result *result);
 
 typedef void store_done(void *ctx, const struct store_result *result);
 
+struct recheck;
 struct store_call_kind;
 
 /* Fields common to all kinds of store call: proposals, reads, membership changes and backups. */
@@ -129,6 +130,7 @@ struct store_call {
     const struct store_call_kind *kind;
     struct ms_heap_node timer; /* node in the deadline heap */
     size_t bytes;              /* memory that this store call counts toward calls_bytes_max */
+    struct recheck *recheck;   /* set while the call waits to be authorized again */
 };
 
 /* ---- proposals --------------------------------------------------------------------------------*/
@@ -269,6 +271,9 @@ void store_hold_for_watches(struct store *store, uint64_t revision);
 
 /* Returns true if this member knows that authentication is enabled. */
 bool store_requires_credentials(const struct store *store);
+
+/* Returns true if authentication is enabled, and `user` is anonymous, unknown or has no role. */
+bool store_lacks_role(const struct store *store, uint32_t user);
 
 /*
  * Returns this member's copy of the users and roles, or NULL until storaged has sent it. Its rows

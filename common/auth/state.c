@@ -123,6 +123,13 @@ struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_act
     return row != NULL && row->value.action == action ? row : NULL;
 }
 
+bool ms_auth_has_any_role(const struct ms_auth *auth, uint32_t user)
+{
+    const struct ms_auth_row *row = ms_auth_find_id(auth, MS_AUTH_ADD_USER, user);
+
+    return row != NULL && ms_auth_find(auth, MS_AUTH_GRANT_ROLE, row->value.name) != NULL;
+}
+
 bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
                       struct ms_auth_bytes role)
 {

@@ -121,6 +121,9 @@ struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_act
 bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
                       struct ms_auth_bytes role);
 
+/* Returns true if the user with this ID exists and has been granted at least one role. */
+bool ms_auth_has_any_role(const struct ms_auth *auth, uint32_t user);
+
 /* ---- changes (update.c) ---- */
 
 /*

@@ -4,6 +4,9 @@
 
 #include "apid/v3/rpc/request_keys.h"
 
+#define COSTLY_BURST       200
+#define COSTLY_INTERVAL_MS 50
+
 /*
  * The authorization that a method requires before its handler runs. Permissions for particular keys
  * and leases are checked later, by the store.
@@ -13,6 +16,7 @@ struct rule {
     bool is_public;
     bool is_login_optional; /* Credentials are checked only if the client sends any. */
     bool is_linearizable;   /* see struct auth_call */
+    bool is_costly;         /* see access_admit_costly() */
 };
 
 /*
@@ -24,8 +28,8 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_AUTHENTICATE] = {.is_public = true},
     [V3_CALL_HEALTH_CHECK] = {.is_public = true},
     [V3_CALL_HEALTH_WATCH] = {.is_public = true},
-    [V3_CALL_REFLECT] = {.is_public = true},
-    [V3_CALL_REFLECT_ALPHA] = {.is_public = true},
+    [V3_CALL_REFLECT] = {.is_public = true, .is_costly = true},
+    [V3_CALL_REFLECT_ALPHA] = {.is_public = true, .is_costly = true},
 
     [V3_CALL_RANGE] = {MS_NEED_ANY_USER},
     [V3_CALL_RANGE_STREAM] = {MS_NEED_ANY_USER},
@@ -33,11 +37,11 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_DELETE_RANGE] = {MS_NEED_ANY_USER},
     [V3_CALL_TXN] = {MS_NEED_ANY_USER},
     [V3_CALL_WATCH] = {MS_NEED_ANY_USER},
-    [V3_CALL_LEASE_GRANT] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_GRANT] = {MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_REVOKE] = {MS_NEED_ANY_USER},
-    [V3_CALL_LEASE_KEEP_ALIVE] = {MS_NEED_ANY_USER},
-    [V3_CALL_LEASE_TIME_TO_LIVE] = {MS_NEED_ANY_USER},
-    [V3_CALL_LEASE_LEASES] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_KEEP_ALIVE] = {MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_LEASE_TIME_TO_LIVE] = {MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_LEASE_LEASES] = {MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LOCK] = {MS_NEED_ANY_USER},
     [V3_CALL_UNLOCK] = {MS_NEED_ANY_USER},
     [V3_CALL_CAMPAIGN] = {MS_NEED_ANY_USER},
@@ -47,8 +51,8 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_RESIGN] = {MS_NEED_ANY_USER},
     [V3_CALL_MEMBER_LIST] = {MS_NEED_ANY_USER},
     [V3_CALL_CLUSTER_STATUS] = {MS_NEED_ANY_USER},
-    [V3_CALL_ALARM] = {MS_NEED_ANY_USER},
-    [V3_CALL_EVENTS] = {MS_NEED_ANY_USER},
+    [V3_CALL_ALARM] = {MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_EVENTS] = {MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_STATUS] = {MS_NEED_ANY_USER},
 
     [V3_CALL_AUTH_STATUS] = {MS_NEED_ANY_USER, .is_login_optional = true},
@@ -105,6 +109,26 @@ static struct ms_auth_request request_of(struct rpc *rpc, enum ms_auth_need need
     return request;
 }
 
+bool access_admit_costly(struct v3 *v3)
+{
+    return ms_clock_take_token(&v3->costly_bucket, ms_clock_now(), COSTLY_INTERVAL_MS,
+                               COSTLY_BURST);
+}
+
+static void run_handler(struct rpc *rpc)
+{
+    const struct rule *rule = &rules[rpc->reply.call->id];
+
+    if (rule->is_costly &&
+        (rule->is_public ? http_is_limited(rpc->reply.exchange)
+                         : store_lacks_role(rpc->v3->store, rpc->user)) &&
+        !access_admit_costly(rpc->v3)) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    } else {
+        rpc->handler(rpc);
+    }
+}
+
 static void on_admitted(void *ctx, const struct store_result *result)
 {
     struct rpc *rpc = ctx;
@@ -123,7 +147,7 @@ static void on_admitted(void *ctx, const struct store_result *result)
     } else if (rpc->denial != V3_ERROR_NONE && watch_creation(rpc) == NULL) {
         rpc_reject(rpc, rpc->denial);
     } else {
-        rpc->handler(rpc);
+        run_handler(rpc);
     }
 }
 
@@ -144,7 +168,7 @@ void access_serve(struct rpc *rpc)
         (!rule->is_linearizable &&
          auth_admit_now(rpc->v3->auth, rpc->reply.exchange, &request, &rpc->user))) {
         auth_name_user(rpc->v3->auth, rpc->user, rpc->origin);
-        rpc->handler(rpc);
+        run_handler(rpc);
         return;
     }
     call = rpc_begin_auth_call(rpc, NULL);

@@ -22,4 +22,10 @@ void access_serve(struct rpc *rpc);
  */
 void access_require_op(struct rpc *rpc, rpc_next *next);
 
+/*
+ * Returns true if a client without a role may make a request that is costly, because it causes a
+ * log entry or much work. All such clients share one rate limit.
+ */
+bool access_admit_costly(struct v3 *v3);
+
 #endif

@@ -67,7 +67,8 @@ struct v3 {
     struct ms_instant keepalive_at;
     /* Lower bound on the deadlines of all long-lived calls, or 0 if none of them has a deadline. */
     struct ms_instant earliest_deadline;
-    size_t renewals; /* Number of lease renewals in progress. */
+    struct ms_instant costly_bucket; /* See access_admit_costly(). */
+    size_t renewals;                 /* Number of lease renewals in progress. */
     /* True once apid has started shutting down. Long-lived calls are then ended. */
     bool is_draining;
     /*

@@ -3,12 +3,36 @@
 #include <stdlib.h>
 
 #include "apid/v3/codec/gzip.h"
+#include "apid/v3/rpc/access.h"
 
 /*
  * Limit on the bytes decompressed per event loop iteration. Once the limit is reached, further
  * messages wait for a later iteration. Decompressing this amount takes about 20 ms.
  */
 #define ITERATION_BYTES_MAX ((size_t)8 << 20)
+
+/* On an untrusted connection, a message that expands beyond this size counts as costly. */
+#define UNTRUSTED_BYTES_MAX ((size_t)16 << 10)
+
+/* Like v3_gunzip(), but returns MS_EBUSY if the limit on costly requests has been reached. */
+static int gunzip(const struct rpc *rpc, struct v3_span message, size_t max_bytes, uint8_t **out,
+                  size_t *out_bytes)
+{
+    if (http_is_limited(rpc->reply.exchange)) {
+        auth_trust_early(rpc->v3->auth, rpc->reply.exchange);
+    }
+    if (http_is_limited(rpc->reply.exchange)) {
+        const int rc = v3_gunzip(message, UNTRUSTED_BYTES_MAX, out, out_bytes);
+
+        if (rc != MS_EFULL) {
+            return rc;
+        }
+        if (!access_admit_costly(rpc->v3)) {
+            return MS_EBUSY;
+        }
+    }
+    return v3_gunzip(message, max_bytes, out, out_bytes);
+}
 
 bool decompress_may_begin(struct rpc *rpc)
 {
@@ -38,7 +62,7 @@ enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_sp
         rpc->reply.send_accept_encoding = true;
         return V3_ERROR_COMPRESSED;
     }
-    rc = v3_gunzip(*message, max_bytes, &data, &len_bytes);
+    rc = gunzip(rpc, *message, max_bytes, &data, &len_bytes);
     if (rc != MS_OK) {
         v3->decompressed_in_iteration += rc == MS_EFULL ? max_bytes : 0;
         return rc == MS_EFULL      ? V3_ERROR_MESSAGE_TOO_LARGE

@@ -30,7 +30,8 @@
 #define IMPORT_SLACK_BYTES 64
 #define MIRROR_SLACK_BYTES 512
 
-/* A stream's requests are not processed while its unsent responses exceed this size. */
+/* A stream's requests are not processed while its unsent responses exceed this size, or while it
+ * has any and the memory for streamed responses is used up. */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
 
 /* After this many consecutive requests, a stream is paused so that other calls can run. */
@@ -125,6 +126,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
 {
     const struct v3_type *type = rpc->reply.call->request;
     const size_t len_bytes = text->len_bytes;
+    const size_t arena_bytes = REQUEST_ARENA_BYTES(len_bytes) + txn_arena_bytes(rpc);
     struct ms_err err;
     void *request;
     int rc = MS_EFULL;
@@ -137,13 +139,18 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
         rpc->opened = rpc->started;
         rpc->trace.since = rpc->started;
     }
-    v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes) + txn_arena_bytes(rpc));
+    v3_arena_init(&rpc->arena, arena_bytes);
     request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
     rpc->request = request;
     if (request != NULL) {
         rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
         ms_metrics_add_unshared(rpc->v3->metrics, MS_METRIC_GRPC_BYTES_RECEIVED,
                                 len_bytes - text->len_bytes);
+    }
+    if (http_is_limited(rpc->reply.exchange)) {
+        /* Decompressed bytes count twice, so that half of their limit remains for other clients. */
+        rpc->charged_bytes = arena_bytes - rpc->arena.limit_bytes + 2 * rpc->decompressed_bytes;
+        http_add_decoded_bytes(rpc->reply.exchange, (ssize_t)rpc->charged_bytes);
     }
     if (rc == MS_EFULL || (rc == MS_OK && is_too_large(rpc, len_bytes))) {
         rpc_reject(rpc, V3_ERROR_TOO_LARGE);
@@ -241,10 +248,18 @@ static void wait_or_finish(struct rpc *rpc)
     }
 }
 
+/* Returns true if the client has read enough of the call's responses to get another one. */
+static bool has_response_space(const struct rpc *rpc)
+{
+    const size_t unsent_bytes = rpc->has_sent ? http_unsent(rpc->reply.exchange) : 0;
+
+    return unsent_bytes == 0 ||
+           (unsent_bytes <= UNREAD_BYTES_MAX && http_streams_have_space(rpc->v3->http, 0));
+}
+
 static bool may_process(const struct rpc *rpc)
 {
-    return !rpc->is_busy && !ms_queue_is_linked(&rpc->yielded) &&
-           (!rpc->has_sent || http_unsent(rpc->reply.exchange) <= UNREAD_BYTES_MAX);
+    return !rpc->is_busy && !ms_queue_is_linked(&rpc->yielded) && has_response_space(rpc);
 }
 
 void rpc_process_requests(struct rpc *rpc)

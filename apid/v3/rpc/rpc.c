@@ -66,6 +66,10 @@ void rpc_release_request(struct rpc *rpc)
     }
     v3_arena_fini(&rpc->arena);
     decompress_release(rpc);
+    if (rpc->charged_bytes > 0) {
+        http_add_decoded_bytes(rpc->reply.exchange, -(ssize_t)rpc->charged_bytes);
+        rpc->charged_bytes = 0;
+    }
 }
 
 void rpc_release(struct rpc *rpc)

@@ -99,6 +99,7 @@ struct rpc {
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
     size_t decompressed_bytes;
+    size_t charged_bytes; /* What the current request has passed to http_add_decoded_bytes(). */
     struct ms_queue_node stream; /* Node in v3->streams, the queue of long-lived calls. */
     /* Node in v3->decompress_waiters, the queue of RPCs that wait to decompress a request. */
     struct ms_queue_node decompress_wait;

@@ -5,9 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <sys/param.h>
+
 #include "apid/v3/services/services.h"
 #include "common/ipc/lease_info.h"
 #include "common/kv/result_code.h"
+
+/* With the limit on costly requests (access.h), this bounds the leases of users without a role. */
+#define TTL_WITHOUT_ROLE_MAX_S 60
 
 /* ---- grant and revoke -------------------------------------------------------------------- */
 
@@ -29,7 +34,9 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
 void v3_lease_grant(struct rpc *rpc)
 {
     const struct v3_lease_grant_request *request = rpc->request;
-    const uint64_t wanted_s = request->ttl > 0 ? (uint64_t)request->ttl : 0;
+    const uint64_t max_s =
+        store_lacks_role(rpc->v3->store, rpc->user) ? TTL_WITHOUT_ROLE_MAX_S : UINT64_MAX;
+    const uint64_t wanted_s = request->ttl > 0 ? MIN((uint64_t)request->ttl, max_s) : 0;
     const struct ms_command command = {
         .kind = MS_COMMAND_LEASE_GRANT,
         .lease = {.lease = (uint64_t)request->id,

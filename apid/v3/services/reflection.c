@@ -132,7 +132,10 @@ void v3_reflection_info(struct rpc *rpc)
     struct v3_reflection_request request = *(const struct v3_reflection_request *)rpc->request;
     struct reflected reflected = {0};
 
-    if (reflect(&request, &rpc->arena, &reflected)) {
+    /* The response repeats the request, so it can be large. */
+    if (reflect(&request, &rpc->arena, &reflected) &&
+        http_streams_have_space(rpc->v3->http, v3_proto.max_encoded_bytes(rpc->reply.call->response,
+                                                                          &reflected.response))) {
         rpc_respond(rpc, &reflected.response);
     } else {
         rpc_reject(rpc, V3_ERROR_BUSY);

@@ -39,7 +39,7 @@ static void read_and_check(size_t capacity_bytes)
     }
     cr_assert_eq(wrong, 0);
     cr_assert_eq(queue.len_bytes, written_bytes - read_bytes);
-    cr_assert_eq(connection_bytes, queue.len_bytes);
+    cr_assert_eq(connection_bytes, total_bytes);
 }
 
 Test(send_queue, packed_data_is_read_in_order)

@@ -1,0 +1,221 @@
+#include "apid/http/untrusted.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+
+#include <xxhash.h>
+
+#include "apid/http/connection.h"
+#include "apid/http/protocol.h"
+
+/* Length of one connection's turn, and of all repeated turns in one event loop iteration. */
+#define TURN_NS  100000
+#define TURNS_NS 2000000
+
+/*
+ * A connection is not closed for a new one until it has had this long to log in. New connections
+ * wait in the listen backlog meanwhile.
+ */
+#define LOGIN_GRACE_MS 250
+
+/* Sorting the connections is expensive, so each eviction frees 1/EVICTED_SHARE of the limit. */
+#define EVICTED_SHARE 16
+
+/* Memory that every connection is assumed to have when connections are ranked. */
+#define CONNECTION_BYTES (64 << 10)
+/* Memory that OpenSSL may allocate for a handshake message as soon as its length has arrived. */
+#define HANDSHAKE_MESSAGE_BYTES (128 << 10)
+/* Limit on the unsent bytes in the kernel, which would otherwise buffer several megabytes. */
+#define SOCKET_UNSENT_BYTES (32 << 10)
+
+#define ADDRESS_BUCKETS 1024
+
+struct candidate {
+    struct http_connection *connection;
+    size_t bucket;
+    double cost;
+};
+
+/* 0 restores the default. On a Unix-domain socket, setsockopt() fails harmlessly. */
+static void limit_unsent(const struct http_connection *connection, int unsent_bytes)
+{
+    (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, TCP_NOTSENT_LOWAT,
+                     &unsent_bytes, sizeof(unsent_bytes));
+}
+
+void untrusted_add(struct http_connection *connection)
+{
+    struct http_untrusted *untrusted = &connection->server->untrusted;
+
+    connection->accepted_at = ms_clock_now();
+    ms_queue_append(&untrusted->connections, &connection->untrusted_node);
+    untrusted->count++;
+    if (untrusted->is_enforced) {
+        limit_unsent(connection, SOCKET_UNSENT_BYTES);
+    }
+}
+
+void untrusted_remove(struct http_connection *connection)
+{
+    struct http_untrusted *untrusted = &connection->server->untrusted;
+
+    if (ms_queue_is_linked(&connection->untrusted_node)) {
+        ms_queue_remove(&connection->untrusted_node);
+        untrusted->count--;
+        untrusted->bytes -= connection->charged_bytes;
+    }
+}
+
+void untrusted_promote(struct http_connection *connection)
+{
+    if (ms_queue_is_linked(&connection->untrusted_node)) {
+        untrusted_remove(connection);
+        limit_unsent(connection, 0);
+        connection->is_trusted = true;
+    }
+}
+
+static bool is_within_handshake_message(const struct http_connection *connection)
+{
+    const OSSL_HANDSHAKE_STATE state = connection->is_negotiating && connection->tls_session != NULL
+                                           ? SSL_get_state(connection->tls_session)
+                                           : TLS_ST_OK;
+
+    return state == TLS_ST_SR_CLNT_HELLO || state == TLS_ST_SR_CERT;
+}
+
+void untrusted_measure(struct http_connection *connection)
+{
+    size_t bytes;
+
+    if (!ms_queue_is_linked(&connection->untrusted_node)) {
+        return;
+    }
+    bytes = connection->socket->input->capacity + connection->decoded_bytes +
+            UNTRUSTED_SHARED_WEIGHT * connection->response_bytes +
+            connection->protocol->held_bytes(connection) +
+            (is_within_handshake_message(connection) ? HANDSHAKE_MESSAGE_BYTES : 0);
+    connection->server->untrusted.bytes += bytes - connection->charged_bytes;
+    connection->charged_bytes = bytes;
+}
+
+bool untrusted_may_continue(struct http_connection *connection, struct ms_instant turn_began)
+{
+    struct http_server *server = connection->server;
+
+    untrusted_measure(connection);
+    if (server->untrusted.bytes <= server->options.untrusted_bytes_max &&
+        ms_clock_elapsed_ns(turn_began, ms_clock_now()) < TURN_NS) {
+        return true;
+    }
+    if (!ms_queue_is_linked(&connection->turn_node)) {
+        ms_queue_append(&server->untrusted.turns, &connection->turn_node);
+    }
+    return false;
+}
+
+/* ---- eviction ---- */
+
+static int compare_costs(const void *a, const void *b)
+{
+    const double first = ((const struct candidate *)a)->cost;
+    const double second = ((const struct candidate *)b)->cost;
+
+    return (first < second) - (first > second);
+}
+
+/* Lists the connections that are at least min_age_ms old, costliest first. Returns their number. */
+static size_t rank(const struct http_server *server, uint64_t min_age_ms, struct candidate *dst)
+{
+    const struct ms_instant now = ms_clock_now();
+    unsigned same_address[ADDRESS_BUCKETS] = {0};
+    size_t count = 0;
+
+    MS_QUEUE_FOR_EACH(at, &server->untrusted.connections, struct http_connection, untrusted_node) {
+        const struct http_address address = http_connection_address(at);
+        const size_t bucket = XXH3_64bits(&address, sizeof(address)) % ADDRESS_BUCKETS;
+        const uint64_t age_ms = ms_clock_elapsed_ms(at->accepted_at, now);
+
+        same_address[bucket]++;
+        if (age_ms >= min_age_ms) {
+            dst[count++] = (struct candidate){
+                .connection = at,
+                .bucket = bucket,
+                .cost = (double)(at->charged_bytes + CONNECTION_BYTES) * (double)(age_ms + 1)};
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        dst[i].cost *= same_address[dst[i].bucket];
+    }
+    qsort(dst, count, sizeof(*dst), compare_costs);
+    return count;
+}
+
+/* Closes connections until at most count_max remain, and they hold at most bytes_max. */
+static void evict(struct http_server *server, size_t count_max, size_t bytes_max,
+                  uint64_t min_age_ms)
+{
+    /* Reset the connection, so that the kernel frees its unsent data at once. */
+    static const struct linger reset = {.l_onoff = 1};
+    struct http_untrusted *untrusted = &server->untrusted;
+    struct candidate *candidates = h2o_mem_alloc(untrusted->count * sizeof(*candidates));
+    const size_t count = rank(server, min_age_ms, candidates);
+
+    for (size_t i = 0; i < count && (untrusted->count > count_max || untrusted->bytes > bytes_max);
+         i++) {
+        struct http_connection *connection = candidates[i].connection;
+
+        untrusted_remove(connection);
+        untrusted->evicted++;
+        (void)setsockopt(h2o_socket_get_fd(connection->socket), SOL_SOCKET, SO_LINGER, &reset,
+                         sizeof(reset));
+        connection->protocol->abort(connection);
+    }
+    free(candidates);
+    server->has_responded = true; /* libh2o finishes closing in the next iteration. */
+}
+
+void untrusted_evict_for_new(struct http_server *server)
+{
+    const size_t count = server->untrusted.count;
+
+    if (count > 0) {
+        evict(server, count - count / EVICTED_SHARE - 1, SIZE_MAX, LOGIN_GRACE_MS);
+    }
+}
+
+void untrusted_pump(struct http_server *server)
+{
+    const struct http_options *options = &server->options;
+    const size_t bytes_max = options->untrusted_bytes_max;
+    struct http_untrusted *untrusted = &server->untrusted;
+    struct http_connection *next;
+    struct ms_instant began;
+
+    untrusted->is_enforced =
+        options->requires_credentials != NULL && options->requires_credentials(options->ctx);
+    /*
+     * libh2o does not report the arrival of HTTP/1 input. Once much has arrived, the periodic check
+     * of request_limits.c is too slow to keep up with it.
+     */
+    if (untrusted->is_enforced && untrusted->bytes > bytes_max / 4) {
+        MS_QUEUE_FOR_EACH(at, &untrusted->connections, struct http_connection, untrusted_node) {
+            untrusted_measure(at);
+        }
+    }
+    if (untrusted->is_enforced && untrusted->bytes > bytes_max) {
+        evict(server, SIZE_MAX, bytes_max - bytes_max / EVICTED_SHARE, 0);
+    }
+    if (ms_queue_is_empty(&untrusted->turns)) {
+        return;
+    }
+    began = ms_clock_now();
+    while ((next = MS_QUEUE_FIRST(&untrusted->turns, struct http_connection, turn_node)) != NULL &&
+           (!untrusted->is_enforced || untrusted->bytes <= bytes_max) &&
+           ms_clock_elapsed_ns(began, ms_clock_now()) < TURNS_NS) {
+        ms_queue_remove(&next->turn_node);
+        next->protocol->resume(next);
+    }
+    server->has_responded = true; /* More turns are due, or their output must be sent. */
+}
