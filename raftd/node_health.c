@@ -136,7 +136,8 @@ void raftd_node_report_ready(struct raftd_node *node)
     const struct raft_basic_status *basic = &node->basic;
 
     if (node->ready_reported ||
-        (node->options.first_start && basic->sole_voter && !basic->term_committed) ||
+        (node->options.first_start && basic->sole_voter && !basic->term_committed &&
+         node->status_writer.status.sole_voter == 0) ||
         is_replaying_membership(node)) {
         return;
     }

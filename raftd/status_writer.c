@@ -135,9 +135,14 @@ void status_writer_update(struct status_writer *status_writer,
      * knows of every acknowledged write. Until it has committed an entry in its term, it might miss
      * writes from before its restart. Until it has applied the latest membership change, it might
      * miss writes that former members acknowledged.
+     *
+     * Without the disk space to record a new term, the only voter cannot finish its election. It
+     * still knows of every acknowledged write if it has applied its whole log.
      */
-    bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
-                      basic->term_committed && inputs->conf_applied;
+    bool cannot_lead = inputs->log_full && !inputs->log_corrupt && basic->lead == 0 &&
+                       basic->state != RAFT_STATE_FOLLOWER && basic->applied == basic->last_index;
+    bool sole_voter = basic->sole_voter && inputs->conf_applied &&
+                      (cannot_lead || (basic->state == RAFT_STATE_LEADER && basic->term_committed));
     bool has_joined = status->has_joined != 0 || (inputs->is_member && inputs->conf_applied);
 
     REPLACE(status->self, basic->id, changed);

@@ -12,6 +12,7 @@
 #include "common/log.h"
 #include "common/shm.h"
 #include "storaged/node.h"
+#include "storaged/rocks/setup.h"
 
 struct process {
     struct ms_worker *worker; /* borrowed */
@@ -195,10 +196,17 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 
 /*
  * Returns the exit code for a failed startup. On storaged's first start, a disk error is fatal to
- * the node. On a restart of storaged, a disk error makes the supervisor try again.
+ * the node. On a restart of storaged, a disk error makes the supervisor try again. So does a disk
+ * that is too full for RocksDB to open existing data.
  */
-static int startup_exit_code(int rc, enum ms_worker_end previous_end)
+static int startup_exit_code(int rc, const struct ms_worker *worker)
 {
+    const enum ms_worker_end previous_end = ms_worker_identity(worker)->previous_end;
+    const struct ms_config *config = ms_worker_config(worker);
+    const bool has_rocksdb_data =
+        ms_worker_identity(worker)->data_was_used &&
+        (config->storage == MS_STORAGE_ROCKSDB || config->raft_log == MS_RAFT_LOG_ROCKSDB);
+
     switch (rc) {
     case MS_ECORRUPT:
     case MS_EINVAL:
@@ -208,7 +216,8 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
     case MS_EVERSION:
         return MS_EXIT_CANNOT_RUN;
     case MS_ENOSPC:
-        return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_NO_SPACE;
+        return previous_end == MS_END_NONE && !has_rocksdb_data ? MS_EXIT_CANNOT_RUN
+                                                                : MS_EXIT_NO_SPACE;
     case MS_EIO:
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_DISK;
     default: /* any other error may be temporary, so a restart can help */
@@ -255,8 +264,18 @@ static int create_node(struct process *process, struct ms_err *err)
                             .ctx = process},
         .ctx = process,
     };
+    struct ms_err read_only_err = {.status = MS_OK};
+    const int rc = store_node_create(&options, &process->node, err);
 
-    return store_node_create(&options, &process->node, err);
+    if (rc != MS_ENOSPC || options.config->storage != MS_STORAGE_ROCKSDB) {
+        return rc;
+    }
+    rocks_setup_avoid_state_disk();
+    if (store_node_create(&options, &process->node, &read_only_err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot serve reads from the full disk", &read_only_err);
+        return rc;
+    }
+    return MS_OK;
 }
 
 /* Starts all libuv handles. Returns a libuv status. */
@@ -349,7 +368,7 @@ int storaged_process_run(struct ms_worker *worker)
         run(&process);
     } else {
         ms_log_err(MS_LOG_ERROR, "cannot start storaged", &err);
-        process.exit_status = startup_exit_code(rc, ms_worker_identity(worker)->previous_end);
+        process.exit_status = startup_exit_code(rc, worker);
     }
     uv_walk(&process.loop, close_handle, NULL);
     /*

@@ -74,7 +74,7 @@ bool barrier_allows_stale(struct barrier *barrier)
 
 static bool is_sole_voter(const struct ms_raft_status *status)
 {
-    return status->sole_voter != 0 && status->leader == status->self;
+    return status->sole_voter != 0 && (status->leader == status->self || status->log_full != 0);
 }
 
 /*

@@ -15,6 +15,7 @@
 #include "storaged/offline/check_private.h"
 #include "storaged/recovery/corrupt_log.h"
 #include "storaged/recovery/quarantine.h"
+#include "storaged/recovery/replay_log.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
 
@@ -42,76 +43,13 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     return MS_OK;
 }
 
-/* Returns true if member `self` commits entries without any other member. */
-static bool is_sole_voter(const struct ms_conf_state *conf, node_id self)
-{
-    bool is_voter = false;
-
-    for (uint32_t i = 0; i < conf->member_count; i++) {
-        if ((conf->members[i].flags & (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING)) != 0) {
-            if (conf->members[i].id != self) {
-                return false;
-            }
-            is_voter = true;
-        }
-    }
-    return is_voter;
-}
-
-struct commit_scan {
-    raft_index last;
-    bool found_conf_change;
-};
-
-static bool scan_entry(void *ctx, const struct log_entry *entry)
-{
-    struct commit_scan *scan = ctx;
-
-    scan->last = entry->index;
-    scan->found_conf_change = entry->type != MS_ENTRY_NORMAL;
-    return !scan->found_conf_change;
-}
-
-/*
- * Sets *out to an index up to which the log is committed, or to 0. The commit index in the log can
- * lag. The entries of a sole voter, however, are committed as soon as they are durable, up to the
- * next membership change. `info` describes the state that the log continues.
- */
+/* Sets *out to an index up to which the log is committed, or to 0. */
 static int find_committed(const struct extract_source *source,
                           const struct engine_snapshot_info *info, raft_index *out,
                           struct ms_err *err)
 {
-    struct commit_scan scan = {.last = 0};
-    uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
-    struct ms_conf_state conf;
-    size_t conf_bytes = 0;
-    struct log_state log;
-    int rc;
-
-    log_store_state(source->log, &log);
-    rc = log_store_conf(source->log, log.last_index, encoded, sizeof(encoded), &conf_bytes,
-                        &scan.last, err);
     *out = MAX(source->committed, commit_hint_index(source->hint, source->log));
-    if (rc == MS_ENOENT ||
-        (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {
-        scan.last = info->meta.applied;
-        rc = ms_conf_state_decode(info->conf, info->conf_bytes, &conf);
-    } else if (rc == MS_OK) {
-        rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
-    } else {
-        return rc;
-    }
-    if (rc != MS_OK || !is_sole_voter(&conf, source->member)) {
-        return MS_OK; /* A node that has only begun to join has no configuration. */
-    }
-    while (rc == MS_OK && !scan.found_conf_change && scan.last < log.last_index) {
-        const struct log_store_range range = {
-            .low = scan.last + 1, .high = log.last_index + 1, .max_bytes = READ_BYTES};
-
-        rc = log_store_entries(source->log, &range, scan_entry, &scan, err);
-    }
-    *out = MAX(*out, scan.last);
-    return rc;
+    return replay_log_raise_commit(source->log, source->member, info, out, err);
 }
 
 /* Omits the log suffix of a state that is itself a backup. */

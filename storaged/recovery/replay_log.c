@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/conf_state.h"
+
 /* Initial size of the replay buffer. The buffer grows if a single entry is larger. */
 #define REPLAY_BYTES (UINT64_C(1) << 20)
 
@@ -156,6 +158,72 @@ int replay_log_init(struct rebuild_log *log, struct log_store *store, raft_index
     committed = MAX(committed, state.snapshot_index);
     log->commit_index = MAX(committed, log->conf_index);
     return MS_OK;
+}
+
+/* Returns true if member `self` commits entries without any other member. */
+static bool is_sole_voter(const struct ms_conf_state *conf, node_id self)
+{
+    bool is_voter = false;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        if ((conf->members[i].flags & (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING)) != 0) {
+            if (conf->members[i].id != self) {
+                return false;
+            }
+            is_voter = true;
+        }
+    }
+    return is_voter;
+}
+
+struct commit_scan {
+    raft_index last;
+    bool found_conf_change;
+};
+
+static bool scan_entry(void *ctx, const struct log_entry *entry)
+{
+    struct commit_scan *scan = ctx;
+
+    scan->last = entry->index;
+    scan->found_conf_change = entry->type != MS_ENTRY_NORMAL;
+    return !scan->found_conf_change;
+}
+
+int replay_log_raise_commit(struct log_store *store, node_id self,
+                            const struct engine_snapshot_info *info, raft_index *committed,
+                            struct ms_err *err)
+{
+    struct commit_scan scan = {.last = 0};
+    uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
+    struct ms_conf_state conf;
+    size_t conf_bytes = 0;
+    struct log_state log;
+    int rc;
+
+    log_store_state(store, &log);
+    rc = log_store_conf(store, log.last_index, encoded, sizeof(encoded), &conf_bytes, &scan.last,
+                        err);
+    if (rc == MS_ENOENT ||
+        (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {
+        scan.last = info->meta.applied;
+        rc = ms_conf_state_decode(info->conf, info->conf_bytes, &conf);
+    } else if (rc == MS_OK) {
+        rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
+    } else {
+        return rc;
+    }
+    if (rc != MS_OK || !is_sole_voter(&conf, self)) {
+        return MS_OK; /* A node that has only begun to join has no configuration. */
+    }
+    while (rc == MS_OK && !scan.found_conf_change && scan.last < log.last_index) {
+        const struct log_store_range range = {
+            .low = scan.last + 1, .high = log.last_index + 1, .max_bytes = REPLAY_BYTES};
+
+        rc = log_store_entries(store, &range, scan_entry, &scan, err);
+    }
+    *committed = MAX(*committed, scan.last);
+    return rc;
 }
 
 void replay_log_fini(struct rebuild_log *log)

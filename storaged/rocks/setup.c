@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
+#include "common/clock.h"
 #include "common/config/memory_budget.h"
 #include "common/kv/memdb_dirs.h"
 #include "common/log.h"
@@ -24,6 +25,52 @@
 
 /* The disk space reserve is limited to 1/RESERVE_DISK_SHARE of the disk's size. */
 #define RESERVE_DISK_SHARE 8
+
+/* Time between two checks for free space. It also limits how often storaged restarts for it. */
+#define SHORTAGE_CHECK_MS 2000
+
+/*
+ * RocksDB cannot open a database for writing on a full disk. The database is then opened as on a
+ * read-only disk, and stays so for the life of the process.
+ */
+static struct shortage {
+    char directory[PATH_MAX]; /* empty if the database is open for writing */
+    uint64_t needed_bytes;    /* the free space at which to try again */
+    struct ms_instant check_at;
+} log_shortage, state_shortage;
+
+static bool avoids_state_disk;
+
+static void note_shortage(struct shortage *shortage, const char *directory, uint64_t reserve_bytes)
+{
+    ms_log(MS_LOG_ERROR, "the disk is full; this node only serves reads until space is freed",
+           MS_F_STR("dir", directory), MS_F_U64("needed_bytes", reserve_bytes / 2));
+    (void)snprintf(shortage->directory, sizeof(shortage->directory), "%s", directory);
+    shortage->needed_bytes = reserve_bytes / 2;
+    shortage->check_at = ms_clock_add_ms(ms_clock_now(), SHORTAGE_CHECK_MS);
+}
+
+static bool has_ended(struct shortage *shortage, struct ms_instant now)
+{
+    struct statvfs fs;
+
+    if (shortage->directory[0] == '\0' || now.ns < shortage->check_at.ns) {
+        return false;
+    }
+    shortage->check_at = ms_clock_add_ms(now, SHORTAGE_CHECK_MS);
+    return statvfs(shortage->directory, &fs) == 0 &&
+           (uint64_t)fs.f_bavail * fs.f_frsize >= shortage->needed_bytes;
+}
+
+bool rocks_setup_has_space_again(struct ms_instant now)
+{
+    return has_ended(&log_shortage, now) || has_ended(&state_shortage, now);
+}
+
+void rocks_setup_avoid_state_disk(void)
+{
+    avoids_state_disk = true;
+}
 
 /*
  * Returns the disk space reserve to use for `directory`: wanted_bytes, or less if the disk is
@@ -46,7 +93,7 @@ static uint64_t reserve_for(const char *directory, uint64_t wanted_bytes)
 int rocks_setup_open_log(const struct ms_config *config, const char *directory,
                          struct log_store **out, struct ms_err *err)
 {
-    const struct rocks_log_options options = {
+    struct rocks_log_options options = {
         .directory = directory,
         .batch_bytes = rocks_log_batch_bytes_for(config->max_request_bytes),
         .reserve_bytes = reserve_for(directory, ROCKS_LOG_RESERVE_BYTES),
@@ -56,6 +103,16 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     };
     int rc = rocks_log_open(&options, out, err);
 
+    log_shortage.directory[0] = '\0';
+    if (rc == MS_ENOSPC && !options.read_only) {
+        options.read_only = true;
+        /* Keep the first error. Any other would be taken for corruption. */
+        if (rocks_log_open(&options, out, NULL) != MS_OK) {
+            return rc;
+        }
+        note_shortage(&log_shortage, directory, options.reserve_bytes);
+        return MS_OK;
+    }
     if (!options.read_only) {
         return rc;
     }
@@ -127,7 +184,10 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
     options.batch_bytes_max = ms_memory_budget_of(config).rocks_batch_bytes;
     options.reserve_bytes = reserve_for(
         directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
-    if (disk_dir_is_read_only(directory)) {
+    if (avoids_state_disk) {
+        note_shortage(&state_shortage, directory, options.reserve_bytes);
+    }
+    if (avoids_state_disk || disk_dir_is_read_only(directory)) {
         ms_memdb_dirs_init(&dirs, config->memory_dir, config->node_dir);
         ms_memdb_dirs_create(&dirs, MS_MEMDB_PRIMARY);
         options.overlay_dir = dirs.state[MS_MEMDB_PRIMARY];

@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 
+#include "common/clock.h"
 #include "common/config/config.h"
 #include "common/err.h"
 #include "common/ipc/metrics.h"
@@ -28,7 +29,10 @@ struct rocks_setup_counters {
 
 #if MS_ROCKSDB
 
-/* Opens the RocksDB log store in `directory`. Returns the errors of rocks_log_open(). */
+/*
+ * Opens the RocksDB log store in `directory`, read-only if the disk is read-only or full. Returns
+ * the errors of rocks_log_open().
+ */
 int rocks_setup_open_log(const struct ms_config *config, const char *directory,
                          struct log_store **out, struct ms_err *err);
 
@@ -45,6 +49,16 @@ int rocks_setup_truncate_log(const char *directory, struct ms_err *err);
 /* Opens the RocksDB engine's state directory. Returns the errors of rocks_state_dir_open(). */
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
                                struct state_dir **out, struct ms_err *err);
+
+/* Makes this process open the state as on a read-only disk from now on, because its disk is full.
+ */
+void rocks_setup_avoid_state_disk(void);
+
+/*
+ * Returns true if a database was opened read-only for lack of space, and its disk now has enough.
+ * Only a new process can open the database for writing.
+ */
+bool rocks_setup_has_space_again(struct ms_instant now);
 
 /* Applies the reloadable options in `config` to `engine`, which must be a RocksDB engine. */
 int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err);
@@ -94,6 +108,16 @@ static inline int rocks_setup_open_state_dir(const struct ms_config *config, con
     (void)out;
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support",
                       directory);
+}
+
+static inline void rocks_setup_avoid_state_disk(void)
+{
+}
+
+static inline bool rocks_setup_has_space_again(struct ms_instant now)
+{
+    (void)now;
+    return false;
 }
 
 static inline int rocks_setup_retune(struct engine *engine, const struct ms_config *config,

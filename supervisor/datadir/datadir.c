@@ -120,9 +120,10 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
             goto out;
         }
     }
-    /* The pid in the file is used only in error messages. The actual locking is done by flock(). */
+    /* The locking is done by flock(), so a disk without space for the pid is not an error. */
     len = snprintf(text, sizeof(text), "%d\n", (int)getpid());
-    if (ftruncate(write_fd, 0) != 0 || !ms_file_write_at(write_fd, text, (size_t)len, 0)) {
+    if ((!ms_file_write_at(write_fd, text, (size_t)len, 0) || ftruncate(write_fd, len) != 0) &&
+        errno != ENOSPC && errno != EDQUOT) {
         rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot write %s", node_dir, LOCK_NAME);
         goto out;
     }

@@ -1,6 +1,8 @@
 """Fixtures for the metastorectl tests: start servers, run commands and check their exit status."""
 import base64
 import contextlib
+import ctypes
+import fcntl
 import http.client
 import json
 import os
@@ -10,6 +12,7 @@ import select
 import shutil
 import signal
 import socket
+import struct
 import subprocess
 import tempfile
 import time
@@ -56,6 +59,16 @@ def suspend(pid):
 def free_ports(count):
     program = os.path.join(os.path.dirname(__file__), "..", "conformance", "free_ports.py")
     return [int(port) for port in subprocess.check_output([program, str(count)]).split()]
+
+
+def isolate():
+    """Gives this process its own mounts and its own loopback network, or skips the tests."""
+    new_mounts, new_network, set_interface_flags, up = 0x20000, 0x40000000, 0x8914, 1
+    if ctypes.CDLL(None).unshare(new_mounts | new_network) != 0:
+        raise unittest.SkipTest("needs root and namespaces")
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    with socket.socket() as any_socket:
+        fcntl.ioctl(any_socket, set_interface_flags, struct.pack("16sH22x", b"lo", up))
 
 
 def b64(text):

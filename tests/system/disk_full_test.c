@@ -31,11 +31,6 @@ enum {
     VALUE_BYTES = 100000,
     DISK_BYTES = 100 * 1024 * 1024,
     ROCKSDB_DISK_BYTES = 200 * 1024 * 1024,
-    /*
-     * Number of times that storaged is restarted without disk space. This is more than the number
-     * of crashes that --restart-intensity allows.
-     */
-    TRIES_WITHOUT_SPACE = 7,
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
     LARGE_DISK_BYTES = 1024 * 1024 * 1024,
     /*
@@ -284,34 +279,6 @@ Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
     http_client_destroy(client);
     client = http_client_create(node.url);
     assert_filled(accepted);
-    node_finish(&node);
-}
-
-/* The node must keep running no matter how often storaged fails to start for lack of disk space. */
-Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
-{
-    char ballast[FILES_PATH_BYTES];
-    const bool needs_space = on_rocksdb();
-
-    if (!mount_small_disk()) {
-        cr_skip("needs root and mount namespaces");
-    }
-    node_start(&node, "--request-timeout", "1000", "--restart-intensity", "3", NULL);
-    ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
-    fill_disk(0, ballast, sizeof(ballast));
-    (void)admin_kill_worker(&node, "storaged", SIGKILL);
-    while (needs_space && admin_worker(&node, "storaged").restarts < TRIES_WITHOUT_SPACE) {
-        (void)usleep(50000); /* Poll. If the wait never ends, the test's timeout fails the test. */
-    }
-    ASSERT_STATUS(http_get(client, "/livez", &response), 200);
-
-    cr_assert_eq(unlink(ballast), 0);
-    while (http_get(client, "/first", &response) != 200) {
-        cr_assert_geq(response.status, 503);
-        (void)usleep(50000);
-    }
-    assert_body("1");
-    assert_writable_again();
     node_finish(&node);
 }
 
