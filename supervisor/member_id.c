@@ -65,6 +65,9 @@ static int load_new(struct ms_config *config, struct ms_err *err)
     int rc = check_unused(config->top_dir, err);
 
     if (rc == MS_OK) {
+        rc = ms_initial_cluster_discover(config, err);
+    }
+    if (rc == MS_OK) {
         rc = ms_initial_cluster_resolve(config, err);
     }
     if (rc == MS_OK && config->join && !config->auto_membership &&

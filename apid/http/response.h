@@ -11,6 +11,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* Clients of the v2 API show the field "message", so the error V2 repeats this text there. */
+#define API_NO_V2 "metastore does not serve etcd's v2 API; use a client of the v3 API"
+
 /*
  * X(name, HTTP status, message). The message is inserted into JSON without escaping, so it must not
  * contain quotes or backslashes.
@@ -61,6 +64,7 @@
     X(NO_KEY, 404, "key not found")                                                           \
     X(NO_LEASE, 404, "lease not found; the request was not applied")                          \
     X(RESERVED, 404, "this path is reserved and cannot be used as a key")                     \
+    X(V2, 404, "no such key, and " API_NO_V2 "\",\"message\":\"" API_NO_V2)                   \
     X(NOT_FOUND, 404, "not found")                                                            \
     X(KEY_METHOD, 405, "method not allowed; keys support GET, HEAD, PUT, PATCH and DELETE")   \
     X(ENDPOINT_METHOD, 405, "method not allowed; this endpoint supports GET and HEAD")        \

@@ -18,8 +18,9 @@ struct response read_response_for_key(const struct api_request *request, const s
 
 struct response read_response_not_found(const struct api_request *request)
 {
-    return response_error(request->condition == MS_CONDITION_NONE ? API_ERROR_NO_KEY
-                                                                  : API_ERROR_CONDITION_FAILED);
+    return response_error(request->condition == MS_CONDITION_NONE
+                              ? request_missing_key_error(request)
+                              : API_ERROR_CONDITION_FAILED);
 }
 
 struct response read_response_for_list(const struct list *list)

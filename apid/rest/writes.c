@@ -76,7 +76,7 @@ static void on_written(void *ctx, const struct store_result *result)
         }
         break;
     case MS_RESULT_NOT_FOUND:
-        call_reject(call, API_ERROR_NO_KEY);
+        call_reject(call, request_missing_key_error(&call->request));
         break;
     case MS_RESULT_CONDITION_FAILED:
         call_reject(call, API_ERROR_CONDITION_FAILED);

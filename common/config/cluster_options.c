@@ -22,6 +22,11 @@ int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err)
                           has_list ? "initial-cluster" : "advertise-peer-urls",
                           config->id != 0 ? "id" : "cluster");
     }
+    if (config->discovery_srv[0] != '\0' && (has_list || !has_urls)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "option --discovery-srv %s",
+                          has_list ? "cannot be used with --initial-cluster"
+                                   : "requires --advertise-peer-urls");
+    }
     if ((config->auto_membership || config->resize_cluster) && !has_list) {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "option --%s requires --initial-cluster, with the names and peer URLs of "

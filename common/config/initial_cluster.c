@@ -1,9 +1,14 @@
 #include "common/config/initial_cluster.h"
 
+#include <arpa/nameser.h>
+#include <ctype.h>
 #include <netdb.h>
+#include <resolv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "common/log.h"
 
 struct entry {
     const char *name; /* Points into --initial-cluster, and is not NUL-terminated. */
@@ -161,6 +166,134 @@ static int list_self(const struct ms_config *config, struct entries *out, struct
     }
     return rc;
 }
+
+/* ---- DNS SRV discovery ---- */
+
+#define SRV_PORT_OFFSET   4 /* The data of a record: priority, weight, port, target. */
+#define SRV_TARGET_OFFSET 6
+
+/* Converts an SRV record to a peer URL. Returns false if the record is malformed. */
+static bool read_record(const ns_msg *message, const ns_rr *record, bool is_tls,
+                        struct ms_peer_url *out)
+{
+    char host[NS_MAXDNAME];
+    char url[NS_MAXDNAME + sizeof("https://:65535")];
+
+    if (ns_rr_rdlen(*record) <= SRV_TARGET_OFFSET ||
+        dn_expand(ns_msg_base(*message), ns_msg_end(*message),
+                  ns_rr_rdata(*record) + SRV_TARGET_OFFSET, host, sizeof(host)) < 0) {
+        return false;
+    }
+    /* All members must derive the same URLs, but DNS servers do not preserve case. */
+    for (char *c = host; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
+    (void)snprintf(url, sizeof(url), "%s://%s:%u", is_tls ? "https" : "http", host,
+                   ns_get16(ns_rr_rdata(*record) + SRV_PORT_OFFSET));
+    return ms_peer_url_parse(url, strlen(url), out) == MS_OK;
+}
+
+/* Appends a member to a list in the syntax of --initial-cluster, unless it is listed already. */
+static bool append_member(const struct ms_config *config, const char *url,
+                          char list[static MS_CONFIG_CLUSTER_BYTES])
+{
+    const size_t used_bytes = strlen(list);
+    const size_t space_bytes = MS_CONFIG_CLUSTER_BYTES - used_bytes;
+    char text[MS_PEER_URL_BYTES + 1];
+
+    (void)snprintf(text, sizeof(text), "%s,", strstr(url, "://"));
+    if (strstr(list, text) != NULL) {
+        return true;
+    }
+    /* DNS has no member names. The other members only need names that differ. */
+    (void)snprintf(text, sizeof(text), "#%zu", used_bytes);
+    return (size_t)snprintf(list + used_bytes, space_bytes, "%s=%s,",
+                            ms_initial_cluster_same_address(url, config->advertise_peer_urls)
+                                ? ms_config_name(config)
+                                : text,
+                            url) < space_bytes;
+}
+
+/* Appends the members of the service with or without TLS. Returns MS_ENOENT if it has none. */
+static int query_service(const struct ms_config *config, bool is_tls,
+                         char list[static MS_CONFIG_CLUSTER_BYTES], struct ms_err *err)
+{
+    char name[NS_MAXDNAME];
+    unsigned char response[NS_MAXMSG];
+    ns_msg message;
+    int len_bytes;
+    bool is_valid;
+
+    (void)snprintf(name, sizeof(name), "_etcd-server%s%s%s._tcp.%s", is_tls ? "-ssl" : "",
+                   config->discovery_srv_name[0] != '\0' ? "-" : "", config->discovery_srv_name,
+                   config->discovery_srv);
+    len_bytes = res_search(name, ns_c_in, ns_t_srv, response, sizeof(response));
+    if (len_bytes < 0) {
+        return h_errno == HOST_NOT_FOUND || h_errno == NO_DATA
+                   ? ms_err_set(err, MS_ENOENT, 0,
+                                "option --discovery-srv: DNS has no SRV records for %.256s", name)
+                   : ms_err_set(
+                         err, MS_EUNAVAILABLE, 0,
+                         "option --discovery-srv: the DNS query for %.256s failed; check the servers in /etc/resolv.conf",
+                         name);
+    }
+    is_valid = len_bytes <= NS_MAXMSG && ns_initparse(response, len_bytes, &message) == 0;
+    for (int i = 0; is_valid && i < ns_msg_count(message, ns_s_an); i++) {
+        struct ms_peer_url url;
+        ns_rr record;
+
+        is_valid =
+            ns_parserr(&message, ns_s_an, i, &record) == 0 &&
+            (ns_rr_type(record) != ns_t_srv || (read_record(&message, &record, is_tls, &url) &&
+                                                append_member(config, url.text, list)));
+    }
+    return is_valid
+               ? MS_OK
+               : ms_err_set(
+                     err, MS_EINVAL, 0,
+                     "option --discovery-srv: the SRV records for %.256s are malformed or too many",
+                     name);
+}
+
+int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err)
+{
+    const bool is_tls = ms_url_is_https(config->advertise_peer_urls);
+    char list[MS_CONFIG_CLUSTER_BYTES] = "";
+    struct entries entries = {.count = 0};
+    struct ms_err other;
+    int rc;
+
+    if (config->discovery_srv[0] == '\0' || config->initial_cluster[0] != '\0') {
+        return MS_OK;
+    }
+    rc = query_service(config, is_tls, list, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    /* Some servers fail a query for a name that they do not know, so do not depend on this one. */
+    rc = query_service(config, !is_tls, list, &other);
+    if (rc == MS_EINVAL) {
+        return ms_err_set(err, rc, 0, "%s", other.text);
+    }
+    if (rc == MS_EUNAVAILABLE) {
+        ms_log_err(MS_LOG_WARN, "assuming that all members use the same URL scheme", &other);
+    }
+    memcpy(config->initial_cluster, list, sizeof(list));
+    rc = parse(config, &entries, err);
+    if (rc == MS_OK &&
+        find_entry(&entries, ms_config_name(config), strlen(ms_config_name(config))) == NULL) {
+        rc = ms_err_set(
+            err, MS_ENOENT, 0,
+            "option --discovery-srv: no SRV record in %s leads to this node's peer URL %s; add one, or correct --advertise-peer-urls",
+            config->discovery_srv, config->advertise_peer_urls);
+    }
+    if (rc == MS_OK) {
+        ms_log(MS_LOG_INFO, "found the members in DNS", MS_F_STR("members", list));
+    }
+    return rc;
+}
+
+/* ---- numbering ---- */
 
 static int by_urls(const void *a, const void *b)
 {

@@ -31,6 +31,13 @@
 int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err);
 
 /*
+ * With --discovery-srv, sets config->initial_cluster from etcd's DNS SRV records, unless it is set
+ * already. This node is the member whose address is that of --advertise-peer-urls. Blocks. Returns
+ * MS_ENOENT if this node has no record, MS_EUNAVAILABLE if DNS fails, or MS_EINVAL for bad records.
+ */
+int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err);
+
+/*
  * Returns true if a URL of one list leads to the same address and port as a URL of the other. May
  * block to resolve host names.
  */

@@ -107,6 +107,9 @@ static void warn_about(const struct etcd_names *names, const char *message)
 void etcd_command_log_warnings(const struct etcd_command *command)
 {
     warn_about(&command->translation.ignored, "these options of etcd have no effect");
+    if (command->translation.wants_v2) {
+        ms_log_plain(MS_LOG_WARN, "etcd's v2 API is not available; clients must use the v3 API");
+    }
     warn_about(&command->translation.limited,
                "these options are out of range, so the nearest supported value is used");
     warn_about(&command->settings.unknown, "these options are unknown and were ignored");

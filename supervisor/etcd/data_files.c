@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/config/initial_cluster.h"
 #include "common/dir.h"
 #include "common/file.h"
 #include "common/identity_file.h"
@@ -176,6 +177,12 @@ static void print_restore_command(const struct ms_config *config, const char *di
 static void print_remedy(const struct ms_config *config, const char *dir, const char *database,
                          FILE *out)
 {
+    struct ms_config listed = *config;
+    struct ms_err err;
+
+    if (ms_initial_cluster_discover(&listed, &err) != MS_OK) {
+        (void)fprintf(out, "%s. Add --initial-cluster to the command below.\n", err.text);
+    }
     (void)fprintf(out, "cannot start: %s holds data in etcd's format. Nothing was changed.\n", dir);
     if (exists(config->node_dir, MS_IDENTITY_FILE_NAME)) {
         (void)fprintf(out,
@@ -188,7 +195,7 @@ static void print_remedy(const struct ms_config *config, const char *dir, const 
                       ? ""
                       : " the following, with a snapshot of etcd in place of "
                         "SNAPSHOT, because the database file is missing");
-    print_restore_command(config, dir, database, out);
+    print_restore_command(&listed, dir, database, out);
     (void)fputs(
         "\n\nIn a cluster, restore every member from the same data: copy the data directory and the WAL of the member that was stopped last to the other machines. Give every member the same list of all current members. If the list above is out of date, the restore prints the current one. Then put the new directory in place of the old "
         "one, and start again:\n\n    chown -R --reference",

@@ -35,8 +35,9 @@
 /* The name that a flag had before etcd 3.6. */
 #define EXPERIMENTAL(name, type) ALIAS("experimental-" name, type, name)
 
-#define NO_DISCOVERY "metastore has no discovery. List the members in --initial-cluster instead."
-#define NO_V2        "metastore has no v2 API. Remove the flag if all clients use the v3 API."
+#define NO_DISCOVERY \
+    "metastore has no discovery service. Use --initial-cluster or --discovery-srv instead."
+#define NO_V2 "metastore has no v2 API. A v2 request gets an error that says so."
 #define NO_PEER_CLIENT_CERT \
     "A member uses --peer-cert-file in both directions. Use one certificate that is valid for servers and clients."
 #define STATE_CHECKS "The members always compare hashes of their state."
@@ -169,8 +170,8 @@ static const struct etcd_flag flags[] = {
     IGNORED("experimental-txn-mode-write-with-shared-buffer", BOOL, "", ""),
 
     /* The v2 API and its proxy */
-    REJECTED("enable-v2", BOOL, "false", NO_V2),
-    REJECTED("experimental-enable-v2v3", STRING, "", NO_V2),
+    IGNORED("enable-v2", BOOL, "false", NO_V2),
+    IGNORED("experimental-enable-v2v3", STRING, "", NO_V2),
     IGNORED("v2-deprecation", STRING, "", ""),
     REJECTED("proxy", STRING, "off", "metastore has no proxy mode. Connect the clients to the members."),
     IGNORED("proxy-failure-wait", UINT, "", ""),
@@ -181,8 +182,8 @@ static const struct etcd_flag flags[] = {
 
     /* Discovery */
     REJECTED("discovery", STRING, "", NO_DISCOVERY),
-    REJECTED("discovery-srv", STRING, "", NO_DISCOVERY),
-    REJECTED("discovery-srv-name", STRING, "", NO_DISCOVERY),
+    COPY("discovery-srv", STRING, "discovery-srv", "", ""),
+    COPY("discovery-srv-name", STRING, "discovery-srv-name", "", ""),
     REJECTED("discovery-endpoints", LIST, "", NO_DISCOVERY),
     REJECTED("discovery-token", STRING, "", NO_DISCOVERY),
     IGNORED("discovery-fallback", STRING, "", ""),

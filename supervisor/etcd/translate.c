@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/config/initial_cluster.h"
 #include "common/config/options.h"
 #include "common/decimal.h"
 #include "supervisor/datadir/datadir.h"
@@ -165,6 +166,7 @@ static int derive_client_urls(const struct translator *t)
     struct etcd_setting *urls = get(t, "listen-client-urls");
     const struct etcd_setting *http_urls = get(t, "listen-client-http-urls");
 
+    t->out->wants_v2 = get(t, "enable-v2")->number != 0;
     /* etcd makes this check only if there is no configuration file. */
     if (urls->origin != NULL && get(t, "advertise-client-urls")->origin == NULL &&
         get(t, "config-file")->text == NULL) {
@@ -190,7 +192,10 @@ static int derive_cluster(const struct translator *t)
         return reject_value(t, "initial-cluster-state", "new or existing");
     }
     state->text = has_value(state, "existing") ? "true" : "false";
-    if (cluster->text == NULL) {
+    if (get(t, "discovery-srv")->text != NULL) {
+        /* Sample files spell out the default, which etcd does not take for a conflict. */
+        cluster->text = has_value(cluster, "default=" MS_ETCD_PEER_URL) ? NULL : cluster->text;
+    } else if (cluster->text == NULL) {
         char *urls =
             etcd_settings_format(t->settings, "%s", get(t, "initial-advertise-peer-urls")->text);
 

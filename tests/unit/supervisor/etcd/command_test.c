@@ -171,8 +171,9 @@ Test(etcd_command, errors_name_what_the_user_wrote)
     expect_error("grpc-proxy start", "etcd grpc-proxy");
     expect_error("ETCD_GRPC_KEEPALIVE_TIMEOUT=5", "ETCD_GRPC_KEEPALIVE_TIMEOUT must be a duration");
     expect_error("ETCD_HEARTBEAT_INTERVAL=201", "5 times ETCD_HEARTBEAT_INTERVAL");
-    expect_error("ETCD_DISCOVERY_SRV=example.com", "ETCD_DISCOVERY_SRV is not supported");
-    expect_error("--enable-v2", "no v2 API");
+    expect_error("ETCD_DISCOVERY=https://example.com/1", "ETCD_DISCOVERY is not supported");
+    expect_error("ETCD_DISCOVERY_SRV=example.com --initial-cluster=default=http://a:1",
+                 "ETCD_DISCOVERY_SRV cannot be used with --initial-cluster");
     expect_error("--feature-gates=Typo=true", "feature gate Typo");
     expect_error("--initial-cluster-state=old", "new or existing");
     expect_error("--auto-compaction-mode=revision --auto-compaction-retention=1h", "revisions");

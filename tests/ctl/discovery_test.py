@@ -1,0 +1,129 @@
+"""Tests of --discovery-srv, with the system's resolver and a DNS server in a private network."""
+import pathlib
+import socket
+import socketserver
+import struct
+import subprocess
+import threading
+import unittest
+
+from fixture import FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, isolate, until
+
+A, SRV = 1, 33
+NO_SUCH_NAME, SERVER_FAILURE = 3, 2
+
+setUpModule = isolate
+
+
+def target(host, port=2380):
+    return struct.pack("!3H", 0, 0, port) + b"".join(bytes([len(part)]) + part.encode() for part in host.split(".")) + b"\0"
+
+
+class Dns(socketserver.BaseRequestHandler):
+    def handle(self):
+        query, sender = self.request
+        labels, at = [], 12
+        while query[at]:
+            labels.append(query[at + 1:at + 1 + query[at]].decode().lower())
+            at += 1 + query[at]
+        name, (kind,) = ".".join(labels), struct.unpack_from("!H", query, at + 1)
+        zone = self.server.zone
+        records = zone.get((name, kind), [])
+        records[:] = records[1:] + records[:1]  # real servers rotate the records too
+        code = 0 if any(name == known for known, _ in zone) else self.server.unknown
+        sender.sendto(query[:2] + struct.pack("!5H", 0x8580 | code, 1, len(records), 0, 0) + query[12:at + 5] +
+                      b"".join(struct.pack("!3HIH", 0xc00c, kind, 1, 0, len(data)) + data for data in records),
+                      self.client_address)
+
+
+class Discovery(Case):
+    def setUp(self):
+        super().setUp()
+        self.env.update(METASTORE_MEMORY_DIR=self.dir, METASTORE_LIVENESS_DEADLINE=LIVENESS_DEADLINE)
+        for name, text in ("resolv.conf", "nameserver 127.0.0.53\n"), ("nsswitch.conf", "hosts: files dns\n"):
+            pathlib.Path(self.dir, name).write_text(text)
+            subprocess.run(["mount", "--bind", f"{self.dir}/{name}", f"/etc/{name}"], check=True)
+            self.addCleanup(subprocess.run, ["umount", f"/etc/{name}"], check=True)
+        self.dns = socketserver.UDPServer(("127.0.0.53", 53), Dns)
+        self.dns.unknown = NO_SUCH_NAME
+        self.dns.zone = {(f"n{n}.example.test", A): [socket.inet_aton(f"127.0.0.{n}")] for n in range(1, 5)}
+        threading.Thread(target=self.dns.serve_forever, args=(0.05,)).start()
+        self.addCleanup(self.stop_dns)
+
+    def stop_dns(self):
+        self.dns.shutdown()
+        self.dns.server_close()
+
+    def publish(self, service, *numbers):
+        self.dns.zone[f"_{service}._tcp.example.test", SRV] = [target(f"N{n}.example.test") for n in numbers]
+
+    def etcd(self, number, *flags, scheme="http", host=None):
+        url = f"http://127.0.0.{number}:2379"
+        return [NODE, "etcd", f"--name=n{number}", "--discovery-srv=example.test", f"--listen-client-urls={url}",
+                f"--advertise-client-urls={url}", f"--listen-peer-urls={scheme}://127.0.0.{number}:2380",
+                f"--initial-advertise-peer-urls={scheme}://{host or f'n{number}.example.test'}:2380",
+                "--heartbeat-interval=20", "--election-timeout=200", *flags]
+
+    def wait_for_write(self, number):
+        until(lambda: self.spawn(NODE, "metastorectl", f"-e127.0.0.{number}:2379", "put", "/k", "v").status() == 0)
+
+    def test_a_cluster_bootstraps_and_grows(self):
+        self.publish("etcd-server", 1, 2, 3)
+        self.start_server(*self.etcd(1))
+        self.start_server(*self.etcd(2, host="127.0.0.2"))
+        self.start_server(NODE, "--name=n3", "--node-dir=n3", "--discovery-srv=example.test", "--listen=127.0.0.3",
+                          "--port=2379", "--advertise-peer-urls=http://n3.example.test:2380", "--peer-allow-plaintext",
+                          "--cluster-token=etcd-cluster", "--heartbeat-interval=20", "--election-timeout=200")
+        for number in 1, 2, 3:
+            self.wait_for_write(number)
+        self.publish("etcd-server", 1, 2, 3, 4)
+        until(lambda: "error" not in self.execute(
+            "curl", "-sS", "--noproxy", "*", "http://127.0.0.1:2379/v3/cluster/member/add",
+            "-d", '{"peerURLs": ["http://n4.example.test:2380"], "isLearner": true}'), pause_s=0.2)
+        self.start_server(*self.etcd(4, "--initial-cluster-state=existing"))
+        self.wait_for_write(4)
+
+    def test_tls_and_a_service_name(self):
+        self.dns.unknown = SERVER_FAILURE
+        self.publish("etcd-server-ssl-blue", 1, 2)
+        self.publish("etcd-server-ssl", 3, 4)
+        for number in 1, 2:
+            self.start_server(*self.etcd(number, "--discovery-srv-name=blue", "--peer-auto-tls", scheme="https"))
+        self.wait_for_write(1)
+
+    def test_a_member_with_data_restarts_without_dns(self):
+        self.publish("etcd-server", 1)
+        node = self.start_server(*self.etcd(1))
+        self.wait_for_write(1)
+        self.ctl("-S", "n1.etcd/admin.sock", "reload")
+        self.assertNotIn("restart", self.stderr)
+        node.stop()
+        self.stop_dns()
+        self.start_server(*self.etcd(1))
+        self.assertEqual(self.raw("-e127.0.0.1:2379", "get", "/k"), "v")
+
+    def test_the_printed_restore_command_lists_all_members(self):
+        self.publish("etcd-server", 1, 2)
+        pathlib.Path(self.dir, "n1.etcd/member/snap").mkdir(parents=True)
+        pathlib.Path(self.dir, "n1.etcd/member/snap/db").write_text("data")
+        self.execute(*self.etcd(1), status=FAILED)
+        self.assertRegex(self.stderr, "metastorectl restore .*--initial-cluster .*n2.example.test")
+
+    def test_a_failed_discovery_bootstraps_nothing(self):
+        service = "_etcd-server._tcp.example.test"
+        for records, unknown, message in [
+                (None, NO_SUCH_NAME, f"no SRV records for {service}"),
+                (None, SERVER_FAILURE, f"query for {service} failed"),
+                ([target("n2.example.test")], NO_SUCH_NAME, "this node's peer URL http://n1.example.test:2380"),
+                ([target("n1.example.test"), b"\0\0"], NO_SUCH_NAME, "malformed"),
+                ([target("n1.example.test"), bytes(6) + b"\xc0\xff"], NO_SUCH_NAME, "malformed"),
+                ([target("n1.example.test"), target("a,n1=b")], NO_SUCH_NAME, "malformed")]:
+            with self.subTest(records=records, unknown=unknown):
+                self.dns.unknown = unknown
+                if records:
+                    self.dns.zone[service, SRV] = records
+                self.execute(*self.etcd(1), status=FAILED)
+                self.assertIn(message, self.stderr)
+                self.assertFalse(pathlib.Path(self.dir, "n1.etcd").exists())
+        self.execute(NODE, "--discovery-srv=example.test", status=USAGE)
+        self.assertIn("requires --advertise-peer-urls", self.stderr)
