@@ -2,7 +2,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <grp.h>
+#include <libgen.h>
+#include <limits.h>
 #include <pwd.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -82,6 +85,57 @@ static int adopt_groups(const char *option, struct privileges_user *user, struct
 }
 
 /*
+ * If root can use the data directory only through its capabilities, selects the user that ran the
+ * node last, or else the owner of the directory or of its nearest existing parent.
+ */
+static int adopt_owner(const char *node_dir, struct privileges_user *user, struct ms_err *err)
+{
+    char buffer[PATH_MAX];
+    char ids[32];
+    char *path = buffer;
+    struct stat st = {0};
+
+    (void)snprintf(buffer, sizeof(buffer), "%s/lock", node_dir);
+    while (stat(path, &st) != 0 && strcmp(path, "/") != 0) {
+        path = dirname(path);
+    }
+    if (geteuid() != 0 || st.st_uid == 0 || !ms_sandbox_needs_capability(path, R_OK | W_OK) ||
+        !ms_sandbox_prepare_user_switch()) {
+        return MS_OK;
+    }
+    ms_log(MS_LOG_INFO, "running as the owner of the data directory", MS_F_U64("uid", st.st_uid),
+           MS_F_U64("gid", st.st_gid));
+    user->keeps_file_access = true;
+    (void)snprintf(ids, sizeof(ids), "%u:%u", st.st_uid, st.st_gid);
+    return adopt_groups(ids, user, err);
+}
+
+static int visit_file(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+    (void)st;
+    if (strcmp(path + walk->base, "lost+found") == 0) {
+        return FTW_SKIP_SUBTREE;
+    }
+    if (!ms_sandbox_needs_capability(path, type == FTW_D ? R_OK | W_OK | X_OK : R_OK)) {
+        return FTW_CONTINUE;
+    }
+    ms_log(MS_LOG_WARN,
+           "apid and storaged keep CAP_DAC_OVERRIDE; to avoid that, give all of the "
+           "node's files to one user who can enter their parents",
+           MS_F_STR("path", path));
+    return FTW_STOP;
+}
+
+/* Returns true if the workers cannot do without root's access. Follows the link to --wal-dir. */
+static bool must_override_permissions(const struct ms_config *config)
+{
+    return config->sandbox == MS_SANDBOX_ON && geteuid() == 0 && config->user[0] == '\0' &&
+           (nftw(config->node_dir, visit_file, 16, FTW_ACTIONRETVAL) == FTW_STOP ||
+            (config->storage == MS_STORAGE_MEMORY &&
+             ms_sandbox_needs_capability(config->memory_dir, X_OK)));
+}
+
+/*
  * Opens the directory `name` in parent_fd, and creates it for the user if it is missing. Returns
  * the descriptor, or -1 with errno set.
  */
@@ -129,7 +183,7 @@ static int create_dirs(const char *node_dir, const struct privileges_user *user,
     return rc;
 }
 
-static int open_datadir(const struct ms_config *config, struct datadir *out, struct ms_err *err)
+static int open_datadir(struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
     int rc = wal_dir_check_new(config, err);
 
@@ -139,7 +193,11 @@ static int open_datadir(const struct ms_config *config, struct datadir *out, str
     if (rc == MS_OK) {
         members_file_repair(config->node_dir);
     }
-    return rc == MS_OK ? wal_dir_link(out, config, err) : rc;
+    if (rc == MS_OK) {
+        rc = wal_dir_link(out, config, err);
+    }
+    config->overrides_permissions = rc == MS_OK && must_override_permissions(config);
+    return rc;
 }
 
 void privileges_use_files_as(const struct privileges_user *user)
@@ -157,19 +215,12 @@ void privileges_use_files_as_self(void)
     (void)setfsgid(getegid());
 }
 
-int privileges_open_datadir(const struct ms_config *config, struct privileges_user *user,
+int privileges_open_datadir(struct ms_config *config, struct privileges_user *user,
                             struct datadir *out, struct ms_err *err)
 {
-    int rc = config->user[0] == '\0' ? MS_OK : adopt_groups(config->user, user, err);
+    int rc = config->user[0] == '\0' ? adopt_owner(config->node_dir, user, err)
+                                     : adopt_groups(config->user, user, err);
 
-    /*
-     * Fail before creating any files if the sandboxed workers cannot use the data directory.
-     * Otherwise a failed start as root would leave files owned by root, and a retry with --user
-     * would fail too.
-     */
-    if (rc == MS_OK && !user->must_switch && config->sandbox == MS_SANDBOX_ON) {
-        rc = ms_sandbox_check_dir(config->node_dir, err);
-    }
     if (rc != MS_OK || !user->must_switch) {
         return rc == MS_OK ? open_datadir(config, out, err) : rc;
     }
@@ -202,7 +253,10 @@ int privileges_drop(const struct ms_config *config, const struct privileges_user
         (setresgid(user->gid, user->gid, user->gid) != 0 ||
          setresuid(user->uid, user->uid, user->uid) != 0 ||
          prctl(PR_SET_PDEATHSIG, (unsigned long)user->parent_death_signal) != 0)) {
-        return ms_err_set(err, MS_EPERM, errno, "cannot switch to --user %s", config->user);
+        return ms_err_set(err, MS_EPERM, errno, "cannot switch to user %u", user->uid);
+    }
+    if (user->keeps_file_access && ms_sandbox_finish_user_switch(err) != MS_OK) {
+        return MS_EIO;
     }
     if (config->sandbox == MS_SANDBOX_OFF) {
         ms_log_plain(MS_LOG_WARN, "the workers are not sandboxed, because --sandbox is off");

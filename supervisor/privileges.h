@@ -3,6 +3,9 @@
  *
  * With --user, the supervisor opens its ports and reads its keys as root. It then becomes the user
  * for good, before it starts a worker. It never opens a file in the data directory as root.
+ *
+ * Without --user, root becomes the owner of another user's data directory in the same way, but
+ * keeps its access to all files, such as keys that only root may read.
  */
 #ifndef METASTORE_SUPERVISOR_PRIVILEGES_H
 #define METASTORE_SUPERVISOR_PRIVILEGES_H
@@ -15,7 +18,8 @@
 #include "supervisor/datadir/datadir.h"
 
 struct privileges_user {
-    bool must_switch; /* False without --user, or if the process already runs as that user. */
+    bool must_switch;       /* False if the process keeps the user that it was started as. */
+    bool keeps_file_access; /* True if the user is the directory's owner, and not from --user. */
     uid_t uid;
     gid_t gid;
     int parent_death_signal; /* The PR_SET_PDEATHSIG setting that the process started with. */
@@ -24,10 +28,10 @@ struct privileges_user {
 /*
  * Looks up --user into *user, and calls datadir_open() as that user. Missing directories are
  * created for the user, but existing ones keep their owner. Returns MS_EINVAL if the user or group
- * is unknown, MS_EPERM if the process may not become the user or the workers could not use the
- * directory, or an error of datadir_open().
+ * is unknown, MS_EPERM if the process may not become the user or the user cannot use the
+ * directory, or an error of datadir_open(). Sets config->overrides_permissions.
  */
-int privileges_open_datadir(const struct ms_config *config, struct privileges_user *user,
+int privileges_open_datadir(struct ms_config *config, struct privileges_user *user,
                             struct datadir *out, struct ms_err *err);
 
 /*

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <linux/securebits.h>
 #include <openssl/crypto.h>
 #include <stdbool.h>
 #include <string.h>
@@ -30,11 +31,26 @@ static int load_library_settings(struct ms_err *err)
     return MS_OK;
 }
 
-static int drop_privileges(struct ms_err *err)
+/* The capabilities that override file permissions are all in the first of the two sets. */
+struct capabilities {
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
+};
+
+static bool keeps_file_access;
+
+/* Calls SYS_capget or SYS_capset. */
+static bool transfer(long call, struct capabilities *capabilities)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {{0}};
-    struct __user_cap_data_struct held[_LINUX_CAPABILITY_U32S_3];
+
+    return syscall(call, &header, capabilities->sets) == 0;
+}
+
+static int drop_privileges(struct ms_err *err)
+{
+    struct capabilities held = {0};
+    struct capabilities kept = {0};
+    const bool is_known = transfer(SYS_capget, &held);
     unsigned long capability = 0;
 
     /*
@@ -45,12 +61,15 @@ static int drop_privileges(struct ms_err *err)
     while (prctl(PR_CAPBSET_DROP, capability, 0L, 0L, 0L) == 0) {
         capability++;
     }
+    if (keeps_file_access) {
+        kept.sets[0].permitted = held.sets[0].permitted & CAP_TO_MASK(CAP_DAC_OVERRIDE);
+        kept.sets[0].effective = kept.sets[0].permitted;
+    }
     /*
-     * Clear all capabilities. Clearing the permitted set also clears the ambient set. Skip capset()
-     * if the process has no capabilities, because the systemd unit forbids that call.
+     * Clearing the inheritable set also clears the ambient set. Skip capset() if the process has no
+     * capabilities, because the systemd unit forbids that call.
      */
-    if ((syscall(SYS_capget, &header, held) != 0 || memcmp(held, none, sizeof(none)) != 0) &&
-        syscall(SYS_capset, &header, none) != 0) {
+    if ((!is_known || memcmp(&held, &kept, sizeof(kept)) != 0) && !transfer(SYS_capset, &kept)) {
         return ms_err_set(err, MS_EIO, errno, "cannot drop capabilities");
     }
     if (prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0) {
@@ -59,33 +78,50 @@ static int drop_privileges(struct ms_err *err)
     return MS_OK;
 }
 
-int ms_sandbox_check_dir(const char *path, struct ms_err *err)
+void ms_sandbox_keep_file_access(void)
 {
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct held[_LINUX_CAPABILITY_U32S_3] = {{0}};
-    struct __user_cap_data_struct lowered[_LINUX_CAPABILITY_U32S_3];
+    keeps_file_access = true;
+}
+
+bool ms_sandbox_needs_capability(const char *path, int mode)
+{
+    struct capabilities held = {0};
+    struct capabilities lowered;
     bool is_denied;
 
-    /* The capabilities that override file permissions are all in held[0], so ignore held[1]. */
-    if (syscall(SYS_capget, &header, held) != 0 || held[0].effective == 0) {
-        return MS_OK;
+    if (!transfer(SYS_capget, &held) ||
+        (held.sets[0].effective & CAP_TO_MASK(CAP_DAC_OVERRIDE)) == 0) {
+        return false;
     }
-    memcpy(lowered, held, sizeof(lowered));
-    lowered[0].effective = 0;
-    if (syscall(SYS_capset, &header, lowered) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot drop capabilities");
-    }
-    is_denied = faccessat(AT_FDCWD, path, R_OK | W_OK | X_OK, AT_EACCESS) != 0 && errno == EACCES;
-    if (syscall(SYS_capset, &header, held) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot restore capabilities");
-    }
-    if (is_denied) {
-        return ms_err_set(err, MS_EPERM, EACCES,
-                          "workers have no capabilities, even as root; pass the directory's owner "
-                          "as --user, or change the permissions of %s and its parents",
-                          path);
-    }
-    return MS_OK;
+    lowered = held;
+    lowered.sets[0].effective = 0;
+    is_denied = transfer(SYS_capset, &lowered) &&
+                faccessat(AT_FDCWD, path, mode, AT_EACCESS) != 0 && errno == EACCES;
+    /* This cannot fail if the first call succeeded, because the permitted set is unchanged. */
+    (void)transfer(SYS_capset, &held);
+    return is_denied;
+}
+
+bool ms_sandbox_prepare_user_switch(void)
+{
+    const uint32_t needed = CAP_TO_MASK(CAP_DAC_OVERRIDE) | CAP_TO_MASK(CAP_SETUID) |
+                            CAP_TO_MASK(CAP_SETGID) | CAP_TO_MASK(CAP_CHOWN);
+    struct capabilities held = {0};
+
+    return transfer(SYS_capget, &held) && (held.sets[0].effective & needed) == needed &&
+           prctl(PR_SET_SECUREBITS, (unsigned long)SECBIT_NO_SETUID_FIXUP, 0L, 0L, 0L) == 0;
+}
+
+int ms_sandbox_finish_user_switch(struct ms_err *err)
+{
+    const uint32_t mask = CAP_TO_MASK(CAP_DAC_OVERRIDE);
+    struct capabilities kept = {
+        .sets = {{.effective = mask, .permitted = mask, .inheritable = mask}}};
+
+    return transfer(SYS_capset, &kept) && prctl(PR_CAP_AMBIENT, (long)PR_CAP_AMBIENT_RAISE,
+                                                (long)CAP_DAC_OVERRIDE, 0L, 0L) == 0
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot drop root's capabilities; set --user");
 }
 
 int ms_sandbox_hide_memory(struct ms_err *err)

@@ -25,12 +25,24 @@
  */
 int ms_sandbox_enter(enum ms_role role, bool has_unix_peers, int *out_listener, struct ms_err *err);
 
+/* Makes ms_sandbox_enter() keep CAP_DAC_OVERRIDE, if the process has it. Landlock still applies. */
+void ms_sandbox_keep_file_access(void);
+
+/* Returns true if the caller's access to a path, with the mode of access(2), depends on
+ * CAP_DAC_OVERRIDE. */
+bool ms_sandbox_needs_capability(const char *path, int mode);
+
 /*
- * Checks that the workers, which run without capabilities, can use a directory. Returns MS_EPERM if
- * access to the directory depends on the caller's capabilities, or MS_EIO on other failures. A
- * missing directory is not an error.
+ * Makes root keep its capabilities when it changes its user ids. Returns false, and changes
+ * nothing, if the process lacks a capability that the switch needs.
  */
-int ms_sandbox_check_dir(const char *path, struct ms_err *err);
+bool ms_sandbox_prepare_user_switch(void);
+
+/*
+ * Drops all capabilities after such a switch, except CAP_DAC_OVERRIDE, which child processes
+ * inherit. Returns MS_EIO on failure.
+ */
+int ms_sandbox_finish_user_switch(struct ms_err *err);
 
 /*
  * Disables core dumps of the calling process, and keeps unprivileged processes from reading its

@@ -278,13 +278,22 @@ static int compile(enum ms_role role, bool has_unix_peers, struct sock_fprog *pr
     return MS_OK;
 }
 
+#define SECCOMP_HINT \
+    " (the kernel or the container must support them; to run without the sandbox, set METASTORE_SANDBOX=off)"
+
 int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listener,
                          struct ms_err *err)
 {
     struct sock_filter instructions[BPF_MAXINSNS];
     struct sock_fprog program = {.filter = instructions};
-    int rc = compile(role, has_unix_peers, &program, err);
+    const uint32_t action = SECCOMP_RET_USER_NOTIF;
+    int rc;
 
+    /* Ask the kernel first, because libseccomp fails without giving a reason. */
+    if (syscall(SYS_seccomp, SECCOMP_GET_ACTION_AVAIL, 0, &action) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot use seccomp filters" SECCOMP_HINT);
+    }
+    rc = compile(role, has_unix_peers, &program, err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -301,7 +310,7 @@ int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listen
     /* Retry without a listener. The kernel then fails blocked calls with ENOSYS. */
     if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
                 SECCOMP_FILTER_FLAG_SPEC_ALLOW | SECCOMP_FILTER_FLAG_LOG, &program) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot install the seccomp filter");
+        return ms_err_set(err, MS_EIO, errno, "cannot install seccomp filters" SECCOMP_HINT);
     }
     return MS_OK;
 }

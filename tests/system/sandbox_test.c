@@ -319,22 +319,6 @@ Test(sandbox, user_drops_root_in_every_process)
     node_stop(&node);
     cr_assert_eq(node_command(foreign_files, out, sizeof(out)), 0, "%s", out);
     cr_assert_str_eq(out, "");
-
-    /* Root's workers cannot use this directory, and the error must say what to do. */
-    cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
-    cr_assert(node_log_has(&node, "pass the directory's owner as --user"));
-    node_finish(&node);
-}
-
-Test(sandbox, root_creates_nothing_in_another_users_directory)
-{
-    require_root();
-    cr_assert_eq(mkdir(node.data_dir, 0755), 0);
-    cr_assert_eq(mkdir(node.node_dir, 0755), 0);
-    cr_assert_eq(chown(node.node_dir, OTHER_ID, OTHER_ID), 0);
-    cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
-    cr_assert(node_log_has(&node, "pass the directory's owner as --user"));
-    cr_assert_eq(rmdir(node.node_dir), 0, "the directory is not empty");
     node_finish(&node);
 }
 

@@ -2,6 +2,7 @@
  * Tests for the process primitives that need no worker. supervisor_test.c covers spawning workers.
  */
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
@@ -101,21 +102,19 @@ Test(process, missing_standard_descriptors_are_filled)
     (void)close(saved_in);
 }
 
-/* If exec fails, the child must exit instead of hanging. */
-Test(process, a_failing_exec_is_an_exit)
+Test(process, a_failing_exec_reports_its_cause_and_leaves_no_child)
 {
     struct ms_err err = {0};
     pid_t pid = 0;
     int pidfd = -1;
-    int status = 0;
     int fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    const struct process_fds fds = {.program = fd, .control = fd, .lock = -1};
+    const struct process_fds fds = {
+        .program = fcntl(fd, F_DUPFD_CLOEXEC, 16), .control = fd, .lock = -1};
 
-    cr_assert_eq(process_spawn(&fds, "raftd", &pid, &pidfd, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(waitpid(pid, &status, 0), pid);
-    cr_assert(WIFEXITED(status));
-    cr_assert_eq(WEXITSTATUS(status), MS_EXIT_INTERNAL);
-    (void)close(pidfd);
+    cr_assert_eq(process_spawn(&fds, "raftd", &pid, &pidfd, &err), MS_EIO);
+    cr_assert_eq(err.sys_errno, EACCES, "%s", err.text);
+    cr_assert_eq(waitpid(-1, NULL, WNOHANG), -1);
+    (void)close(fds.program);
     (void)close(fd);
 }
 
