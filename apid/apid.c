@@ -96,14 +96,11 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     if (rc != MS_OK) {
         return rc;
     }
-    rc = auth_create(&(struct auth_options){.store = apid->store,
-                                            .http = apid->http,
-                                            .metrics = store->metrics,
-                                            .status_page = store->status_page,
-                                            .token_ttl_ms = apid->token_ttl_ms,
-                                            .ignores_certificates = apid->ignores_certificates,
-                                            .bcrypt_cost = apid->bcrypt_cost},
-                     &apid->auth, err);
+    apid->auth_options.store = apid->store;
+    apid->auth_options.http = apid->http;
+    apid->auth_options.metrics = store->metrics;
+    apid->auth_options.status_page = store->status_page;
+    rc = auth_create(&apid->auth_options, &apid->auth, err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -127,7 +124,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .timeout_ms = rest->timeout_ms,
         .election_timeout_ms = rest->election_timeout_ms,
         .request_max = rest->body_max,
-        .uses_bcrypt = apid->bcrypt_cost != 0,
+        .uses_bcrypt = apid->auth_options.bcrypt_cost != 0,
         .txn_ops_max = MS_TXN_OPS_DEFAULT,
         .decompressed_max = http->bodies_max,
         .responses_max = http->responses_max,

@@ -19,7 +19,8 @@
 #define MS_NODE_FILE_QUARANTINE "quarantine"
 #define MS_NODE_FILE_SUMMARY    "state-summary"
 #define MS_NODE_FILE_COPIED     "state-copied"
-#define MS_NODE_FILE_EVENTS     "events" /* the event history; not part of the state */
+#define MS_NODE_FILE_EVENTS     "events"       /* the event history; not part of the state */
+#define MS_NODE_FILE_TOKENS     "token-expiry" /* the extended expiry times of tokens */
 
 /* The beginning of the names of temporary files that a restore creates in the new directory. */
 #define MS_NODE_SCRATCH_PREFIX "scratch-"

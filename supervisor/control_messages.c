@@ -266,6 +266,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_STATUS_PAGE:
     case MS_CONTROL_METRICS_PAGE:
     case MS_CONTROL_EVENT_PAGE:
+    case MS_CONTROL_TOKEN_PAGE:
     case MS_CONTROL_LISTENER:
     case MS_CONTROL_LINK:
     case MS_CONTROL_GO:

@@ -4,10 +4,16 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "apid/auth/secret_cache.h"
+#include "apid/auth/identifier.h"
 
 /* Interval at which the calls that wait for a password hash are checked for their deadlines. */
 #define EXPIRE_INTERVAL_MS 100
+
+/*
+ * Additional time for which a login may wait for its password to be verified. After a restart, all
+ * clients may log in at once, and etcd lets them wait too.
+ */
+#define LOGIN_WAIT_MS 30000
 
 _Static_assert(MS_AUTH_PUBLIC_KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "tokens use Ed25519");
 
@@ -16,150 +22,12 @@ struct auth {
     struct passwords *passwords;
     struct ms_queue waiting; /* the calls whose password job is pending */
     struct ms_instant expire_at;
-    /*
-     * True once this process has seen an up-to-date auth state. Before that, storaged might still
-     * be replaying the log entries that add the users and enable authentication.
-     */
-    bool has_caught_up;
     uint8_t public_key[crypto_sign_PUBLICKEYBYTES];
     uint8_t secret_key[crypto_sign_SECRETKEYBYTES];
-    struct secret_cache tokens;
+    struct identifier identifier;
 };
 
-/* Returns the Raft status without the member list, or a zeroed status if it is unavailable. */
-static void read_status(const struct auth *auth, struct ms_raft_status *out)
-{
-    if (ms_status_page_read(auth->options.status_page, false, out) != MS_OK) {
-        out->cluster_id = 0;
-    }
-}
-
-/* ---- identifying the user ---- */
-
-/* The user that a request's credentials identify in this member's copy of the auth state. */
-struct identity {
-    enum ms_result_code code; /* MS_RESULT_OK if `user` is valid */
-    uint32_t user;
-    /*
-     * True if this member's copy of the auth state may be out of date, for example because the
-     * token names a user that is newer than the copy. Authentication might then be enabled even if
-     * the copy says that it is disabled.
-     */
-    bool suggests_newer_state;
-};
-
-static bool are_claims_current(const struct ms_auth *state, const struct token_claims *claims)
-{
-    return ms_auth_find_id(state, MS_AUTH_ADD_TOKEN_KEY, claims->key_id) != NULL &&
-           ms_auth_find_id(state, MS_AUTH_ADD_USER, claims->user) != NULL &&
-           ms_clock_wall_ms() < claims->expires_ms;
-}
-
-static struct identity identify_token(struct auth *auth, const struct ms_auth *state,
-                                      struct request_text text)
-{
-    const struct token_claims *cached = secret_cache_find(&auth->tokens, text.data, text.len_bytes);
-    struct identity invalid = {.code = MS_RESULT_INVALID_TOKEN};
-    struct ms_raft_status status;
-    struct token token;
-
-    if (cached != NULL && !are_claims_current(state, cached)) {
-        return invalid;
-    }
-    if (cached != NULL) {
-        return (struct identity){.user = cached->user};
-    }
-    if (!token_parse(text, &token)) {
-        return invalid;
-    }
-    read_status(auth, &status);
-    invalid.suggests_newer_state =
-        token.claims.key_id >= state->next_id || token.claims.user >= state->next_id;
-    if (token.claims.cluster_id != status.cluster_id || !are_claims_current(state, &token.claims) ||
-        !token_is_signed_by(
-            &token,
-            ms_auth_find_id(state, MS_AUTH_ADD_TOKEN_KEY, token.claims.key_id)->value.name.data)) {
-        return invalid;
-    }
-    secret_cache_add(&auth->tokens, text.data, text.len_bytes, &token.claims);
-    return (struct identity){.user = token.claims.user};
-}
-
-static struct identity identify_certificate(const struct auth *auth, const struct ms_auth *state,
-                                            const struct http_exchange *exchange)
-{
-    struct request_text name = {0};
-    const struct ms_auth_row *user;
-
-    if (!auth->options.ignores_certificates && (state->count > 0 || !auth->has_caught_up)) {
-        name = http_client_name(exchange);
-    }
-    if (name.len_bytes == 0) {
-        return (struct identity){.code = MS_RESULT_NO_CREDENTIALS};
-    }
-    user = ms_auth_find(state, MS_AUTH_ADD_USER,
-                        (struct ms_auth_bytes){(const uint8_t *)name.data, name.len_bytes});
-    if (user == NULL) {
-        return (struct identity){.code = MS_RESULT_PERMISSION_DENIED,
-                                 .suggests_newer_state = !auth->has_caught_up};
-    }
-    return (struct identity){.user = (uint32_t)user->node.id};
-}
-
-static struct password_attempt attempt_of(struct http_exchange *exchange,
-                                          const struct credentials *credentials)
-{
-    return (struct password_attempt){.name = credentials->name,
-                                     .password = credentials->password,
-                                     .address = http_client_address(exchange)};
-}
-
-/*
- * Identifies a user by password, using only the cache of passwords that were already verified. A
- * password that is not in the cache is reported as wrong.
- */
-static struct identity identify_password(const struct auth *auth, const struct ms_auth *state,
-                                         const struct password_attempt *attempt)
-{
-    const struct ms_auth_row *user = ms_auth_find(state, MS_AUTH_ADD_USER, attempt->name);
-
-    if (state->is_enabled && user != NULL &&
-        passwords_is_cached(auth->passwords, attempt, (uint32_t)user->node.id)) {
-        return (struct identity){.user = (uint32_t)user->node.id};
-    }
-    return (struct identity){.code = MS_RESULT_WRONG_PASSWORD,
-                             .suggests_newer_state = user != NULL || !auth->has_caught_up};
-}
-
-/*
- * Identifies the user who sent a request. `previous` is the user identified earlier for the same
- * request or stream, or 0. If that user still exists, it is returned without checking the
- * credentials again.
- */
-static struct identity identify(struct auth *auth, struct http_exchange *exchange,
-                                uint32_t previous, struct credentials *credentials)
-{
-    const struct ms_auth *state = store_auth(auth->options.store);
-    struct password_attempt attempt;
-
-    if (previous != MS_USER_ANONYMOUS &&
-        ms_auth_find_id(state, MS_AUTH_ADD_USER, previous) != NULL) {
-        return (struct identity){.user = previous};
-    }
-    credentials_parse(http_credentials(exchange), credentials);
-    switch (credentials->kind) {
-    case CREDENTIALS_NONE:
-        return identify_certificate(auth, state, exchange);
-    case CREDENTIALS_TOKEN:
-        return identify_token(auth, state, credentials->token);
-    case CREDENTIALS_PASSWORD:
-        attempt = attempt_of(exchange, credentials);
-        return identify_password(auth, state, &attempt);
-    case CREDENTIALS_MALFORMED:
-        break;
-    }
-    return (struct identity){.code = MS_RESULT_WRONG_PASSWORD};
-}
+/* ---- admitting without waiting ---- */
 
 /* Trusts the request's connection if `user`, who has been authenticated, has a role. */
 static void trust(const struct ms_auth *state, struct http_exchange *exchange, uint32_t user)
@@ -177,7 +45,10 @@ void auth_trust_early(struct auth *auth, struct http_exchange *exchange)
 
     credentials_parse(http_credentials(exchange), &credentials);
     if (state != NULL && credentials.kind != CREDENTIALS_PASSWORD) {
-        trust(state, exchange, identify(auth, exchange, MS_USER_ANONYMOUS, &credentials).user);
+        trust(
+            state, exchange,
+            identifier_identify(&auth->identifier, state, exchange, MS_USER_ANONYMOUS, &credentials)
+                .user);
     }
 }
 
@@ -192,7 +63,7 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
     if (state == NULL) {
         return false;
     }
-    identity = identify(auth, exchange, *user, &credentials);
+    identity = identifier_identify(&auth->identifier, state, exchange, *user, &credentials);
     *user = identity.user;
     trust(state, exchange, identity.user);
     if (!state->is_enabled) {
@@ -200,6 +71,17 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
     }
     return identity.code == MS_RESULT_OK &&
            store_authorize(auth->options.store, identity.user, request, &denial);
+}
+
+uint32_t auth_identify_again(struct auth *auth, struct http_exchange *exchange, uint32_t user)
+{
+    const struct ms_auth *state = store_auth(auth->options.store);
+    struct credentials credentials;
+    const struct identity identity =
+        identifier_identify(&auth->identifier, state, exchange, user, &credentials);
+
+    trust(state, exchange, identity.user);
+    return identity.code == MS_RESULT_OK ? identity.user : user;
 }
 
 /* ---- steps shared by all calls ---- */
@@ -257,7 +139,7 @@ static void on_synced(void *ctx, const struct store_result *result)
     call->has_synced = true;
     call->sync_status = result->status;
     if (result->status == STORE_OK && !call->barrier.serializable) {
-        call->auth->has_caught_up = true;
+        call->auth->identifier.has_caught_up = true;
     }
     if (store_auth(call->auth->options.store) == NULL) {
         fail_with_status(call, STORE_CLOSED);
@@ -299,6 +181,9 @@ static void on_password_done(struct password_job *job, int rc)
     }
     call->has_failed_password = rc != MS_OK;
     call->user = rc == MS_OK ? job->user : MS_USER_ANONYMOUS;
+    if (rc == MS_OK && call->credentials.kind == CREDENTIALS_PASSWORD) {
+        identifier_remember_password(call->exchange, call->user);
+    }
     call->resume(call);
 }
 
@@ -317,8 +202,8 @@ static void verify_password(struct auth_call *call, void (*resume)(struct auth_c
 /* ---- admitting a request ---- */
 
 /*
- * Starts verifying the call's HTTP Basic credentials. Returns false if the call has none, or if
- * they have already failed verification and the user's password has not changed since.
+ * Starts verifying the call's HTTP Basic credentials. Returns false if the call has none or needs
+ * none, or if they have already failed verification and the user's password has not changed since.
  */
 static bool try_password(struct auth_call *call, const struct ms_auth *state,
                          void (*resume)(struct auth_call *call))
@@ -329,10 +214,15 @@ static bool try_password(struct auth_call *call, const struct ms_auth *state,
         return false;
     }
     user = ms_auth_find(state, MS_AUTH_ADD_USER, call->credentials.name);
+    if (!state->is_enabled && (!call->is_long_lived || user == NULL)) {
+        return false;
+    }
     if (call->has_failed_password && (user == NULL || user->node.id == call->job.user)) {
         return false;
     }
-    call->job.attempt = attempt_of(call->exchange, &call->credentials);
+    call->job.attempt = (struct password_attempt){.name = call->credentials.name,
+                                                  .password = call->credentials.password,
+                                                  .address = http_client_address(call->exchange)};
     verify_password(call, resume);
     return true;
 }
@@ -351,7 +241,7 @@ static bool is_state_too_old(const struct auth_call *call, const struct ms_auth 
     }
     return identity->code == MS_RESULT_INVALID_TOKEN ||
            (identity->code == MS_RESULT_WRONG_PASSWORD && !state->is_enabled &&
-            !call->auth->has_caught_up);
+            !call->auth->identifier.has_caught_up);
 }
 
 static void admit(struct auth_call *call);
@@ -379,10 +269,11 @@ static void admit(struct auth_call *call)
         sync_state(call, admit);
         return;
     }
-    identity = identify(call->auth, call->exchange, call->user, &call->credentials);
+    identity = identifier_identify(&call->auth->identifier, state, call->exchange, call->user,
+                                   &call->credentials);
     call->user = identity.user;
     trust(state, call->exchange, identity.user);
-    if (state->is_enabled && identity.code != MS_RESULT_OK && try_password(call, state, admit)) {
+    if (identity.code != MS_RESULT_OK && try_password(call, state, admit)) {
         return;
     }
     is_permitted = store_authorize(store, identity.user, &call->request, &denial);
@@ -450,24 +341,23 @@ static void issue_token(struct auth_call *call)
     const struct ms_auth_bytes public_key = {auth->public_key, sizeof(auth->public_key)};
     const struct ms_auth_row *key =
         ms_auth_find(store_auth(auth->options.store), MS_AUTH_ADD_TOKEN_KEY, public_key);
-    struct ms_raft_status status;
+    const uint64_t cluster_id = identifier_cluster_id(&auth->identifier);
     char text[TOKEN_TEXT_BYTES];
 
     trust(store_auth(auth->options.store), call->exchange, call->user);
-    read_status(auth, &status);
     if (call->user == MS_USER_ANONYMOUS) {
         reject(call, MS_RESULT_WRONG_PASSWORD);
     } else if (key == NULL) {
         add_key(call, public_key);
-    } else if (status.cluster_id == 0) {
+    } else if (cluster_id == 0) {
         fail_with_status(call, STORE_CLOSED);
     } else {
-        token_sign(
-            &(struct token_claims){.cluster_id = status.cluster_id,
-                                   .key_id = (uint32_t)key->node.id,
-                                   .user = call->user,
-                                   .expires_ms = ms_clock_wall_ms() + auth->options.token_ttl_ms},
-            auth->secret_key, text);
+        token_sign(&(struct token_claims){.cluster_id = cluster_id,
+                                          .key_id = (uint32_t)key->node.id,
+                                          .user = call->user,
+                                          .expires_ms = identifier_expiry_ms(&auth->identifier,
+                                                                             ms_clock_wall_ms())},
+                   auth->secret_key, text);
         succeed(call, text);
     }
 }
@@ -483,6 +373,7 @@ static void check_login(struct auth_call *call)
                attempt->password.len_bytes > MS_PASSWORD_BYTES_MAX) {
         reject(call, MS_RESULT_WRONG_PASSWORD);
     } else {
+        call->deadline = ms_clock_add_ms(call->deadline, LOGIN_WAIT_MS);
         verify_password(call, issue_token);
     }
 }
@@ -621,14 +512,20 @@ int auth_create(const struct auth_options *options, struct auth **out, struct ms
     if (auth == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while setting up authentication");
     }
-    rc = passwords_create(options->http, options->bcrypt_cost, &auth->passwords, err);
+    rc = passwords_create(options->http, options->bcrypt_cost, options->password_threads,
+                          &auth->passwords, err);
     if (rc != MS_OK) {
         free(auth);
         return rc;
     }
     auth->options = *options;
     ms_queue_init(&auth->waiting);
-    secret_cache_init(&auth->tokens);
+    auth->identifier.passwords = auth->passwords;
+    auth->identifier.status_page = options->status_page;
+    auth->identifier.token_page = options->token_page;
+    auth->identifier.token_ttl_ms = options->token_ttl_ms;
+    auth->identifier.ignores_certificates = options->ignores_certificates;
+    secret_cache_init(&auth->identifier.tokens);
     (void)crypto_sign_keypair(auth->public_key, auth->secret_key); /* cannot fail */
     *out = auth;
     return MS_OK;

@@ -16,6 +16,7 @@
 #include "apid/auth/passwords.h"
 #include "apid/http/http.h"
 #include "apid/store/store.h"
+#include "common/ipc/token_page.h"
 
 struct auth;
 
@@ -24,7 +25,9 @@ struct auth_options {
     struct http_server *http;
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
-    uint64_t token_ttl_ms;
+    struct ms_token_page *token_page;
+    uint64_t token_ttl_ms;     /* time for which a token may be idle */
+    size_t password_threads;   /* see passwords_create() */
     uint32_t bcrypt_cost;      /* cost of new password hashes, or 0 to use Argon2id */
     bool ignores_certificates; /* a client certificate does not identify a user */
 };
@@ -56,6 +59,11 @@ struct auth_call {
      */
     bool is_linearizable;
     bool waits_for_leader; /* see struct store_call; applies only to the steps that need a leader */
+    /*
+     * True for a watch, or a call that waits. auth_admit() then verifies a password even while
+     * authentication is disabled, so that the call can continue if it is enabled.
+     */
+    bool is_long_lived;
     /* The user's ID, as for *user in auth_admit_now(). It is set even if permission is denied. */
     uint32_t user;
     bool is_recorded; /* true if the call was already counted as a failed login */
@@ -101,6 +109,13 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
  * admitting the request would. A password is ignored, because this check is not throttled.
  */
 void auth_trust_early(struct auth *auth, struct http_exchange *exchange);
+
+/*
+ * Returns the user that the credentials of an open stream identify now, or else `user`. Call it
+ * when `user` does not exist. A password change gives a user a new ID, but does not affect a
+ * certificate. The auth state must be available.
+ */
+uint32_t auth_identify_again(struct auth *auth, struct http_exchange *exchange, uint32_t user);
 
 /*
  * Like auth_admit_now(), but waits if necessary. A rejection has one of the codes

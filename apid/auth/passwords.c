@@ -1,10 +1,10 @@
 #include "apid/auth/passwords.h"
 
+#include <sched.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "apid/auth/secret_cache.h"
-#include "common/le.h"
 #include "common/log.h"
 #include "common/work_thread.h"
 
@@ -34,34 +34,44 @@ struct login_queue {
     struct ms_queue jobs;
     struct ms_queue_node link; /* in passwords->active or passwords->idle */
     bool is_active;
+    bool is_running; /* a thread is verifying one of the queue's passwords */
     uint64_t failures;
-    struct ms_instant ready_at; /* time at which the delay after failed logins ends */
+    struct ms_instant ready_at; /* time at which the pause after a new wrong password ends */
     /* when this queue is discarded; valid only while the queue is idle */
     struct ms_instant forget_at;
 };
 
 /*
- * The input and output of the thread that hashes and verifies passwords. The thread works on this
- * copy of a job's data, because the job can be canceled at any time.
+ * The key of an entry in the caches. It includes the user ID. A user gets a new ID with every
+ * password change, so old entries no longer match.
  */
-struct task {
-    uint32_t bcrypt_cost; /* the same for all jobs; see ms_password_hash() */
-    bool is_verification;
+struct cache_key {
+    /* For a wrong password, a hash of the name and the client address. Otherwise 0. */
+    uint64_t source;
     uint32_t user;
+    uint32_t password_bytes;
     uint8_t password[MS_PASSWORD_BYTES_MAX];
-    size_t password_bytes;
+};
+
+/* A thread that hashes and verifies passwords. */
+struct hasher {
+    struct passwords *passwords;
+    struct ms_work_thread thread;
+    struct http_watch *watch;  /* NULL until the thread has been created */
+    struct password_job *job;  /* NULL if the job was canceled */
+    struct login_queue *queue; /* NULL unless the job is a verification */
+    /* The thread works on this copy of the job's data, because the job can be canceled at any time.
+     */
+    struct cache_key input;
     char hash[MS_PASSWORD_HASH_BYTES];
     int rc;
 };
 
 struct passwords {
     struct http_server *loop;
-    struct ms_work_thread thread;
-    struct http_watch *watch; /* NULL until the thread has been created */
-    struct task task;
-    /* the job that `task` is working on, or NULL if that job was canceled */
-    struct password_job *running;
-    struct login_queue *running_queue;
+    uint32_t bcrypt_cost; /* see ms_password_hash() */
+    size_t hasher_count;
+    struct hasher hashers[PASSWORDS_THREADS_MAX];
 
     struct ms_hash_table queues;
     struct ms_hash_table origins;
@@ -70,6 +80,7 @@ struct passwords {
     /* all other login queues, which are empty; ordered by forget_at */
     struct ms_queue idle;
     struct ms_queue hash_jobs;
+    struct ms_queue rejected; /* the jobs whose rejection is delayed; ordered by reject_at */
     /*
      * Login queues are served round-robin by client network, by subnet and by address, in rotation.
      * This field says which of the three is used next.
@@ -78,36 +89,36 @@ struct passwords {
     /* counter from which origin.position is assigned */
     uint64_t last_position;
     uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
-    struct secret_cache verified;
+    struct secret_cache correct;
+    /* a separate cache, so that guesses cannot evict correct passwords */
+    struct secret_cache wrong;
 };
 
-/* ---- the cache of correct passwords ---- */
+/* ---- the caches ---- */
 
-/*
- * The key of an entry in the password cache. The key includes the user ID. A user gets a new ID
- * with every password change, so old entries no longer match.
- */
-struct cache_key {
-    size_t len_bytes;
-    uint8_t data[sizeof(uint32_t) + MS_PASSWORD_BYTES_MAX];
-};
-
-static void make_cache_key(uint32_t user, struct ms_auth_bytes password, struct cache_key *out)
+static void make_key(uint64_t source, uint32_t user, struct ms_auth_bytes password,
+                     struct cache_key *out)
 {
-    ms_le_put_u32(out->data, user);
+    out->source = source;
+    out->user = user;
+    out->password_bytes = (uint32_t)password.len_bytes;
     if (password.len_bytes > 0) {
-        memcpy(out->data + sizeof(user), password.data, password.len_bytes);
+        memcpy(out->password, password.data, password.len_bytes);
     }
-    out->len_bytes = sizeof(user) + password.len_bytes;
 }
 
-static bool is_verified(const struct passwords *passwords, uint32_t user,
+static size_t key_bytes(const struct cache_key *key)
+{
+    return offsetof(struct cache_key, password) + key->password_bytes;
+}
+
+static bool is_in_cache(const struct secret_cache *cache, uint64_t source, uint32_t user,
                         struct ms_auth_bytes password)
 {
     struct cache_key key;
 
-    make_cache_key(user, password, &key);
-    return secret_cache_find(&passwords->verified, key.data, key.len_bytes) != NULL;
+    make_key(source, user, password, &key);
+    return secret_cache_find(cache, &key, key_bytes(&key)) != NULL;
 }
 
 /* ---- login queues ---- */
@@ -139,24 +150,32 @@ static struct login_queue *find_queue(const struct passwords *passwords, uint64_
     return node != NULL ? MS_CONTAINER_OF(node, struct login_queue, node) : NULL;
 }
 
+/* Returns a hash of the attempt's user name and client address. */
+static uint64_t source_of(const struct passwords *passwords, const struct password_attempt *attempt)
+{
+    const uint64_t parts[] = {
+        origin_id(passwords, attempt, SCOPE_ADDRESS),
+        ms_hash_table_hash(&passwords->queues, attempt->name.data, attempt->name.len_bytes)};
+
+    return ms_hash_table_hash(&passwords->queues, parts, sizeof(parts));
+}
+
 /*
  * Returns the ID of the queue for a login attempt. The queue might not exist yet.
  *
  * Each pair of client address and user name has its own queue, up to PASSWORDS_ADDRESS_QUEUES_MAX
  * per address. Further user names from that address share one queue. Evicting an old queue instead
- * would let an attacker cancel that queue's delay after failed logins.
+ * would let an attacker reset that queue's count of failed logins.
  */
 static uint64_t queue_id(const struct passwords *passwords, const struct password_attempt *attempt)
 {
-    const uint64_t parts[] = {
-        origin_id(passwords, attempt, SCOPE_ADDRESS),
-        ms_hash_table_hash(&passwords->queues, attempt->name.data, attempt->name.len_bytes)};
-    const uint64_t own_id = ms_hash_table_hash(&passwords->queues, parts, sizeof(parts));
-    const struct origin *origin = find_origin(passwords, parts[0]);
+    const uint64_t address_id = origin_id(passwords, attempt, SCOPE_ADDRESS);
+    const uint64_t own_id = source_of(passwords, attempt);
+    const struct origin *origin = find_origin(passwords, address_id);
 
     return origin != NULL && origin->queue_count >= PASSWORDS_ADDRESS_QUEUES_MAX &&
                    find_queue(passwords, own_id) == NULL
-               ? parts[0]
+               ? address_id
                : own_id;
 }
 
@@ -227,104 +246,110 @@ static int create_queue(struct passwords *passwords, const struct password_attem
 
 static void count_failure(struct login_queue *queue)
 {
-    uint64_t delay_ms = PASSWORDS_DELAY_MIN_MS;
-
     for (size_t scope = 0; scope < SCOPE_COUNT; scope++) {
         queue->origins[scope]->failures++;
     }
-    if (++queue->failures <= PASSWORDS_FREE_FAILURES) {
-        return;
-    }
-    for (uint64_t n = PASSWORDS_FREE_FAILURES + 1;
-         n < queue->failures && delay_ms < PASSWORDS_DELAY_MAX_MS; n++) {
-        delay_ms *= 2;
-    }
-    queue->ready_at = ms_clock_add_ms(ms_clock_now(), delay_ms);
+    queue->failures++;
 }
 
-/* ---- the thread ---- */
-
-static void run_task(void *ctx)
+/* Counts an attempt that may have told the client something new. */
+static void count_guess(struct login_queue *queue)
 {
-    struct task *task = ctx;
-    const struct ms_auth_bytes password = {task->password, task->password_bytes};
-
-    task->rc = task->is_verification ? ms_password_verify(task->hash, password, task->bcrypt_cost)
-                                     : ms_password_hash(password, task->bcrypt_cost, task->hash);
+    count_failure(queue);
+    if (queue->failures > PASSWORDS_FREE_FAILURES) {
+        queue->ready_at = ms_clock_add_ms(ms_clock_now(), PASSWORDS_PAUSE_MS);
+    }
 }
 
-static void complete(struct password_job *job, int rc)
+static void complete(struct passwords *passwords, struct password_job *job, int rc)
 {
     ms_queue_remove(&job->node);
-    job->done(job, rc);
+    if (rc == MS_EPERM && job->queue != NULL && job->queue->failures > PASSWORDS_FREE_FAILURES) {
+        job->queue = NULL;
+        job->reject_at = ms_clock_add_ms(ms_clock_now(), PASSWORDS_REJECTION_DELAY_MS);
+        ms_queue_append(&passwords->rejected, &job->node);
+    } else {
+        job->done(job, rc);
+    }
 }
 
-static void on_task_done(void *ctx)
-{
-    struct passwords *passwords = ctx;
-    struct password_job *job = passwords->running;
-    struct task *task = &passwords->task;
+/* ---- the threads ---- */
 
-    if (!ms_work_thread_collect(&passwords->thread)) {
+static void run_hasher(void *ctx)
+{
+    struct hasher *hasher = ctx;
+    const struct ms_auth_bytes password = {hasher->input.password, hasher->input.password_bytes};
+    const uint32_t bcrypt_cost = hasher->passwords->bcrypt_cost;
+
+    hasher->rc = hasher->queue != NULL ? ms_password_verify(hasher->hash, password, bcrypt_cost)
+                                       : ms_password_hash(password, bcrypt_cost, hasher->hash);
+}
+
+static void on_hasher_done(void *ctx)
+{
+    /* The caches need only their keys, but take an entry without a user to be unused. */
+    static const struct token_claims present = {.user = MS_USER_SYSTEM};
+    struct hasher *hasher = ctx;
+    struct passwords *passwords = hasher->passwords;
+    struct password_job *job = hasher->job;
+    struct cache_key *key = &hasher->input;
+
+    if (!ms_work_thread_collect(&hasher->thread)) {
         return;
     }
-    if (task->is_verification && task->rc == MS_OK) {
-        struct cache_key key;
-
-        make_cache_key(task->user, (struct ms_auth_bytes){task->password, task->password_bytes},
-                       &key);
-        secret_cache_add(&passwords->verified, key.data, key.len_bytes,
-                         &(struct token_claims){.user = task->user});
-    } else if (task->rc == MS_EPERM) {
-        count_failure(passwords->running_queue);
+    if (hasher->queue != NULL) {
+        hasher->queue->is_running = false;
+        if (hasher->rc == MS_OK) {
+            key->source = 0;
+            secret_cache_add(&passwords->correct, key, key_bytes(key), &present);
+        } else if (hasher->rc == MS_EPERM) {
+            secret_cache_add(&passwords->wrong, key, key_bytes(key), &present);
+            count_guess(hasher->queue);
+        }
     }
-    sodium_memzero(task->password, task->password_bytes);
-    passwords->running = NULL;
-    passwords->running_queue = NULL;
+    sodium_memzero(key, key_bytes(key));
+    hasher->job = NULL;
     passwords->due_ns = 0;
     if (job != NULL) {
-        memcpy(job->hash, task->hash, sizeof(job->hash));
-        complete(job, task->rc);
+        memcpy(job->hash, hasher->hash, sizeof(job->hash));
+        complete(passwords, job, hasher->rc);
     }
 }
 
-static bool create_thread(struct passwords *passwords)
+static bool create_thread(struct hasher *hasher)
 {
     struct ms_err err;
 
-    if (ms_work_thread_init_normal_priority(&passwords->thread, run_task, &passwords->task, &err) ==
-        MS_OK) {
-        passwords->watch = http_watch_create(passwords->loop, passwords->thread.done_fd,
-                                             on_task_done, passwords, &err);
+    if (ms_work_thread_init_normal_priority(&hasher->thread, run_hasher, hasher, &err) == MS_OK) {
+        hasher->watch = http_watch_create(hasher->passwords->loop, hasher->thread.done_fd,
+                                          on_hasher_done, hasher, &err);
     }
-    if (passwords->watch == NULL) {
-        ms_log_err(MS_LOG_ERROR, "cannot start the thread that hashes passwords", &err);
-        ms_work_thread_fini(&passwords->thread);
-        passwords->thread = (struct ms_work_thread){0};
+    if (hasher->watch == NULL) {
+        ms_log_err(MS_LOG_ERROR, "cannot start a thread that hashes passwords", &err);
+        ms_work_thread_fini(&hasher->thread);
+        hasher->thread = (struct ms_work_thread){0};
     }
-    return passwords->watch != NULL;
+    return hasher->watch != NULL;
 }
 
-static void start(struct passwords *passwords, struct password_job *job)
+static void start(struct hasher *hasher, struct password_job *job)
 {
-    const struct ms_auth_bytes password = job->attempt.password;
-    struct task *task = &passwords->task;
+    struct passwords *passwords = hasher->passwords;
 
-    if (passwords->watch == NULL && !create_thread(passwords)) {
+    if (hasher->watch == NULL && !create_thread(hasher)) {
         passwords->due_ns = 0;
-        complete(job, MS_ENOMEM);
+        complete(passwords, job, MS_ENOMEM);
         return;
     }
-    task->is_verification = job->queue != NULL;
-    task->user = job->user;
-    task->password_bytes = password.len_bytes;
-    if (password.len_bytes > 0) {
-        memcpy(task->password, password.data, password.len_bytes);
+    make_key(job->queue != NULL ? source_of(passwords, &job->attempt) : 0, job->user,
+             job->attempt.password, &hasher->input);
+    memcpy(hasher->hash, job->hash, sizeof(hasher->hash));
+    hasher->job = job;
+    hasher->queue = job->queue;
+    if (job->queue != NULL) {
+        job->queue->is_running = true;
     }
-    memcpy(task->hash, job->hash, sizeof(task->hash));
-    passwords->running = job;
-    passwords->running_queue = job->queue;
-    ms_work_thread_start(&passwords->thread);
+    ms_work_thread_start(&hasher->thread);
 }
 
 /* ---- scheduling ---- */
@@ -353,8 +378,8 @@ static uint32_t look_up_user(struct password_job *job, const struct ms_auth *sta
 }
 
 /*
- * Accepts logins from the front of the queue for as long as their passwords are in the cache of
- * correct passwords. Accepts none before queue->ready_at.
+ * Completes the logins at the front of the queue for as long as their passwords are cached.
+ * Completes none before queue->ready_at.
  *
  * An empty queue is destroyed, unless it has a count of failed logins to remember. Such a queue
  * moves to the idle list.
@@ -364,9 +389,18 @@ static void advance(struct passwords *passwords, struct login_queue *queue,
 {
     struct password_job *job;
 
-    while ((job = first_job(&queue->jobs)) != NULL && queue->ready_at.ns <= now.ns &&
-           is_verified(passwords, look_up_user(job, state), job->attempt.password)) {
-        complete(job, MS_OK);
+    while ((job = first_job(&queue->jobs)) != NULL && queue->ready_at.ns <= now.ns) {
+        const uint32_t user = look_up_user(job, state);
+
+        if (is_in_cache(&passwords->correct, 0, user, job->attempt.password)) {
+            complete(passwords, job, MS_OK);
+        } else if (is_in_cache(&passwords->wrong, source_of(passwords, &job->attempt), user,
+                               job->attempt.password)) {
+            count_failure(queue);
+            complete(passwords, job, MS_EPERM);
+        } else {
+            break;
+        }
     }
     if (job != NULL && queue->ready_at.ns > now.ns) {
         passwords->due_ns = MIN(passwords->due_ns, queue->ready_at.ns);
@@ -395,16 +429,19 @@ static bool precedes(const struct login_queue *a, const struct login_queue *b, e
     return a->origins[SCOPE_ADDRESS]->failures < b->origins[SCOPE_ADDRESS]->failures;
 }
 
-/* Returns the job that the thread should run next, or NULL. */
-static struct password_job *choose(struct passwords *passwords, struct ms_instant now)
+/* Returns the job that an idle thread should run next, or NULL. */
+static struct password_job *choose(struct passwords *passwords, bool is_first_thread,
+                                   struct ms_instant now)
 {
     struct login_queue *best = NULL;
 
-    if (!ms_queue_is_empty(&passwords->hash_jobs)) {
+    if (is_first_thread && !ms_queue_is_empty(&passwords->hash_jobs)) {
         return first_job(&passwords->hash_jobs);
     }
     MS_QUEUE_FOR_EACH(queue, &passwords->active, struct login_queue, link) {
-        if (!ms_queue_is_empty(&queue->jobs) && queue->ready_at.ns <= now.ns &&
+        if (!ms_queue_is_empty(&queue->jobs) && !queue->is_running &&
+            queue->ready_at.ns <= now.ns &&
+            (is_first_thread || queue->origins[SCOPE_ADDRESS]->failures == 0) &&
             (best == NULL || precedes(queue, best, passwords->turn))) {
             best = queue;
         }
@@ -442,15 +479,23 @@ void passwords_pump(struct passwords *passwords, const struct ms_auth *state, st
     for (node = ms_queue_first(&passwords->active); node != NULL;) {
         queue = MS_CONTAINER_OF(node, struct login_queue, link);
         node = ms_queue_next(&passwords->active, node);
-        if (queue != passwords->running_queue) {
+        if (!queue->is_running) {
             advance(passwords, queue, state, now);
         }
     }
-    if (!passwords->thread.busy && (job = choose(passwords, now)) != NULL) {
-        if (job->queue != NULL) {
-            (void)look_up_user(job, state);
+    for (size_t i = 0; i < passwords->hasher_count; i++) {
+        if (!passwords->hashers[i].thread.busy && (job = choose(passwords, i == 0, now)) != NULL) {
+            if (job->queue != NULL) {
+                (void)look_up_user(job, state);
+            }
+            start(&passwords->hashers[i], job);
         }
-        start(passwords, job);
+    }
+    while ((job = first_job(&passwords->rejected)) != NULL && job->reject_at.ns <= now.ns) {
+        complete(passwords, job, MS_EPERM);
+    }
+    if (job != NULL) {
+        passwords->due_ns = MIN(passwords->due_ns, job->reject_at.ns);
     }
 }
 
@@ -473,7 +518,7 @@ bool passwords_is_cached(const struct passwords *passwords, const struct passwor
         passwords->queues.count > 0 ? find_queue(passwords, queue_id(passwords, attempt)) : NULL;
 
     return (queue == NULL || (!queue->is_active && queue->ready_at.ns <= ms_clock_now().ns)) &&
-           is_verified(passwords, user, attempt->password);
+           is_in_cache(&passwords->correct, 0, user, attempt->password);
 }
 
 int passwords_verify(struct passwords *passwords, struct password_job *job)
@@ -507,16 +552,20 @@ void passwords_cancel(struct passwords *passwords, struct password_job *job)
 {
     struct login_queue *queue = job->queue;
 
-    if (job == passwords->running) {
-        passwords->running = NULL;
-    } else if (queue != NULL && job == first_job(&queue->jobs) &&
-               queue->ready_at.ns <= ms_clock_now().ns) {
+    for (size_t i = 0; i < passwords->hasher_count; i++) {
+        if (passwords->hashers[i].job == job) {
+            passwords->hashers[i].job = NULL;
+            queue = NULL; /* The result will count. */
+        }
+    }
+    if (queue != NULL && job == first_job(&queue->jobs) &&
+        queue->ready_at.ns <= ms_clock_now().ns) {
         /*
          * Count the canceled attempt as a failed login. Otherwise a client could guess passwords
          * without being slowed down: a correct password that is cached is accepted at once, so the
          * client could cancel every attempt that has to wait.
          */
-        count_failure(queue);
+        count_guess(queue);
     }
     ms_queue_remove(&job->node);
     passwords->due_ns = 0;
@@ -524,21 +573,34 @@ void passwords_cancel(struct passwords *passwords, struct password_job *job)
 
 /* ---- lifecycle ---- */
 
-int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, struct passwords **out,
-                     struct ms_err *err)
+static size_t count_cores(void)
+{
+    cpu_set_t cores;
+
+    return sched_getaffinity(0, sizeof(cores), &cores) == 0 ? (size_t)CPU_COUNT(&cores) : 1;
+}
+
+int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, size_t threads_max,
+                     struct passwords **out, struct ms_err *err)
 {
     struct passwords *passwords = calloc(1, sizeof(*passwords));
 
     if (passwords != NULL) {
         passwords->loop = loop;
-        passwords->task.bcrypt_cost = bcrypt_cost;
+        passwords->bcrypt_cost = bcrypt_cost;
+        passwords->hasher_count = MIN(MIN(threads_max, PASSWORDS_THREADS_MAX), count_cores());
+        for (size_t i = 0; i < passwords->hasher_count; i++) {
+            passwords->hashers[i].passwords = passwords;
+        }
         passwords->due_ns = UINT64_MAX;
         ms_hash_table_init(&passwords->queues, ms_hash_of_id);
         ms_hash_table_init(&passwords->origins, ms_hash_of_id);
         ms_queue_init(&passwords->active);
         ms_queue_init(&passwords->idle);
         ms_queue_init(&passwords->hash_jobs);
-        secret_cache_init(&passwords->verified);
+        ms_queue_init(&passwords->rejected);
+        secret_cache_init(&passwords->correct);
+        secret_cache_init(&passwords->wrong);
     }
     if (passwords == NULL || ms_hash_table_reserve(&passwords->queues, 1) != MS_OK ||
         ms_hash_table_reserve(&passwords->origins, 1) != MS_OK) {
@@ -556,8 +618,10 @@ void passwords_destroy(struct passwords *passwords)
     if (passwords == NULL) {
         return;
     }
-    http_watch_destroy(passwords->watch);
-    ms_work_thread_fini(&passwords->thread);
+    for (size_t i = 0; i < passwords->hasher_count; i++) {
+        http_watch_destroy(passwords->hashers[i].watch);
+        ms_work_thread_fini(&passwords->hashers[i].thread);
+    }
     ms_queue_append_all(&passwords->idle, &passwords->active);
     while ((queue = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link)) != NULL) {
         destroy_queue(passwords, queue);

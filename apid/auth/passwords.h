@@ -1,18 +1,21 @@
 /*
- * Verifies and hashes passwords on one background thread, and slows down password guessing.
+ * Verifies and hashes passwords on background threads, and slows down password guessing.
  *
  * Login attempts for the same user from the same address form a queue and are verified one at a
- * time. After a few failures, each further failure delays that queue. Other users and addresses
- * have their own queues, so an attacker cannot lock them out.
+ * time. After a few failures, each new wrong password pauses that queue, and every rejection is
+ * delayed. Other users and addresses have their own queues, so an attacker cannot lock them out.
+ *
+ * A wrong password that the same address has already tried tells an attacker nothing new, and does
+ * not pause the queue. Clients with an outdated password therefore delay nobody else.
  *
  * When several queues are ready, three rules take turns at choosing one. The first serves networks
  * (IPv4 /16, IPv6 /32) round-robin, and the second serves subnets (/24, /48) round-robin. They keep
  * an attacker with many neighboring addresses from taking every turn. The third chooses the address
  * with the fewest recent failures, which limits an attacker who keeps guessing from many networks.
  *
- * A correct password is cached. The cache must not let an attacker test passwords without any
- * delay. An attempt may therefore use the cache only at the front of a queue that is not delayed.
- * An attempt that misses the cache is always queued, even if there are already too many queues.
+ * Both correct and wrong passwords are cached. The caches must not let an attacker test passwords
+ * at full speed. An attempt may therefore use them only at the front of a queue that is not paused.
+ * An attempt that misses them is always queued, even if there are already too many queues.
  */
 #ifndef METASTORE_APID_AUTH_PASSWORDS_H
 #define METASTORE_APID_AUTH_PASSWORDS_H
@@ -36,13 +39,18 @@
  */
 #define PASSWORDS_ADDRESS_QUEUES_MAX 256
 
-/*
- * Number of failed logins that cause no delay. The next failure causes the minimum delay, and each
- * further one doubles the delay.
- */
+/* Number of failed logins that cause neither a pause nor a delay. */
 #define PASSWORDS_FREE_FAILURES 3
-#define PASSWORDS_DELAY_MIN_MS  125
-#define PASSWORDS_DELAY_MAX_MS  1000
+/* Pause of a queue after a new wrong password. It limits guesses, however many are sent at once. */
+#define PASSWORDS_PAUSE_MS 200
+/* Delay of a rejection. Meanwhile, the queue serves other clients. */
+#define PASSWORDS_REJECTION_DELAY_MS 1000
+
+/*
+ * Maximum number of threads. Addresses with failed logins get only the first thread, so that
+ * guessing cannot take more than one core.
+ */
+#define PASSWORDS_THREADS_MAX 4
 
 /* The count of failed logins for a user and address is reset after this time without a login
  * attempt. */
@@ -68,17 +76,18 @@ struct password_job {
     char hash[MS_PASSWORD_HASH_BYTES];
     /* The remaining fields are private. */
     struct ms_queue_node node;
-    struct login_queue *queue; /* NULL for passwords_hash() */
+    struct login_queue *queue; /* NULL for passwords_hash(), and while a rejection is delayed */
+    struct ms_instant reject_at;
 };
 
 /*
- * Creates the object. Its thread starts on first use. New hashes use Argon2id if bcrypt_cost is 0.
- * Returns MS_ENOMEM on failure.
+ * Creates the object. It uses at most threads_max threads, and no more than there are cores. They
+ * start on first use. New hashes use Argon2id if bcrypt_cost is 0. Returns MS_ENOMEM on failure.
  */
-int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, struct passwords **out,
-                     struct ms_err *err);
+int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, size_t threads_max,
+                     struct passwords **out, struct ms_err *err);
 
-/* Stops the thread and frees the object. Pending jobs never complete. Accepts NULL. */
+/* Stops the threads and frees the object. Pending jobs never complete. Accepts NULL. */
 void passwords_destroy(struct passwords *passwords);
 
 /*
@@ -96,7 +105,7 @@ int passwords_verify(struct passwords *passwords, struct password_job *job);
 void passwords_hash(struct passwords *passwords, struct password_job *job);
 
 /*
- * Cancels a pending job. Canceling a login at the front of a queue that is not delayed counts as a
+ * Cancels a pending job. Canceling a login at the front of a queue that is not paused counts as a
  * failed login, so that canceling does not help a client to guess passwords.
  */
 void passwords_cancel(struct passwords *passwords, struct password_job *job);

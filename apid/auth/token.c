@@ -33,7 +33,8 @@ bool token_parse(struct request_text text, struct token *out)
     out->claims = (struct token_claims){.cluster_id = ms_le_get_u64(out->encoded + 1),
                                         .key_id = ms_le_get_u32(out->encoded + 9),
                                         .user = ms_le_get_u32(out->encoded + 13),
-                                        .expires_ms = ms_le_get_u64(out->encoded + 17)};
+                                        .expires_ms = ms_le_get_u64(out->encoded + 17),
+                                        .id = ms_le_get_u64(out->encoded + TOKEN_CLAIMS_BYTES)};
     return true;
 }
 

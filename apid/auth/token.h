@@ -12,7 +12,7 @@
  *        1    8  cluster ID
  *        9    4  ID of the public key's row in the auth state
  *       13    4  ID of the user's row in the auth state
- *       17    8  expiry, in milliseconds since the Unix epoch
+ *       17    8  first expiry, in milliseconds since the Unix epoch; use extends it
  *       25   64  signature of the preceding bytes
  */
 #ifndef METASTORE_APID_AUTH_TOKEN_H
@@ -34,6 +34,7 @@ struct token_claims {
     uint32_t key_id;
     uint32_t user;
     uint64_t expires_ms;
+    uint64_t id; /* the start of the signature, which is as good as random; set by token_parse() */
 };
 
 struct token {

@@ -63,6 +63,15 @@ struct request_text http_header(struct http_exchange *exchange, const char *name
  */
 struct request_text http_credentials(const struct http_exchange *exchange);
 
+/*
+ * Returns memory that lives as long as the request's connection, or NULL if memory is exhausted.
+ * All calls for one connection return the same memory, and must pass the same size.
+ */
+void *http_attach_to_connection(struct http_exchange *exchange, size_t size_bytes);
+
+/* Returns the result of http_attach_to_connection(), or NULL if it has not been called. */
+void *http_attached_to_connection(const struct http_exchange *exchange);
+
 /* If the request came through a Unix-domain socket, identifies its sender and returns true. */
 bool http_client_process(const struct http_exchange *exchange, struct ucred *out);
 

@@ -133,7 +133,8 @@ static void admit(struct call *call)
                            .exchange = call->exchange,
                            .origin = call->origin,
                            .request = request,
-                           .is_linearizable = is_linearizable};
+                           .is_linearizable = is_linearizable,
+                           .is_long_lived = call->request.kind == API_WATCH};
     auth_admit(call->rest->auth, &admission->auth_call);
 }
 

@@ -276,6 +276,9 @@ void streams_authorize(struct watch_hub *hub)
             struct watch_stream *stream = stream_of(node);
 
             node = ms_queue_next(&hub->streams[i], node);
+            if (ms_auth_find_id(auth, MS_AUTH_ADD_USER, stream->user) == NULL) {
+                stream->user = stream->calls->identify(stream->ctx);
+            }
             authorize_stream(hub, stream);
         }
     }

@@ -84,6 +84,11 @@ struct watch_calls {
      */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
     /*
+     * Called if the stream's user does not exist while authentication is enabled. Returns the user
+     * that the stream's credentials identify now, or else the same user.
+     */
+    uint32_t (*identify)(void *ctx);
+    /*
      * Reports that a watch was canceled because the stream's user may no longer read its keys.
      * `denial` is the result of store_authorize_range().
      */

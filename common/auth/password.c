@@ -9,9 +9,8 @@
 
 #include "common/decimal.h"
 
-/* The parameters that the OWASP Password Storage Cheat Sheet recommends. */
-#define ARGON2_PASSES       2
-#define ARGON2_MEMORY_BYTES ((size_t)19 << 20)
+/* What the OWASP Password Storage Cheat Sheet recommends for MS_PASSWORD_MEMORY_BYTES. */
+#define ARGON2_PASSES 2
 
 #define BCRYPT_HASH_BYTES 60
 #define BCRYPT_SALT_BYTES 16
@@ -67,7 +66,7 @@ int ms_password_hash(struct ms_auth_bytes password, uint32_t bcrypt_cost,
     }
     if (bcrypt_cost == 0) {
         return crypto_pwhash_argon2id_str(hash, text_of(password), password.len_bytes,
-                                          ARGON2_PASSES, ARGON2_MEMORY_BYTES) == 0
+                                          ARGON2_PASSES, MS_PASSWORD_MEMORY_BYTES) == 0
                    ? MS_OK
                    : MS_ENOMEM;
     }
@@ -97,7 +96,8 @@ static bool is_argon2id(const char *hash)
     return strncmp(hash, crypto_pwhash_argon2id_STRPREFIX,
                    strlen(crypto_pwhash_argon2id_STRPREFIX)) == 0 &&
            strstr(hash, ",p=1$") != NULL &&
-           crypto_pwhash_argon2id_str_needs_rehash(hash, ARGON2_PASSES, ARGON2_MEMORY_BYTES) == 0;
+           crypto_pwhash_argon2id_str_needs_rehash(hash, ARGON2_PASSES, MS_PASSWORD_MEMORY_BYTES) ==
+               0;
 }
 
 bool ms_password_hash_is_supported(struct ms_auth_bytes hash)

@@ -15,6 +15,9 @@
 #define MS_PASSWORD_BYTES_MAX        1024
 #define MS_PASSWORD_BCRYPT_BYTES_MAX 72
 
+/* Memory that one Argon2id hash needs, as the OWASP Password Storage Cheat Sheet recommends. */
+#define MS_PASSWORD_MEMORY_BYTES ((size_t)19 << 20)
+
 /* Limits of --bcrypt-cost. One hash takes about a second at the highest cost. */
 #define MS_BCRYPT_COST_MIN 4
 #define MS_BCRYPT_COST_MAX 14

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "common/auth/password.h"
 #include "common/kv/result_code.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -62,6 +63,7 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
         .responses_bytes = MAX(MIN(per_apid / 8, 256 * MIB), requests_min),
         .watches_bytes = MIN(per_apid / 16, 2048 * MIB),
         .catch_up_bytes = MIN(MAX(per_apid / 16, 2 * MIB), 64 * MIB),
+        .password_threads = MAX(per_apid / 16 / MS_PASSWORD_MEMORY_BYTES, 1),
         .connections = MIN(per_apid / CONNECTION_BYTES, 65536),
     };
 

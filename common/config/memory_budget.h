@@ -35,7 +35,8 @@ struct ms_memory_budget {
     uint64_t watches_bytes;   /* Memory limit for all watches. */
     /* Size limit for one message to a watch that is catching up from the history. */
     uint64_t catch_up_bytes;
-    uint64_t connections; /* Maximum number of client connections. */
+    uint64_t connections;      /* Maximum number of client connections. */
+    uint64_t password_threads; /* Number of passwords that may be hashed at once, at least 1. */
 };
 
 /*

@@ -116,7 +116,7 @@ static const struct etcd_flag flags[] = {
     COPY("host-whitelist", LIST, "allowed-hosts", "*", "IP addresses and the node's own names are always allowed."),
     IGNORED("enable-grpc-gateway", BOOL, "true", "The JSON API is always on."),
     IGNORED("auth-token", STRING, "simple", "Tokens are always signed with metastore's own keys, and are valid on every member."),
-    DERIVED("auth-token-ttl", UINT, "auth-token-ttl", "", "The value is in seconds. The default is 3600, because using a token does not extend its lifetime."),
+    DERIVED("auth-token-ttl", UINT, "auth-token-ttl", "", "The value is in seconds. The default is 3600 instead of 300."),
     LIMIT("bcrypt-cost", UINT, "bcrypt-cost", "10", ""),
 
     /* Logging and monitoring */

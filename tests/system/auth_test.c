@@ -371,14 +371,13 @@ Test(auth, altered_and_outdated_tokens_are_rejected)
     node_finish(&node);
 }
 
-Test(auth, tokens_and_leases_expire)
+Test(auth, leases_expire_with_authentication)
 {
     /* The election timeout determines the minimum TTL of a lease. */
-    node_start(&node, "--auth-token-ttl", "1000", "--election-timeout", "500", NULL);
+    node_start(&node, "--election-timeout", "500", NULL);
     add_users();
     ASSERT_STATUS(put_as(&root, "/a?ttl=1"), 204);
     wait_for_status(&root, "/a", 404);
-    wait_for_status(&alice, "/a", 401);
     node_finish(&node);
 }
 

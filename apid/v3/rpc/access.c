@@ -17,6 +17,7 @@ struct rule {
     bool is_login_optional; /* Credentials are checked only if the client sends any. */
     bool is_linearizable;   /* see struct auth_call */
     bool is_costly;         /* see access_admit_costly() */
+    bool is_long_lived;     /* see struct auth_call */
 };
 
 /*
@@ -36,18 +37,18 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_PUT] = {MS_NEED_ANY_USER},
     [V3_CALL_DELETE_RANGE] = {MS_NEED_ANY_USER},
     [V3_CALL_TXN] = {MS_NEED_ANY_USER},
-    [V3_CALL_WATCH] = {MS_NEED_ANY_USER},
+    [V3_CALL_WATCH] = {MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_LEASE_GRANT] = {MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_REVOKE] = {MS_NEED_ANY_USER},
     [V3_CALL_LEASE_KEEP_ALIVE] = {MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_TIME_TO_LIVE] = {MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_LEASES] = {MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_LOCK] = {MS_NEED_ANY_USER},
+    [V3_CALL_LOCK] = {MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_UNLOCK] = {MS_NEED_ANY_USER},
-    [V3_CALL_CAMPAIGN] = {MS_NEED_ANY_USER},
+    [V3_CALL_CAMPAIGN] = {MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_PROCLAIM] = {MS_NEED_ANY_USER},
     [V3_CALL_LEADER] = {MS_NEED_ANY_USER},
-    [V3_CALL_OBSERVE] = {MS_NEED_ANY_USER},
+    [V3_CALL_OBSERVE] = {MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_RESIGN] = {MS_NEED_ANY_USER},
     [V3_CALL_MEMBER_LIST] = {MS_NEED_ANY_USER},
     [V3_CALL_CLUSTER_STATUS] = {MS_NEED_ANY_USER},
@@ -176,8 +177,15 @@ void access_serve(struct rpc *rpc)
         call->done = on_admitted;
         call->request = request;
         call->is_linearizable = rule->is_linearizable;
+        call->is_long_lived = rule->is_long_lived;
         auth_admit(rpc->v3->auth, call);
     }
+}
+
+uint32_t access_identify_again(struct rpc *rpc)
+{
+    rpc->user = auth_identify_again(rpc->v3->auth, rpc->reply.exchange, rpc->user);
+    return rpc->user;
 }
 
 static void on_op_decided(void *ctx, const struct store_result *result)

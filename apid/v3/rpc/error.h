@@ -82,6 +82,7 @@ enum v3_code {
     X(NO_DOWNGRADE, INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")              \
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
     X(NO_CREDENTIALS, INVALID_ARGUMENT, "etcdserver: user name is empty")                          \
+    X(LOGIN_ENDED, UNAVAILABLE, "etcdserver: invalid auth token") \
     X(INVALID_TOKEN, UNAUTHENTICATED, "etcdserver: invalid auth token")                            \
     X(WRONG_PASSWORD, INVALID_ARGUMENT,                                                            \
       "etcdserver: authentication failed, invalid user ID or password")                            \

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apid/v3/rpc/access.h"
 #include "apid/v3/services/operation.h"
 #include "apid/v3/services/services.h"
 #include "apid/watch/watch.h"
@@ -167,7 +168,19 @@ static void send_denial(struct rpc *rpc, int64_t id, enum v3_error error)
 
 static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
 {
-    send_denial(((struct watcher *)ctx)->rpc, id, v3_error_of_denial(denial));
+    struct rpc *rpc = ((struct watcher *)ctx)->rpc;
+
+    /* A client never resumes a canceled watch, but it does reopen a stream, and logs in first. */
+    if (denial->code == MS_RESULT_NO_CREDENTIALS || denial->code == MS_RESULT_INVALID_TOKEN) {
+        rpc_reject(rpc, V3_ERROR_LOGIN_ENDED);
+    } else {
+        send_denial(rpc, id, v3_error_of_denial(denial));
+    }
+}
+
+static uint32_t identify(void *ctx)
+{
+    return access_identify_again(((struct watcher *)ctx)->rpc);
 }
 
 static void on_progress(void *ctx, int64_t id, uint64_t revision)
@@ -324,6 +337,7 @@ static struct watcher *create(struct rpc *rpc)
         .on_ready = serve,
         .on_events = on_events,
         .on_compacted = on_compacted,
+        .identify = identify,
         .on_denied = on_denied,
         .on_progress = on_progress,
         .on_end = on_end,

@@ -31,7 +31,7 @@ static void set_up(void)
     fixture_init();
     cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "root", HASH), MS_RESULT_OK);
     cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "alice", HASH), MS_RESULT_OK);
-    cr_assert_eq(passwords_create(fixture.apid.http, 0, &passwords, NULL), MS_OK);
+    cr_assert_eq(passwords_create(fixture.apid.http, 0, 1, &passwords, NULL), MS_OK);
 }
 
 static void tear_down(void)
@@ -99,7 +99,7 @@ static void probe(uint8_t address, const char *name, int count)
     for (int i = 0; i < count; i++) {
         struct login login;
 
-        begin(&login, address, name, "guess");
+        begin(&login, address, name, "canceled guess");
         passwords_cancel(passwords, &login.job);
         pump();
     }
@@ -118,32 +118,83 @@ Test(passwords, only_the_current_password_of_the_same_user_is_cached)
     cr_assert_eq(log_in(1, "alice", ""), MS_EPERM);
 }
 
-Test(passwords, failures_delay_only_their_user_and_address)
+/* Uses up the failures that cause no delay. */
+static void fail_freely(uint8_t address, const char *name)
 {
-    static const int delays_ms[] = {125, 250, 500, 1000, 1000};
+    for (int i = 0; i < PASSWORDS_FREE_FAILURES; i++) {
+        cr_assert_eq(log_in(address, name, "old"), MS_EPERM);
+    }
+}
+
+static void wait_until_delayed(const struct login *login)
+{
+    for (pump(); login->job.queue != NULL; pump()) {
+        http_run(fixture.apid.http, 1);
+    }
+}
+
+/* Checks that the login ends with `rc` after exactly wait_ms. */
+static void expect_after(const struct login *login, uint64_t wait_ms, int rc)
+{
+    now_ms += wait_ms - 1;
+    pump();
+    cr_assert_eq(login->rc, MS_EAGAIN);
+    cr_assert_gt(passwords_next_due_ms(passwords, ms_clock_now()), 0);
+    now_ms++;
+    pump();
+    cr_assert_eq(login->rc, rc);
+}
+
+Test(passwords, a_new_guess_pauses_only_its_user_and_address)
+{
+    struct login guess;
     struct login login;
 
-    for (int i = 0; i <= PASSWORDS_FREE_FAILURES; i++) {
-        cr_assert_eq(log_in(1, "alice", "guess"), MS_EPERM);
-    }
-    for (size_t i = 0; i < sizeof(delays_ms) / sizeof(delays_ms[0]); i++) {
-        begin(&login, 1, "alice", PASSWORD);
-        cr_assert_eq(log_in(2, "alice", PASSWORD), MS_OK);
-        cr_assert_eq(log_in(1, "root", PASSWORD), MS_OK);
-        now_ms += (uint64_t)delays_ms[i] - 1;
-        pump();
-        cr_assert_eq(login.rc, MS_EAGAIN);
-        cr_assert_gt(passwords_next_due_ms(passwords, ms_clock_now()), 0);
-        now_ms++;
-        pump();
-        cr_assert_eq(login.rc, MS_OK);
-        cr_assert_eq(log_in(1, "alice", "guess"), MS_EPERM);
-        cr_assert_not(is_cached(1, "alice"));
-    }
+    fail_freely(1, "alice");
+    begin(&guess, 1, "alice", "guess");
+    begin(&login, 1, "alice", PASSWORD);
+    wait_until_delayed(&guess);
+    cr_assert_eq(log_in(2, "alice", PASSWORD), MS_OK);
+    cr_assert_eq(log_in(1, "root", PASSWORD), MS_OK);
+    cr_assert_not(is_cached(1, "alice"));
+    expect_after(&login, PASSWORDS_PAUSE_MS, MS_OK);
+    expect_after(&guess, PASSWORDS_REJECTION_DELAY_MS - PASSWORDS_PAUSE_MS, MS_EPERM);
+
     now_ms += PASSWORDS_FORGET_MS;
     pump();
-    cr_assert_eq(log_in(1, "alice", "guess"), MS_EPERM);
+    cr_assert_eq(log_in(1, "alice", "another guess"), MS_EPERM);
     cr_assert(is_cached(1, "alice"));
+}
+
+Test(passwords, an_outdated_password_delays_only_its_own_clients)
+{
+    static struct login outdated[100];
+
+    fail_freely(1, "alice");
+    for (size_t i = 0; i < 100; i++) {
+        begin(&outdated[i], 1, "alice", "old");
+    }
+    cr_assert_eq(log_in(1, "alice", PASSWORD), MS_OK);
+    passwords_cancel(passwords, &outdated[0].job);
+    cr_assert(is_cached(1, "alice"));
+    expect_after(&outdated[99], PASSWORDS_REJECTION_DELAY_MS, MS_EPERM);
+    cr_assert_eq(outdated[0].rc, MS_EAGAIN);
+}
+
+Test(passwords, a_wrong_password_is_known_only_for_its_address_and_until_a_change)
+{
+    struct login guess;
+
+    fail_freely(1, "alice");
+    cr_assert_eq(log_in(1, "bob", PASSWORD), MS_EPERM);
+    cr_assert_eq(change(MS_AUTH_ADD_USER, "bob", HASH), MS_RESULT_OK);
+    cr_assert_eq(log_in(1, "bob", PASSWORD), MS_OK);
+
+    cr_assert_eq(log_in(2, "alice", PASSWORD), MS_OK);
+    probe(2, "alice", PASSWORDS_FREE_FAILURES);
+    begin(&guess, 2, "alice", "old");
+    wait_until_delayed(&guess);
+    cr_assert_not(is_cached(2, "alice"), "this address has made a new guess");
 }
 
 Test(passwords, canceled_guesses_count_as_failures)

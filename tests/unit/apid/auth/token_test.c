@@ -23,7 +23,7 @@ Test(token, any_change_invalidates_a_token)
     cr_assert_eq(crypto_sign_keypair(public_key, secret_key), 0);
     token_sign(&claims, secret_key, text);
     cr_assert(token_parse(text_of(text), &token) && token_is_signed_by(&token, public_key));
-    cr_assert_arr_eq(&token.claims, &claims, sizeof(claims));
+    cr_assert_arr_eq(&token.claims, &claims, offsetof(struct token_claims, id));
     for (size_t i = 0; text[i] != '\0'; i++) {
         const char original = text[i];
 
