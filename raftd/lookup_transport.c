@@ -71,12 +71,8 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
     (void)uv_timer_init(&transport->loop, &transport->timer); /* uv_timer_init() cannot fail. */
     transport->timer.data = events->ctx;
     rc = peers_create(&options, &transport->peers, err);
-    /*
-     * Pass an empty URL, so that the certificate is not compared with this node's URL here. raftd
-     * makes that check when it starts.
-     */
     if (rc == MS_OK && options.uses_tls) {
-        rc = peers_set_credentials(transport->peers, bundle_fd, "", err);
+        rc = peers_set_credentials(transport->peers, bundle_fd, err);
     }
     if (rc == MS_OK) {
         rc = dial_members(transport, config, err);

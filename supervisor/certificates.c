@@ -8,6 +8,7 @@
  */
 #include "supervisor/certificates.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -21,7 +22,7 @@
 #include "supervisor/self_signed.h"
 #include "supervisor/worker/control.h"
 
-#define URLS_BYTES (MS_CONFIG_LIST_BYTES + MS_CONFIG_LIST_BYTES + MS_CLIENT_URLS_BYTES)
+#define URLS_BYTES (3 * MS_CONFIG_LIST_BYTES)
 
 #define POLL_MS  1000
 #define RETRY_MS 60000 /* Unusable files are loaded again after this time, even if unchanged. */
@@ -37,45 +38,84 @@
 
 static const struct ms_control_empty empty;
 
-/* Checks the bundle's cluster key file, and counts the keys in it. */
-static int count_cluster_keys(int bundle_fd, size_t *count, struct ms_err *err)
+/* Parses and tests a bundle, and describes it in *out. */
+static int inspect(int bundle_fd, struct certificates_load *out, struct ms_err *err)
 {
     struct ms_cluster_keys keys = {0};
     struct ms_tls_bundle bundle;
+    SSL_CTX *accepting = NULL;
+    SSL_CTX *dialing = NULL;
     int rc = ms_tls_bundle_map(bundle_fd, &bundle, err);
 
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = ms_tls_bundle_cluster_keys(&bundle, &keys, err);
+    out->cluster_key_count = keys.count;
+    explicit_bzero(&keys, sizeof(keys));
     if (rc == MS_OK) {
-        rc = ms_tls_bundle_cluster_keys(&bundle, &keys, err);
-        *count = keys.count;
-        explicit_bzero(&keys, sizeof(keys));
-        ms_tls_bundle_unmap(&bundle);
+        rc = ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &accepting, err);
+    }
+    if (rc == MS_OK && bundle.settings->is_for_peers != 0) {
+        rc = ms_tls_context_create_dialing(bundle_fd, accepting, &dialing, err);
+    }
+    if (rc == MS_OK) {
+        for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
+            out->validity[file] = ms_tls_context_validity(accepting, (enum ms_tls_file)file);
+        }
+        if (bundle.files[MS_TLS_CLIENT_CERT].len_bytes > 0) {
+            out->validity[MS_TLS_CLIENT_CERT] = ms_tls_context_validity(dialing, MS_TLS_CERT);
+        }
+        out->requires_certificate =
+            (SSL_CTX_get_verify_mode(accepting) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0;
+        trial_handshake_run(bundle.settings, accepting, dialing, &out->trial);
+    }
+    SSL_CTX_free(accepting);
+    SSL_CTX_free(dialing);
+    ms_tls_bundle_unmap(&bundle);
+    return rc;
+}
+
+/*
+ * Fails if the `next` files are worse than those in current_fd. If the new files fail any test, the
+ * current ones are tested again, because they may have expired since they were loaded.
+ */
+static int reject_if_worse(int current_fd, const struct trial *next, struct ms_err *err)
+{
+    struct certificates_load current = {0};
+    const struct ms_err *regression = trial_handshake_regression(&current.trial, next);
+    int rc = MS_OK;
+
+    if (regression != NULL) {
+        rc = inspect(current_fd, &current, err);
+        regression = trial_handshake_regression(&current.trial, next);
+    }
+    if (rc == MS_OK && regression != NULL) {
+        *err = *regression;
+        rc = regression->status;
     }
     return rc;
 }
 
-/* Reads and parses the TLS files that `settings` names. May run on any thread. */
-static void load_files(const struct ms_tls_settings *settings, struct certificates_load *out)
+/*
+ * Reads, parses and tests the TLS files that `settings` names. current_fd is the bundle in use, or
+ * -1. May run on any thread.
+ */
+static void load_files(const struct ms_tls_settings *settings, int current_fd,
+                       struct certificates_load *out)
 {
-    SSL_CTX *context = NULL;
-
+    *out = (struct certificates_load){0};
     out->rc = ms_tls_bundle_create(settings, &out->bundle_fd, &out->err);
     if (out->rc != MS_OK) {
         return;
     }
-    out->rc = count_cluster_keys(out->bundle_fd, &out->cluster_key_count, &out->err);
-    if (out->rc == MS_OK) {
-        out->rc = ms_tls_context_create(out->bundle_fd, MS_TLS_VERIFY_PEER, &context, &out->err);
+    out->rc = inspect(out->bundle_fd, out, &out->err);
+    if (out->rc == MS_OK && current_fd >= 0) {
+        out->rc = reject_if_worse(current_fd, &out->trial, &out->err);
     }
     if (out->rc != MS_OK) {
         (void)close(out->bundle_fd);
-        return;
     }
-    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
-        out->validity[file] = ms_tls_context_validity(context, (enum ms_tls_file)file);
-    }
-    out->requires_certificate =
-        (SSL_CTX_get_verify_mode(context) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0;
-    SSL_CTX_free(context);
 }
 
 static void warn_about_expiry(struct certificates *certificates)
@@ -106,18 +146,17 @@ static void warn_about_expiry(struct certificates *certificates)
     }
 }
 
-/* Fails the load if the new certificate has expired and the current one has not. */
-static void reject_expired(const struct certificates *certificates, struct certificates_load *load)
+/* Returns the earliest time at which loading the same files would give another result, or 0. */
+static int64_t next_change_s(const struct certificates_load *load)
 {
-    const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);
+    int64_t next_s = 0;
 
-    if (load->rc == MS_OK && load->validity[MS_TLS_CERT].until_s != 0 &&
-        load->validity[MS_TLS_CERT].until_s < now_s &&
-        certificates->validity[MS_TLS_CERT].until_s >= now_s) {
-        (void)close(load->bundle_fd);
-        load->rc = ms_err_set(&load->err, MS_EINVAL, 0, "TLS certificate %s has expired",
-                              certificates->settings.paths[MS_TLS_CERT]);
+    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
+        const int64_t changes_s = load->validity[file].changes_s;
+
+        next_s = next_s == 0 || (changes_s != 0 && changes_s < next_s) ? changes_s : next_s;
     }
+    return next_s;
 }
 
 /*
@@ -127,7 +166,7 @@ static void reject_expired(const struct certificates *certificates, struct certi
 static void finish_load(struct certificates *certificates, struct certificates_load *load,
                         uint64_t fingerprint)
 {
-    reject_expired(certificates, load);
+    certificates->reload_at_s = next_change_s(load);
     certificates->tried_fingerprint = fingerprint;
     if (load->rc != MS_OK) {
         certificates->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
@@ -142,7 +181,8 @@ static void finish_load(struct certificates *certificates, struct certificates_l
 
         certificates->validity[file] = load->validity[file];
         certificates->warn_at[file] = (struct ms_instant){0};
-        if (file != MS_TLS_KEY && file != MS_TLS_CLUSTER_KEY) {
+        if (file == MS_TLS_CERT || file == MS_TLS_CA || file == MS_TLS_CRL ||
+            (file == MS_TLS_CLIENT_CERT && certificates->role == MS_ROLE_RAFTD)) {
             ms_metrics_set(certificates->metrics, certificates->expiry_metrics[file],
                            until_s > 0 ? (uint64_t)until_s : 0);
         }
@@ -162,6 +202,14 @@ static void finish_load(struct certificates *certificates, struct certificates_l
         ms_log(MS_LOG_INFO, "loaded the TLS files",
                MS_F_STR("certificate", certificates->settings.paths[MS_TLS_CERT]));
     }
+    for (int check = 0; check < TRIAL_CHECK_COUNT; check++) {
+        /* Clients often use a name that the node does not advertise, such as a load balancer's. */
+        if (load->trial.results[check].status != MS_OK &&
+            (check != TRIAL_HOST || certificates->role == MS_ROLE_RAFTD)) {
+            ms_log_err(MS_LOG_WARN, "connections may fail with these TLS files",
+                       &load->trial.results[check]);
+        }
+    }
     warn_about_expiry(certificates);
 }
 
@@ -177,7 +225,7 @@ static void run_poll(uv_work_t *work)
     poll->fingerprint = ms_tls_files_fingerprint(&poll->settings);
     poll->has_loaded = poll->may_load && poll->fingerprint == previous;
     if (poll->has_loaded) {
-        load_files(&poll->settings, &poll->load);
+        load_files(&poll->settings, poll->current_fd, &poll->load);
         /*
          * Free OpenSSL's thread-local state now. OpenSSL would free it at thread exit, but pool
          * threads never exit.
@@ -195,6 +243,7 @@ static void on_poll_done(uv_work_t *work, int status)
     (void)status; /* `status` is unused, because this libuv work request is never canceled. */
     ms_tsan_acquire(&poll->handoff);
     certificates->is_polling = false;
+    ms_file_close(poll->current_fd);
     if (!poll->has_loaded) {
         return;
     }
@@ -227,7 +276,12 @@ static void on_timer(uv_timer_t *timer)
     poll->generation = certificates->generation;
     poll->may_load =
         poll->fingerprint != certificates->tried_fingerprint ||
-        (certificates->retry_at.ns != 0 && ms_clock_now().ns >= certificates->retry_at.ns);
+        (certificates->retry_at.ns != 0 && ms_clock_now().ns >= certificates->retry_at.ns) ||
+        (certificates->reload_at_s != 0 &&
+         (int64_t)(ms_clock_wall_ms() / 1000) >= certificates->reload_at_s);
+    poll->current_fd = poll->may_load ? fcntl(certificates->bundle_fd, F_DUPFD_CLOEXEC, 0) : -1;
+    poll->may_load =
+        poll->current_fd >= 0; /* Without a free descriptor, the next check tries again. */
     certificates->is_polling = true;
     ms_tsan_release(&poll->handoff);
     /* uv_queue_work() fails only if its callback is NULL. */
@@ -253,7 +307,6 @@ static int read_api_settings(const struct ms_config *config, struct ms_tls_setti
     char urls[URLS_BYTES];
     const struct self_signed_request request = {
         .node_dir = config->top_dir, .kind = "client", .urls = urls};
-    char advertised[MS_CLIENT_URLS_BYTES];
     char listening[MS_CONFIG_LIST_BYTES];
 
     memcpy(out->paths[MS_TLS_CERT], config->tls_cert, sizeof(config->tls_cert));
@@ -261,6 +314,9 @@ static int read_api_settings(const struct ms_config *config, struct ms_tls_setti
     memcpy(out->paths[MS_TLS_CA], config->tls_client_ca, sizeof(config->tls_client_ca));
     memcpy(out->paths[MS_TLS_CRL], config->tls_client_crl, sizeof(config->tls_client_crl));
     memcpy(out->cipher_suites, config->tls_cipher_suites, sizeof(config->tls_cipher_suites));
+    memcpy(out->allowed_names, config->tls_client_allowed_names,
+           sizeof(config->tls_client_allowed_names));
+    ms_client_urls_of(config, out->own_urls);
     out->min_version = config->tls_min_version;
     out->allows_no_certificate = config->tls_client_auth == MS_TLS_CLIENT_AUTH_OPTIONAL;
     if (!api_is_self_signed(config)) {
@@ -269,9 +325,9 @@ static int read_api_settings(const struct ms_config *config, struct ms_tls_setti
         }
         return MS_OK;
     }
-    ms_client_urls_of(config, advertised);
     ms_listen_urls_for_clients(config, listening);
-    (void)snprintf(urls, sizeof(urls), "%s,%s,%s", advertised, listening, config->listen_metrics);
+    (void)snprintf(urls, sizeof(urls), "%s,%s,%s", out->own_urls, listening,
+                   config->listen_metrics);
     return self_signed_prepare(&request, out, err);
 }
 
@@ -299,16 +355,23 @@ static int read_peer_settings(const struct ms_config *config, struct ms_tls_sett
     char urls[URLS_BYTES];
     const struct self_signed_request request = {
         .node_dir = config->top_dir, .kind = "peer", .urls = urls};
-    char own_url[MS_PEER_URL_BYTES] = "";
 
     memcpy(out->paths[MS_TLS_CERT], config->peer_tls_cert, sizeof(config->peer_tls_cert));
     memcpy(out->paths[MS_TLS_KEY], config->peer_tls_key, sizeof(config->peer_tls_key));
+    memcpy(out->paths[MS_TLS_CLIENT_CERT], config->peer_tls_client_cert,
+           sizeof(config->peer_tls_client_cert));
+    memcpy(out->paths[MS_TLS_CLIENT_KEY], config->peer_tls_client_key,
+           sizeof(config->peer_tls_client_key));
     memcpy(out->paths[MS_TLS_CA], config->peer_tls_ca, sizeof(config->peer_tls_ca));
     memcpy(out->paths[MS_TLS_CRL], config->peer_tls_crl, sizeof(config->peer_tls_crl));
     memcpy(out->paths[MS_TLS_CLUSTER_KEY], config->cluster_key_file,
            sizeof(config->cluster_key_file));
     memcpy(out->allowed_names, config->peer_tls_allowed_names,
            sizeof(config->peer_tls_allowed_names));
+    /* A node that does not know its URLs yet only skips the test of its certificate's host. */
+    (void)ms_config_own_urls(config, out->own_urls);
+    out->is_for_peers = 1;
+    out->skips_host_check = config->peer_tls_skip_host_check;
     out->min_version = MS_TLS_1_3;
     out->allows_any_certificate = peer_is_self_signed(config);
     if (!peer_is_self_signed(config)) {
@@ -322,12 +385,7 @@ static int read_peer_settings(const struct ms_config *config, struct ms_tls_sett
                  "--peer-auto-tls encrypts peer connections but does not authenticate peers, so "
                  "anyone who can reach the peer port can read and change all data; use "
                  "--cluster-key-file or --peer-tls-cert instead");
-    /*
-     * Ignore a failure to get this node's URL. The URL only adds a host name to the certificate,
-     * and peers do not check those names.
-     */
-    (void)ms_config_own_url(config, own_url, sizeof(own_url));
-    (void)snprintf(urls, sizeof(urls), "%s,%s", own_url, config->listen_peer_urls);
+    (void)snprintf(urls, sizeof(urls), "%s,%s", out->own_urls, config->listen_peer_urls);
     return self_signed_prepare(&request, out, err);
 }
 
@@ -336,6 +394,7 @@ void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
 {
     static const enum ms_metric expiry_metrics[MS_TLS_FILE_COUNT] = {
         [MS_TLS_CERT] = MS_METRIC_TLS_EXPIRY_PEER_CERT,
+        [MS_TLS_CLIENT_CERT] = MS_METRIC_TLS_EXPIRY_PEER_CLIENT_CERT,
         [MS_TLS_CA] = MS_METRIC_TLS_EXPIRY_PEER_CA,
         [MS_TLS_CRL] = MS_METRIC_TLS_EXPIRY_PEER_CRL,
     };
@@ -372,7 +431,7 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
      * then sees a different fingerprint and loads them again.
      */
     fingerprint = ms_tls_files_fingerprint(&certificates->settings);
-    load_files(&certificates->settings, &load);
+    load_files(&certificates->settings, certificates->bundle_fd, &load);
     finish_load(certificates, &load, fingerprint);
     if (!certificates->is_polling) {
         certificates->poll.fingerprint = fingerprint;

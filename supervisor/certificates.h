@@ -2,7 +2,8 @@
  * Loads the TLS files, passes them to the workers, and watches the files for changes.
  *
  * The supervisor checks each new set of files before a worker receives it (see
- * common/tls/bundle.h). If the new files are unusable, the previous ones stay in service.
+ * common/tls/bundle.h). If the new files are unusable, or fail a test that the previous ones pass
+ * (supervisor/trial_handshake.h), the previous ones stay in service.
  */
 #ifndef METASTORE_SUPERVISOR_CERTIFICATES_H
 #define METASTORE_SUPERVISOR_CERTIFICATES_H
@@ -16,6 +17,7 @@
 #include "common/tls/context.h"
 #include "common/tsan_annotations.h"
 #include "supervisor/privileges.h"
+#include "supervisor/trial_handshake.h"
 #include "supervisor/worker/table.h"
 
 /* The result of reading and parsing the TLS files. */
@@ -26,6 +28,7 @@ struct certificates_load {
     struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
     bool requires_certificate;
     size_t cluster_key_count;
+    struct trial trial;
 };
 
 /*
@@ -47,6 +50,7 @@ struct certificates_poll {
      * the same fingerprint.
      */
     bool may_load;
+    int current_fd;  /* The check's own descriptor of the TLS files in use, or -1. */
     bool has_loaded; /* True if loading the files was attempted. The result is in `load`. */
     struct certificates_load load;
 };
@@ -75,6 +79,8 @@ struct certificates {
 
     uint64_t tried_fingerprint; /* Fingerprint of the files at the last attempt to load them. */
     struct ms_instant retry_at; /* Time at which to retry a failed load of the TLS files, or 0. */
+    /* Unix time at which the files are loaded again because their validity changes, or 0. */
+    int64_t reload_at_s;
     uv_timer_t timer;
     bool is_polling;
     struct certificates_poll poll;

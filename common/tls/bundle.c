@@ -35,6 +35,8 @@ const char *ms_tls_file_name(enum ms_tls_file file)
         [MS_TLS_CA] = "TLS CA file",
         [MS_TLS_CRL] = "TLS revocation list",
         [MS_TLS_CLUSTER_KEY] = "cluster key file",
+        [MS_TLS_CLIENT_CERT] = "TLS client certificate",
+        [MS_TLS_CLIENT_KEY] = "TLS client key",
     };
 
     return names[file];

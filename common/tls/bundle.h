@@ -21,6 +21,8 @@ enum ms_tls_file {
     MS_TLS_CA,   /* The CAs that may sign the other side's certificate, in PEM format. */
     MS_TLS_CRL,  /* Certificate revocation lists: any number in PEM format, or one in DER format. */
     MS_TLS_CLUSTER_KEY, /* The pre-shared keys of the peers; see common/tls/cluster_key.h. */
+    MS_TLS_CLIENT_CERT, /* If set, replaces MS_TLS_CERT on the connections that this node dials. */
+    MS_TLS_CLIENT_KEY,
     MS_TLS_FILE_COUNT,
 };
 
@@ -29,9 +31,13 @@ struct ms_tls_settings {
     char paths[MS_TLS_FILE_COUNT][MS_CONFIG_PATH_BYTES];
     /* Comma-separated IANA or OpenSSL names. An empty string selects OpenSSL's defaults. */
     char cipher_suites[MS_CONFIG_LIST_BYTES];
-    /* Comma-separated names, one of which a peer's certificate must have. Empty allows all. */
+    /* Names, one of which the other side must have (common/tls/names.h). Empty allows all. */
     char allowed_names[MS_CONFIG_LIST_BYTES];
-    uint32_t min_version; /* enum ms_tls_version */
+    /* Comma-separated URLs at which the other side reaches this node. */
+    char own_urls[MS_CONFIG_LIST_BYTES];
+    uint32_t is_for_peers;
+    uint32_t skips_host_check; /* Nonzero with --peer-tls-skip-host-check. */
+    uint32_t min_version;      /* enum ms_tls_version */
     /* Nonzero if the other side may omit its certificate although a CA file is configured. */
     uint32_t allows_no_certificate;
     /* Nonzero if a peer may present any certificate, as with --peer-auto-tls. */

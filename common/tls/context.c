@@ -2,9 +2,6 @@
  * Parses the files in a TLS bundle, and configures an OpenSSL context with them.
  *
  * As in etcd, a revocation list is trusted without verification, because the operator installed it.
- *
- * This file does its own check for revoked certificates. OpenSSL's check would reject every client
- * if a list is out of date or a CA has no list, and it cannot recheck an established connection.
  */
 #include "common/tls/context.h"
 
@@ -12,24 +9,41 @@
 #include <openssl/pem.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
+
+#include "common/clock.h"
+#include "common/tls/verify.h"
+
+/*
+ * A server names its CAs to help a client choose a certificate, but only up to this size. TLS has
+ * space for 64 KiB of names, and some clients accept much less.
+ */
+#define CA_NAMES_BYTES_MAX 16384
 
 /* Size of a buffer for the OpenSSL names of all cipher suites that a setting can list. */
 #define SUITES_BYTES (2 * MS_CONFIG_LIST_BYTES)
 
-/* Returns the reason for OpenSSL's oldest queued error, or NULL, and clears the error queue. */
-static const char *take_error_reason(void)
+const char *ms_tls_take_error(void)
 {
-    const char *reason = ERR_reason_error_string(ERR_peek_error());
+    const unsigned long error = ERR_peek_error();
 
     ERR_clear_error();
-    return reason;
+    switch (ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0) {
+    case SSL_R_EE_KEY_TOO_SMALL:
+    case SSL_R_CA_KEY_TOO_SMALL:
+        return ms_tls_verify_error(X509_V_ERR_EE_KEY_TOO_SMALL);
+    case SSL_R_CA_MD_TOO_WEAK:
+        return ms_tls_verify_error(X509_V_ERR_CA_MD_TOO_WEAK);
+    default:
+        return ERR_reason_error_string(error);
+    }
 }
 
 /* Reports that OpenSSL could not use a file of the bundle. Returns MS_EINVAL. */
 static int file_error(const struct ms_tls_bundle *bundle, enum ms_tls_file file, struct ms_err *err)
 {
-    const char *reason = take_error_reason();
+    const char *reason = ms_tls_take_error();
 
     return ms_err_set(err, MS_EINVAL, 0, "cannot load %s %s: %s", ms_tls_file_name(file),
                       bundle->settings->paths[file], reason != NULL ? reason : "invalid format");
@@ -102,26 +116,61 @@ static bool add_ca(SSL_CTX *context, X509 *certificate)
            SSL_CTX_add_client_CA(context, certificate) == 1;
 }
 
-static int use_key(SSL_CTX *context, const struct ms_tls_bundle *bundle, struct ms_err *err)
+static void limit_ca_names(SSL_CTX *context)
 {
-    const char *path = bundle->settings->paths[MS_TLS_KEY];
-    BIO *pem = open_content(bundle, MS_TLS_KEY);
+    const STACK_OF(X509_NAME) *names = SSL_CTX_get_client_CA_list(context);
+    int len_bytes = 0;
+
+    for (int i = 0; i < sk_X509_NAME_num(names); i++) {
+        len_bytes += 2 + i2d_X509_NAME(sk_X509_NAME_value(names, i), NULL);
+    }
+    if (len_bytes > CA_NAMES_BYTES_MAX) {
+        SSL_CTX_set_client_CA_list(context, NULL);
+    }
+}
+
+EVP_PKEY *ms_tls_read_any_key(BIO *pem)
+{
+    unsigned char *der = NULL;
+    EVP_PKEY *key = NULL;
+    bool is_encrypted;
+    long len_bytes;
+
+    if (pem != NULL && BIO_reset(pem) >= 0 &&
+        PEM_bytes_read_bio(&der, &len_bytes, NULL, PEM_STRING_EVP_PKEY, pem, reject_passphrase,
+                           &is_encrypted) == 1) {
+        const unsigned char *at = der;
+
+        key = d2i_AutoPrivateKey(NULL, &at, len_bytes);
+        OPENSSL_clear_free(der, (size_t)len_bytes);
+    }
+    return key;
+}
+
+/* Uses the private key for the certificate file `owner`. */
+static int use_key(SSL_CTX *context, const struct ms_tls_bundle *bundle, enum ms_tls_file owner,
+                   struct ms_err *err)
+{
+    const enum ms_tls_file file = owner == MS_TLS_CERT ? MS_TLS_KEY : MS_TLS_CLIENT_KEY;
+    const char *path = bundle->settings->paths[file];
+    BIO *pem = open_content(bundle, file);
     bool is_encrypted = false;
     EVP_PKEY *key =
         pem == NULL ? NULL : PEM_read_bio_PrivateKey(pem, NULL, reject_passphrase, &is_encrypted);
     int rc = MS_OK;
 
+    key = key != NULL ? key : ms_tls_read_any_key(pem);
     if (is_encrypted) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "TLS key %s is encrypted; passphrases are not supported, so provide an "
                         "unencrypted key",
                         path);
     } else if (key == NULL) {
-        rc = file_error(bundle, MS_TLS_KEY, err);
+        rc = file_error(bundle, file, err);
     } else if (SSL_CTX_use_PrivateKey(context, key) != 1 ||
                SSL_CTX_check_private_key(context) != 1) {
         rc = ms_err_set(err, MS_EINVAL, 0, "TLS key %s does not match certificate %s", path,
-                        bundle->settings->paths[MS_TLS_CERT]);
+                        bundle->settings->paths[owner]);
     }
     ERR_clear_error();
     EVP_PKEY_free(key);
@@ -169,80 +218,40 @@ static int use_crls(SSL_CTX *context, const struct ms_tls_bundle *bundle, struct
     return ok && count > 0 && is_end_of_pem() ? MS_OK : file_error(bundle, MS_TLS_CRL, err);
 }
 
-static bool is_revoked(X509_STORE *store, X509 *certificate)
+/* Loads the CAs and revocation lists, or shares those of `accepting` if that is not NULL. */
+static int use_trust(SSL_CTX *context, const struct ms_tls_bundle *bundle, SSL_CTX *accepting,
+                     struct ms_err *err)
 {
-    const STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
+    int rc;
 
-    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
-        X509_CRL *crl = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
-        X509_REVOKED *entry;
-
-        if (crl != NULL && X509_CRL_get0_by_cert(crl, &entry, certificate) == 1) {
-            return true;
-        }
+    if (accepting != NULL) {
+        SSL_CTX_set1_cert_store(context, SSL_CTX_get_cert_store(accepting));
+        return MS_OK;
     }
-    return false;
-}
-
-/* OpenSSL calls this function for each certificate in the chain of the other side. */
-static int verify_not_revoked(int is_valid, X509_STORE_CTX *check)
-{
-    if (is_valid &&
-        is_revoked(X509_STORE_CTX_get0_store(check), X509_STORE_CTX_get_current_cert(check))) {
-        X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REVOKED);
-        return 0;
+    rc = use_certificates(context, bundle, MS_TLS_CA, add_ca, err);
+    limit_ca_names(context);
+    if (rc != MS_OK || bundle->files[MS_TLS_CRL].len_bytes == 0) {
+        return rc;
     }
-    return is_valid;
-}
-
-/* Returns true if the store has a CA with the certificate's name and public key. */
-static bool is_trust_anchor(X509_STORE *store, const X509 *certificate)
-{
-    const STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
-
-    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
-        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
-
-        if (ca != NULL && X509_subject_name_cmp(ca, certificate) == 0 &&
-            EVP_PKEY_eq(X509_get0_pubkey(ca), X509_get0_pubkey(certificate)) == 1) {
-            return true;
-        }
+    rc = use_crls(context, bundle, err);
+    if (rc == MS_OK && !ms_tls_mark_revoked_cas(SSL_CTX_get_cert_store(context))) {
+        rc = file_error(bundle, MS_TLS_CRL, err);
     }
-    return false;
-}
-
-const char *ms_tls_recheck_peer(SSL_CTX *context, const SSL *connection)
-{
-    X509_STORE *store = SSL_CTX_get_cert_store(context);
-    const STACK_OF(X509) *chain = SSL_get0_verified_chain(connection);
-    const int mode = SSL_CTX_get_verify_mode(context);
-    bool is_anchored = false;
-
-    if (mode == SSL_VERIFY_NONE || ((mode & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) == 0 &&
-                                    SSL_get0_peer_certificate(connection) == NULL)) {
-        return NULL;
-    }
-    for (int i = 0; i < sk_X509_num(chain); i++) {
-        if (is_revoked(store, sk_X509_value(chain, i))) {
-            return X509_verify_cert_error_string(X509_V_ERR_CERT_REVOKED);
-        }
-        is_anchored = is_anchored || is_trust_anchor(store, sk_X509_value(chain, i));
-    }
-    return is_anchored ? NULL : "no certificate from a trusted CA";
+    return rc;
 }
 
 static int verify_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle *bundle,
-                                   struct ms_err *err)
+                                   SSL_CTX *accepting, struct ms_err *err)
 {
     const int if_missing =
         bundle->settings->allows_no_certificate != 0 ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
-    int rc = use_certificates(context, bundle, MS_TLS_CA, add_ca, err);
+    int rc = use_trust(context, bundle, accepting, err);
 
-    if (rc == MS_OK && bundle->files[MS_TLS_CRL].len_bytes > 0) {
-        rc = use_crls(context, bundle, err);
+    if (rc == MS_OK && !ms_tls_allow_names(context, bundle->settings->allowed_names)) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot create a TLS context: out of memory");
     }
-    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | if_missing, verify_not_revoked);
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | if_missing, NULL);
+    SSL_CTX_set_cert_verify_callback(context, ms_tls_verify, NULL);
     /*
      * Disable session resumption. ms_tls_recheck_peer() needs the other side's certificate chain,
      * and a resumed session does not have that chain.
@@ -322,10 +331,13 @@ static int use_cipher_suites(SSL_CTX *context, const struct ms_tls_settings *set
 /* ---- the context ---- */
 
 static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
-                     enum ms_tls_verify verify, struct ms_err *err)
+                     enum ms_tls_verify verify, SSL_CTX *accepting, struct ms_err *err)
 {
     const bool only_1_3 = bundle->settings->min_version == MS_TLS_1_3;
-    const bool has_certificate = bundle->files[MS_TLS_CERT].len_bytes > 0;
+    const enum ms_tls_file own =
+        accepting != NULL && bundle->files[MS_TLS_CLIENT_CERT].len_bytes > 0 ? MS_TLS_CLIENT_CERT
+                                                                             : MS_TLS_CERT;
+    const bool has_certificate = bundle->files[own].len_bytes > 0;
     int rc;
 
     SSL_CTX_set_min_proto_version(context, only_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION);
@@ -334,19 +346,19 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
     rc = use_cipher_suites(context, bundle->settings, err);
     if (rc == MS_OK && has_certificate) {
-        rc = use_certificates(context, bundle, MS_TLS_CERT, add_to_chain, err);
+        rc = use_certificates(context, bundle, own, add_to_chain, err);
     }
     if (rc == MS_OK && has_certificate) {
-        rc = use_key(context, bundle, err);
+        rc = use_key(context, bundle, own, err);
     }
     if (rc == MS_OK && verify == MS_TLS_VERIFY_PEER && bundle->files[MS_TLS_CA].len_bytes > 0) {
-        rc = verify_peer_certificate(context, bundle, err);
+        rc = verify_peer_certificate(context, bundle, accepting, err);
     }
     return rc;
 }
 
-int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **out,
-                          struct ms_err *err)
+static int create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX *accepting, SSL_CTX **out,
+                  struct ms_err *err)
 {
     struct ms_tls_bundle bundle;
     SSL_CTX *context;
@@ -358,12 +370,12 @@ int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **ou
     ERR_clear_error();
     context = SSL_CTX_new(TLS_method());
     if (context == NULL) {
-        const char *reason = take_error_reason();
+        const char *reason = ms_tls_take_error();
 
         rc = ms_err_set(err, MS_ENOMEM, 0, "cannot create a TLS context: %s",
                         reason != NULL ? reason : "out of memory");
     } else {
-        rc = configure(context, &bundle, verify, err);
+        rc = configure(context, &bundle, verify, accepting, err);
     }
     ms_tls_bundle_unmap(&bundle);
     if (rc != MS_OK) {
@@ -374,64 +386,125 @@ int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **ou
     return MS_OK;
 }
 
+int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **out,
+                          struct ms_err *err)
+{
+    return create(bundle_fd, verify, NULL, out, err);
+}
+
+int ms_tls_context_create_dialing(int bundle_fd, SSL_CTX *accepting, SSL_CTX **out,
+                                  struct ms_err *err)
+{
+    return create(bundle_fd, MS_TLS_VERIFY_PEER, accepting, out, err);
+}
+
 const char *ms_tls_handshake_error(const SSL *connection)
 {
     const long result = SSL_get_verify_result(connection);
-    const char *reason = take_error_reason();
+    const char *reason = ms_tls_take_error();
 
-    return result != X509_V_OK ? X509_verify_cert_error_string(result) : reason;
+    return result != X509_V_OK ? ms_tls_verify_error(result) : reason;
 }
 
 /* ---- expiry ---- */
 
-/*
- * Replaces *first with the validity period from `from` to `until` if that period ends before *first
- * does. Does nothing if `until` is NULL.
- */
-static void keep_first_to_expire(struct ms_tls_validity *first, const ASN1_TIME *from,
-                                 const ASN1_TIME *until)
+/* Returns 0 if `time` is NULL or invalid. */
+static int64_t to_unix_s(const ASN1_TIME *time)
 {
-    struct tm from_tm;
-    struct tm until_tm;
+    struct tm tm;
 
-    if (until != NULL && ASN1_TIME_to_tm(from, &from_tm) == 1 &&
-        ASN1_TIME_to_tm(until, &until_tm) == 1 &&
-        (first->until_s == 0 || timegm(&until_tm) < first->until_s)) {
-        *first = (struct ms_tls_validity){.from_s = timegm(&from_tm), .until_s = timegm(&until_tm)};
+    return time != NULL && ASN1_TIME_to_tm(time, &tm) == 1 ? timegm(&tm) : 0;
+}
+
+static struct ms_tls_validity validity_of(const X509 *certificate)
+{
+    return (struct ms_tls_validity){.from_s = to_unix_s(X509_get0_notBefore(certificate)),
+                                    .until_s = to_unix_s(X509_get0_notAfter(certificate))};
+}
+
+static void keep_first_to_expire(struct ms_tls_validity *first, struct ms_tls_validity other)
+{
+    if (other.until_s != 0 && (first->until_s == 0 || other.until_s < first->until_s)) {
+        *first = other;
     }
 }
 
-static void keep_first_certificate(struct ms_tls_validity *first, const X509 *certificate)
+/* Returns the issuer of `certificate` that expires last among `candidates`, or NULL. */
+static X509 *find_issuer(const STACK_OF(X509) * candidates, X509 *certificate)
 {
-    if (certificate != NULL) {
-        keep_first_to_expire(first, X509_get0_notBefore(certificate),
-                             X509_get0_notAfter(certificate));
+    X509 *found = NULL;
+
+    for (int i = 0; i < sk_X509_num(candidates); i++) {
+        X509 *ca = sk_X509_value(candidates, i);
+
+        if (X509_NAME_cmp(X509_get_issuer_name(certificate), X509_get_subject_name(ca)) == 0 &&
+            (found == NULL || validity_of(ca).until_s > validity_of(found).until_s) &&
+            X509_verify(certificate, X509_get0_pubkey(ca)) == 1) {
+            found = ca;
+        }
     }
+    ERR_clear_error();
+    return found;
+}
+
+/* Follows the context's own chain to its end, which it returns. Stores the chain's validity. */
+static X509 *follow_chain(SSL_CTX *context, struct ms_tls_validity *out)
+{
+    const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);
+    X509 *next = SSL_CTX_get0_certificate(context);
+    STACK_OF(X509) *others = NULL;
+    X509 *end = NULL;
+    int64_t from_s = 0;
+
+    *out = (struct ms_tls_validity){0};
+    SSL_CTX_get0_chain_certs(context, &others);
+    /* The count ends the loop if two CAs have signed each other. */
+    for (int i = 0; next != NULL && next != end && i <= MAX(sk_X509_num(others), 0); i++) {
+        end = next;
+        keep_first_to_expire(out, validity_of(end));
+        from_s = MAX(from_s, validity_of(end).from_s);
+        next = find_issuer(others, end);
+    }
+    out->changes_s = from_s > now_s ? from_s : 0;
+    return end;
+}
+
+X509 *ms_tls_context_chain_end(SSL_CTX *context)
+{
+    struct ms_tls_validity unused;
+
+    return follow_chain(context, &unused);
 }
 
 struct ms_tls_validity ms_tls_context_validity(SSL_CTX *context, enum ms_tls_file file)
 {
     const STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(SSL_CTX_get_cert_store(context));
+    const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);
     struct ms_tls_validity first = {0};
-    STACK_OF(X509) *chain = NULL;
+    struct ms_tls_validity last = {0};
 
     if (file == MS_TLS_CERT) {
-        keep_first_certificate(&first, SSL_CTX_get0_certificate(context));
-        SSL_CTX_get0_chain_certs(context, &chain);
-        for (int i = 0; i < sk_X509_num(chain); i++) {
-            keep_first_certificate(&first, sk_X509_value(chain, i));
-        }
+        (void)follow_chain(context, &first);
     }
     for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
-        const X509_OBJECT *object = sk_X509_OBJECT_value(objects, i);
-        const X509_CRL *crl = X509_OBJECT_get0_X509_CRL(object);
+        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+        const X509_CRL *crl = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
 
-        if (file == MS_TLS_CA) {
-            keep_first_certificate(&first, X509_OBJECT_get0_X509(object));
+        if (file == MS_TLS_CA && ca != NULL) {
+            const struct ms_tls_validity validity = validity_of(ca);
+
+            last = last.until_s == 0 || validity.until_s > last.until_s ? validity : last;
+            if (validity.until_s > now_s) {
+                keep_first_to_expire(&first, validity);
+            }
         } else if (file == MS_TLS_CRL && crl != NULL) {
-            keep_first_to_expire(&first, X509_CRL_get0_lastUpdate(crl),
-                                 X509_CRL_get0_nextUpdate(crl));
+            keep_first_to_expire(&first, (struct ms_tls_validity){
+                                             .from_s = to_unix_s(X509_CRL_get0_lastUpdate(crl)),
+                                             .until_s = to_unix_s(X509_CRL_get0_nextUpdate(crl))});
         }
     }
-    return first;
+    if (first.until_s < last.until_s) {
+        first.changes_s = first.until_s;
+    }
+    return first.until_s != 0 ? first : last;
 }

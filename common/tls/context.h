@@ -21,12 +21,14 @@ enum ms_tls_verify {
 struct ms_tls_validity {
     int64_t from_s;
     int64_t until_s;
+    /* The time at which the file becomes valid, or at which another period applies; or 0. */
+    int64_t changes_s;
 };
 
 /*
  * Creates a context from a bundle. bundle_fd is borrowed, and the caller frees *out with
- * SSL_CTX_free(). Every certificate in the CA file is a trust anchor, even an intermediate CA. The
- * context does not use the bundle's cluster keys or allowed names, so the caller must handle them.
+ * SSL_CTX_free(). The context verifies with ms_tls_verify(). It does not use the bundle's cluster
+ * keys, so the caller must handle them.
  *
  * Returns MS_EINVAL, naming the file or the setting, if the bundle is unusable. May be called from
  * any thread.
@@ -35,17 +37,31 @@ int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **ou
                           struct ms_err *err);
 
 /*
- * Among the certificates and revocation lists in the given file, finds the one that expires first,
- * and returns its validity period. Returns all zeros if nothing in the file expires.
+ * Like ms_tls_context_create(), but for the connections that this node dials. The context presents
+ * the bundle's client certificate, if it has one. It shares the CAs and revocation lists of
+ * `accepting`, which was created from the same bundle with MS_TLS_VERIFY_PEER.
+ */
+int ms_tls_context_create_dialing(int bundle_fd, SSL_CTX *accepting, SSL_CTX **out,
+                                  struct ms_err *err);
+
+/*
+ * Reads an unencrypted private key in any format from the start of `pem`, even if its PEM label
+ * names another format. Returns NULL on failure. The caller frees the key.
+ */
+EVP_PKEY *ms_tls_read_any_key(BIO *pem);
+
+/*
+ * Returns the validity period of whatever expires first in MS_TLS_CERT, MS_TLS_CA or MS_TLS_CRL, or
+ * all zeros if nothing does. An expired CA counts only if all CAs have expired, and a certificate
+ * after the node's own only if it belongs to the chain.
  */
 struct ms_tls_validity ms_tls_context_validity(SSL_CTX *context, enum ms_tls_file file);
 
-/*
- * Checks whether the peer of an existing connection is still trusted by the CAs and revocation
- * lists of a newer `context`. Returns NULL if so, and otherwise a static string with the reason.
- * Expiry is not checked.
- */
-const char *ms_tls_recheck_peer(SSL_CTX *context, const SSL *connection);
+/* Returns the last certificate of the context's own chain, or NULL. The context owns it. */
+X509 *ms_tls_context_chain_end(SSL_CTX *context);
+
+/* Returns the reason for OpenSSL's oldest queued error, or NULL. Clears the error queue. */
+const char *ms_tls_take_error(void);
 
 /*
  * Returns a static string that explains why the handshake on `connection` has just failed, or NULL

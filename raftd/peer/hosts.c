@@ -130,7 +130,8 @@ void peer_hosts_check(const struct peer_connection *connection,
                 !peer_tls_is_valid_for(tls, member->fallback.url.host))) {
         result->reason = PEERS_REJECTED_CERTIFICATE;
         (void)snprintf(result->text, sizeof(result->text),
-                       "the certificate is not valid for %.120s, the host of member %llu",
+                       "the certificate is not valid for %.100s, the host of member %llu; add "
+                       "that host as an alternative name",
                        member->target.url.host, (unsigned long long)member->id);
     }
 }

@@ -14,7 +14,6 @@
 
 #include <assert.h>
 #include <openssl/err.h>
-#include <openssl/x509v3.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +21,8 @@
 
 #include "common/tls/cluster_key.h"
 #include "common/tls/context.h"
+#include "common/tls/names.h"
+#include "common/tls/verify.h"
 
 #define KEY_ID_BYTES     16u
 #define ERROR_TEXT_BYTES 400u
@@ -32,17 +33,17 @@
  */
 #define CIPHER_SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 
-/* As in etcd, only subject alternative names count as host names. */
-#define HOST_FLAGS (X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS)
-
 _Static_assert(MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES, "key ids are derived with crypto_kdf");
 
 struct peer_tls {
     BIO_METHOD *transport; /* Connects OpenSSL to a session's input and output. */
-    SSL_CTX *context;      /* NULL until credentials are loaded. */
+    SSL_CTX *context;      /* For accepted connections. NULL until credentials are loaded. */
+    SSL_CTX *dialing_context;
     struct ms_cluster_keys keys;
     uint8_t key_ids[MS_CLUSTER_KEYS_MAX][KEY_ID_BYTES];
-    char allowed_names[MS_CONFIG_LIST_BYTES];
+    bool skips_host_check;
+    /* True if this node dials with a separate certificate that names no host. */
+    bool dials_without_host;
     bool allows_any_certificate; /* True with --peer-auto-tls. */
 };
 
@@ -85,82 +86,15 @@ static bool has_own_certificate(const struct peer_tls *tls)
     return SSL_CTX_get0_certificate(tls->context) != NULL;
 }
 
-static bool is_valid_for(X509 *certificate, const char *host)
-{
-    char name[MS_PEER_URL_BYTES];
-    /*
-     * Strip the zone of an IPv6 address and the final dot of a host name, because certificates
-     * contain neither.
-     */
-    size_t len_bytes = strcspn(host, "%");
-    int result;
-
-    if (len_bytes > 0 && host[len_bytes - 1] == '.') {
-        len_bytes--;
-    }
-    if (certificate == NULL || len_bytes == 0 || len_bytes >= sizeof(name)) {
-        return false;
-    }
-    memcpy(name, host, len_bytes);
-    name[len_bytes] = '\0';
-    result = X509_check_ip_asc(certificate, name, 0);
-    if (result == -2) { /* The name is not an IP address. */
-        result = X509_check_host(certificate, name, len_bytes, HOST_FLAGS, NULL);
-    }
-    return result == 1;
-}
-
-static bool has_common_name(const X509 *certificate, const char *name)
-{
-    const X509_NAME *subject = X509_get_subject_name(certificate);
-    const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-    unsigned char *text = NULL;
-    int len_bytes;
-    bool is_equal;
-
-    if (at < 0) {
-        return false;
-    }
-    len_bytes =
-        ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
-    is_equal = len_bytes == (int)strlen(name) && memcmp(text, name, (size_t)len_bytes) == 0;
-    OPENSSL_free(text);
-    return is_equal;
-}
-
-static bool has_allowed_name(const struct peer_tls *tls, X509 *certificate)
-{
-    char list[sizeof(tls->allowed_names)];
-    char *rest = list;
-
-    memcpy(list, tls->allowed_names, sizeof(list));
-    while (certificate != NULL && rest != NULL) {
-        const char *name = strsep(&rest, ",");
-
-        name += strspn(name, " ");
-        /*
-         * Pass "*.example.com" as ".example.com", which OpenSSL matches with all names in that
-         * domain.
-         */
-        if (name[0] != '\0' &&
-            (has_common_name(certificate, name) ||
-             is_valid_for(certificate, strncmp(name, "*.", 2) == 0 ? name + 1 : name))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool check_allowed_names(struct peer_tls_session *session, X509 *certificate)
+static void set_certificate_error(struct peer_tls_session *session, const X509 *certificate,
+                                  const char *reason)
 {
     char subject[128];
+    char text[sizeof(subject) + 64];
 
-    if (session->tls->allowed_names[0] == '\0' || has_allowed_name(session->tls, certificate)) {
-        return true;
-    }
-    set_error(session, "the peer's certificate has no name in --peer-tls-allowed-names: ",
-              X509_NAME_oneline(X509_get_subject_name(certificate), subject, sizeof(subject)));
-    return false;
+    (void)snprintf(text, sizeof(text), "cannot verify the peer's certificate %s: ",
+                   X509_NAME_oneline(X509_get_subject_name(certificate), subject, sizeof(subject)));
+    set_error(session, text, reason);
 }
 
 /* OpenSSL calls this function to decide on the certificate chain that the peer has presented. */
@@ -177,13 +111,13 @@ static int verify_certificate(X509_STORE_CTX *check, void *unused)
     if (!has_own_certificate(session->tls)) {
         set_error(session, "the peer did not accept the cluster key, and this node has no ",
                   "--peer-tls-cert");
-    } else if (X509_verify_cert(check) != 1) {
-        set_error(session, "cannot verify the peer's certificate: ",
-                  X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
+    } else if (ms_tls_verify(check, NULL) != 1) {
+        set_certificate_error(session, certificate,
+                              ms_tls_verify_error(X509_STORE_CTX_get_error(check)));
         return 0;
-    } else if (session->host[0] != '\0' && !is_valid_for(certificate, session->host)) {
+    } else if (session->host[0] != '\0' && !ms_tls_is_valid_for(certificate, session->host)) {
         set_error(session, "the peer's certificate is not valid for ", session->host);
-    } else if (check_allowed_names(session, certificate)) {
+    } else {
         return 1;
     }
     X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REJECTED);
@@ -329,31 +263,24 @@ void peer_tls_destroy(struct peer_tls *tls)
 {
     if (tls != NULL) {
         SSL_CTX_free(tls->context);
+        SSL_CTX_free(tls->dialing_context);
         BIO_meth_free(tls->transport);
         explicit_bzero(tls, sizeof(*tls));
         free(tls);
     }
 }
 
-static int create_context(int bundle_fd, SSL_CTX **out, struct ms_err *err)
+static int configure(SSL_CTX *context, struct ms_err *err)
 {
-    SSL_CTX *context;
-    int rc = ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &context, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
     if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_ciphersuites(context, CIPHER_SUITES) != 1) {
-        SSL_CTX_free(context);
         return ms_err_set(err, MS_EINVAL, 0, "OpenSSL rejected the TLS settings for peers");
     }
     /*
      * Always require a valid certificate, even if this node has no CAs. Such a node then rejects
      * every certificate instead of accepting any.
      */
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
-                       SSL_CTX_get_verify_callback(context));
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_cert_verify_callback(context, verify_certificate, NULL);
     SSL_CTX_set_psk_use_session_callback(context, offer_key);
     SSL_CTX_set_psk_find_session_callback(context, accept_key);
@@ -367,7 +294,6 @@ static int create_context(int bundle_fd, SSL_CTX **out, struct ms_err *err)
     SSL_CTX_clear_options(context, SSL_OP_ENABLE_MIDDLEBOX_COMPAT | SSL_OP_ALLOW_NO_DHE_KEX);
     /* Peer connections are few and busy, so they keep their buffers. */
     SSL_CTX_clear_mode(context, SSL_MODE_RELEASE_BUFFERS);
-    *out = context;
     return MS_OK;
 }
 
@@ -376,6 +302,7 @@ int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err)
     struct ms_cluster_keys keys = {0};
     struct ms_tls_bundle bundle;
     SSL_CTX *context = NULL;
+    SSL_CTX *dialing_context = NULL;
     int rc = ms_tls_bundle_map(bundle_fd, &bundle, err);
 
     if (rc != MS_OK) {
@@ -383,14 +310,26 @@ int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err)
     }
     rc = ms_tls_bundle_cluster_keys(&bundle, &keys, err);
     if (rc == MS_OK) {
-        rc = create_context(bundle_fd, &context, err);
+        rc = ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &context, err);
     }
     if (rc == MS_OK) {
+        rc = ms_tls_context_create_dialing(bundle_fd, context, &dialing_context, err);
+    }
+    rc = rc == MS_OK ? configure(context, err) : rc;
+    rc = rc == MS_OK ? configure(dialing_context, err) : rc;
+    if (rc != MS_OK) {
+        SSL_CTX_free(context);
+        SSL_CTX_free(dialing_context);
+    } else {
         SSL_CTX_free(tls->context); /* Each session holds its own reference. */
+        SSL_CTX_free(tls->dialing_context);
         tls->context = context;
+        tls->dialing_context = dialing_context;
         tls->keys = keys;
         tls->allows_any_certificate = bundle.settings->allows_any_certificate != 0;
-        memcpy(tls->allowed_names, bundle.settings->allowed_names, sizeof(tls->allowed_names));
+        tls->skips_host_check = bundle.settings->skips_host_check != 0;
+        tls->dials_without_host = bundle.files[MS_TLS_CLIENT_CERT].len_bytes > 0 &&
+                                  !ms_tls_names_a_host(SSL_CTX_get0_certificate(dialing_context));
         for (size_t i = 0; i < keys.count; i++) {
             /* This call fails only for an invalid length. */
             (void)crypto_kdf_derive_from_key(tls->key_ids[i], KEY_ID_BYTES, 0, "MSkey_id",
@@ -400,12 +339,6 @@ int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err)
     explicit_bzero(&keys, sizeof(keys));
     ms_tls_bundle_unmap(&bundle);
     return rc;
-}
-
-bool peer_tls_own_certificate_lacks(const struct peer_tls *tls, const char *host)
-{
-    return has_own_certificate(tls) && !tls->allows_any_certificate &&
-           !is_valid_for(SSL_CTX_get0_certificate(tls->context), host);
 }
 
 /* ---- sessions ---- */
@@ -425,7 +358,7 @@ int peer_tls_session_create(struct peer_tls *tls, const char *host, struct peer_
     }
     session->tls = tls;
     session->output = output;
-    session->ssl = SSL_new(tls->context);
+    session->ssl = SSL_new(host != NULL ? tls->dialing_context : tls->context);
     bio = BIO_new(tls->transport);
     if (session->ssl == NULL || bio == NULL || SSL_set_app_data(session->ssl, session) != 1) {
         BIO_free(bio);
@@ -469,7 +402,7 @@ void peer_tls_feed(struct peer_tls_session *session, const uint8_t *data, size_t
 static void record_failure(struct peer_tls_session *session)
 {
     const int code = ERR_GET_REASON(ERR_peek_error());
-    const char *reason = ERR_reason_error_string(ERR_peek_error());
+    const char *reason = ms_tls_take_error();
     const bool is_alert = code >= SSL_AD_REASON_OFFSET && code <= SSL_AD_REASON_OFFSET + UINT8_MAX;
     const bool has_certificate = has_own_certificate(session->tls);
 
@@ -484,7 +417,6 @@ static void record_failure(struct peer_tls_session *session)
     } else {
         set_error(session, "TLS error: ", reason != NULL ? reason : "unknown");
     }
-    ERR_clear_error();
 }
 
 /* Converts the result of a failed OpenSSL call into a status of peer_tls_read(). */
@@ -573,12 +505,16 @@ bool peer_tls_is_authenticated(const struct peer_tls_session *session)
 
 bool peer_tls_is_valid_for(const struct peer_tls_session *session, const char *host)
 {
-    return is_valid_for(SSL_get0_peer_certificate(session->ssl), host);
+    X509 *certificate = SSL_get0_peer_certificate(session->ssl);
+
+    return ms_tls_is_valid_for(certificate, host) || session->tls->skips_host_check ||
+           (!ms_tls_names_a_host(certificate) &&
+            (session->tls->dials_without_host || peer_tls_has_allowed_name(session)));
 }
 
 bool peer_tls_has_allowed_name(const struct peer_tls_session *session)
 {
-    return has_allowed_name(session->tls, SSL_get0_peer_certificate(session->ssl));
+    return ms_tls_has_allowed_name(session->tls->context, SSL_get0_peer_certificate(session->ssl));
 }
 
 bool peer_tls_recheck(struct peer_tls_session *session)
@@ -597,8 +533,7 @@ bool peer_tls_recheck(struct peer_tls_session *session)
     }
     reason = ms_tls_recheck_peer(session->tls->context, session->ssl);
     if (reason != NULL) {
-        set_error(session, "the peer's certificate is no longer trusted: ", reason);
-        return false;
+        set_certificate_error(session, SSL_get0_peer_certificate(session->ssl), reason);
     }
-    return check_allowed_names(session, SSL_get0_peer_certificate(session->ssl));
+    return reason == NULL;
 }

@@ -53,9 +53,6 @@ void peer_tls_destroy(struct peer_tls *tls);
  */
 int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err);
 
-/* Returns true if this node has a certificate, and that certificate is not valid for `host`. */
-bool peer_tls_own_certificate_lacks(const struct peer_tls *tls, const char *host);
-
 /* ---- sessions ---- */
 
 /*
@@ -108,7 +105,11 @@ bool peer_tls_has_certificate(const struct peer_tls_session *session);
 /* Returns false if this node accepts any certificate, as it does with --peer-auto-tls. */
 bool peer_tls_is_authenticated(const struct peer_tls_session *session);
 
-/* Returns true if the peer's certificate is valid for `host`, a host name or an IP address. */
+/*
+ * Returns true if the certificate of a peer that dialed this node may stand for `host`, a host name
+ * or an IP address. A certificate without any host could be that of an ordinary client. It stands
+ * for every host, but only if it has an allowed name or this node dials with such a certificate.
+ */
 bool peer_tls_is_valid_for(const struct peer_tls_session *session, const char *host);
 
 /* Returns true if allowed names are configured, and the peer's certificate has one of them. */

@@ -37,9 +37,7 @@
 
 #define NO_DISCOVERY \
     "metastore has no discovery service. Use --initial-cluster or --discovery-srv instead."
-#define NO_V2 "metastore has no v2 API. A v2 request gets an error that says so."
-#define NO_PEER_CLIENT_CERT \
-    "A member uses --peer-cert-file in both directions. Use one certificate that is valid for servers and clients."
+#define NO_V2        "metastore has no v2 API. A v2 request gets an error that says so."
 #define STATE_CHECKS "The members always compare hashes of their state."
 #define LEASE_TTLS   "The remaining TTLs of leases are always recorded."
 
@@ -93,23 +91,24 @@ static const struct etcd_flag flags[] = {
     DERIVED("cipher-suites", LIST, "tls-cipher-suites", "", "Applies only to clients, because peers use TLS 1.3."),
     COPY("tls-min-version", STRING, "tls-min-version", "", ""),
     REJECTED("tls-max-version", STRING, "TLS1.3", "TLS 1.3 cannot be turned off."),
-    REJECTED("client-cert-allowed-hostname", LIST, "", "metastore cannot restrict clients by the name in their certificate. Use a separate CA, or users and roles."),
-    IGNORED("client-cert-file", STRING, "", "The node never connects to its own client port."),
-    IGNORED("client-key-file", STRING, "", ""),
+    DERIVED("client-cert-allowed-hostname", LIST, "tls-client-allowed-names", "", "As in etcd, only alternative names match."),
+    DERIVED("client-cert-allowed-cn", LIST, "tls-client-allowed-names", "", "Only the common name matches. etcd has this setting only in its YAML file, as allowed-cn."),
+    BUILTIN("client-cert-file", STRING, "etcd's JSON gateway needs this certificate to connect to its own client port. metastore makes no such connection."),
+    BUILTIN("client-key-file", STRING, ""),
     IGNORED("self-signed-cert-validity", UINT, "", ""),
 
     /* TLS between peers */
     COPY("peer-cert-file", STRING, "peer-tls-cert", "", ""),
     COPY("peer-key-file", STRING, "peer-tls-key", "", ""),
-    COPY("peer-trusted-ca-file", STRING, "peer-tls-ca", "", "Required with --peer-cert-file."),
+    COPY("peer-trusted-ca-file", STRING, "peer-tls-ca", "", "The default is the system's CAs. Peers must still present a certificate."),
     DERIVED("peer-client-cert-auth", BOOL, "", "", "With --peer-cert-file, peers must always present a certificate."),
     COPY("peer-crl-file", STRING, "peer-tls-crl", "", ""),
     COPY("peer-cert-allowed-cn", LIST, "peer-tls-allowed-names", "", "An alternative name matches too."),
     COPY("peer-cert-allowed-hostname", LIST, "peer-tls-allowed-names", "", "The common name matches too."),
     COPY("peer-auto-tls", BOOL, "peer-auto-tls", "", ""),
-    REJECTED("peer-client-cert-file", STRING, "", NO_PEER_CLIENT_CERT),
-    REJECTED("peer-client-key-file", STRING, "", NO_PEER_CLIENT_CERT),
-    IGNORED("peer-skip-client-san-verification", BOOL, "", "A peer's certificate is not compared with the source address of its connection."),
+    COPY("peer-client-cert-file", STRING, "peer-tls-client-cert", "", ""),
+    COPY("peer-client-key-file", STRING, "peer-tls-client-key", "", ""),
+    COPY("peer-skip-client-san-verification", BOOL, "peer-tls-skip-host-check", "", "Without it, a certificate is compared with the member's peer URL, not with the source address."),
 
     /* HTTP and authentication */
     COPY("cors", LIST, "cors", "*", ""),

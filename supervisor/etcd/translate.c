@@ -9,7 +9,10 @@
 #include <assert.h>
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/config/initial_cluster.h"
 #include "common/config/options.h"
@@ -323,14 +326,39 @@ static bool lists_tls_url(const struct translator *t, const char *name)
     return urls != NULL && (strstr(urls, "https:") != NULL || strstr(urls, "unixs:") != NULL);
 }
 
+/* Puts `prefix` before each name in a list, so that it matches only that kind of name. */
+static void prefix_names(const struct translator *t, const char *flag, const char *prefix)
+{
+    struct etcd_setting *setting = get(t, flag);
+    char list[2 * MS_CONFIG_LIST_BYTES] = ""; /* If this fills up, the option is too long anyway. */
+
+    for (const char *name = setting->text; name != NULL; name = strchr(name, ',')) {
+        name += strspn(name, ", ");
+        (void)snprintf(list + strlen(list), sizeof(list) - strlen(list), ",%s%.*s", prefix,
+                       (int)strcspn(name, ","), name);
+    }
+    if (setting->text != NULL) {
+        setting->text = etcd_settings_format(t->settings, "%s", list + 1);
+    }
+}
+
+static int reject_both(const struct translator *t, const char *first, const char *second)
+{
+    return get(t, first)->text == NULL || get(t, second)->text == NULL
+               ? MS_OK
+               : ms_err_set(t->err, MS_EUSAGE, 0, "options %s and %s are mutually exclusive",
+                            origin_of(t, first), origin_of(t, second));
+}
+
 /*
  * As in etcd, ignores the client TLS flags unless a listen URL uses TLS, and ignores --auto-tls if
  * a certificate is given.
  */
 static int derive_client_tls(const struct translator *t)
 {
-    static const char *const flags[] = {"cert-file",        "key-file",        "trusted-ca-file",
-                                        "client-cert-auth", "client-crl-file", "auto-tls"};
+    static const char *const flags[] = {
+        "cert-file",       "key-file", "trusted-ca-file",        "client-cert-auth",
+        "client-crl-file", "auto-tls", "client-cert-allowed-cn", "client-cert-allowed-hostname"};
 
     if (!lists_tls_url(t, "listen-client-urls") && !lists_tls_url(t, "listen-metrics-urls")) {
         for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
@@ -344,36 +372,52 @@ static int derive_client_tls(const struct translator *t)
         return ms_err_set(t->err, MS_EUSAGE, 0, "option %s requires --trusted-ca-file",
                           origin_of(t, "client-cert-auth"));
     }
-    return MS_OK;
+    prefix_names(t, "client-cert-allowed-cn", "CN=");
+    prefix_names(t, "client-cert-allowed-hostname", "SAN=");
+    return reject_both(t, "client-cert-allowed-cn", "client-cert-allowed-hostname");
+}
+
+/*
+ * Returns the file with the CAs that etcd would trust without --peer-trusted-ca-file. If the system
+ * has none, the node trusts only its own certificate file, which is enough for a single member.
+ */
+static const char *default_peer_cas(const struct translator *t)
+{
+    const char *path = getenv("SSL_CERT_FILE");
+
+    path = path != NULL ? path : "/etc/ssl/certs/ca-certificates.crt";
+    return access(path, R_OK) == 0 ? path : get(t, "peer-cert-file")->text;
 }
 
 static int derive_peer_tls(const struct translator *t)
 {
-    static const char *const flags[] = {"peer-cert-file",       "peer-key-file",
-                                        "peer-trusted-ca-file", "peer-crl-file",
-                                        "peer-cert-allowed-cn", "peer-cert-allowed-hostname",
-                                        "peer-auto-tls",        "peer-client-cert-auth"};
+    static const char *const flags[] = {"peer-cert-file",        "peer-key-file",
+                                        "peer-client-cert-file", "peer-client-key-file",
+                                        "peer-trusted-ca-file",  "peer-crl-file",
+                                        "peer-cert-allowed-cn",  "peer-cert-allowed-hostname",
+                                        "peer-client-cert-auth"};
+    const bool uses_tls =
+        lists_tls_url(t, "listen-peer-urls") || lists_tls_url(t, "initial-cluster");
+    struct etcd_setting *cas = get(t, "peer-trusted-ca-file");
 
-    if (!lists_tls_url(t, "listen-peer-urls") && !lists_tls_url(t, "initial-cluster")) {
+    /* As in etcd, a certificate overrides --peer-auto-tls, which overrides all other flags. */
+    if (!uses_tls || get(t, "peer-cert-file")->text != NULL ||
+        get(t, "peer-key-file")->text != NULL) {
+        ignore(t, "peer-auto-tls");
+    }
+    if (!uses_tls || get(t, "peer-auto-tls")->number != 0) {
         for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
             ignore(t, flags[i]);
         }
     }
-    if (get(t, "peer-cert-file")->text != NULL) {
-        ignore(t, "peer-auto-tls");
-    } else if (get(t, "peer-auto-tls")->number != 0) {
-        ignore(t, "peer-client-cert-auth"); /* etcd ignores it too */
-    } else if (get(t, "peer-client-cert-auth")->number != 0) {
+    if (get(t, "peer-cert-file")->text == NULL && get(t, "peer-client-cert-auth")->number != 0) {
         return ms_err_set(t->err, MS_EUSAGE, 0, "option %s requires --peer-cert-file",
                           origin_of(t, "peer-client-cert-auth"));
     }
-    if (get(t, "peer-cert-allowed-cn")->text != NULL &&
-        get(t, "peer-cert-allowed-hostname")->text != NULL) {
-        return ms_err_set(t->err, MS_EUSAGE, 0, "options %s and %s are mutually exclusive",
-                          origin_of(t, "peer-cert-allowed-cn"),
-                          origin_of(t, "peer-cert-allowed-hostname"));
+    if (get(t, "peer-cert-file")->text != NULL && cas->text == NULL) {
+        cas->text = default_peer_cas(t);
     }
-    return MS_OK;
+    return reject_both(t, "peer-cert-allowed-cn", "peer-cert-allowed-hostname");
 }
 
 /*

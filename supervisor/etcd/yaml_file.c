@@ -44,7 +44,7 @@ static const struct {
     const char *key;
     const char *flag;
 } renamed[] = {
-    {CLIENT_SECTION, "allowed-cn", "client-cert-allowed-hostname"},
+    {CLIENT_SECTION, "allowed-cn", "client-cert-allowed-cn"},
     {CLIENT_SECTION, "allowed-hostname", "client-cert-allowed-hostname"},
     {PEER_SECTION, "allowed-cn", "peer-cert-allowed-cn"},
     {PEER_SECTION, "allowed-hostname", "peer-cert-allowed-hostname"},

@@ -211,7 +211,7 @@ Test(certificates, removing_a_ca_closes_only_the_connections_that_depend_on_it)
     ASSERT_STATUS(http_get(alice, "/livez", &response), 200);
     ASSERT_STATUS(http_get(carol, "/livez", &response), 200);
     cr_assert_eq(shell("cp ca.crt trusted"), 0);
-    wait_for_log("reason=\"no certificate from a trusted CA\"", 1);
+    wait_for_log("reason=\"no certificate from a trusted CA;", 1);
     ASSERT_STATUS(http_get(carol, "/livez", &response), 0);
     ASSERT_STATUS(http_get(alice, "/livez", &response), 200);
     cr_assert_eq(count_in_log("closing a TLS connection"), 1);
@@ -229,7 +229,7 @@ Test(certificates, an_expired_certificate_does_not_replace_a_valid_one)
                        "-startdate 20200101000000Z -enddate 20200102000000Z;"
                        "mv next server.crt"),
                  0);
-    wait_for_log("TLS certificate server.crt has expired", 1);
+    wait_for_log("server.crt fails a test handshake: the certificate or its CA has expired", 1);
     ASSERT_STATUS(get_as(NULL, "ca.crt", "/livez"), 200);
     node_finish(&node);
 }
@@ -293,7 +293,7 @@ Test(certificates, failed_handshakes_are_counted_and_logged_at_a_limited_rate)
     /* Connect and close, like a TCP health check. This must not count as a failed handshake. */
     (void)close(http_raw_connect(node.port));
     ASSERT_STATUS(get_as("untrusted", "ca.crt", "/livez"), 0);
-    wait_for_log("reason=\"self-signed certificate\"", 1);
+    wait_for_log("reason=\"no certificate from a trusted CA;", 1);
     ASSERT_STATUS(get_as(NULL, "ca.crt", "/livez"), 0);
     wait_for_log("reason=\"peer did not return a certificate\"", 1);
     for (int i = 2; i < ATTEMPTS; i++) {

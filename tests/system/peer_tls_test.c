@@ -183,7 +183,7 @@ Test(peer_tls, ca_is_rotated_under_load_and_only_the_right_host_joins)
     install(4, "ca.crt", new_ca.cert);
     install_certificate(4, &new_ca, 3);
     spawn_with(4, true);
-    wait_log(4, "--peer-tls-cert is not valid for the host");
+    wait_log(4, "is not valid for the host in https:");
     wait_log(4, "not valid for 127.0.0.4, the host of member 4");
     cr_assert_eq(status_number_at(4, "applied"), 0);
     install_certificate(4, &new_ca, 4);

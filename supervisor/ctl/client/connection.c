@@ -19,10 +19,14 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 #include "common/clock.h"
 #include "common/config/peer_url.h"
 #include "common/file.h"
+#include "common/tls/context.h"
+#include "common/tls/names.h"
+#include "common/tls/verify.h"
 
 /* TCP keepalive probes start after this much idle time, and are repeated at the same interval. */
 #define KEEPALIVE_S 60
@@ -270,7 +274,7 @@ static int connect_to_host(struct connection *connection, const char *url, struc
 
 static const char *tls_reason(void)
 {
-    const char *reason = ERR_reason_error_string(ERR_peek_error());
+    const char *reason = ms_tls_take_error();
 
     return reason != NULL ? reason : "the server closed the connection";
 }
@@ -299,6 +303,23 @@ static long control_writer(BIO *bio, int command, long number, void *pointer)
     return command == BIO_CTRL_FLUSH;
 }
 
+static bool use_key(SSL_CTX *context, const char *path)
+{
+    BIO *pem;
+    EVP_PKEY *key;
+    bool ok;
+
+    if (SSL_CTX_use_PrivateKey_file(context, path, SSL_FILETYPE_PEM) == 1) {
+        return true;
+    }
+    pem = BIO_new_file(path, "r");
+    key = ms_tls_read_any_key(pem);
+    ok = key != NULL && SSL_CTX_use_PrivateKey(context, key) == 1;
+    EVP_PKEY_free(key);
+    BIO_free(pem);
+    return ok;
+}
+
 static int load_files(SSL_CTX *context, const struct connection_tls *tls, struct ms_err *err)
 {
     const char *key = tls->key != NULL ? tls->key : tls->cert;
@@ -312,15 +333,39 @@ static int load_files(SSL_CTX *context, const struct connection_tls *tls, struct
         return ms_err_set(err, MS_EUSAGE, 0, "cannot load the certificate in %s: %s", tls->cert,
                           tls_reason());
     }
-    if (tls->cert != NULL && SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1) {
+    if (tls->cert != NULL && !use_key(context, key)) {
         return ms_err_set(err, MS_EUSAGE, 0, "cannot load the private key in %s: %s", key,
                           tls_reason());
     }
     return MS_OK;
 }
 
+static bool is_address(const char *host)
+{
+    struct in_addr unused;
+
+    return strchr(host, ':') != NULL || inet_pton(AF_INET, host, &unused) == 1;
+}
+
+/* Verifies the server's certificate. Its common name counts if it has no other host name. */
+static int verify_server(X509_STORE_CTX *check, void *host)
+{
+    X509 *certificate = X509_STORE_CTX_get0_cert(check);
+
+    if (ms_tls_verify(check, NULL) != 1) {
+        return 0;
+    }
+    if (ms_tls_is_valid_for(certificate, host) ||
+        (!is_address(host) &&
+         X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1)) {
+        return 1;
+    }
+    X509_STORE_CTX_set_error(check, X509_V_ERR_HOSTNAME_MISMATCH);
+    return 0;
+}
+
 /* Reads the TLS files. They are read for each connection, so that they can be replaced. */
-static int create_context(struct connection *connection, struct ms_err *err)
+static int create_context(struct connection *connection, const char *host, struct ms_err *err)
 {
     static const uint8_t protocols[] = {2, 'h', '2'};
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
@@ -335,7 +380,9 @@ static int create_context(struct connection *connection, struct ms_err *err)
         return ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
     }
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
-    (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
+    /* `host` need not outlive the handshake, because renegotiation is disabled. */
+    SSL_CTX_set_cert_verify_callback(context, verify_server, (char *)host);
+    (void)SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION);
     (void)SSL_CTX_set_mode(context,
                            SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     return load_files(context, &connection->tls, err);
@@ -355,11 +402,7 @@ static bool create_session(struct connection *connection, const char *host)
     }
     BIO_set_data(writer, connection);
     SSL_set0_wbio(connection->ssl, writer);
-    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(connection->ssl), host) == 1) {
-        return true;
-    }
-    return SSL_set1_host(connection->ssl, host) == 1 &&
-           SSL_set_tlsext_host_name(connection->ssl, (char *)host) == 1;
+    return is_address(host) || SSL_set_tlsext_host_name(connection->ssl, (char *)host) == 1;
 }
 
 /* Returns the status of an OpenSSL call that returned `result`. */
@@ -376,7 +419,7 @@ static int tls_status(const struct connection *connection, int result, struct ms
     }
     if (verification != X509_V_OK) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot verify the server's certificate: %s",
-                          X509_verify_cert_error_string(verification));
+                          ms_tls_verify_error(verification));
     }
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "TLS: %s", tls_reason());
 }
@@ -387,7 +430,7 @@ static int start_tls(struct connection *connection, const char *host,
     int rc;
 
     ERR_clear_error();
-    rc = create_context(connection, err);
+    rc = create_context(connection, host, err);
     if (rc == MS_OK && !create_session(connection, host)) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
     }

@@ -255,7 +255,7 @@ static inline void network_load_credentials(struct network *network, node_id id)
     const int fd = test_bundle_create(&node->credentials);
     struct ms_err err = {0};
 
-    cr_assert_eq(peers_set_credentials(node->peers, fd, "", &err), MS_OK, "%s", err.text);
+    cr_assert_eq(peers_set_credentials(node->peers, fd, &err), MS_OK, "%s", err.text);
     (void)close(fd);
 }
 

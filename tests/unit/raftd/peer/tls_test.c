@@ -183,11 +183,36 @@ Test(peer_tls, allowed_names_restrict_both_sides)
     load(&accepting, picky);
     cr_assert_not(peer_tls_recheck(accepting.session));
     cr_assert_not(connects("db2.example"));
-    expect_error(&accepting, "no name in --peer-tls-allowed-names: /CN=first");
+    expect_error(&accepting, "/CN=first: the certificate has none of the allowed names");
     load(&dialing, picky);
     load(&accepting, credentials(&db1, NULL));
     cr_assert_not(connects("db1.example"));
-    expect_error(&dialing, "no name in --peer-tls-allowed-names");
+    expect_error(&dialing, "none of the allowed names");
+}
+
+Test(peer_tls, certificate_without_a_host_stands_for_a_member_only_on_request)
+{
+    const struct pki_identity nameless = pki_issue(&ca, "dialer", "email:a@example");
+    struct test_credentials separate = credentials(&db2, NULL);
+    struct test_credentials listing = credentials(&db2, NULL);
+
+    separate.files[MS_TLS_CLIENT_CERT] = nameless.cert;
+    separate.files[MS_TLS_CLIENT_KEY] = nameless.key;
+    listing.allowed_names = "dialer,first,second";
+    load(&dialing, separate);
+    load(&accepting, credentials(&db2, NULL));
+    cr_assert(connects("db2.example"));
+    cr_assert_not(peer_tls_is_valid_for(accepting.session, "db2.example"));
+    load(&accepting, listing);
+    cr_assert(peer_tls_is_valid_for(accepting.session, "db2.example"));
+    load(&accepting, separate);
+    cr_assert(peer_tls_is_valid_for(accepting.session, "db2.example"));
+
+    load(&dialing, credentials(&db1, NULL));
+    cr_assert(connects("db2.example"));
+    cr_assert_not(peer_tls_is_valid_for(accepting.session, "db2.example"));
+    load(&accepting, listing);
+    cr_assert_not(peer_tls_is_valid_for(accepting.session, "db2.example"));
 }
 
 Test(peer_tls, revocation_ends_open_and_new_sessions)

@@ -232,7 +232,8 @@ Test(etcd_command, errors_in_the_yaml_file_name_the_line)
     expect_yaml_error("name: [a]\n", "name (" YAML_PATH ":1) must be a single value");
     expect_yaml_error("\nsnapshot-count: many\n", "snapshot-count (" YAML_PATH ":2) must be");
     expect_yaml_error("\ntls-min-version: SSL\n", "tls-min-version (" YAML_PATH ":2) must be");
-    expect_yaml_error("client-transport-security:\n  allowed-cn: [a]\n  allowed-hostname: []\n",
-                      "client-transport-security.allowed-cn (" YAML_PATH ":2) is not supported");
+    expect_yaml_error("listen-client-urls: https://127.0.0.1:1\n"
+                      "client-transport-security:\n  allowed-cn: [a]\n  allowed-hostname: [b]\n",
+                      "client-transport-security.allowed-cn (" YAML_PATH ":3) and");
     cr_expect_eq(load("--config-file=/nonexistent"), MS_EIO);
 }

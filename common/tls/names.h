@@ -1,0 +1,29 @@
+/*
+ * Matches the names in a certificate. The rules are those of etcd, which are wider than OpenSSL's:
+ * a wildcard may stand before a single label, as in *.etcd, and a name may contain underscores.
+ */
+#ifndef METASTORE_COMMON_TLS_NAMES_H
+#define METASTORE_COMMON_TLS_NAMES_H
+
+#include <openssl/x509.h>
+#include <stdbool.h>
+
+/*
+ * Returns true if a subject alternative name matches `host`, a host name or an IP address. The
+ * common name does not count. `certificate` may be NULL.
+ */
+bool ms_tls_is_valid_for(X509 *certificate, const char *host);
+
+/* Returns true if the certificate has a host name or an IP address as an alternative name. */
+bool ms_tls_names_a_host(const X509 *certificate);
+
+/*
+ * Returns true if the certificate, which may be NULL, matches an entry of a comma-separated list:
+ *
+ *   CN=NAME    The common name is NAME.
+ *   SAN=NAME   The certificate is valid for the host NAME.
+ *   NAME       Either of the above. *.DOMAIN also matches every alternative name in that domain.
+ */
+bool ms_tls_has_listed_name(X509 *certificate, const char *names);
+
+#endif

@@ -1,0 +1,40 @@
+/*
+ * Tests a set of TLS files with handshakes in memory, before the files are put into service.
+ */
+#ifndef METASTORE_SUPERVISOR_TRIAL_HANDSHAKE_H
+#define METASTORE_SUPERVISOR_TRIAL_HANDSHAKE_H
+
+#include <openssl/ssl.h>
+
+#include "common/err.h"
+#include "common/tls/bundle.h"
+
+enum trial_check {
+    TRIAL_CERTIFICATE, /* A TLS 1.3 client that trusts the certificate's CA can connect. */
+    TRIAL_TLS_1_2,     /* So can a TLS 1.2 client, if that version is allowed. */
+    TRIAL_HOST,        /* The certificate is valid for a host that the node advertises. */
+    /* Two peers with these files accept each other. For clients, not all CAs have expired. */
+    TRIAL_TRUST,
+    TRIAL_CHECK_COUNT,
+};
+
+/* The result of each check. The status of a check that has passed or does not apply is MS_OK. */
+struct trial {
+    struct ms_err results[TRIAL_CHECK_COUNT];
+};
+
+/*
+ * Runs all checks on the contexts (common/tls/context.h) of a bundle with these settings. `dialing`
+ * is NULL for the files of the client API. May be called from any thread.
+ */
+void trial_handshake_run(const struct ms_tls_settings *settings, SSL_CTX *accepting,
+                         SSL_CTX *dialing, struct trial *out);
+
+/*
+ * Returns the first check that the `next` files fail and the `current` ones pass, or NULL. No
+ * files are worse than a current certificate that is unusable.
+ */
+const struct ms_err *trial_handshake_regression(const struct trial *current,
+                                                const struct trial *next);
+
+#endif
