@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/le.h"
+#include "common/log.h"
 #include "raftd/member/report_codec.h"
 
 /*
@@ -19,6 +20,10 @@
 
 /* Number of reports that a member sends within silence_ms. */
 #define REPORTS_PER_SILENCE 8u
+
+/* Clocks may differ by this much, as in etcd. The warning for more is repeated at this interval. */
+#define SKEW_MS_MAX              1000u
+#define SKEW_WARNING_INTERVAL_MS 600000u
 
 _Static_assert(REPORT_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a report is a control message");
 _Static_assert(MS_STATUS_MEMBERS_MAX <= 64, "a set of voters is one 64-bit number");
@@ -215,6 +220,7 @@ static struct ms_member_report own_report(const struct member_reports *reports)
     const struct peers_network *network = reports->network;
     struct ms_member_report own = reports->own;
 
+    own.wall_ms = ms_clock_wall_ms();
     for (size_t i = 0; i < reports->count && own.round_trip_count < MS_ROUND_TRIPS_MAX; i++) {
         const node_id peer = reports->members[i].id;
         const uint64_t time_us = network->round_trip_us(network->peers, peer);
@@ -291,6 +297,32 @@ static raft_index known_commit(const struct member_reports *reports, struct ms_i
     return commit;
 }
 
+/*
+ * Warns if a member's clock differs from this node's. A delayed report looks like a clock that is
+ * behind, so all reports must agree for silence_ms, and the round-trip time is allowed for.
+ */
+static void check_clock(const struct member_reports *reports, struct observed_member *member,
+                        uint64_t theirs_ms, struct ms_instant now)
+{
+    const struct peers_network *network = reports->network;
+    const uint64_t ours_ms = ms_clock_wall_ms();
+    const uint64_t skew_ms = MAX(ours_ms, theirs_ms) - MIN(ours_ms, theirs_ms);
+
+    if (theirs_ms == 0 ||
+        skew_ms <= SKEW_MS_MAX + network->round_trip_us(network->peers, member->id) / 1000) {
+        member->skew_warning_at.ns = 0;
+    } else if (member->skew_warning_at.ns == 0 || !has_report(reports, member, now)) {
+        member->skew_warning_at = ms_clock_add_ms(now, reports->silence_ms);
+    } else if (now.ns >= member->skew_warning_at.ns) {
+        member->skew_warning_at = ms_clock_add_ms(now, SKEW_WARNING_INTERVAL_MS);
+        ms_log(
+            MS_LOG_WARN,
+            "clock skew between members can invalidate certificates and tokens; synchronize the clocks",
+            MS_F_U64("member", member->id), MS_F_U64("skew_ms", skew_ms),
+            MS_F_STR("its_clock", theirs_ms > ours_ms ? "ahead" : "behind"));
+    }
+}
+
 int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,
                           size_t len_bytes, struct ms_instant now)
 {
@@ -303,6 +335,7 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
     if (member == NULL || now.ns < reports->ignore_until.ns) {
         return MS_OK;
     }
+    check_clock(reports, member, report.wall_ms, now);
     /*
      * Publish at once only a first report, or a change in the peer's problems, role or voters.
      * Other changes are published on the next tick.

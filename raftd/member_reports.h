@@ -37,6 +37,8 @@ struct observed_member {
     struct ms_instant outgoing_at; /* Last activity on the connection that this node dialed. */
     struct ms_instant report_at;
     bool is_down; /* True if the outgoing connection has failed and is not back yet. */
+    /* The time at which to warn if the member's clock still differs, or 0 if it does not differ. */
+    struct ms_instant skew_warning_at;
     uint64_t lag;
     struct ms_member_report report;
     uint64_t voter_bit; /* The member's bit in a set of voters, or 0 for a learner. */

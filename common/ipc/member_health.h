@@ -80,6 +80,7 @@ struct ms_member_report {
      * voters that it confirms. Another member sets those of the voters that it is not cut off from.
      */
     uint64_t voter_set;
+    uint64_t wall_ms; /* the member's Unix time when it sent the report; 0 from release 0.2.0 */
 };
 
 struct ms_member_health {

@@ -23,6 +23,7 @@ enum tag {
     TAG_ROUND_TRIP = 9,
     TAG_VOTERS_HASH = 10,
     TAG_VOTER_SET = 11,
+    TAG_WALL_CLOCK = 12,
 };
 
 static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
@@ -59,6 +60,9 @@ size_t report_codec_encode(const struct ms_member_report *report,
     if (report->voters_hash != 0) {
         at = put_number(at, TAG_VOTERS_HASH, report->voters_hash);
         at = put_number(at, TAG_VOTER_SET, report->voter_set);
+    }
+    if (report->wall_ms != 0) {
+        at = put_number(at, TAG_WALL_CLOCK, report->wall_ms);
     }
     for (uint32_t i = 0; i < report->round_trip_count; i++) {
         at[0] = TAG_ROUND_TRIP;
@@ -127,6 +131,9 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
         return is_number;
     case TAG_VOTER_SET:
         report->voter_set = number;
+        return is_number;
+    case TAG_WALL_CLOCK:
+        report->wall_ms = number;
         return is_number;
     case TAG_ROUND_TRIP:
         if (len_bytes == ROUND_TRIP_BYTES && report->round_trip_count < MS_ROUND_TRIPS_MAX) {

@@ -16,6 +16,7 @@
  *     9    16  a peer's id, and the round-trip time to it in microseconds; once for each peer
  *    10     8  a hash of the ids of the voters
  *    11     8  the voters that the sender confirms or reaches, as a bit set
+ *    12     8  the sender's Unix time in milliseconds
  *
  * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
  * therefore add fields without a new cluster version. Never reuse a tag.
@@ -30,7 +31,7 @@
 
 /* Maximum size of a report that this release encodes. */
 #define REPORT_CODEC_BYTES_MAX                                                 \
-    (8 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
+    (9 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
      MS_ROUND_TRIPS_MAX * (2 + 16))
 
 /* Encodes a report and returns its size in bytes. */

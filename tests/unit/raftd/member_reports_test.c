@@ -3,8 +3,10 @@
  * observes member 2.
  */
 #include <criterion/criterion.h>
+#include <criterion/redirect.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "raftd/member/report_codec.h"
 #include "raftd/member_reports.h"
 #include "tests/unit/raftd/fake_network.h"
@@ -60,6 +62,36 @@ static const struct ms_member_health *peer(void)
 {
     member_reports_publish(&reports, &status, now);
     return &status.members[1].health;
+}
+
+/* Receives reports from a clock that is offset_ms ahead, or without a time if offset_ms is 0. */
+static void receive_clock(int64_t offset_ms, uint64_t duration_ms)
+{
+    for (uint64_t ms = 0; ms < duration_ms; ms += TICK_MS) {
+        const struct ms_member_report report = {
+            .wall_ms = offset_ms != 0 ? ms_clock_wall_ms() + (uint64_t)offset_ms : 0};
+
+        run_for(TICK_MS, both);
+        receive(&report);
+    }
+}
+
+Test(member_reports, only_lasting_clock_skew_causes_a_warning, .init = cr_redirect_stderr)
+{
+    char log[2048] = "";
+    const char *ahead;
+
+    ms_log_init("raftd", MS_LOG_TEXT, MS_LOG_WARN);
+    receive_clock(0, 3 * SILENCE_MS);
+    receive_clock(900, 3 * SILENCE_MS);
+    receive_clock(-60000, SILENCE_MS / 2); /* Delayed reports. */
+    receive_clock(900, SILENCE_MS);
+    receive_clock(60000, 10 * SILENCE_MS);
+    (void)fclose(stderr);
+    cr_assert_gt(fread(log, 1, sizeof(log) - 1, cr_get_redirected_stderr()), 0);
+    ahead = strstr(log, "its_clock=ahead\n");
+    cr_assert(ahead != NULL && strchr(log, '\n') > ahead && strchr(log, '\n')[1] == '\0', "%s",
+              log);
 }
 
 Test(member_reports, new_raftd_knows_nothing_until_the_silence_is_long_enough)
