@@ -86,6 +86,13 @@ static bool is_valid_for_any(X509 *certificate, const char *urls)
     return !has_url;
 }
 
+/* Returns true if members with these settings would accept the certificate as this member's. */
+static bool identifies_member(const struct ms_tls_settings *settings, X509 *certificate)
+{
+    return settings->skips_host_check != 0 || is_valid_for_any(certificate, settings->own_urls) ||
+           (!ms_tls_names_a_host(certificate) && settings->allowed_names[0] != '\0');
+}
+
 static void report(struct ms_err *result, const char *path, const char *test, const char *reason)
 {
     if (reason != NULL) {
@@ -119,6 +126,13 @@ void trial_handshake_run(const struct ms_tls_settings *settings, SSL_CTX *accept
                          "TLS certificate %s is not valid for the host in %s; reissue it with that "
                          "host as a subject alternative name",
                          path, settings->own_urls);
+    }
+    if (client_path[0] != '\0' && !identifies_member(settings, SSL_CTX_get0_certificate(dialing))) {
+        (void)ms_err_set(
+            &results[TRIAL_CLIENT_HOST], MS_EINVAL, 0,
+            "TLS client certificate %s is not valid for the host in %s; add that host, "
+            "or set --peer-tls-allowed-names if the certificate has no host at all",
+            client_path, settings->own_urls);
     }
     if (dialing != NULL) {
         report(&results[TRIAL_TRUST], client_path[0] != '\0' ? client_path : path,

@@ -13,6 +13,7 @@ enum trial_check {
     TRIAL_CERTIFICATE, /* A TLS 1.3 client that trusts the certificate's CA can connect. */
     TRIAL_TLS_1_2,     /* So can a TLS 1.2 client, if that version is allowed. */
     TRIAL_HOST,        /* The certificate is valid for a host that the node advertises. */
+    TRIAL_CLIENT_HOST, /* So is a separate peer client certificate, if it needs to be. */
     /* Two peers with these files accept each other. For clients, not all CAs have expired. */
     TRIAL_TRUST,
     TRIAL_CHECK_COUNT,

@@ -77,7 +77,7 @@ class Reload(Case):
         cases = [(name, issue(**options), reason) for name in ("server", "peer", "dialing") for options, reason in [
             ({"life": FUTURE}, "not yet valid"), ({"life": EXPIRED}, "has expired"),
             ({"usages": [SERVER if name == "dialing" else CLIENT]}, "extended key usage")]]
-        cases += [(name, issue(hosts=["other"]), "not valid for the host") for name in ("server", "peer")]
+        cases += [(name, issue(hosts=["other"]), "not valid for the host") for name in ("server", "peer", "dialing")]
         cases += [("server", self.chain(Certificate(old_sub), old_sub), "has expired"),
                   ("server", self.chain(self.good, *[self.ca] * 500), "excessive message size"),
                   ("server", issue(extensions=[key_usage("key_agreement")]), "TLS 1.2"),
