@@ -314,16 +314,29 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
         CROWD = 200
     };
     struct network *network = network_create_idle(true);
+    struct sockaddr_in address = {.sin_family = AF_INET,
+                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1)};
+    const int other_host = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    char buf[256];
     int fds[CROWD];
 
     network_start(network, 1);
     network_start(network, 2);
+    cr_assert_eq(bind(other_host, (struct sockaddr *)&address, sizeof(address)), 0);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    address.sin_port = htons(network_node(network, 1)->port);
+    cr_assert_eq(connect(other_host, (struct sockaddr *)&address, sizeof(address)), 0);
     for (size_t i = 0; i < CROWD; i++) {
         fds[i] = fixture_dial(network_node(network, 1)->port);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
     cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2,
                   "the number of unadmitted connections must be limited");
+    while (recv(other_host, buf, sizeof(buf), MSG_DONTWAIT) > 0) {
+    }
+    cr_assert(recv(other_host, buf, sizeof(buf), MSG_DONTWAIT) < 0 && errno == EAGAIN,
+              "the flood must not end the handshake of another host");
+    (void)close(other_host);
     network_set_members(network, 1, 2);
     network_set_members(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
