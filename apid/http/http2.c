@@ -60,6 +60,7 @@ static void destroy(struct http2_connection *connection)
      */
     connection->base->protocol = connection->server->protocols[0];
     connection->base->protocol_state = NULL;
+    untrusted_cancel_turn(connection->base);
     h2o_socket_close(connection->base->socket);
     free(connection);
 }

@@ -67,6 +67,13 @@ void untrusted_remove(struct http_connection *connection)
     }
 }
 
+void untrusted_cancel_turn(struct http_connection *connection)
+{
+    if (ms_queue_is_linked(&connection->turn_node)) {
+        ms_queue_remove(&connection->turn_node);
+    }
+}
+
 void untrusted_promote(struct http_connection *connection)
 {
     if (ms_queue_is_linked(&connection->untrusted_node)) {

@@ -45,6 +45,9 @@ void untrusted_measure(struct http_connection *connection);
  */
 bool untrusted_may_continue(struct http_connection *connection, struct ms_instant turn_began);
 
+/* Cancels a pending call of `resume`. The protocol must do this before it closes the connection. */
+void untrusted_cancel_turn(struct http_connection *connection);
+
 /* Closes some untrusted connections, so that new clients can connect. */
 void untrusted_evict_for_new(struct http_server *server);
 

@@ -3,7 +3,6 @@
 FLOOD_CONNECTIONS and FLOOD_SECONDS set the size of test_all_attacks_at_once.
 """
 import contextlib
-import http.client
 import json
 import os
 import re
@@ -96,6 +95,7 @@ class Untrusted(ApiCase):
         print(f"{attacks or 'all'}: {rounds} rounds, slowest write and read {slowest_s:.2f} s, "
               f"{self.metric(EVICTIONS)} evictions, apid grew by {grown_bytes // MIB} MiB", file=sys.stderr)
         attacker.kill()
+        attacker.wait()
         if not os.environ.get("SAN"):  # a sanitizer keeps freed memory
             self.assertLess(grown_bytes, memory_bound(connections))
 
@@ -132,10 +132,17 @@ class Untrusted(ApiCase):
         self.start_server = listen_with_tls_too
         self.start("--auto-tls")
         self.survive("handshake", connections=1200, url=f"127.0.0.1:{port}")
-        secure = http.client.HTTPSConnection("127.0.0.1", port, timeout=TIMEOUT_S,
-                                             context=ssl._create_unverified_context())
-        self.addCleanup(secure.close)
-        self.assertEqual(self.request(secure, "GET", "/value", None, self.log_in(ROOT))[0], 200)
+        # libh2o closes a TLS socket later than a plain one, so evict connections that completed their handshakes too.
+        context, evictions = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), self.metric(EVICTIONS)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.set_alpn_protocols(["h2"])
+        attacks = flood.attacks(self.token)
+        for name in ["streams", "unread", "logins", "health-watches"] * 25:
+            link = self.enterContext(context.wrap_socket(socket.create_connection(("127.0.0.1", port), TIMEOUT_S)))
+            with contextlib.suppress(OSError):  # The connection may have been evicted already.
+                link.sendall(attacks[name][:60000])
+        until(lambda: self.metric(EVICTIONS) > evictions + 30)
+        self.assertIn(self.apid, [worker["pid"] for worker in self.status()["workers"]])
 
     def test_streams(self):
         self.start()
