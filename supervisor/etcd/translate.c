@@ -190,15 +190,19 @@ static int derive_cluster(const struct translator *t)
 {
     struct etcd_setting *cluster = get(t, "initial-cluster");
     struct etcd_setting *state = get(t, "initial-cluster-state");
+    const bool uses_dns = get(t, "discovery-srv")->text != NULL;
 
     if (!has_value(state, "new") && !has_value(state, "existing")) {
         return reject_value(t, "initial-cluster-state", "new or existing");
     }
     state->text = has_value(state, "existing") ? "true" : "false";
-    if (get(t, "discovery-srv")->text != NULL) {
-        /* Sample files spell out the default, which etcd does not take for a conflict. */
-        cluster->text = has_value(cluster, "default=" MS_ETCD_PEER_URL) ? NULL : cluster->text;
-    } else if (cluster->text == NULL) {
+    /* Sample files spell out the default. As in etcd, it then follows the name, or yields to DNS.
+     */
+    if (has_value(cluster, "default=" MS_ETCD_PEER_URL) &&
+        (uses_dns || !has_value(get(t, "name"), "default"))) {
+        cluster->text = NULL;
+    }
+    if (cluster->text == NULL && !uses_dns) {
         char *urls =
             etcd_settings_format(t->settings, "%s", get(t, "initial-advertise-peer-urls")->text);
 
@@ -421,25 +425,27 @@ static int derive_peer_tls(const struct translator *t)
 }
 
 /*
- * Appends _SHA256 to the names of the ChaCha20 cipher suites that lack it. Go accepts both
- * spellings.
+ * Drops the cipher suites that Go has and OpenSSL lacks, which hardening guides still list. Appends
+ * _SHA256 to the names of the ChaCha20 suites that lack it, because Go accepts both spellings.
  */
 static int derive_cipher_suites(const struct translator *t)
 {
-    static const char short_end[] = "_POLY1305";
     struct etcd_setting *suites = get(t, "cipher-suites");
+    char *rest =
+        suites->text != NULL ? etcd_settings_format(t->settings, "%s", suites->text) : NULL;
 
-    for (size_t at = 0; suites->text != NULL && !t->settings->is_full;) {
-        const char *found = strstr(suites->text + at, short_end);
+    for (suites->text = NULL; rest != NULL;) {
+        const char *name = strsep(&rest, ",");
+        const char *last_part = strrchr(name, '_');
 
-        if (found == NULL) {
-            break;
+        if (strstr(name, "_3DES_") != NULL || strstr(name, "_RC4_") != NULL) {
+            etcd_names_add(&t->out->ignored, "%s %s", suites->origin, name);
+            continue;
         }
-        at = (size_t)(found - suites->text) + strlen(short_end);
-        if (suites->text[at] == ',' || suites->text[at] == '\0') {
-            suites->text = etcd_settings_format(t->settings, "%.*s_SHA256%s", (int)at, suites->text,
-                                                suites->text + at);
-        }
+        suites->text = etcd_settings_format(
+            t->settings, "%s%s%s%s", suites->text != NULL ? suites->text : "",
+            suites->text != NULL ? "," : "", name,
+            last_part != NULL && strcmp(last_part, "_POLY1305") == 0 ? "_SHA256" : "");
     }
     return MS_OK;
 }

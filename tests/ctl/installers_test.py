@@ -33,6 +33,8 @@ ECDSA = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_CHACHA20_P
 INSTALLERS = [
     ("Kubespray", "variables", SECURE + MUTUAL + "metrics=basic election-timeout=5000 heartbeat-interval=250 proxy=off "
      "initial-cluster-token=k8s_etcd auto-compaction-retention=8 snapshot-count=100000 peer-client-cert-auth=True"),
+    ("a hardened Kubernetes", "variables", SECURE + MUTUAL + "tls-min-version=TLS1.2 tls-max-version=TLS1.2 "
+     f"cipher-suites=TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA,{ECDSA},TLS_ECDHE_ECDSA_WITH_RC4_128_SHA,TLS_RSA_WITH_AES_256_CBC_SHA"),
     ("KubeKey", "variables", SECURE + MUTUAL + "proxy=off enable-v2=true auto-compaction-retention=8 metrics=basic"),
     ("kOps", "variables", member("https", "0.0.0.0") + MUTUAL + "enable-v2=false strict-reconfig-check=true logger=zap "
      "log-outputs=stdout listen-metrics-urls=http://0.0.0.0:8081 experimental-initial-corrupt-check=true"),
@@ -72,6 +74,8 @@ INSTALLERS = [
      "grpc-keepalive-timeout=20s discovery= discovery-fallback=proxy discovery-srv= strict-reconfig-check=true "
      "initial-cluster=default=http://localhost:2380 enable-v2=true proxy=off proxy-failure-wait=5000 debug=false "
      "proxy-read-timeout=0 log-package-levels= log-output=default auto-compaction-retention=0"),
+    ("RHEL with a name", "variables", ANY_CLIENT + "name=db1 data-dir=data initial-cluster=default=http://localhost:2380"),
+    ("etcd's release notes", "flags", member("http", "0.0.0.0").replace(HOST, "0.0.0.0") + "log-outputs=stderr logger=zap"),
     ("etcd's sample file", "file", ANY_CLIENT + "name=default data-dir=null wal-dir=null cors=null discovery=null "
      "discovery-fallback=proxy discovery-srv=null initial-cluster=null strict-reconfig-check=false enable-v2=true "
      "enable-pprof=true proxy=off cert-file=null peer-cert-file=null self-signed-cert-validity=1 log-level=debug "

@@ -6,7 +6,7 @@ from pathlib import Path
 from container import ENGINES, ContainerTest, dist_file, prepare_namespaces, run
 
 HOME = "/opt/any directory"
-GLIBC = r"/(ld-linux.*|libc\.so\.6|libm\.so\.6|libpthread\.so\.0)$"
+GLIBC = r"/(ld-linux.*|libc\.so\.6|libm\.so\.6|libpthread\.so\.0|libresolv\.so\.2)$"
 
 
 class TarballTest(ContainerTest):
