@@ -61,6 +61,7 @@ INSTALLERS = [
     ("guides for Patroni", "variables", member("http", "0.0.0.0") + "election-timeout=10000 heartbeat-interval=2000 "
      "initial-election-tick-advance=false enable-v2=true log-output=etcd.log"),
     ("Kolla Ansible", "variables", PLAIN + "logger=zap log-outputs=stderr,etcd.log cert-file= key-file= peer-cert-file="),
+    ("Kolla Ansible with TLS", "variables", SECURE + KEYS + "logger=zap log-outputs=stderr,etcd.log"),
     ("Bitnami with APISIX", "variables", ANY_CLIENT + "enable-v2=true data-dir=data root-password=x daemon-user=etcd "
      "on-k8s=no start-from-snapshot=no disaster-recovery=no conf-file=etcd.yaml cluster-domain= auto-tls=false"),
     ("Bitnami's chart", "variables", member("http", "0.0.0.0") + "log-level=info initial-cluster-token=etcd-cluster-k8s "

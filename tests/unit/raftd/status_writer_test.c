@@ -119,6 +119,29 @@ Test(status_writer, sole_voter_needs_role_and_first_commit)
     ms_status_page_unmap(f.page);
 }
 
+Test(status_writer, sole_voter_without_disk_space_needs_its_whole_log)
+{
+    struct fixture f;
+
+    init(&f);
+    f.basic.sole_voter = true;
+    f.basic.state = RAFT_STATE_CANDIDATE;
+    f.basic.applied = f.basic.last_index = 7;
+    f.inputs.conf_applied = true;
+    cr_assert_eq(published(&f).sole_voter, 0);
+    f.inputs.log_full = true;
+    cr_assert_eq(published(&f).sole_voter, 1);
+    f.basic.last_index = 8;
+    cr_assert_eq(published(&f).sole_voter, 0);
+    f.basic.applied = 8;
+    f.inputs.log_corrupt = true;
+    cr_assert_eq(published(&f).sole_voter, 0);
+    f.inputs.log_corrupt = false;
+    f.basic.sole_voter = false;
+    cr_assert_eq(published(&f).sole_voter, 0);
+    ms_status_page_unmap(f.page);
+}
+
 Test(status_writer, members_are_written_when_they_change)
 {
     struct fixture f;
