@@ -49,7 +49,7 @@ for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
-libcurl4-openssl-dev python3-cryptography python3-etcd3gw dpkg-dev" ;;
+libcurl4-openssl-dev python3-cryptography python3-etcd3gw tzdata dpkg-dev" ;;
     deb) packages="$build dpkg-dev" ;;
     image) packages="$build python3 binutils ca-certificates" ;;
     dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;

@@ -223,6 +223,15 @@ def crash_jobs(build):
     return jobs
 
 
+def lifetimes_job():
+    """The Go client takes part only if it is installed, because its packages need 1 GB."""
+    has_go = os.path.exists("/usr/bin/go") and os.path.isdir("/usr/share/gocode/src/go.etcd.io/etcd")
+    job = Step("lifetimes", "tests/lifetimes/run.py", 30, f"{BUILD}/patroni",
+               *[f"{BUILD}/tests/lifetimes/go_client"] * has_go, exclusive=True,
+               env={"MS_SEED": setting("MS_SEED", "1")})
+    return job.skip_if(SANITIZERS, "runs only without sanitizers")
+
+
 def plan(quick):
     """Returns all jobs of this build variant. Jobs of one kind start in this order."""
     # Criterion cannot start under ThreadSanitizer. In that variant the server and the stress tests
@@ -258,7 +267,7 @@ def plan(quick):
     scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/check_text_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}", exclusive=True)
               for path in sources("tests/stress/*.c")]
-    jobs = first + system_jobs(drivers) + scripts + last + tooling + stress + crash_jobs(drivers)
+    jobs = first + system_jobs(drivers) + scripts + last + tooling + stress + crash_jobs(drivers) + [lifetimes_job()]
     for job in jobs:
         # Without RocksDB, system/rocksdb checks that the node rejects the options for RocksDB.
         needs_rocksdb = ("rocks" in job.name and job.name != "system/rocksdb") or job.name == "cluster@mixed"
@@ -304,7 +313,7 @@ def build(jobs):
         targets = ["tests"]
     elif not all(job.quick for job in jobs):
         targets.insert(0, "all")
-    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients") for job in jobs):
+    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients", "lifetimes") for job in jobs):
         targets.append("etcd")
     if any(job.name.endswith("/corruption") for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/unreadable.so")
