@@ -348,10 +348,8 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         ms_clock_elapsed_ms(connection->pinged_at, now) >= PING_EVERY_MS) {
         ping(connection, now);
     }
-    if (node != NULL) {
-        connection->busy_at = now;
-    } else if (ms_clock_elapsed_ms(connection->busy_at, now) >
-               connection->server->options.idle_timeout_ms) {
+    if (node == NULL && ms_clock_elapsed_ms(connection->busy_at, now) >
+                            connection->server->options.idle_timeout_ms) {
         close_connection(connection->base, HTTP_CLOSE_WHEN_IDLE);
     }
     while (node != NULL) {

@@ -55,7 +55,7 @@ struct http2_connection {
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
     struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
-    struct ms_instant busy_at;    /* Last time at which the connection had an open stream. */
+    struct ms_instant busy_at;    /* Time at which the last stream ended or the connection began. */
     struct keepalive keepalive;
 
     uint8_t *out; /* Buffer that collects frames for the next write. */

@@ -102,6 +102,7 @@ void http2_stream_destroy(struct http2_stream *stream)
     }
     http2_clear_pending(stream);
     stream->connection->stream_count--;
+    stream->connection->busy_at = http_now(stream->connection->server);
     stream->connection->long_lived_count -= stream->is_long_lived;
     stream->connection->unread_bytes -= stream->unread_bytes;
     http_send_queue_clear(&stream->base.send_queue);

@@ -1,5 +1,6 @@
 """Tests of listen URLs, Unix-domain sockets, self-signed certificates and gRPC keepalive."""
 import concurrent.futures
+import contextlib
 import http.client
 import os
 import pathlib
@@ -11,12 +12,14 @@ import ssl
 import struct
 import subprocess
 import sys
+import time
 import unittest
 
 from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, Process, free_ports, suspend, until
 
 HEADERS, SETTINGS, PING, GOAWAY = 1, 4, 6, 7
 END_STREAM_AND_HEADERS, ENHANCE_YOUR_CALM = 5, 11
+GET_LIVEZ = b"\x82\x86\x04\x06/livez\x01\x01a"  # in HPACK
 
 
 class ListenerCase(Case):
@@ -275,11 +278,28 @@ class Keepalive(ListenerCase):
         connection, frames = self.open()
         for stream in 1, 3:  # Each response forgives the earlier pings.
             connection.sendall(3 * self.frame(PING, bytes(8)) +
-                               self.frame(HEADERS, b"\x82\x86\x04\x06/livez\x01\x01a", END_STREAM_AND_HEADERS, stream))
+                               self.frame(HEADERS, GET_LIVEZ, END_STREAM_AND_HEADERS, stream))
             self.assertIn(HEADERS, (kind for kind, _, _ in frames))
         connection.sendall(5 * self.frame(PING, bytes(8)))
         self.assertEqual([payload[4:] for kind, _, payload in frames if kind == GOAWAY],
                          [struct.pack(">I", ENHANCE_YOUR_CALM) + b"too_many_pings"])
+
+    def test_short_requests_keep_a_connection_from_being_idle(self):
+        self.start("--listen-client-urls=unix://api.sock", "--idle-timeout=1s")
+        served_at = time.monotonic()
+        connection, frames = self.open()
+        kinds = (kind for kind, _, _ in frames)
+        for stream in range(1, 50, 2):  # This outlasts the interval between the server's checks.
+            sent_at = time.monotonic()
+            with contextlib.suppress(BrokenPipeError):
+                connection.sendall(self.frame(HEADERS, GET_LIVEZ, END_STREAM_AND_HEADERS, stream))
+            if next(kind for kind in kinds if kind in (HEADERS, GOAWAY)) == GOAWAY:
+                break
+            served_at = sent_at
+            time.sleep(0.1)
+        else:
+            self.assertIn(GOAWAY, kinds)
+        self.assertGreater(time.monotonic() - served_at, 1)
 
     def test_a_silent_client_is_pinged_and_then_disconnected(self):
         self.start("--listen-client-urls=unix://api.sock", "--grpc-keepalive-interval=1", "--grpc-keepalive-timeout=1")
