@@ -167,10 +167,18 @@ uint64_t ms_hash_of_id(const struct ms_hash_table *table, const struct ms_hash_n
     return ms_hash_table_hash(table, &((const struct ms_id_node *)node)->id, sizeof(uint64_t));
 }
 
+uint64_t ms_hash_of_sequential_id(const struct ms_hash_table *table,
+                                  const struct ms_hash_node *node)
+{
+    /* Fibonacci hashing (Knuth, TAOCP, section 6.4) also spreads ids that have a common stride. */
+    (void)table;
+    return ((const struct ms_id_node *)node)->id * UINT64_C(0x9e3779b97f4a7c15) >> 32;
+}
+
 struct ms_id_node *ms_hash_table_find_id(const struct ms_hash_table *table, uint64_t id)
 {
-    struct ms_hash_node *node =
-        ms_hash_table_find(table, ms_hash_table_hash(table, &id, sizeof(id)));
+    const struct ms_id_node wanted = {.id = id};
+    struct ms_hash_node *node = ms_hash_table_find(table, table->hash_of(table, &wanted.link));
 
     while (node != NULL && ((struct ms_id_node *)node)->id != id) {
         node = node->next;

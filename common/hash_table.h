@@ -109,7 +109,11 @@ struct ms_id_node {
  */
 uint64_t ms_hash_of_id(const struct ms_hash_table *table, const struct ms_hash_node *node);
 
-/* Returns the node with this id, or NULL. The table must use ms_hash_of_id(). */
+/* A much cheaper hash function, for ids that the server assigns in sequence. */
+uint64_t ms_hash_of_sequential_id(const struct ms_hash_table *table,
+                                  const struct ms_hash_node *node);
+
+/* Returns the node with this id, or NULL. The table must use one of the two functions above. */
 struct ms_id_node *ms_hash_table_find_id(const struct ms_hash_table *table, uint64_t id);
 
 #endif

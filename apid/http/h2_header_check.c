@@ -7,6 +7,7 @@
 
 #include "apid/http/request.h"
 #include "common/decimal.h"
+#include "common/le.h"
 
 /* Maximum number of digits in Content-Length, which keeps the value below 2^63. */
 #define LENGTH_DIGITS_MAX 18
@@ -64,6 +65,26 @@ static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
     return 0;
 }
 
+/*
+ * Checks a header's value. Every request may repeat a long token, so this skips eight printable
+ * ASCII characters at a time, and leaves only the rest to nghttp2.
+ */
+static bool is_valid_value(const uint8_t *value, size_t value_bytes)
+{
+    const uint64_t ones = UINT64_MAX / 0xff;
+    size_t at = 0;
+
+    for (; at + sizeof(uint64_t) <= value_bytes; at += sizeof(uint64_t)) {
+        const uint64_t word = ms_le_get_u64(value + at);
+
+        /* A byte's high bit ends up set if the byte is below ' ' or above '~'. */
+        if ((((word - ones * ' ') | (word + ones) | word) & ones * 0x80) != 0) {
+            break;
+        }
+    }
+    return nghttp2_check_header_value(value + at, value_bytes - at) != 0;
+}
+
 static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value,
                        size_t value_bytes)
 {
@@ -87,7 +108,7 @@ static bool read_value(struct h2_header_check *check, unsigned flag, const uint8
     case FORBIDDEN:
         return false;
     default:
-        return nghttp2_check_header_value(value, value_bytes) != 0;
+        return is_valid_value(value, value_bytes);
     }
 }
 

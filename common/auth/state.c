@@ -13,7 +13,7 @@
 void ms_auth_init(struct ms_auth *auth)
 {
     *auth = (struct ms_auth){.revision = 1, .next_id = 1};
-    ms_hash_table_init(&auth->by_id, ms_hash_of_id);
+    ms_hash_table_init(&auth->by_id, ms_hash_of_sequential_id);
 }
 
 void ms_auth_fini(struct ms_auth *auth)

@@ -74,7 +74,7 @@ class Tokens(ApiCase):
                 os.kill(worker["pid"], signal.SIGKILL)
 
     def test_use_on_one_member_extends_a_token_on_all_without_a_log_entry(self):
-        self.start(3)
+        self.start(3, "--state-check-interval=0")
         first, second, third = self.nodes
         idle = self.call("auth/authenticate", name="root", password="root-secret")["token"]
         self.assertEqual(self.status_at(second, idle), 200)

@@ -4,6 +4,7 @@
 #include "apid/http/h2_header_check.h"
 
 #include <criterion/criterion.h>
+#include <nghttp2/nghttp2.h>
 #include <string.h>
 
 #define GET  ":method=GET|:scheme=http|:path=/k|:authority=h"
@@ -119,4 +120,20 @@ Test(h2_header_check, trailers_may_not_contain_pseudo_headers)
     cr_assert_not(check->is_malformed);
     h2_header_check_add(check, (const uint8_t *)":path", 5, (const uint8_t *)"/", 1);
     cr_assert(check->is_malformed);
+}
+
+Test(h2_header_check, every_byte_of_a_long_value_is_checked_as_by_nghttp2)
+{
+    uint8_t value[19];
+
+    for (size_t at = 0; at < sizeof(value); at++) {
+        for (unsigned byte = 0; byte <= UINT8_MAX; byte++) {
+            struct h2_header_check check = {0};
+
+            memset(value, at % 2 == 0 ? ' ' : '~', sizeof(value));
+            value[at] = (uint8_t)byte;
+            h2_header_check_add(&check, (const uint8_t *)"token", 5, value, sizeof(value));
+            cr_assert_eq(check.is_malformed, nghttp2_check_header_value(value, sizeof(value)) == 0);
+        }
+    }
 }
