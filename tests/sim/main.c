@@ -62,6 +62,8 @@ static const uint64_t regressions[] = {
     /* Two different configurations had the same digest, so a leader kept sending an old snapshot.
      */
     178946790131492,
+    /* A change to two voters commits while the leader's disk is stalled. */
+    164230230535043,
     /* A leader with a slow clock waits for the longest backoff before it transfers leadership. */
     250380384988696,
     /* The faults end during a joint configuration, in which priorities do not move leadership. */

@@ -402,6 +402,16 @@ static bool has_new_leader(const struct sim_node *now, const struct sim_node *ol
     return now != NULL && now != old && now->machine.applied > after;
 }
 
+/* Returns true if, in the node's configuration, a quorum remains without any one voter. */
+static bool has_spare_voter(const struct sim_node *node)
+{
+    struct raft_status status;
+
+    raft_status(node->raft, &status);
+    return status.conf.voters.count >= 3 &&
+           (status.conf.voters_outgoing.count == 0 || status.conf.voters_outgoing.count >= 3);
+}
+
 /*
  * Stalls the leader's disk and checks that another node takes over in time, even though the old
  * leader could keep sending heartbeats.
@@ -411,15 +421,17 @@ static void replace_stalled_leader(struct sim *sim)
     struct sim_node *stalled = leader(sim);
     uint64_t deadline = sim->now + STALLED_ELECTIONS * election_us(sim);
     raft_index after = sim->commit;
-    struct raft_status status;
 
-    raft_status(stalled->raft, &status);
-    if (status.conf.voters.count < 3 || !stalled->basic.is_voter) {
+    if (!has_spare_voter(stalled) || !stalled->basic.is_voter) {
         return;
     }
     stalled->disk_stalled_until = deadline;
     REPORT(stalled->id, "has a stalled disk", "", "until", deadline);
     while (!has_new_leader(leader(sim), stalled, after)) {
+        /* A configuration change that was still in flight can make the node indispensable. */
+        if (stalled->raft != NULL && !has_spare_voter(stalled)) {
+            break;
+        }
         if (sim->now >= deadline) {
             report_fail("stalled-leader", "node %lu leads in term %lu, and cannot write",
                         stalled->id, stalled->basic.term);
