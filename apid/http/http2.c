@@ -350,7 +350,10 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     }
     if (node == NULL && ms_clock_elapsed_ms(connection->busy_at, now) >
                             connection->server->options.idle_timeout_ms) {
-        close_connection(connection->base, HTTP_CLOSE_WHEN_IDLE);
+        /* The announcement comes one check earlier, so that a request in transit is served. */
+        close_connection(connection->base, connection->has_announced_close ? HTTP_CLOSE_WHEN_IDLE
+                                                                           : HTTP_CLOSE_ANNOUNCE);
+        connection->has_announced_close = true;
     }
     while (node != NULL) {
         struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);

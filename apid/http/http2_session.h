@@ -56,6 +56,7 @@ struct http2_connection {
     struct ms_instant checked_at; /* Time of the last timeout check. */
     struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
     struct ms_instant busy_at;    /* Time at which the last stream ended or the connection began. */
+    bool has_announced_close;     /* The connection has been idle, and has sent the first GOAWAY. */
     struct keepalive keepalive;
 
     uint8_t *out; /* Buffer that collects frames for the next write. */

@@ -300,6 +300,7 @@ class Keepalive(ListenerCase):
         else:
             self.assertIn(GOAWAY, kinds)
         self.assertGreater(time.monotonic() - served_at, 1)
+        self.assertIn(GOAWAY, kinds)  # The first one was only an announcement.
 
     def test_a_silent_client_is_pinged_and_then_disconnected(self):
         self.start("--listen-client-urls=unix://api.sock", "--grpc-keepalive-interval=1", "--grpc-keepalive-timeout=1")
