@@ -78,8 +78,8 @@ class Member:
     def worker(self, name):
         return next(worker for worker in self.admin("status")[1]["workers"] if worker["name"] == name)
 
-    def connect(self, certificate=None):
-        context = self.cluster.context(certificate or self.cluster.root_certificate)
+    def connect(self):
+        context = self.cluster.context(self.cluster.root_certificate)
         return contextlib.closing(http.client.HTTPSConnection(self.address, timeout=TIMEOUT_S, context=context,
                                                               source_address=(PROBE, 0)))
 
@@ -104,32 +104,23 @@ class Member:
             return self.request("/readyz")[0] == 200
         return False
 
-    def serves(self, certificate):
-        """Returns whether the client port accepts a certificate."""
-        with self.connect(certificate) as connection:
-            connection.connect()  # this verifies the member's certificate; TLS 1.3 checks ours afterwards
-            with contextlib.suppress(ConnectionError, ssl.SSLError):
-                connection.request("GET", "/version")
-                return connection.getresponse().status == 200
-        return False
-
-    def peer_alert(self, certificate):
-        """Returns the TLS alert with which the peer port rejects a certificate, or None."""
-        with socket.create_connection(("127.0.0.1", self.peer_port), TIMEOUT_S, (PROBE, 0)) as plain, \
+    def handshake(self, port, certificate):
+        """Verifies the member's certificate. Returns the TLS alert with which it rejects ours, or None."""
+        with socket.create_connection(("127.0.0.1", port), TIMEOUT_S, (PROBE, 0)) as plain, \
                 self.cluster.context(certificate).wrap_socket(plain, server_hostname="127.0.0.1") as connection:
             try:
                 with contextlib.suppress(OSError):  # the member may have closed the connection already
                     socket.socket.shutdown(connection, socket.SHUT_WR)
                 connection.recv(1)
             except ssl.SSLError as error:
-                return (re.findall(r"ALERT_(CERTIFICATE_\w+|UNKNOWN_CA)", str(error)) or [None])[0]
+                return (re.findall(r"ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA)", str(error)) or [None])[0]
         return None
 
 
 class Cluster:
     def __init__(self, directory, pki, stack):
         self.directory, self.pki = directory, pki
-        self.root_certificate = pki.issue("admin", pki.permanent, user="root")[0]
+        self.root_certificate = pki.issue("admin", pki.permanent, user="root")
         self.outages = []
         self.members = [Member(self, number) for number in (1, 2, 3)]
         self.addresses = [member.address for member in self.members]
@@ -142,8 +133,9 @@ class Cluster:
         self.enable_authentication()
 
     def context(self, certificate):
-        context = ssl.create_default_context(cafile=self.pki.root_file)
-        context.load_cert_chain(certificate)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(self.pki.root_file)
+        context.load_cert_chain(certificate.path)
         return context
 
     def enable_authentication(self):

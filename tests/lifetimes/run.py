@@ -25,7 +25,7 @@ from clients import Clients
 from cluster import CERTIFICATE_S, HISTORY_S, IDLE_S, LEASE_S, PASSWORD, TOKEN_S, Cluster
 from databases import Databases
 from fixture import TIMEOUT_S, b64, until
-from pki import Pki
+from rotation import Pki
 
 RENEWAL_S = 2.5  # a member loads files once they have been unchanged for up to two seconds
 # After this time, everything that was not used or renewed has expired.
@@ -116,8 +116,9 @@ class Run:
 
     def expect_handshakes(self, certificate, alert):
         for member in self.members:
-            got = member.serves(certificate), member.peer_alert(certificate)
-            assert got == (not alert, alert), f"{member.name}, {certificate}: expected the alert {alert}, got {got}"
+            for port in member.port, member.peer_port:
+                got = member.handshake(port, certificate)
+                assert got == alert, f"{member.name}, port {port}, {certificate.path}: alert {got} instead of {alert}"
 
     def expect_reads(self, text, token=None, **fields):
         for member in self.members:
@@ -144,14 +145,14 @@ class Run:
     def rotate_ca(self, _):
         removed = self.pki.rotate()
         self.cluster.reload()
-        self.expect_handshakes(self.pki.issue("newest", self.pki.trusted[-1])[0], None)
+        self.expect_handshakes(self.pki.issue("newest", self.pki.trusted[-1]), None)
         if removed:
-            self.expect_handshakes(self.pki.issue("outdated", removed)[0], "UNKNOWN_CA")
+            self.expect_handshakes(self.pki.issue("outdated", removed), "UNKNOWN_CA")
 
     def revoke(self, _):
-        certificate, serial = self.pki.issue("victim", self.pki.issuer)
+        certificate = self.pki.issue("victim", self.pki.issuer)
         self.expect_handshakes(certificate, None)
-        self.pki.revoke(serial)
+        self.pki.revoke(certificate)
         self.cluster.reload()
         self.expect_handshakes(certificate, "CERTIFICATE_REVOKED")
 
@@ -162,7 +163,7 @@ class Run:
         """
         token = member.call("auth/authenticate", name="app", password=PASSWORD)["token"]
         self.expect_reads("kvs", token)
-        certificate = self.pki.issue("expiring", self.pki.permanent, CERTIFICATE_S)[0]
+        certificate = self.pki.issue("expiring", self.pki.permanent, CERTIFICATE_S)
         self.expect_handshakes(certificate, None)
         revision = self.put("/app/abandoned", lease=member.call("lease/grant", TTL=LEASE_S)["ID"])
         self.expect_reads("kvs", revision=revision)
