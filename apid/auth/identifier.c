@@ -135,7 +135,10 @@ static struct identity identify_token(struct identifier *identifier, const struc
     if (cached == NULL) {
         secret_cache_add(&identifier->tokens, text.data, text.len_bytes, &token.claims);
     }
-    *extend_at_ms = extend(identifier, token.claims.id, expiry_ms, now_ms);
+    /* A user without a role must not be able to fill the page, and so end the logins of others. */
+    *extend_at_ms = ms_auth_has_any_role(state, token.claims.user)
+                        ? extend(identifier, token.claims.id, expiry_ms, now_ms)
+                        : expiry_ms;
     return (struct identity){.user = token.claims.user};
 }
 

@@ -110,6 +110,12 @@ class Tokens(ApiCase):
         time.sleep(1.5 * TTL_S)
         self.assertEqual(self.status_at(self.node, self.token), 401)
 
+    def test_use_extends_only_the_tokens_of_users_with_a_role(self):
+        self.start(1)
+        self.call("auth/user/add", ROOT, name="guest", password="secret")
+        token = self.call("auth/authenticate", name="guest", password="secret")["token"]
+        until(lambda: self.status_at(self.node, token) == 401, "the token to expire")
+
     def test_a_corrupt_file_extends_no_token(self):
         self.start(1)
         self.expect_to_survive(lambda: None, self.node, self.node)

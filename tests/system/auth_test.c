@@ -453,12 +453,16 @@ static void expect_success_from(uint8_t host, const char *name)
 
 Test(auth, guessing_is_slow_and_locks_out_nobody_else)
 {
-    const struct user_header guess = users_basic("alice", "guess");
     struct pollfd guesses[200];
     const int count = sizeof(guesses) / sizeof(guesses[0]);
 
     start();
     for (int i = 0; i < count; i++) {
+        char password[16];
+        struct user_header guess;
+
+        (void)snprintf(password, sizeof(password), "guess%d", i);
+        guess = users_basic("alice", password);
         guesses[i] = (struct pollfd){.fd = begin_from(2, &guess, "GET /a", ""), .events = POLLIN};
     }
     /* The response to the fifth guess comes after the first delay. */
