@@ -73,8 +73,9 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
            store_authorize(auth->options.store, identity.user, request, &denial);
 }
 
-uint32_t auth_identify_again(struct auth *auth, struct http_exchange *exchange, uint32_t user)
+static uint32_t identify_again(void *ctx, struct http_exchange *exchange, uint32_t user)
 {
+    struct auth *auth = ctx;
     const struct ms_auth *state = store_auth(auth->options.store);
     struct credentials credentials;
     const struct identity identity =
@@ -527,6 +528,7 @@ int auth_create(const struct auth_options *options, struct auth **out, struct ms
     auth->identifier.ignores_certificates = options->ignores_certificates;
     secret_cache_init(&auth->identifier.tokens);
     (void)crypto_sign_keypair(auth->public_key, auth->secret_key); /* cannot fail */
+    store_set_identify(options->store, identify_again, auth);
     *out = auth;
     return MS_OK;
 }

@@ -111,13 +111,6 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
 void auth_trust_early(struct auth *auth, struct http_exchange *exchange);
 
 /*
- * Returns the user that the credentials of an open stream identify now, or else `user`. Call it
- * when `user` does not exist. A password change gives a user a new ID, but does not affect a
- * certificate. The auth state must be available.
- */
-uint32_t auth_identify_again(struct auth *auth, struct http_exchange *exchange, uint32_t user);
-
-/*
  * Like auth_admit_now(), but waits if necessary. A rejection has one of the codes
  * MS_RESULT_NO_CREDENTIALS, MS_RESULT_INVALID_TOKEN, MS_RESULT_WRONG_PASSWORD and
  * MS_RESULT_PERMISSION_DENIED.

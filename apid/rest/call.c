@@ -239,6 +239,7 @@ struct store_call call_to_store_call(const struct call *call, store_done *done, 
     return (struct store_call){.done = done,
                                .ctx = ctx,
                                .origin = call->origin,
+                               .client = call->exchange,
                                .trace = call->trace,
                                .deadline = ms_clock_add_ms(call->started, call->rest->timeout_ms)};
 }

@@ -155,14 +155,6 @@ static void on_end(void *ctx, enum watch_end reason)
     finish(event_stream);
 }
 
-static uint32_t identify(void *ctx)
-{
-    const struct event_stream *event_stream = ctx;
-    const struct call *call = &event_stream->call;
-
-    return auth_identify_again(call->rest->auth, call->exchange, event_stream->stream.user);
-}
-
 /* Sends an `error` event and ends the stream. */
 static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
 {
@@ -249,7 +241,6 @@ static const struct watch_calls watch_calls = {
     .on_ready = start_watch,
     .on_events = on_events,
     .on_compacted = on_compacted,
-    .identify = identify,
     .on_denied = on_denied,
     .on_progress = on_progress,
     .on_end = on_end,
@@ -322,6 +313,7 @@ void watch_start(const struct call *call)
                                                  .ctx = event_stream,
                                                  .interval = WATCH_INTERVAL_KEEPALIVE,
                                                  .ends_in_outage = true,
+                                                 .client = call->exchange,
                                                  .user = call->user,
                                                  .origin = call->origin};
     watch_stream_init(hub, &event_stream->stream);

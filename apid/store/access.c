@@ -62,6 +62,20 @@ bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
     return rc == MS_OK;
 }
 
+void store_set_identify(struct store *store, store_identify *identify, void *ctx)
+{
+    store->identify = identify;
+    store->identify_ctx = ctx;
+}
+
+uint32_t store_current_user(struct store *store, struct http_exchange *client, uint32_t user)
+{
+    return client != NULL && store->auth.is_enabled &&
+                   ms_auth_find_id(&store->auth, MS_AUTH_ADD_USER, user) == NULL
+               ? store->identify(store->identify_ctx, client, user)
+               : user;
+}
+
 bool store_authorize(struct store *store, uint32_t user, const struct ms_auth_request *request,
                      struct store_result *denial)
 {
@@ -97,22 +111,23 @@ bool access_permits_op(struct store *store, const struct store_read_request *req
                        struct store_result *denial)
 {
     return !store->auth.is_enabled || req->op == NULL ||
-           store_authorize(store, req->user,
+           store_authorize(store, store_current_user(store, req->call.client, req->user),
                            &(struct ms_auth_request){.need = MS_NEED_OP, .op = req->op}, denial);
 }
 
 bool access_permits_leases(struct store *store, const struct store_read_request *req,
                            struct ms_lease_payload payload, struct store_result *denial)
 {
+    const uint32_t user = store_current_user(store, req->call.client, req->user);
     struct ms_key_range key = {0};
 
-    if (!store_authorize(store, req->user, &(struct ms_auth_request){.need = MS_NEED_ANY_USER},
+    if (!store_authorize(store, user, &(struct ms_auth_request){.need = MS_NEED_ANY_USER},
                          denial)) {
         return false;
     }
     while (req->leases->kind != MS_LEASE_READ_LIST &&
            ms_lease_payload_next_key(&payload, &key.key, &key.key_bytes)) {
-        if (!store_authorize_range(store, req->user, &key, denial)) {
+        if (!store_authorize_range(store, user, &key, denial)) {
             /* omit the key's name from the error, because the user may not access that key */
             denial->body_bytes = 0;
             return false;

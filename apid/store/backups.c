@@ -135,8 +135,8 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
      * Check the user's permission again for every chunk. It may have been revoked since the
      * request, and the user must not receive data that was written after that.
      */
-    if (!store_authorize(store, backup->user, &(struct ms_auth_request){.need = MS_NEED_ROOT},
-                         &denial)) {
+    if (!store_authorize(store, store_current_user(store, backup->call.client, backup->user),
+                         &(struct ms_auth_request){.need = MS_NEED_ROOT}, &denial)) {
         call_finish(&backup->call, &denial);
         return true;
     }

@@ -141,6 +141,7 @@ static void start_read(struct store_cursor *cursor, bool serializable)
         .call = {.done = on_page,
                  .ctx = cursor,
                  .origin = cursor->origin,
+                 .client = cursor->client,
                  .deadline = ms_clock_add_ms(ms_clock_now(), cursor->timeout_ms)},
         .op = &cursor->page_op,
         .user = cursor->user,

@@ -39,6 +39,7 @@ struct store_cursor {
     store_page_done *done;
     void *ctx;
     const struct audit_origin *origin; /* see struct store_call */
+    struct http_exchange *client;      /* see struct store_call */
     uint32_t user;
     uint64_t timeout_ms; /* maximum time that the read of a page waits to start */
     uint64_t revision;   /* revision for the ranges that do not name their own */

@@ -94,6 +94,8 @@ struct store {
     uint64_t known_revision;        /* highest revision seen in any result */
 
     struct ms_auth auth;
+    store_identify *identify;
+    void *identify_ctx;
     bool has_auth; /* true once storaged has sent the users and roles, which are stored in `auth` */
 
     struct outage_detector detector;

@@ -191,6 +191,8 @@ void store_propose(struct store *store, struct store_proposal *proposal)
         .is_permitted = may_be_permitted, .start = start, .audit = audit_records_proposal};
     struct store_result denial;
 
+    proposal->command.user =
+        store_current_user(store, proposal->call.client, proposal->command.user);
     if (!store->auth.is_enabled || may_be_permitted(store, &proposal->call, &denial)) {
         start(store, &proposal->call);
     } else {
@@ -362,6 +364,14 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
      * it could be wrong. The proposal is resent after the data has been repaired.
      */
     if (store->halt == MS_OUTAGE_CORRUPT && outlasts_halt(&proposal->call)) {
+        return true;
+    }
+    if (applied->code == MS_RESULT_INVALID_TOKEN &&
+        store_current_user(store, proposal->call.client, proposal->command.user) !=
+            proposal->command.user) {
+        /* No copy of the old command can take effect, because a user ID never comes back. */
+        call_unlink(&proposal->call);
+        store_propose(store, proposal);
         return true;
     }
     if (proposal->exceeds_quota) {

@@ -107,6 +107,7 @@ bool store_is_outcome_unknown(const struct store_result *result);
 
 typedef void store_done(void *ctx, const struct store_result *result);
 
+struct http_exchange;
 struct recheck;
 struct store_call_kind;
 
@@ -117,7 +118,8 @@ struct store_call {
     struct ms_instant deadline;
     /* If not NULL, the store records the call in the audit log if it is a change or is denied. */
     const struct audit_origin *origin;
-    struct store_trace *trace; /* the trace of the request that makes the call, or NULL */
+    struct http_exchange *client; /* for store_current_user(), or NULL */
+    struct store_trace *trace;    /* the trace of the request that makes the call, or NULL */
     /*
      * If false, a call that needs a leader fails with STORE_NO_LEADER once there has been none for
      * an election timeout. If true, it fails with that status only at its deadline.
@@ -280,6 +282,19 @@ bool store_lacks_role(const struct store *store, uint32_t user);
  * are valid until control returns to the event loop.
  */
 const struct ms_auth *store_auth(const struct store *store);
+
+/* Returns the user that a request's credentials identify now, or else `user`. */
+typedef uint32_t store_identify(void *ctx, struct http_exchange *client, uint32_t user);
+
+/* Sets the function that store_current_user() calls. */
+void store_set_identify(struct store *store, store_identify *identify, void *ctx);
+
+/*
+ * Returns `user`, unless that ID does not exist and the client's credentials now identify another.
+ * A password change gives a user a new ID, which ends the tokens but must not affect a certificate.
+ * `client` may be NULL. The store does this for every call, and repeats a proposal if necessary.
+ */
+uint32_t store_current_user(struct store *store, struct http_exchange *client, uint32_t user);
 
 /*
  * Returns true if the users and roles in store_auth() permit the request. Otherwise sets *denial to

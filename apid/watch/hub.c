@@ -391,7 +391,6 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
         read_next_page(hub);
     }
     unsynced_pump(hub, now);
-    streams_authorize(hub); /* A stream that has waited goes on to read as its user. */
     notify_waiting(hub);
     streams_pump(hub, now);
     hold_update(hub, now);

@@ -67,6 +67,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
                                     .ctx = stream->ctx,
                                     .interval = stream->interval,
                                     .ends_in_outage = stream->ends_in_outage,
+                                    .client = stream->client,
                                     .user = stream->user,
                                     .origin = stream->origin,
                                     .hub = hub};
@@ -276,9 +277,7 @@ void streams_authorize(struct watch_hub *hub)
             struct watch_stream *stream = stream_of(node);
 
             node = ms_queue_next(&hub->streams[i], node);
-            if (ms_auth_find_id(auth, MS_AUTH_ADD_USER, stream->user) == NULL) {
-                stream->user = stream->calls->identify(stream->ctx);
-            }
+            stream->user = store_current_user(hub->options.store, stream->client, stream->user);
             authorize_stream(hub, stream);
         }
     }

@@ -84,11 +84,6 @@ struct watch_calls {
      */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
     /*
-     * Called if the stream's user does not exist while authentication is enabled. Returns the user
-     * that the stream's credentials identify now, or else the same user.
-     */
-    uint32_t (*identify)(void *ctx);
-    /*
      * Reports that a watch was canceled because the stream's user may no longer read its keys.
      * `denial` is the result of store_authorize_range().
      */
@@ -133,6 +128,7 @@ struct watch_stream {
      * situation.
      */
     bool ends_in_outage;
+    struct http_exchange *client; /* See store_current_user(). */
     uint32_t user; /* The user whose permissions apply to the watches of the stream. */
     const struct audit_origin *origin; /* If not NULL, denials are recorded in the audit log. */
     /* ---- private to the hub ---- */

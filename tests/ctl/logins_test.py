@@ -202,6 +202,28 @@ class Administration(ApiCase):
         self.send("PUT", "/c", "new", ROOT)
         self.assertEqual(list(json.loads(watch.read())), ["error"])
 
+    def test_requests_with_a_certificate_outlast_a_password_change_and_take_effect_once(self):
+        self.add_user("app")
+        self.enable()
+        lease = self.call("lease/grant", TTL=600)["ID"]
+
+        def work(key):
+            connection, count = self.connect(), 0
+            while not changes.done():
+                count += 1
+                for path, fields in (("kv/put", {"key": key}), ("lease/keepalive", {"ID": lease}),
+                                     ("kv/range", {"key": key})):
+                    connection.request("POST", "/v3/" + path, json.dumps(fields))
+                    response = json.load(connection.getresponse())
+                    self.assertNotIn("error", response)
+                self.assertEqual(int(response["kvs"][0]["version"]), count)
+
+        with concurrent.futures.ThreadPoolExecutor(9) as pool:
+            changes = pool.submit(lambda: [self.call("auth/user/changepw", ROOT, name="app", password=str(number))
+                                           for number in range(30)])
+            list(pool.map(work, [b64(str(number)) for number in range(8)]))
+            changes.result()
+
 
 class Passwords(ApiCase):
     def test_logins_may_wait_for_longer_than_the_request_timeout(self):

@@ -182,12 +182,6 @@ void access_serve(struct rpc *rpc)
     }
 }
 
-uint32_t access_identify_again(struct rpc *rpc)
-{
-    rpc->user = auth_identify_again(rpc->v3->auth, rpc->reply.exchange, rpc->user);
-    return rpc->user;
-}
-
 static void on_op_decided(void *ctx, const struct store_result *result)
 {
     struct rpc *rpc = ctx;

@@ -28,7 +28,4 @@ void access_require_op(struct rpc *rpc, rpc_next *next);
  */
 bool access_admit_costly(struct v3 *v3);
 
-/* Updates rpc->user with auth_identify_again(), and returns it. */
-uint32_t access_identify_again(struct rpc *rpc);
-
 #endif

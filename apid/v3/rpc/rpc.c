@@ -254,6 +254,7 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
     return (struct store_call){.done = done,
                                .ctx = rpc,
                                .origin = rpc->origin,
+                               .client = rpc->reply.exchange,
                                .trace = &rpc->trace,
                                .waits_for_leader = rpc->waits_for_leader,
                                .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};

@@ -163,6 +163,7 @@ void v3_lease_keep_alive(struct rpc *rpc)
         (struct store_call){.done = on_renewed,
                             .ctx = renewal,
                             .origin = rpc->origin,
+                            .client = rpc->reply.exchange,
                             .waits_for_leader = rpc->waits_for_leader,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
     renewal->proposal.command = (struct ms_command){

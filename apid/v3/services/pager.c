@@ -121,6 +121,7 @@ void *pager_begin(struct rpc *rpc, size_t size_bytes, const struct pager_events 
                                           .done = on_page,
                                           .ctx = pager,
                                           .origin = rpc->origin,
+                                          .client = rpc->reply.exchange,
                                           .user = rpc->user,
                                           .timeout_ms = rpc->v3->timeout_ms,
                                           .revision = revision};

@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include "apid/v3/rpc/access.h"
-
 bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
 {
     const size_t len_bytes = name.len_bytes + 1;
@@ -75,11 +73,6 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     wait_queue_refresh(ctx);
 }
 
-static uint32_t identify(void *ctx)
-{
-    return access_identify_again(((struct wait_queue *)ctx)->rpc);
-}
-
 static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
 {
     (void)id;
@@ -103,14 +96,16 @@ void wait_queue_init(struct wait_queue *queue)
         .on_ready = on_ready,
         .on_events = on_events,
         .on_compacted = on_compacted,
-        .identify = identify,
         .on_denied = on_denied,
         .on_end = on_end,
         .unsent = unsent,
     };
 
-    queue->stream = (struct watch_stream){
-        .calls = &calls, .ctx = queue, .user = queue->rpc->user, .origin = queue->rpc->origin};
+    queue->stream = (struct watch_stream){.calls = &calls,
+                                          .ctx = queue,
+                                          .client = queue->rpc->reply.exchange,
+                                          .user = queue->rpc->user,
+                                          .origin = queue->rpc->origin};
     watch_stream_init(queue->rpc->v3->watches, &queue->stream);
     http_detect_disconnect(queue->rpc->reply.exchange);
 }

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/rpc/access.h"
 #include "apid/v3/services/operation.h"
 #include "apid/v3/services/services.h"
 #include "apid/watch/watch.h"
@@ -178,11 +177,6 @@ static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
     }
 }
 
-static uint32_t identify(void *ctx)
-{
-    return access_identify_again(((struct watcher *)ctx)->rpc);
-}
-
 static void on_progress(void *ctx, int64_t id, uint64_t revision)
 {
     struct watcher *watcher = ctx;
@@ -337,7 +331,6 @@ static struct watcher *create(struct rpc *rpc)
         .on_ready = serve,
         .on_events = on_events,
         .on_compacted = on_compacted,
-        .identify = identify,
         .on_denied = on_denied,
         .on_progress = on_progress,
         .on_end = on_end,
@@ -347,7 +340,10 @@ static struct watcher *create(struct rpc *rpc)
 
     *watcher = (struct watcher){
         .rpc = rpc,
-        .stream = {.calls = &calls, .ctx = watcher, .interval = WATCH_INTERVAL_CONFIGURED},
+        .stream = {.calls = &calls,
+                   .ctx = watcher,
+                   .client = rpc->reply.exchange,
+                   .interval = WATCH_INTERVAL_CONFIGURED},
     };
     watch_stream_init(rpc->v3->watches, &watcher->stream);
     rpc->state = watcher;
