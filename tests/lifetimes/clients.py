@@ -97,7 +97,9 @@ class Clients:
             watch, lock = f"etcdctl/{login}/counter", f"etcdctl/{login}/holder"
 
             def on_response(line, watch=watch):
-                for event in json.loads(line)["Events"]:
+                response = json.loads(line)
+                assert not response["Canceled"], f"{watch} was canceled"
+                for event in response["Events"]:
                     self.on_event(watch, event["kv"]["version"])
 
             self.watches.append(watch)

@@ -86,6 +86,23 @@ static bool new_learner_serves(const struct rpc *rpc)
     }
 }
 
+/*
+ * Returns true if the client requires a leader and there is none. A watch first allows time for an
+ * election, because etcd's client gives up a watch for good on this error. An etcd member takes
+ * about as long to notice that its leader is gone, and does not serve before it has found one.
+ */
+static bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_status *raft)
+{
+    const struct ms_instant since = {.ns = raft->leaderless_since_ns};
+
+    if (raft->leader != 0 || !rpc->requires_leader) {
+        return false;
+    }
+    return rpc->reply.call->id != V3_CALL_WATCH ||
+           (since.ns != 0 &&
+            ms_clock_elapsed_ms(since, ms_clock_now()) > 2 * rpc->v3->election_timeout_ms);
+}
+
 /* Passes a decoded request to its handler, or rejects it if this member cannot serve it. */
 static void serve(struct rpc *rpc)
 {
@@ -93,7 +110,7 @@ static void serve(struct rpc *rpc)
 
     if (raft->is_learner != 0 && !new_learner_serves(rpc) && !store_has_caught_up(rpc->v3->store)) {
         rpc_reject(rpc, V3_ERROR_LEARNER);
-    } else if (raft->leader == 0 && rpc->requires_leader) {
+    } else if (lacks_required_leader(rpc, raft)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else {
         if (raft->leader == 0) {
@@ -482,7 +499,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
                                                  ? HTTP_SHARE_RENEWAL
                                                  : HTTP_SHARE_WAITING)) {
             rpc_reject(rpc, V3_ERROR_STREAMS);
-        } else if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
+        } else if (lacks_required_leader(rpc, rpc_raft_status(v3))) {
             /*
              * The client requires a leader, and there is none. Reject the stream now instead of
              * waiting for its first request, which might never arrive.

@@ -375,16 +375,6 @@ Test(grpc, a_stream_ends_at_its_deadline)
     EXPECT("grpc-status=4 ");
 }
 
-Test(grpc, hasleader_stream_fails_before_its_first_request)
-{
-    START("");
-    client.body_ends = false;
-    client.header = "hasleader";
-    client.header_value = "true";
-    call("/etcdserverpb.Watch/Watch");
-    EXPECT("grpc-message=etcdserver: no leader");
-}
-
 Test(grpc, unread_stream_ends_with_an_error)
 {
     nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};
@@ -456,6 +446,32 @@ Test(grpc, health_check_of_unknown_service_fails)
     fixture_status(1, 1);
     call("/grpc.health.v1.Health/Check");
     http2_expect(&client, "[:status=200 grpc-status=5 grpc-message=unknown service ]end");
+}
+
+Test(grpc, hasleader_stream_fails_before_its_first_request)
+{
+    START("");
+    lose_leader(2100);
+    client.body_ends = false;
+    client.header = "hasleader";
+    client.header_value = "true";
+    call("/etcdserverpb.Watch/Watch");
+    EXPECT("grpc-message=etcdserver: no leader");
+}
+
+Test(grpc, hasleader_watch_may_start_during_an_election)
+{
+    START("\0\0\0\0\5\n\3\n\1a");
+    lose_leader(0);
+    client.body_ends = false;
+    client.header = "hasleader";
+    client.header_value = "true";
+    call("/etcdserverpb.Watch/Watch");
+    while (ms_queue_is_empty(&fixture.apid.v3.streams)) {
+        http2_run_once(&client);
+    }
+    lose_leader(60000);
+    EXPECT("grpc-message=etcdserver: no leader");
 }
 
 Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
