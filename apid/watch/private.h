@@ -230,6 +230,7 @@ struct watch_hub {
      */
     raft_index auth_index;
     bool must_authorize;
+    bool is_auth_disabled; /* As of the last call of streams_authorize(). */
     bool is_draining;
     /*
      * True if this member was unable to serve current data at the time of the last streams_end()

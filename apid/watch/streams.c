@@ -263,7 +263,9 @@ static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
 void streams_authorize(struct watch_hub *hub)
 {
     const struct ms_auth *auth = store_auth(hub->options.store);
+    const bool was_disabled = hub->is_auth_disabled;
 
+    hub->is_auth_disabled = auth != NULL && !auth->is_enabled;
     if (auth == NULL || !auth->is_enabled ||
         (auth->index == hub->auth_index && !hub->must_authorize)) {
         return;
@@ -277,7 +279,12 @@ void streams_authorize(struct watch_hub *hub)
             struct watch_stream *stream = stream_of(node);
 
             node = ms_queue_next(&hub->streams[i], node);
-            stream->user = store_current_user(hub->options.store, stream->client, stream->user);
+            /*
+             * Disabling authentication has ended all tokens. Some clients, such as Patroni, log in
+             * again only when their watch fails.
+             */
+            stream->user = store_current_user(hub->options.store, stream->client,
+                                              was_disabled ? MS_USER_ANONYMOUS : stream->user);
             authorize_stream(hub, stream);
         }
     }

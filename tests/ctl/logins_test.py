@@ -184,6 +184,19 @@ class Administration(ApiCase):
         self.expect_to_continue(*by_certificate)
         self.expect_to_continue(*by_password)
 
+    def test_enabling_authentication_again_ends_only_the_streams_of_old_tokens(self):
+        self.add_user("app")
+        self.enable()
+        streams = [self.open_streams(None, "a"), self.open_streams("app:secret", "b")]
+        token = self.call("auth/authenticate", name="app", password="secret")["token"]
+        watch = self.open("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("/a")}}), token=token)
+        self.read_until(watch, "created")
+        self.call("auth/disable", ROOT)
+        self.call("auth/enable")
+        for each in streams:
+            self.expect_to_continue(*each)
+        self.assertEqual(json.loads(watch.read())["error"]["grpc_code"], 14)
+
     def test_a_password_change_ends_only_the_streams_of_that_password(self):
         self.add_user("app")
         self.enable()

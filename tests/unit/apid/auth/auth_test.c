@@ -137,6 +137,7 @@ Test(auth, watch_is_authorized_again_when_the_roles_change)
 
     cr_assert_eq(change(MS_AUTH_GRANT_ROLE, "alice", "root"), MS_RESULT_OK);
     send_auth_state();
+    run_iteration();
     watch_stream_init(fixture.apid.watches, &stream);
     watch_wait(&stream);
     while (!watch_is_ready(fixture.apid.watches)) {
