@@ -36,7 +36,8 @@ struct login_queue {
     bool is_active;
     bool is_running; /* a thread is verifying one of the queue's passwords */
     uint64_t failures;
-    struct ms_instant ready_at; /* time at which the pause after a new wrong password ends */
+    struct ms_instant ready_at;    /* time at which the pause after a new wrong password ends */
+    struct ms_instant rejected_at; /* time at which the last new wrong password is rejected */
     /* when this queue is discarded; valid only while the queue is idle */
     struct ms_instant forget_at;
 };
@@ -80,7 +81,7 @@ struct passwords {
     /* all other login queues, which are empty; ordered by forget_at */
     struct ms_queue idle;
     struct ms_queue hash_jobs;
-    struct ms_queue rejected; /* the jobs whose rejection is delayed; ordered by reject_at */
+    struct ms_heap rejections; /* the delayed rejections, by their time */
     /*
      * Login queues are served round-robin by client network, by subnet and by address, in rotation.
      * This field says which of the three is used next.
@@ -261,15 +262,32 @@ static void count_guess(struct login_queue *queue)
     }
 }
 
-static void complete(struct passwords *passwords, struct password_job *job, int rc)
+static void complete(struct password_job *job, int rc)
 {
     ms_queue_remove(&job->node);
-    if (rc == MS_EPERM && job->queue != NULL && job->queue->failures > PASSWORDS_FREE_FAILURES) {
+    job->done(job, rc);
+}
+
+/* Completes a login with MS_EPERM, after any delay. is_guess is true if the password was new. */
+static void reject(struct passwords *passwords, struct password_job *job, bool is_guess)
+{
+    struct login_queue *queue = job->queue;
+    const struct ms_instant now = ms_clock_now();
+    struct ms_instant due = ms_clock_add_ms(now, PASSWORDS_REJECTION_DELAY_MS);
+
+    if (is_guess && queue->failures > PASSWORDS_FREE_FAILURES) {
+        due.ns =
+            MAX(due.ns, ms_clock_add_ms(queue->rejected_at, PASSWORDS_REJECTION_INTERVAL_MS).ns);
+        due.ns = MIN(due.ns, ms_clock_add_ms(now, PASSWORDS_REJECTION_DELAY_MAX_MS).ns);
+        queue->rejected_at = due;
+    }
+    job->rejection.key = due.ns;
+    if (queue->failures > PASSWORDS_FREE_FAILURES &&
+        ms_heap_add(&passwords->rejections, &job->rejection) == MS_OK) {
+        ms_queue_remove(&job->node);
         job->queue = NULL;
-        job->reject_at = ms_clock_add_ms(ms_clock_now(), PASSWORDS_REJECTION_DELAY_MS);
-        ms_queue_append(&passwords->rejected, &job->node);
     } else {
-        job->done(job, rc);
+        complete(job, MS_EPERM);
     }
 }
 
@@ -310,9 +328,11 @@ static void on_hasher_done(void *ctx)
     sodium_memzero(key, key_bytes(key));
     hasher->job = NULL;
     passwords->due_ns = 0;
-    if (job != NULL) {
+    if (job != NULL && hasher->rc == MS_EPERM) {
+        reject(passwords, job, true);
+    } else if (job != NULL) {
         memcpy(job->hash, hasher->hash, sizeof(job->hash));
-        complete(passwords, job, hasher->rc);
+        complete(job, hasher->rc);
     }
 }
 
@@ -338,7 +358,7 @@ static void start(struct hasher *hasher, struct password_job *job)
 
     if (hasher->watch == NULL && !create_thread(hasher)) {
         passwords->due_ns = 0;
-        complete(passwords, job, MS_ENOMEM);
+        complete(job, MS_ENOMEM);
         return;
     }
     make_key(job->queue != NULL ? source_of(passwords, &job->attempt) : 0, job->user,
@@ -393,11 +413,11 @@ static void advance(struct passwords *passwords, struct login_queue *queue,
         const uint32_t user = look_up_user(job, state);
 
         if (is_in_cache(&passwords->correct, 0, user, job->attempt.password)) {
-            complete(passwords, job, MS_OK);
+            complete(job, MS_OK);
         } else if (is_in_cache(&passwords->wrong, source_of(passwords, &job->attempt), user,
                                job->attempt.password)) {
             count_failure(queue);
-            complete(passwords, job, MS_EPERM);
+            reject(passwords, job, false);
         } else {
             break;
         }
@@ -462,6 +482,7 @@ void passwords_pump(struct passwords *passwords, const struct ms_auth *state, st
 {
     struct login_queue *queue;
     struct ms_queue_node *node;
+    struct ms_heap_node *rejection;
     struct password_job *job;
 
     while ((queue = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link)) != NULL &&
@@ -491,11 +512,14 @@ void passwords_pump(struct passwords *passwords, const struct ms_auth *state, st
             start(&passwords->hashers[i], job);
         }
     }
-    while ((job = first_job(&passwords->rejected)) != NULL && job->reject_at.ns <= now.ns) {
-        complete(passwords, job, MS_EPERM);
+    while ((rejection = ms_heap_first(&passwords->rejections)) != NULL &&
+           rejection->key <= now.ns) {
+        ms_heap_remove(&passwords->rejections, rejection);
+        job = MS_CONTAINER_OF(rejection, struct password_job, rejection);
+        job->done(job, MS_EPERM);
     }
-    if (job != NULL) {
-        passwords->due_ns = MIN(passwords->due_ns, job->reject_at.ns);
+    if (rejection != NULL) {
+        passwords->due_ns = MIN(passwords->due_ns, rejection->key);
     }
 }
 
@@ -552,6 +576,10 @@ void passwords_cancel(struct passwords *passwords, struct password_job *job)
 {
     struct login_queue *queue = job->queue;
 
+    if (!ms_queue_is_linked(&job->node)) {
+        ms_heap_remove(&passwords->rejections, &job->rejection);
+        return;
+    }
     for (size_t i = 0; i < passwords->hasher_count; i++) {
         if (passwords->hashers[i].job == job) {
             passwords->hashers[i].job = NULL;
@@ -598,7 +626,6 @@ int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, size_t thre
         ms_queue_init(&passwords->active);
         ms_queue_init(&passwords->idle);
         ms_queue_init(&passwords->hash_jobs);
-        ms_queue_init(&passwords->rejected);
         secret_cache_init(&passwords->correct);
         secret_cache_init(&passwords->wrong);
     }
@@ -626,6 +653,7 @@ void passwords_destroy(struct passwords *passwords)
     while ((queue = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link)) != NULL) {
         destroy_queue(passwords, queue);
     }
+    ms_heap_fini(&passwords->rejections);
     ms_hash_table_fini(&passwords->queues);
     ms_hash_table_fini(&passwords->origins);
     free(passwords);

@@ -24,6 +24,7 @@
 #include "common/auth/password.h"
 #include "common/auth/state.h"
 #include "common/clock.h"
+#include "common/heap.h"
 #include "common/queue.h"
 
 /*
@@ -45,6 +46,12 @@
 #define PASSWORDS_PAUSE_MS 200
 /* Delay of a rejection. Meanwhile, the queue serves other clients. */
 #define PASSWORDS_REJECTION_DELAY_MS 1000
+/*
+ * A queue rejects new wrong passwords more slowly than it verifies them. Attackers who wait for
+ * their responses thus do their waiting outside the queue, up to the maximum delay.
+ */
+#define PASSWORDS_REJECTION_INTERVAL_MS  500
+#define PASSWORDS_REJECTION_DELAY_MAX_MS 30000
 
 /*
  * Maximum number of threads. Addresses with failed logins get only the first thread, so that
@@ -76,8 +83,8 @@ struct password_job {
     char hash[MS_PASSWORD_HASH_BYTES];
     /* The remaining fields are private. */
     struct ms_queue_node node;
-    struct login_queue *queue; /* NULL for passwords_hash(), and while a rejection is delayed */
-    struct ms_instant reject_at;
+    struct login_queue *queue;     /* NULL for passwords_hash(), and while a rejection is delayed */
+    struct ms_heap_node rejection; /* in use while a rejection is delayed and `node` is unlinked */
 };
 
 /*

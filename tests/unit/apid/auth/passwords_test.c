@@ -166,6 +166,30 @@ Test(passwords, a_new_guess_pauses_only_its_user_and_address)
     cr_assert(is_cached(1, "alice"));
 }
 
+Test(passwords, guesses_wait_for_their_rejection_outside_the_queue)
+{
+    static struct login guesses[100];
+
+    fail_freely(1, "alice");
+    for (size_t i = 0; i < 100; i++) {
+        char password[16];
+        size_t waiting = 0;
+
+        (void)snprintf(password, sizeof(password), "guess%zu", i);
+        begin(&guesses[i], 1, "alice", password);
+        wait_until_delayed(&guesses[i]);
+        now_ms += PASSWORDS_PAUSE_MS;
+        cr_assert_eq(log_in(1, "alice", PASSWORD), MS_OK);
+        for (size_t j = 0; j <= i; j++) {
+            waiting += guesses[j].rc == MS_EAGAIN;
+        }
+        cr_assert_gt(waiting, i / 2);
+    }
+    now_ms += PASSWORDS_REJECTION_DELAY_MAX_MS;
+    pump();
+    cr_assert_eq(guesses[99].rc, MS_EPERM);
+}
+
 Test(passwords, an_outdated_password_delays_only_its_own_clients)
 {
     static struct login outdated[100];
