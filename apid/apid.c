@@ -44,6 +44,11 @@ static bool requires_credentials(void *ctx)
     return store_requires_credentials(((const struct apid *)ctx)->store);
 }
 
+static void on_credentials(void *ctx, struct http_exchange *exchange)
+{
+    auth_trust_early(((const struct apid *)ctx)->auth, exchange);
+}
+
 /* Audits a request that was rejected for its Host, Origin or Sec-Fetch-* headers. */
 static void on_blocked(void *ctx, struct http_exchange *exchange, const struct request_input *input,
                        const char *reason)
@@ -73,6 +78,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     http_options.on_request = on_request;
     http_options.wants_stream = wants_stream;
     http_options.requires_credentials = requires_credentials;
+    http_options.on_credentials = on_credentials;
     http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;
     http_options.ctx = apid;
     rc = http_create(&http_options, &apid->http, err);

@@ -30,4 +30,10 @@ enum framing_defect {
  */
 enum framing_defect framing_check(const char *headers, size_t len_bytes, bool is_http_1_1);
 
+/*
+ * Finds the value of the first header with credentials in the start of a raw request, which need
+ * not be complete or valid. Returns its offset, and sets *value_bytes, to 0 if there is none.
+ */
+size_t framing_find_credentials(const char *request, size_t len_bytes, size_t *value_bytes);
+
 #endif

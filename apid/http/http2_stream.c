@@ -10,6 +10,7 @@
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
 #include "apid/http/http2_response.h"
+#include "apid/http/untrusted.h"
 
 /*
  * The connection is closed if the decoded headers of a request exceed this size. With header
@@ -376,6 +377,7 @@ static void on_request_headers(struct http2_stream *stream, bool is_complete)
     } else if (is_complete) {
         on_end(stream);
     } else {
+        untrusted_offer_credentials(&stream->base);
         await_body(stream);
     }
 }

@@ -62,6 +62,11 @@ struct http_options {
      * checked against allowed_hosts, and untrusted connections are limited.
      */
     bool (*requires_credentials)(void *ctx);
+    /*
+     * Required with requires_credentials. Gets the chance to call http_trust() for a request whose
+     * body is still arriving. It may use only the request's credentials and its connection.
+     */
+    void (*on_credentials)(void *ctx, struct http_exchange *exchange);
     /* Called before a request is rejected for its origin or its Host header. May be NULL. */
     void (*on_blocked)(void *ctx, struct http_exchange *exchange, const struct request_input *input,
                        const char *reason);

@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "apid/http/connection.h"
+#include "apid/http/framing.h"
 #include "apid/http/protocol.h"
 
 /* Length of one connection's turn, and of all repeated turns in one event loop iteration. */
@@ -81,6 +82,35 @@ void untrusted_promote(struct http_connection *connection)
         limit_unsent(connection, 0);
         connection->is_trusted = true;
     }
+}
+
+void untrusted_offer_credentials(struct http_exchange *exchange)
+{
+    const struct http_options *options = &exchange->connection->server->options;
+
+    if (untrusted_is_limited(exchange->connection)) {
+        options->on_credentials(options->ctx, exchange);
+    }
+}
+
+/*
+ * Returns true if the connection has become trusted through an HTTP/1 request that is still
+ * arriving. libh2o reports a request only when it is complete, so this looks at the raw input.
+ */
+static bool has_credentials_in_input(struct http_connection *connection)
+{
+    const h2o_buffer_t *input = connection->socket->input;
+    h2o_iovec_t name = h2o_iovec_init(H2O_STRLIT("token"));
+    h2o_header_t header = {.name = &name};
+    const h2o_headers_t headers = {.entries = &header, .size = 1};
+
+    if (!connection->is_negotiating && !connection->is_monitoring) {
+        header.value.base =
+            input->bytes + framing_find_credentials(input->bytes, input->size, &header.value.len);
+        untrusted_offer_credentials(
+            &(struct http_exchange){.connection = connection, .headers = &headers});
+    }
+    return connection->is_trusted;
 }
 
 static bool is_within_handshake_message(const struct http_connection *connection)
@@ -173,6 +203,9 @@ static void evict(struct http_server *server, size_t count_max, size_t bytes_max
          i++) {
         struct http_connection *connection = candidates[i].connection;
 
+        if (has_credentials_in_input(connection)) {
+            continue;
+        }
         untrusted_remove(connection);
         untrusted->evicted++;
         (void)setsockopt(h2o_socket_get_fd(connection->socket), SOL_SOCKET, SO_LINGER, &reset,

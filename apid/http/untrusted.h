@@ -36,6 +36,9 @@ void untrusted_remove(struct http_connection *connection);
 /* Marks a connection as trusted, unless it has been evicted. */
 void untrusted_promote(struct http_connection *connection);
 
+/* Lets the credentials of an incomplete request make its connection trusted. */
+void untrusted_offer_credentials(struct http_exchange *exchange);
+
 /* Updates the memory that an untrusted connection is charged for. */
 void untrusted_measure(struct http_connection *connection);
 

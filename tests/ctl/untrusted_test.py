@@ -152,6 +152,18 @@ class Untrusted(ApiCase):
         self.start()
         self.survive("headers", "body", connections=400)
 
+    def test_uploads_with_a_token_do_not_count_toward_the_budget(self):
+        self.start()
+        token, connections = self.log_in(ROOT), [self.connect() for _ in range(150)]
+        for connection in connections:
+            connection.putrequest("PUT", "/value")
+            connection.putheader("Authorization", token)
+            connection.putheader("Content-Length", MIB)
+            connection.endheaders(bytes(MIB - 1))
+        for connection in connections:
+            connection.send(b"!")
+            self.assertEqual(connection.getresponse().status, 204)
+
     def test_decompression(self):
         self.start()
         self.survive("gzip-echo", "gzip-txn", evicts=False)

@@ -19,9 +19,6 @@ static int gunzip(const struct rpc *rpc, struct v3_span message, size_t max_byte
                   size_t *out_bytes)
 {
     if (http_is_limited(rpc->reply.exchange)) {
-        auth_trust_early(rpc->v3->auth, rpc->reply.exchange);
-    }
-    if (http_is_limited(rpc->reply.exchange)) {
         const int rc = v3_gunzip(message, UNTRUSTED_BYTES_MAX, out, out_bytes);
 
         if (rc != MS_EFULL) {
