@@ -30,7 +30,10 @@ struct status_writer_inputs {
     /* Index of the last durable log entry that no pending write will overwrite. */
     raft_index durable_index;
     bool conf_applied; /* True if the state machine has applied the latest membership change. */
-    /* True if the latest membership includes this node, and its log has entries from a leader. */
+    /*
+     * True if the latest membership includes this node, and not just an earlier member with its id.
+     * Its log must also have entries from a leader.
+     */
     bool is_member;
     bool log_corrupt;
     bool log_full;

@@ -108,3 +108,38 @@ Test(node_reused_id, removal_of_a_predecessor_that_never_started_is_ignored)
     } while (triggered);
     cr_assert_gt(countdown, 3, "only %u steps", countdown);
 }
+
+/* A node that has joined serves serializable reads, which must not predate its own addition. */
+Test(node_reused_id, snapshot_with_a_predecessor_does_not_complete_the_join)
+{
+    unsigned countdown = 0;
+    struct ms_raft_status status;
+    bool triggered;
+
+    do {
+        struct cluster *cluster = cluster_create(1);
+        raft_index added;
+
+        (void)cluster_await_leader(cluster);
+        cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 2), MS_MEMBER_OK);
+        store_make_snapshot(&cluster->worlds[1]->store, 0);
+        cluster_settle(cluster);
+        /* Without its cache of entries, raftd must send the snapshot. */
+        cluster_kill_raftd(cluster, 1);
+        cluster_restart_raftd(cluster, 1);
+        (void)cluster_await_leader(cluster);
+        cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_REMOVE, 2), MS_MEMBER_OK);
+        cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 2), MS_MEMBER_OK);
+        added = cluster->worlds[1]->store.applied;
+        cluster->on_fault = storaged_stalls;
+        cluster->fault_countdown[2] = ++countdown;
+        cluster_join(cluster, 2);
+        cluster_tick(cluster, 30);
+        triggered = cluster->fault_countdown[2] == 0;
+        cr_assert_eq(ms_status_page_read(cluster->worlds[2]->page, false, &status), MS_OK);
+        cr_assert(!status.has_joined || cluster->worlds[2]->store.applied >= added,
+                  "stalled after %u messages", countdown);
+        cluster_destroy(cluster);
+    } while (triggered);
+    cr_assert(status.has_joined);
+}
