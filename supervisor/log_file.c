@@ -2,12 +2,41 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/file.h"
 #include "common/log.h"
+
+#define FILE_MODE 0640
+
+/*
+ * Creates a missing log file for the owner of its directory, who may start the node next. Errors
+ * are left to the caller, which opens the file.
+ */
+static void create_for_owner(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    char path[MS_CONFIG_PATH_BYTES];
+    struct stat dir;
+    int dir_fd;
+    int fd = -1;
+
+    (void)snprintf(path, sizeof(path), "%s", name);
+    dir_fd = open(dirname(path), O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd >= 0 && fstat(dir_fd, &dir) == 0 && dir.st_uid != 0) {
+        fd = openat(dir_fd, slash != NULL ? slash + 1 : name,
+                    O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    }
+    if (fd >= 0 && fchown(fd, dir.st_uid, dir.st_gid) != 0) {
+        ms_log(MS_LOG_WARN, "the log file belongs to root", MS_F_STR("error", strerror(errno)));
+    }
+    ms_file_close(fd);
+    ms_file_close(dir_fd);
+}
 
 static int open_destination(const struct ms_config *config, const char *name, int *out_fd,
                             struct ms_err *err)
@@ -27,10 +56,13 @@ static int open_destination(const struct ms_config *config, const char *name, in
     } else if (strcmp(name, "stdout") == 0 || strcmp(name, "/dev/stdout") == 0) {
         *out_fd = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
     } else {
+        if (geteuid() == 0) {
+            create_for_owner(name);
+        }
         /* O_NONBLOCK keeps a FIFO without a reader from blocking the start. */
         *out_fd = open(
             name, O_WRONLY | O_CREAT | O_APPEND | O_NOCTTY | O_NONBLOCK | O_CLOEXEC | no_follow,
-            0640);
+            FILE_MODE);
     }
     return *out_fd >= 0 ? MS_OK
                         : ms_err_set(err, MS_EIO, errno, "option --log-file: cannot open %s", name);

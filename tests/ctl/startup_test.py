@@ -94,6 +94,11 @@ class Root(StartupCase):
                 self.execute("rmdir", "data/lost+found")
                 self.assertEqual(self.owners("data") | self.owners("wal"), {OWNER})
 
+    def test_a_new_log_file_belongs_to_the_owner_of_its_directory(self):
+        self.make_dir("logs", OWNER)
+        self.start_server(*self.command, "--log-file=logs/log")
+        self.assertEqual(self.owners("logs"), {OWNER})
+
     def test_a_restore_and_a_forced_cluster_keep_the_owner(self):
         self.serve()
         self.execute("mv", "data", "old")
