@@ -193,6 +193,13 @@ static bool read_record(const ns_msg *message, const ns_rr *record, bool is_tls,
     return ms_peer_url_parse(url, strlen(url), out) == MS_OK;
 }
 
+/* The target "." means that the domain does not offer the service (RFC 2782). */
+static bool lists_member(const ns_rr *record)
+{
+    return ns_rr_type(*record) == ns_t_srv && (ns_rr_rdlen(*record) != SRV_TARGET_OFFSET + 1 ||
+                                               ns_rr_rdata(*record)[SRV_TARGET_OFFSET] != 0);
+}
+
 /* Appends a member to a list in the syntax of --initial-cluster, unless it is listed already. */
 static bool append_member(const struct ms_config *config, const char *url,
                           char list[static MS_CONFIG_CLUSTER_BYTES])
@@ -242,10 +249,9 @@ static int query_service(const struct ms_config *config, bool is_tls,
         struct ms_peer_url url;
         ns_rr record;
 
-        is_valid =
-            ns_parserr(&message, ns_s_an, i, &record) == 0 &&
-            (ns_rr_type(record) != ns_t_srv || (read_record(&message, &record, is_tls, &url) &&
-                                                append_member(config, url.text, list)));
+        is_valid = ns_parserr(&message, ns_s_an, i, &record) == 0 &&
+                   (!lists_member(&record) || (read_record(&message, &record, is_tls, &url) &&
+                                               append_member(config, url.text, list)));
     }
     return is_valid
                ? MS_OK

@@ -387,10 +387,17 @@ static int derive_client_tls(const struct translator *t)
  */
 static const char *default_peer_cas(const struct translator *t)
 {
-    const char *path = getenv("SSL_CERT_FILE");
+    const char *const paths[] = {getenv("SSL_CERT_FILE"), "/etc/ssl/certs/ca-certificates.crt",
+                                 "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"};
+    /* If the variable is set, it replaces the files of Debian, Red Hat and SUSE. */
+    const size_t count = paths[0] != NULL ? 1 : sizeof(paths) / sizeof(paths[0]);
 
-    path = path != NULL ? path : "/etc/ssl/certs/ca-certificates.crt";
-    return access(path, R_OK) == 0 ? path : get(t, "peer-cert-file")->text;
+    for (size_t i = 0; i < count; i++) {
+        if (paths[i] != NULL && access(paths[i], R_OK) == 0) {
+            return paths[i];
+        }
+    }
+    return get(t, "peer-cert-file")->text;
 }
 
 static int derive_peer_tls(const struct translator *t)
@@ -403,6 +410,7 @@ static int derive_peer_tls(const struct translator *t)
     const bool uses_tls =
         lists_tls_url(t, "listen-peer-urls") || lists_tls_url(t, "initial-cluster");
     struct etcd_setting *cas = get(t, "peer-trusted-ca-file");
+    struct etcd_setting *hosts = get(t, "peer-cert-allowed-hostname");
 
     /* As in etcd, a certificate overrides --peer-auto-tls, which overrides all other flags. */
     if (!uses_tls || get(t, "peer-cert-file")->text != NULL ||
@@ -420,7 +428,13 @@ static int derive_peer_tls(const struct translator *t)
     }
     if (get(t, "peer-cert-file")->text != NULL && cas->text == NULL) {
         cas->text = default_peer_cas(t);
+        /* Anyone can get a public certificate for the host in a forged SRV record. */
+        if (hosts->text == NULL && get(t, "peer-cert-allowed-cn")->text == NULL) {
+            hosts->text = get(t, "discovery-srv")->text;
+        }
     }
+    prefix_names(t, "peer-cert-allowed-cn", "CN=");
+    prefix_names(t, "peer-cert-allowed-hostname", "SAN=");
     return reject_both(t, "peer-cert-allowed-cn", "peer-cert-allowed-hostname");
 }
 

@@ -143,6 +143,13 @@ static int read_list(struct reader *reader, const struct etcd_flag *flag, const 
         if (!is_text(item)) {
             return ms_err_set(err, MS_EUSAGE, 0, "option %s must be a list of strings", origin);
         }
+        /* Splitting such a name would admit each of its parts. */
+        if (strstr(flag->name, "allowed-cn") != NULL && strchr(text_of(item), ',') != NULL) {
+            return ms_err_set(
+                err, MS_EUSAGE, 0,
+                "option %s cannot list a name with a comma; use allowed-hostname, or another common name",
+                origin);
+        }
         used_bytes += (size_t)snprintf(joined + used_bytes, sizeof(joined) - used_bytes, "%s,",
                                        text_of(item));
         if (used_bytes >= sizeof(joined)) {

@@ -1,4 +1,5 @@
 """Tests of --discovery-srv, with the system's resolver and a DNS server in a private network."""
+import os
 import pathlib
 import socket
 import socketserver
@@ -8,6 +9,7 @@ import threading
 import unittest
 
 from fixture import FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, isolate, until
+from pki import Certificate, authority, joined
 
 A, SRV = 1, 33
 NO_SUCH_NAME, SERVER_FAILURE = 3, 2
@@ -69,6 +71,7 @@ class Discovery(Case):
 
     def test_a_cluster_bootstraps_and_grows(self):
         self.publish("etcd-server", 1, 2, 3)
+        self.dns.zone["_etcd-server-ssl._tcp.example.test", SRV] = [bytes(7)]  # the target ".": no such service
         self.start_server(*self.etcd(1))
         self.start_server(*self.etcd(2, host="127.0.0.2"))
         self.start_server(NODE, "--name=n3", "--node-dir=n3", "--discovery-srv=example.test", "--listen=127.0.0.3",
@@ -89,6 +92,26 @@ class Discovery(Case):
         self.publish("etcd-server-ssl", 3, 4)
         for number in 1, 2:
             self.start_server(*self.etcd(number, "--discovery-srv-name=blue", "--peer-auto-tls", scheme="https"))
+        self.wait_for_write(1)
+
+    def test_with_the_system_cas_a_peer_needs_the_domain(self):
+        def start(number, *hosts):
+            certificate = Certificate(ca, hosts=[f"n{number}.example.test", *hosts])
+            pathlib.Path(self.dir, f"{number}.pem").write_text(joined(certificate, certificate.key_pem()))
+            return self.start_server(*self.etcd(number, f"--peer-cert-file={number}.pem",
+                                                f"--peer-key-file={number}.pem", scheme="https"))
+
+        ca = authority()
+        self.env.pop("SSL_CERT_FILE", None)
+        for directory in filter(os.path.isdir, ["/etc/ssl", "/etc/pki"]):
+            subprocess.run(["mount", "-t", "tmpfs", "none", directory], check=True)
+            self.addCleanup(subprocess.run, ["umount", "--lazy", directory], check=True)
+        pathlib.Path("/etc/ssl/ca-bundle.pem").write_text(ca.pem)
+        self.publish("etcd-server-ssl", 1, 2, 3)
+        first = start(1, "example.test")
+        start(2)
+        until(lambda: b"none of the allowed names" in os.pread(first.log.fileno(), 1 << 20, 0))
+        start(3, "example.test")
         self.wait_for_write(1)
 
     def test_a_member_with_data_restarts_without_dns(self):

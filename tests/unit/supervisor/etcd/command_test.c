@@ -216,7 +216,7 @@ Test(etcd_command, yaml_file)
     cr_expect(strcmp(config.tls_key, "k") == 0 && config.tls_client_login == 1);
     cr_expect(strcmp(config.peer_tls_cert, "c") == 0 &&
               strcmp(config.peer_tls_key, "peer-key") == 0);
-    cr_expect_str_eq(config.peer_tls_allowed_names, "x,y");
+    cr_expect_str_eq(config.peer_tls_allowed_names, "CN=x,CN=y");
     cr_expect_str_eq(command.settings.unknown.text, "typo (" YAML_PATH ":10)");
     cr_expect_str_eq(command.settings.overridden.text, "ETCD_MAX_TXN_OPS, --data-dir");
 }
@@ -235,5 +235,6 @@ Test(etcd_command, errors_in_the_yaml_file_name_the_line)
     expect_yaml_error("listen-client-urls: https://127.0.0.1:1\n"
                       "client-transport-security:\n  allowed-cn: [a]\n  allowed-hostname: [b]\n",
                       "client-transport-security.allowed-cn (" YAML_PATH ":3) and");
+    expect_yaml_error("peer-transport-security:\n  allowed-cn: ['Smith, John']\n", "with a comma");
     cr_expect_eq(load("--config-file=/nonexistent"), MS_EIO);
 }
