@@ -203,8 +203,11 @@ static void finish_load(struct certificates *certificates, struct certificates_l
                MS_F_STR("certificate", certificates->settings.paths[MS_TLS_CERT]));
     }
     for (int check = 0; check < TRIAL_CHECK_COUNT; check++) {
-        /* Clients often use a name that the node does not advertise, such as a load balancer's. */
-        if (load->trial.results[check].status != MS_OK &&
+        /*
+         * Clients often use a name that the node does not advertise, such as a load balancer's, and
+         * trust a root that the node does not have.
+         */
+        if (load->trial.results[check].status != MS_OK && check != TRIAL_ISSUER &&
             (check != TRIAL_HOST || certificates->role == MS_ROLE_RAFTD)) {
             ms_log_err(MS_LOG_WARN, "connections may fail with these TLS files",
                        &load->trial.results[check]);

@@ -1,12 +1,13 @@
 #include "supervisor/trial_handshake.h"
 
-#include <stdbool.h>
+#include <openssl/err.h>
 
-#include "common/clock.h"
 #include "common/config/peer_url.h"
 #include "common/tls/context.h"
 #include "common/tls/names.h"
 #include "common/tls/verify.h"
+
+#define SECURITY_BITS_MIN 112 /* The strength of RSA with 2048 bits. */
 
 /* Returns true if a handshake has failed. A side that has finished still reads, to get an alert. */
 static bool step_fails(SSL *side)
@@ -101,13 +102,74 @@ static void report(struct ms_err *result, const char *path, const char *test, co
     }
 }
 
+/* Checks the certificates that follow the node's own. `cas` is the content of the CA file. */
+static void check_chain(const char *path, SSL_CTX *context, const STACK_OF(X509) * cas,
+                        struct trial *out)
+{
+    X509 *certificate = SSL_CTX_get0_certificate(context);
+    SSL_CTX *strict = SSL_CTX_new(TLS_method());
+    STACK_OF(X509) *chain = NULL;
+    X509 *issuer;
+
+    SSL_CTX_get0_chain_certs(context, &chain);
+    if (strict != NULL && SSL_CTX_set1_chain(strict, chain) != 1) {
+        (void)ms_err_set(
+            &out->results[TRIAL_STRENGTH], MS_EINVAL, 0,
+            "TLS certificate %s is followed by a CA with a weak key or signature; delete that CA from the file, or reissue it if the chain needs it",
+            path);
+    }
+    SSL_CTX_free(strict);
+    issuer = ms_tls_find_issuer(chain, certificate);
+    out->lacks_intermediate = issuer == NULL || X509_self_signed(issuer, 1) == 1;
+    if (issuer == NULL && X509_self_signed(certificate, 1) != 1 &&
+        ms_tls_find_issuer(cas, certificate) == NULL) {
+        (void)ms_err_set(
+            &out->results[TRIAL_ISSUER], MS_EINVAL, 0,
+            "TLS certificate %s is no longer followed by the CA that signed it; append that CA to the file",
+            path);
+    }
+    ERR_clear_error();
+}
+
+/* Returns true if `cas` has a valid and strong certificate, other than `ignored` or NULL. */
+static bool has_usable_ca(const STACK_OF(X509) * cas, const X509 *ignored)
+{
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        const X509 *ca = sk_X509_value(cas, i);
+
+        if (X509_cmp_timeframe(NULL, X509_get0_notBefore(ca), X509_get0_notAfter(ca)) == 0 &&
+            EVP_PKEY_get_security_bits(X509_get0_pubkey(ca)) >= SECURITY_BITS_MIN &&
+            (ignored == NULL || X509_cmp(ca, ignored) != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Runs the checks that need no handshake, because they stand for clients that are not known. */
+static void check_files(const struct ms_tls_settings *settings, SSL_CTX *context, struct trial *out)
+{
+    STACK_OF(X509) *cas = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+    X509 *own = SSL_CTX_get0_certificate(context);
+    /* Peers may share one certificate, and so may everyone if it is self-signed. */
+    const bool may_trust_own = settings->is_for_peers != 0 || X509_self_signed(own, 1) == 1;
+
+    if (sk_X509_num(cas) > 0 && !has_usable_ca(cas, may_trust_own ? NULL : own)) {
+        (void)ms_err_set(
+            &out->results[TRIAL_CAS], MS_EINVAL, 0,
+            "every CA in TLS CA file %s has expired, is not yet valid, has a weak key or is the node's own certificate; add a valid one",
+            settings->paths[MS_TLS_CA]);
+    }
+    check_chain(settings->paths[MS_TLS_CERT], context, cas, out);
+    sk_X509_pop_free(cas, X509_free);
+}
+
 void trial_handshake_run(const struct ms_tls_settings *settings, SSL_CTX *accepting,
                          SSL_CTX *dialing, struct trial *out)
 {
     struct ms_err *results = out->results;
     const char *path = settings->paths[MS_TLS_CERT];
     const char *client_path = settings->paths[MS_TLS_CLIENT_CERT];
-    const int64_t cas_until_s = ms_tls_context_validity(accepting, MS_TLS_CA).until_s;
 
     *out = (struct trial){0};
     if (path[0] == '\0' || settings->allows_any_certificate != 0) {
@@ -138,21 +200,18 @@ void trial_handshake_run(const struct ms_tls_settings *settings, SSL_CTX *accept
         report(&results[TRIAL_TRUST], client_path[0] != '\0' ? client_path : path,
                "handshake between two members with this node's files",
                take_and_connect(SSL_new(dialing), SSL_new(accepting)));
-    } else if (cas_until_s != 0 && cas_until_s <= (int64_t)(ms_clock_wall_ms() / 1000)) {
-        (void)ms_err_set(&results[TRIAL_TRUST], MS_EINVAL, 0,
-                         "every CA in TLS CA file %s has expired; add a valid one",
-                         settings->paths[MS_TLS_CA]);
     }
+    check_files(settings, accepting, out);
 }
 
 const struct ms_err *trial_handshake_regression(const struct trial *current,
                                                 const struct trial *next)
 {
-    if (current->results[TRIAL_CERTIFICATE].status != MS_OK) {
-        return NULL;
-    }
-    for (int check = 0; check < TRIAL_CHECK_COUNT; check++) {
-        if (next->results[check].status != MS_OK && current->results[check].status == MS_OK) {
+    const bool is_usable = current->results[TRIAL_CERTIFICATE].status == MS_OK;
+
+    for (int check = is_usable ? 0 : TRIAL_CAS; check < TRIAL_CHECK_COUNT; check++) {
+        if (next->results[check].status != MS_OK && current->results[check].status == MS_OK &&
+            (check != TRIAL_ISSUER || !current->lacks_intermediate)) {
             return &next->results[check];
         }
     }

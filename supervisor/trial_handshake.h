@@ -5,6 +5,7 @@
 #define METASTORE_SUPERVISOR_TRIAL_HANDSHAKE_H
 
 #include <openssl/ssl.h>
+#include <stdbool.h>
 
 #include "common/err.h"
 #include "common/tls/bundle.h"
@@ -14,14 +15,18 @@ enum trial_check {
     TRIAL_TLS_1_2,     /* So can a TLS 1.2 client, if that version is allowed. */
     TRIAL_HOST,        /* The certificate is valid for a host that the node advertises. */
     TRIAL_CLIENT_HOST, /* So is a separate peer client certificate, if it needs to be. */
-    /* Two peers with these files accept each other. For clients, not all CAs have expired. */
-    TRIAL_TRUST,
+    TRIAL_TRUST,       /* Two peers with these files accept each other. */
+    TRIAL_STRENGTH,    /* The certificate file has no weak CA. */
+    TRIAL_ISSUER,      /* The certificate's issuer is in its own file or in the CA file. */
+    TRIAL_CAS,         /* The CA file has a usable certificate. */
     TRIAL_CHECK_COUNT,
 };
 
 /* The result of each check. The status of a check that has passed or does not apply is MS_OK. */
 struct trial {
     struct ms_err results[TRIAL_CHECK_COUNT];
+    /* True if the certificate file has no intermediate CA. The next one may then lack it too. */
+    bool lacks_intermediate;
 };
 
 /*
@@ -33,7 +38,7 @@ void trial_handshake_run(const struct ms_tls_settings *settings, SSL_CTX *accept
 
 /*
  * Returns the first check that the `next` files fail and the `current` ones pass, or NULL. No
- * files are worse than a current certificate that is unusable.
+ * certificate is worse than a current one that is unusable, so only TRIAL_CAS counts then.
  */
 const struct ms_err *trial_handshake_regression(const struct trial *current,
                                                 const struct trial *next);

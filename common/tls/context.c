@@ -69,10 +69,19 @@ static int reject_passphrase(char *buf, int capacity_bytes, int writing, void *i
     return -1;
 }
 
-/* Returns true if a PEM read failed only because it reached the end of the input. */
-static bool is_end_of_pem(void)
+/*
+ * Returns true if a PEM read failed only because it reached the end of the file. OpenSSL reports
+ * the same if the file was cut off within the first line of a block.
+ */
+static bool is_end_of_pem(struct ms_tls_content file)
 {
-    if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
+    static const char begin[] = "-----BEGIN";
+    const uint8_t *newline = memrchr(file.data, '\n', file.len_bytes);
+    const uint8_t *line = newline != NULL ? newline + 1 : file.data;
+    const size_t line_bytes = (size_t)(file.data + file.len_bytes - line);
+
+    if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE ||
+        (line_bytes > 0 && memcmp(line, begin, MIN(line_bytes, strlen(begin))) == 0)) {
         return false;
     }
     ERR_clear_error();
@@ -97,7 +106,22 @@ static int use_certificates(SSL_CTX *context, const struct ms_tls_bundle *bundle
         count++;
     }
     BIO_free(pem);
-    return ok && count > 0 && is_end_of_pem() ? MS_OK : file_error(bundle, file, err);
+    return ok && count > 0 && is_end_of_pem(bundle->files[file]) ? MS_OK
+                                                                 : file_error(bundle, file, err);
+}
+
+/* A security callback that leaves all other decisions to OpenSSL's own, which is `original`. */
+static int check_security(const SSL *ssl, const SSL_CTX *context, int operation, int bits, int nid,
+                          void *other, void *original)
+{
+    return operation == SSL_SECOP_CA_KEY || operation == SSL_SECOP_CA_MD ||
+           ((__typeof__(&check_security))original)(ssl, context, operation, bits, nid, other, NULL);
+}
+
+void ms_tls_allow_weak_chain(SSL_CTX *context)
+{
+    SSL_CTX_set0_security_ex_data(context, (void *)SSL_CTX_get_security_callback(context));
+    SSL_CTX_set_security_callback(context, check_security);
 }
 
 /*
@@ -105,9 +129,14 @@ static int use_certificates(SSL_CTX *context, const struct ms_tls_bundle *bundle
  */
 static bool add_to_chain(SSL_CTX *context, X509 *certificate)
 {
-    return SSL_CTX_get0_certificate(context) == NULL
-               ? SSL_CTX_use_certificate(context, certificate) == 1
-               : SSL_CTX_add1_chain_cert(context, certificate) == 1;
+    if (SSL_CTX_get0_certificate(context) != NULL) {
+        return SSL_CTX_add1_chain_cert(context, certificate) == 1;
+    }
+    if (SSL_CTX_use_certificate(context, certificate) != 1) {
+        return false;
+    }
+    ms_tls_allow_weak_chain(context);
+    return true;
 }
 
 static bool add_ca(SSL_CTX *context, X509 *certificate)
@@ -215,7 +244,7 @@ static int use_crls(SSL_CTX *context, const struct ms_tls_bundle *bundle, struct
         count++;
     }
     BIO_free(pem);
-    return ok && count > 0 && is_end_of_pem() ? MS_OK : file_error(bundle, MS_TLS_CRL, err);
+    return ok && count > 0 && is_end_of_pem(content) ? MS_OK : file_error(bundle, MS_TLS_CRL, err);
 }
 
 /* Loads the CAs and revocation lists, or shares those of `accepting` if that is not NULL. */
@@ -429,8 +458,7 @@ static void keep_first_to_expire(struct ms_tls_validity *first, struct ms_tls_va
     }
 }
 
-/* Returns the issuer of `certificate` that expires last among `candidates`, or NULL. */
-static X509 *find_issuer(const STACK_OF(X509) * candidates, X509 *certificate)
+X509 *ms_tls_find_issuer(const STACK_OF(X509) * candidates, X509 *certificate)
 {
     X509 *found = NULL;
 
@@ -463,7 +491,7 @@ static X509 *follow_chain(SSL_CTX *context, struct ms_tls_validity *out)
         end = next;
         keep_first_to_expire(out, validity_of(end));
         from_s = MAX(from_s, validity_of(end).from_s);
-        next = find_issuer(others, end);
+        next = ms_tls_find_issuer(others, end);
     }
     out->changes_s = from_s > now_s ? from_s : 0;
     return end;

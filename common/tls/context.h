@@ -57,6 +57,15 @@ EVP_PKEY *ms_tls_read_any_key(BIO *pem);
  */
 struct ms_tls_validity ms_tls_context_validity(SSL_CTX *context, enum ms_tls_file file);
 
+/*
+ * Lets the context send CA certificates with a weak key or signature. The other side may not need
+ * them, and rejects the chain if it does. Call this at most once.
+ */
+void ms_tls_allow_weak_chain(SSL_CTX *context);
+
+/* Returns the issuer of `certificate` that expires last among `candidates`, or NULL. */
+X509 *ms_tls_find_issuer(const STACK_OF(X509) * candidates, X509 *certificate);
+
 /* Returns the last certificate of the context's own chain, or NULL. The context owns it. */
 X509 *ms_tls_context_chain_end(SSL_CTX *context);
 

@@ -123,3 +123,68 @@ bool ms_tls_has_listed_name(X509 *certificate, const char *names)
     }
     return false;
 }
+
+/* ---- name constraints ---- */
+
+static bool is_in_domain(const char *host, const char *domain)
+{
+    const size_t prefix_bytes = strlen(host) - strlen(domain);
+
+    return strcasecmp(host, domain) == 0 || domain[0] == '\0' ||
+           (is_below(host, domain) && (domain[0] == '.' || host[prefix_bytes - 1] == '.'));
+}
+
+/* Returns true if a subtree of this type matches `name`. Without `matches`, any subtree does. */
+static bool has_subtree(const STACK_OF(GENERAL_SUBTREE) * subtrees, int type,
+                        bool (*matches)(const char *, const char *), const char *name)
+{
+    for (int i = 0; i < sk_GENERAL_SUBTREE_num(subtrees); i++) {
+        const GENERAL_NAME *base = sk_GENERAL_SUBTREE_value(subtrees, i)->base;
+
+        if (base->type == type &&
+            (matches == NULL || matches(name, (const char *)ASN1_STRING_get0_data(base->d.ia5)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* OpenSSL misses a wildcard that covers an excluded host, and takes a URI's user for its host. */
+static bool evades(const NAME_CONSTRAINTS *limits, const GENERAL_NAME *name)
+{
+    const char *text = name->type == GEN_DNS || name->type == GEN_URI
+                           ? (const char *)ASN1_STRING_get0_data(name->d.ia5)
+                           : "";
+    const char *authority = name->type == GEN_URI ? strstr(text, "//") : NULL;
+
+    if (authority != NULL && authority[2 + strcspn(authority + 2, "@/")] == '@') {
+        return has_subtree(limits->permittedSubtrees, GEN_URI, NULL, NULL) ||
+               has_subtree(limits->excludedSubtrees, GEN_URI, NULL, NULL);
+    }
+    return text[0] == '*' && has_subtree(limits->excludedSubtrees, GEN_DNS, covers, text);
+}
+
+bool ms_tls_permits_names(const X509 *ca, X509 *certificate, const char *host)
+{
+    int found;
+    NAME_CONSTRAINTS *limits = X509_get_ext_d2i(ca, NID_name_constraints, &found, NULL);
+    GENERAL_NAMES *names;
+    bool ok;
+
+    if (limits == NULL) {
+        return found == -1;
+    }
+    names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
+    ok = NAME_CONSTRAINTS_check(certificate, limits) == X509_V_OK;
+    for (int i = 0; ok && i < sk_GENERAL_NAME_num(names); i++) {
+        ok = !evades(limits, sk_GENERAL_NAME_value(names, i));
+    }
+    if (ok && host != NULL) {
+        ok = !has_subtree(limits->excludedSubtrees, GEN_DNS, is_in_domain, host) &&
+             (has_subtree(limits->permittedSubtrees, GEN_DNS, is_in_domain, host) ||
+              !has_subtree(limits->permittedSubtrees, GEN_DNS, NULL, NULL));
+    }
+    GENERAL_NAMES_free(names);
+    NAME_CONSTRAINTS_free(limits);
+    return ok;
+}

@@ -26,4 +26,11 @@ bool ms_tls_names_a_host(const X509 *certificate);
  */
 bool ms_tls_has_listed_name(X509 *certificate, const char *names);
 
+/*
+ * Returns true if the name constraints of `ca` permit the names in `certificate`. Its common name
+ * is not taken for a host, so a caller that accepts it as one passes that `host`, and otherwise
+ * NULL.
+ */
+bool ms_tls_permits_names(const X509 *ca, X509 *certificate, const char *host);
+
 #endif

@@ -142,24 +142,6 @@ static int is_next_in_chain(X509_STORE_CTX *validation, X509 *certificate, X509 
     return 0;
 }
 
-/* Returns true if the leaf meets all name constraints, without taking its common name for a host.
- */
-static bool meets_name_constraints(const struct search *search)
-{
-    bool ok = true;
-
-    for (int i = 1; ok && i < search->count; i++) {
-        int found;
-        NAME_CONSTRAINTS *constraints =
-            X509_get_ext_d2i(search->chain[i], NID_name_constraints, &found, NULL);
-
-        ok = found == -1 || (constraints != NULL &&
-                             NAME_CONSTRAINTS_check(search->chain[0], constraints) == X509_V_OK);
-        NAME_CONSTRAINTS_free(constraints);
-    }
-    return ok;
-}
-
 /* OpenSSL's verify callback. Returns 1 to continue despite an error. */
 static int on_error(int is_valid, X509_STORE_CTX *validation)
 {
@@ -175,7 +157,7 @@ static int on_error(int is_valid, X509_STORE_CTX *validation)
                X509_verify(search->chain[at], X509_get0_pubkey(search->chain[at + 1])) == 1;
     case X509_V_ERR_PERMITTED_VIOLATION:
     case X509_V_ERR_EXCLUDED_VIOLATION:
-        return at == 0 && meets_name_constraints(search);
+        return at == 0; /* OpenSSL takes any common name for a host. validate() checks the leaf. */
     default:
         return 0;
     }
@@ -200,7 +182,9 @@ static int validate_with_openssl(struct search *search)
         X509_STORE_set_check_issued(hooks, is_next_in_chain);
         X509_STORE_set_verify_cb(hooks, on_error);
         ok = X509_STORE_CTX_init(validation, hooks, search->copies[0], untrusted) == 1 &&
-             X509_STORE_CTX_set_app_data(validation, search) == 1;
+             X509_STORE_CTX_set_app_data(validation, search) == 1 &&
+             X509_VERIFY_PARAM_add0_policy(X509_STORE_CTX_get0_param(validation),
+                                           OBJ_nid2obj(NID_any_policy)) == 1;
     }
     if (ok) {
         X509_VERIFY_PARAM *wanted = X509_STORE_CTX_get0_param(search->check);
@@ -209,7 +193,8 @@ static int validate_with_openssl(struct search *search)
         X509_STORE_CTX_set0_trusted_stack(validation, trusted);
         X509_VERIFY_PARAM_set_auth_level(param, X509_VERIFY_PARAM_get_auth_level(wanted));
         X509_VERIFY_PARAM_set_flags(param, X509_VERIFY_PARAM_get_flags(wanted) |
-                                               X509_V_FLAG_PARTIAL_CHAIN);
+                                               X509_V_FLAG_PARTIAL_CHAIN |
+                                               X509_V_FLAG_POLICY_CHECK);
         X509_VERIFY_PARAM_set_trust(param, search->is_client ? X509_TRUST_SSL_CLIENT
                                                              : X509_TRUST_SSL_SERVER);
         /* After a failure, OpenSSL's error is never X509_V_OK. */
@@ -235,10 +220,17 @@ static int validate(struct search *search)
     if (error == X509_V_ERR_CERT_REJECTED) {
         return X509_V_ERR_CERT_REVOKED; /* See mark(). */
     }
-    /* As in etcd, only the extended key usage restricts the purpose of a certificate. */
     for (int i = 0; error == X509_V_OK && i < search->count; i++) {
-        if ((X509_get_extended_key_usage(search->chain[i]) & usages) == 0) {
+        X509 *certificate = search->chain[i];
+
+        /* As in etcd, only the extended key usage restricts the purpose of a certificate. */
+        if ((X509_get_extended_key_usage(certificate) & usages) == 0) {
             error = X509_V_ERR_INVALID_PURPOSE;
+        } else if (i > 0 && X509_check_ca(certificate) != 1 &&
+                   X509_self_signed(certificate, 1) != 1) {
+            error = X509_V_ERR_INVALID_CA; /* Only an old root may lack CA:TRUE. */
+        } else if (i > 0 && !ms_tls_permits_names(certificate, search->chain[0], NULL)) {
+            error = X509_V_ERR_PERMITTED_VIOLATION;
         }
     }
     return error;
@@ -321,20 +313,14 @@ static bool complete_chain(struct search *search)
     return is_found;
 }
 
-static int compare_keys(const X509 *a, const X509 *b)
-{
-    return EVP_PKEY_eq(X509_get0_pubkey(a), X509_get0_pubkey(b)) != 1;
-}
-
-/* Returns a trusted certificate with the same name for which `compare` returns 0, or NULL. */
-static X509 *find_trusted(X509_STORE_CTX *check, const X509 *certificate,
-                          int (*compare)(const X509 *, const X509 *))
+/* Returns the store's own copy of a certificate, or NULL if it has none. */
+static X509 *find_trusted(X509_STORE_CTX *check, const X509 *certificate)
 {
     STACK_OF(X509) *cas = X509_STORE_CTX_get1_certs(check, X509_get_subject_name(certificate));
     X509 *found = NULL;
 
     for (int i = 0; i < sk_X509_num(cas); i++) {
-        found = compare(sk_X509_value(cas, i), certificate) == 0 ? sk_X509_value(cas, i) : found;
+        found = X509_cmp(sk_X509_value(cas, i), certificate) == 0 ? sk_X509_value(cas, i) : found;
     }
     sk_X509_pop_free(cas, X509_free); /* The store keeps its own reference. */
     return found;
@@ -343,7 +329,7 @@ static X509 *find_trusted(X509_STORE_CTX *check, const X509 *certificate,
 static int find_chain(X509_STORE_CTX *check, bool is_client)
 {
     X509 *certificate = X509_STORE_CTX_get0_cert(check);
-    X509 *trusted = find_trusted(check, certificate, X509_cmp);
+    X509 *trusted = find_trusted(check, certificate);
     struct search search = {.check = check,
                             .is_client = is_client,
                             .tries_left = TRIES_MAX,
@@ -425,7 +411,7 @@ const char *ms_tls_recheck_peer(SSL_CTX *context, const SSL *connection)
     if (sk_X509_num(chain) > 0 && check != NULL &&
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), certificate,
                             SSL_get_peer_cert_chain(connection)) == 1) {
-        X509 *ca = find_trusted(check, sk_X509_value(chain, sk_X509_num(chain) - 1), compare_keys);
+        X509 *ca = find_trusted(check, sk_X509_value(chain, sk_X509_num(chain) - 1));
 
         /* Skip the signatures if the same CA is still trusted, because they are expensive. */
         X509_STORE_CTX_set_flags(check, X509_V_FLAG_NO_CHECK_TIME);
@@ -460,6 +446,8 @@ const char *ms_tls_verify_error(long code)
     case X509_V_ERR_INVALID_CA:
     case X509_V_ERR_KEYUSAGE_NO_CERTSIGN:
         return "the certificate's issuer is not a CA; reissue the CA with CA:TRUE and keyCertSign";
+    case X509_V_ERR_PERMITTED_VIOLATION:
+        return "the name constraints of its CA forbid a name in the certificate; reissue it without that name";
     case X509_V_ERR_HOSTNAME_MISMATCH:
         return "hostname mismatch; connect to a host that is among its subject alternative names";
     case X509_V_ERR_CERT_REJECTED:

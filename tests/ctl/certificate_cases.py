@@ -4,7 +4,7 @@ A result is the set of roles in which a certificate is accepted: c as a client's
 client, and p as a peer's.
 """
 import dataclasses
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
@@ -14,6 +14,7 @@ from pki import ANY, CLIENT, DAY, SERVER, Certificate, authority, joined, key_us
 ALL, NONE = "csp", ""
 EXPIRED, FUTURE = (-2 * DAY, -DAY), (DAY, 2 * DAY)
 ROOT = authority()
+NETSCAPE_TYPE = "2.16.840.1.113730.1.1"
 
 
 @dataclasses.dataclass
@@ -40,6 +41,10 @@ def leaf(issuer=ROOT, **options):
     return Certificate(issuer, **options)
 
 
+def raw(oid, value):
+    return x509.UnrecognizedExtension(x509.ObjectIdentifier(oid), value)
+
+
 def under(title, ca, options=(), **row):
     """A case in which the trusted `ca` signs the certificate."""
     return Row(title, [leaf(ca, **dict(options))], [ca], **row)
@@ -55,14 +60,15 @@ def usages():
     yield Row("key usage without `digitalSignature`", [leaf(critical=[key_usage("key_encipherment")])])
     yield Row('extended key usage "any"', [leaf(usages=[ANY])])
     yield via('a CA with extended key usage "any"', authority(ROOT, "sub", usages=[ANY]))
-    netscape_server = x509.UnrecognizedExtension(x509.ObjectIdentifier("2.16.840.1.113730.1.1"), b"\3\2\6\x40")
-    yield Row("Netscape type `server`", [leaf(extensions=[netscape_server])])
+    yield Row("Netscape type `server`", [leaf(extensions=[raw(NETSCAPE_TYPE, b"\3\2\6\x40")])])
     yield Row("`CA:TRUE` in the certificate", [leaf(critical=[x509.BasicConstraints(True, None)])])
     yield Row("only `serverAuth`", [leaf(usages=[SERVER])], etcd="s", reason=wrong)
     yield via("a CA with only `serverAuth`", authority(ROOT, "sub", usages=[SERVER]), etcd="s", reason=wrong)
     yield Row("only `clientAuth`", [leaf(usages=[CLIENT])], etcd="c", reason=wrong)
+    yield Row("an empty extended key usage", [leaf(usages=(), extensions=[raw("2.5.29.37", b"\x30\0")])], ours=NONE,
+              reason=wrong)
     yield Row("only `codeSigning`", [leaf(usages=[x509.ExtendedKeyUsageOID.CODE_SIGNING])], etcd=NONE, reason=wrong)
-    unknown = x509.UnrecognizedExtension(x509.ObjectIdentifier("1.2.3.4"), b"\5\0")
+    unknown = raw("1.2.3.4", b"\5\0")
     yield Row("an unknown critical extension", [leaf(critical=[unknown])], etcd=NONE, reason="critical extension")
 
 
@@ -85,6 +91,7 @@ def names():
 def authorities():
     namesake, sub = authority(), authority(ROOT, "sub")
     lower = authority(sub, "lower")
+    policy = x509.CertificatePolicies([x509.PolicyInformation(x509.ObjectIdentifier("1.2.3.4"), None)])
     yield Row("two CAs with one name and no key identifiers", [leaf()], [namesake, ROOT, authority()])
     yield Row("two intermediates with one name", [leaf(sub), authority(ROOT, "sub"), sub])
     yield Row("an expired and a renewed copy of the CA", [leaf()], [authority(key=ROOT.key, life=EXPIRED), ROOT])
@@ -107,17 +114,13 @@ def authorities():
     yield Row("serial number 0", [leaf(serial=0)])
     yield Row("500 CAs", [leaf()], [*(authority(name=f"{n:050}", key=namesake.key) for n in range(500)), ROOT])
 
-    def constrained(*permitted):
-        return authority(extensions=[x509.NameConstraints(permitted, None)])
-
-    loopback, other = (x509.IPAddress(ip_network(net)) for net in ("127.0.0.0/8", "10.0.0.0/8"))
-    yield under("name constraints that only the common name violates", constrained(loopback, x509.DNSName("etcd")),
-                {"name": "jane.doe"})
-    yield under("violated name constraints", constrained(other), etcd=NONE, reason="subtree")
-    yield under("violated name constraints of a CA with the same subject", constrained(other), {"name": "CA"},
-                etcd=NONE, reason="subtree")
     short = authority(path_length=0)
     yield via("an exceeded path length", authority(short, "sub"), trust=[short], etcd=NONE, reason="path length")
+    successor = authority(short, extensions=[old_id, x509.SubjectKeyIdentifier(b"new")])
+    yield via("a path length exceeded only by a CA's new key (RFC 5280)", successor, trust=[short], etcd=NONE, ours=ALL)
+    strict = authority(ROOT, "sub", extensions=[x509.PolicyConstraints(0, None), policy])
+    yield Row("a required policy", [leaf(strict, extensions=[policy]), strict])
+    yield via("a missing required policy", strict, etcd=NONE, reason="explicit policy")
     unknown, no_ca = "add the CA to the CA file", "not a CA"
     yield Row("another CA with the trusted name", [leaf(namesake), namesake], etcd=NONE, reason=unknown)
     yield Row("a self-signed certificate with the trusted name", [Certificate(name="CA")], etcd=NONE, reason=unknown)
@@ -126,11 +129,45 @@ def authorities():
     yield via("a version 1 intermediate", authority(ROOT, "sub", version=1), etcd=NONE, reason=no_ca)
     yield under("a root without basic constraints", authority(critical=[]), etcd=NONE, reason=no_ca)
     yield under("a CA without `keyCertSign`", authority(extensions=[key_usage("crl_sign")]), etcd=NONE, reason=no_ca)
-    yield under("a root with `keyCertSign` but without basic constraints",
-                authority(critical=[key_usage("key_cert_sign")]), etcd=NONE, ours=ALL)
+    for title, hint in [("`keyCertSign`", key_usage("key_cert_sign")),
+                        ("Netscape type `sslCA`", raw(NETSCAPE_TYPE, b"\3\2\2\4"))]:
+        yield under(f"a root with only {title}", authority(critical=[], extensions=[hint]), etcd=NONE, ours=ALL)
+        yield under(f"a trusted ordinary certificate with {title} as the issuer", leaf(name="sub", extensions=[hint]),
+                    etcd=NONE, reason=no_ca)
     yield Row("expired", [leaf(life=EXPIRED)], etcd=NONE, reason="renew it")
     yield Row("not yet valid", [leaf(life=FUTURE)], etcd=NONE, reason="correct the clock")
     yield under("an expired CA", authority(life=EXPIRED), etcd=NONE, reason="renew it")
+
+
+def name_constraints():
+    def limited(*permitted, excluded=None):
+        return authority(extensions=[x509.NameConstraints(permitted or None, excluded)])
+
+    def with_uri(uri):
+        names = [x509.IPAddress(ip_address("127.0.0.1")), x509.UniformResourceIdentifier(uri)]
+        return {"hosts": (), "extensions": [x509.SubjectAlternativeName(names)]}
+
+    loopback, other = (x509.IPAddress(ip_network(net)) for net in ("127.0.0.0/8", "10.0.0.0/8"))
+    domain, uris = x509.DNSName("ok.etcd"), limited(x509.UniformResourceIdentifier("ok.etcd"))
+    violated = {"etcd": NONE, "reason": "name constraints"}
+    stricter = violated | {"etcd": ALL, "ours": NONE}
+    yield under("violated only by the common name", limited(loopback, domain), {"name": "jane.doe"})
+    yield under("a wildcard beside an excluded host", limited(excluded=[domain]), {"hosts": ["127.0.0.1", "*.x.etcd"]})
+    yield under("a permitted URI", uris, with_uri("spiffe://ok.etcd/a@b"))
+    yield under("violated", limited(other), **violated)
+    yield under("violated with the subject of the CA", limited(other), {"name": "CA"}, **violated)
+    yield under("a wildcard that covers an excluded host", limited(excluded=[x509.DNSName("db.ok.etcd")]),
+                {"hosts": ["127.0.0.1", "*.ok.etcd"]}, **violated)
+    yield under("a URI with the permitted host as its user", uris, with_uri("spiffe://ok.etcd:x@bad.etcd/a"), **violated)
+    yield under("a URI below the permitted host (RFC 5280)", uris, with_uri("spiffe://a.ok.etcd/a"), **stricter)
+    subject = x509.DirectoryName(x509.Name.from_rfc4514_string("O=other"))
+    yield under("a subject outside a non-critical constraint (RFC 5280)", limited(subject), **stricter)
+    for title, ca, name, host, ours in [
+            ("a permitted host", limited(domain), "a.ok.etcd", "a.ok.etcd", "cs"),
+            ("a host that is not permitted", limited(domain), "a.nok.etcd", "a.nok.etcd", "c"),
+            ("an excluded host", limited(excluded=[domain]), "*.ok.etcd", "a.ok.etcd", "c")]:
+        yield under(f"{title} only as the common name", ca, {"name": name, "hosts": ()}, host=host, etcd="c", ours=ours,
+                    reason="not valid for|name constraints")
 
 
 def keys_and_files():
@@ -144,6 +181,10 @@ def keys_and_files():
     old_root = authority(key=rsa, digest="sha1")
     yield Row("a root that signed itself with SHA-1", [leaf(old_root), old_root], [old_root])
     yield under("a SHA-1 signature", old_root, {"digest": "sha1"}, etcd=NONE, reason="reissue it with SHA-256")
+    yield Row("unneeded weak CAs in the chain",
+              [plain, authority(old_root, key=ROOT.key, digest="sha1"), authority(name="other", key=rsa_key(1024))])
+    yield via("an intermediate with a SHA-1 signature", authority(old_root, "sub", digest="sha1"), trust=[old_root],
+              etcd=NONE, reason="reissue it with SHA-256")
     yield Row("RSA 1024", [leaf(key=rsa_key(1024))], ours=NONE, reason="at least 2048 bits")
     yield under("a CA with RSA 1024", authority(key=rsa_key(1024)), ours=NONE, reason="at least 2048 bits")
     yield Row("a PKCS #1 key", [rsa_leaf], key=pem("RSA PRIVATE KEY", rsa_leaf.key_der("TraditionalOpenSSL")))
@@ -203,6 +244,10 @@ def options():
                 dialing=elsewhere)
     yield peers("an allowed peer name", "--peer-cert-allowed-cn=node", certificate=leaf())
     yield peers("a peer name that is not allowed", "--peer-cert-allowed-cn=other", certificate=leaf(), **unlisted)
+    yield peers("an allowed peer common name only as a host", "--peer-cert-allowed-cn=a.etcd",
+                certificate=leaf(hosts=["127.0.0.1", "a.etcd"]), **unlisted)
+    yield peers("an allowed peer host only as the common name", "--peer-cert-allowed-hostname=node", certificate=leaf(),
+                **unlisted)
     yield peers("`--peer-auto-tls` with a certificate", "--peer-auto-tls", certificate=leaf())
     yield peers("`--peer-auto-tls` with an untrusted certificate", "--peer-auto-tls", certificate=Certificate(),
                 etcd=NONE, reason="trusted CA")
@@ -214,7 +259,8 @@ def options():
 
 
 TOPICS = {"Usage": list(usages()), "Names": list(names()), "Chains": list(authorities()),
-          "Keys and files": list(keys_and_files()), "Revocation": list(revocation()), "Options": list(options())}
+          "Name constraints": list(name_constraints()), "Keys and files": list(keys_and_files()),
+          "Revocation": list(revocation()), "Options": list(options())}
 
 
 def table():

@@ -4,9 +4,12 @@ import os
 import re
 import ssl
 import time
+from ipaddress import ip_network
+
+from cryptography import x509
 
 from fixture import FAILED, NODE, TIMEOUT_S, Case, free_ports, until
-from pki import CLIENT, DAY, SERVER, Certificate, authority, joined, key_usage, pem
+from pki import CLIENT, DAY, SERVER, Certificate, authority, joined, key_usage, pem, rsa_key
 
 EXPIRED, FUTURE = (-2 * DAY, -DAY), (DAY, 2 * DAY)
 
@@ -73,7 +76,7 @@ class Reload(Case):
         def issue(**options):
             return self.chain(Certificate(self.ca, **options))
 
-        old_sub = authority(self.ca, "sub", life=EXPIRED)
+        old_sub, weak_sub = authority(self.ca, "sub", life=EXPIRED), authority(self.ca, "sub", digest="sha1")
         cases = [(name, issue(**options), reason) for name in ("server", "peer", "dialing") for options, reason in [
             ({"life": FUTURE}, "not yet valid"), ({"life": EXPIRED}, "has expired"),
             ({"usages": [SERVER if name == "dialing" else CLIENT]}, "extended key usage")]]
@@ -81,7 +84,11 @@ class Reload(Case):
         cases += [("server", self.chain(Certificate(old_sub), old_sub), "has expired"),
                   ("server", self.chain(self.good, *[self.ca] * 500), "excessive message size"),
                   ("server", issue(extensions=[key_usage("key_agreement")]), "TLS 1.2"),
-                  ("ca", authority(life=EXPIRED).pem, "every CA"), ("ca", self.ca.pem[:200], "cannot load"),
+                  ("server", self.chain(Certificate(weak_sub), weak_sub), "weak key or signature"),
+                  *[("ca", ca.pem, "every CA") for ca in (authority(life=EXPIRED), authority(life=FUTURE),
+                                                          authority(key=rsa_key(1024)), self.good)],
+                  ("ca", self.ca.pem[:200], "cannot load"), ("ca", self.ca.pem + "--", "cannot load"),
+                  ("crl", self.crl() + self.crl()[:15], "cannot load"),
                   ("peer", self.chain(Certificate(authority())), "trusted CA"),
                   ("peer-ca", authority().pem, "trusted CA"), ("peer-crl", self.crl(self.good), "revoked")]
         self.start()
@@ -91,6 +98,19 @@ class Reload(Case):
                 self.assertIn(reason, self.stderr)
                 self.assertTrue(self.serves(self.good))
             self.write({name: self.files[name]})
+        self.assertNotIn("connections may fail", self.log())
+
+    def test_a_certificate_keeps_its_intermediate(self):
+        sub, elsewhere = authority(self.ca, "sub"), authority(name="other")
+        server = Certificate(sub)
+        self.start()
+        self.reload({"server": self.chain(Certificate(elsewhere))})  # Only the clients need to know a root.
+        self.reload({"server": self.chain(server, sub)})
+        for chain in [server], [server, authority(self.ca, "sub")]:
+            self.reload({"server": self.chain(*chain)}, status=FAILED)
+            self.assertIn("append that CA", self.stderr)
+            self.assertTrue(self.serves(server))
+        self.reload({"server": self.files["server"]})
         self.assertNotIn("connections may fail", self.log())
 
     def test_a_certificate_is_loaded_when_it_becomes_valid(self):
@@ -103,7 +123,9 @@ class Reload(Case):
         self.write({"server": self.chain(Certificate(self.ca, life=EXPIRED))})
         self.start()
         self.assertRegex(self.log(), "connections may fail.*has expired")
-        self.reload({"server": self.chain(Certificate(self.ca, life=FUTURE))})
+        self.reload({"ca": authority(life=EXPIRED).pem}, status=FAILED)
+        self.assertIn("every CA", self.stderr)
+        self.reload({"ca": self.ca.pem, "server": self.chain(Certificate(self.ca, life=FUTURE))})
         self.reload({"server": self.files["server"]})
         self.assertTrue(self.serves(self.good))
 
@@ -126,6 +148,15 @@ class Reload(Case):
         self.assertNotIn("closing a TLS connection", self.log())
         self.reload({"crl": self.crl(upper)})
         until(lambda: re.search("closing a TLS connection.*certificate revoked", self.log()))
+        self.assertRaises(OSError, self.metrics, connection)
+
+    def test_a_new_constraint_of_the_same_ca_applies_to_open_connections(self):
+        self.start()
+        connection = self.connect()
+        self.metrics(connection)
+        limit = x509.NameConstraints(None, [x509.IPAddress(ip_network("127.0.0.0/8"))])
+        self.reload({"ca": authority(key=self.ca.key, extensions=[limit]).pem})
+        until(lambda: re.search("closing a TLS connection.*name constraints", self.log()))
         self.assertRaises(OSError, self.metrics, connection)
 
     def test_a_client_loses_its_connection_with_its_allowed_name(self):

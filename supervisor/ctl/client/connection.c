@@ -351,17 +351,27 @@ static bool is_address(const char *host)
 static int verify_server(X509_STORE_CTX *check, void *host)
 {
     X509 *certificate = X509_STORE_CTX_get0_cert(check);
+    const STACK_OF(X509) * chain;
 
     if (ms_tls_verify(check, NULL) != 1) {
         return 0;
     }
-    if (ms_tls_is_valid_for(certificate, host) ||
-        (!is_address(host) &&
-         X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1)) {
+    if (ms_tls_is_valid_for(certificate, host)) {
         return 1;
     }
-    X509_STORE_CTX_set_error(check, X509_V_ERR_HOSTNAME_MISMATCH);
-    return 0;
+    if (is_address(host) ||
+        X509_check_host(certificate, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) != 1) {
+        X509_STORE_CTX_set_error(check, X509_V_ERR_HOSTNAME_MISMATCH);
+        return 0;
+    }
+    chain = X509_STORE_CTX_get0_chain(check);
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        if (!ms_tls_permits_names(sk_X509_value(chain, i), certificate, host)) {
+            X509_STORE_CTX_set_error(check, X509_V_ERR_PERMITTED_VIOLATION);
+            return 0;
+        }
+    }
+    return 1;
 }
 
 /* Reads the TLS files. They are read for each connection, so that they can be replaced. */
@@ -379,6 +389,7 @@ static int create_context(struct connection *connection, const char *host, struc
         SSL_CTX_set_alpn_protos(context, protocols, sizeof(protocols)) != 0) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
     }
+    ms_tls_allow_weak_chain(context);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
     /* `host` need not outlive the handshake, because renegotiation is disabled. */
     SSL_CTX_set_cert_verify_callback(context, verify_server, (char *)host);
