@@ -94,22 +94,26 @@ void untrusted_offer_credentials(struct http_exchange *exchange)
 }
 
 /*
- * Returns true if the connection has become trusted through an HTTP/1 request that is still
- * arriving. libh2o reports a request only when it is complete, so this looks at the raw input.
+ * Gives a connection a last chance to become trusted, through its certificate or through an HTTP/1
+ * request that is still arriving. libh2o reports only complete requests, so this reads the raw
+ * input.
  */
-static bool has_credentials_in_input(struct http_connection *connection)
+static bool becomes_trusted(struct http_connection *connection)
 {
     const h2o_buffer_t *input = connection->socket->input;
     h2o_iovec_t name = h2o_iovec_init(H2O_STRLIT("token"));
     h2o_header_t header = {.name = &name};
     const h2o_headers_t headers = {.entries = &header, .size = 1};
 
-    if (!connection->is_negotiating && !connection->is_monitoring) {
+    if (connection->is_negotiating || connection->is_monitoring) {
+        return false;
+    }
+    if (input->size > 0) {
         header.value.base =
             input->bytes + framing_find_credentials(input->bytes, input->size, &header.value.len);
-        untrusted_offer_credentials(
-            &(struct http_exchange){.connection = connection, .headers = &headers});
     }
+    untrusted_offer_credentials(
+        &(struct http_exchange){.connection = connection, .headers = &headers});
     return connection->is_trusted;
 }
 
@@ -203,7 +207,7 @@ static void evict(struct http_server *server, size_t count_max, size_t bytes_max
          i++) {
         struct http_connection *connection = candidates[i].connection;
 
-        if (has_credentials_in_input(connection)) {
+        if (becomes_trusted(connection)) {
             continue;
         }
         untrusted_remove(connection);
