@@ -325,8 +325,8 @@ static void log_dispute(const struct ms_check *latest)
     }
     ms_log(MS_LOG_ERROR,
            "the members have different states and there is no clear majority; nothing is repaired "
-           "and writes are rejected; start any stopped members, or remove the members whose data "
-           "is wrong",
+           "and writes are rejected; start any stopped members, remove the members whose data "
+           "is wrong, or restore a backup",
            MS_F_U64("index", latest->round), MS_F_STR("hashes", hashes));
 }
 

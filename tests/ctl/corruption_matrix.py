@@ -248,9 +248,13 @@ class Trial(Cluster):
         return not self.serves(machine) and CORRUPTION.search(machine.request("/readyz")[1])
 
     def waits_for_operator(self):
-        """A member that has lost nothing itself only reports that there is no leader."""
+        """A member that has lost nothing itself only reports that there is no leader.
+
+        A member that can still read its keys, but not its whole state, only has the alarm.
+        """
         waiting = [each for each in self.machines if self.reports_corruption(each)]
-        return waiting and all(each in waiting or "no leader" in each.request("/readyz")[1] for each in self.machines)
+        return waiting and all(each in waiting or "no leader" in each.request("/readyz")[1]
+                               or "CORRUPT" in str(each.call("maintenance/alarm")) for each in self.machines)
 
     def recovers(self):
         """Returns true once all members work, or false once the corrupt ones have exited or given up."""
