@@ -291,7 +291,9 @@ class Trial(Cluster):
         for victim in [each for each in self.victims if each.has_exited()]:
             warnings, (directory, name) = victim.warnings(), os.path.split(self.paths[victim])
             names_it = name in warnings or directory != "data" and directory.split("/")[1] in warnings
-            if victim.process.status() != 1 or not names_it or not REMEDY.search(warnings):
+            # A running node first restarts storaged after a read error, until it reaches the restart limit.
+            statuses = (1, 3) if self.cell.corruption == "eio" else (1,)
+            if victim.process.status() not in statuses or not names_it or not REMEDY.search(warnings):
                 raise BadOutcome(FAILED, f"{victim.name} exits with {victim.process.status()}; expected 1, the file and a remedy")
         if self.cell.placement == "single":  # The rejection must not have destroyed anything else.
             (victim, path), = self.paths.items()
