@@ -18,6 +18,7 @@ struct listen_address {
     uint16_t port;
     uint32_t security;  /* An enum ms_listener_security value. */
     bool includes_ipv6; /* If true, the host 0.0.0.0 also stands for all IPv6 addresses. */
+    bool is_optional;   /* If true, the node can run without this address. */
 };
 
 /* A zeroed struct is an empty set. */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "supervisor/listeners.h"
@@ -99,6 +100,30 @@ Test(listeners, peer_socket_binds_to_own_url)
     config.join = 1;
     cr_assert_eq(listeners_open(&config, &listeners, &err), MS_OK, "%s", err.text);
     cr_assert_eq(port_of(listeners.peer.fds[0]), port);
+    listeners_close(&listeners);
+}
+
+Test(listeners, a_port_that_an_exiting_process_still_holds_is_awaited)
+{
+    static struct ms_config config = {.id = 1, .listen = "127.0.0.1"};
+    struct listen_address any = {.host = "127.0.0.1"};
+    struct listener_set previous = {0};
+    struct listeners listeners;
+    struct ms_err err = {0};
+    pid_t holder;
+
+    cr_assert_eq(listener_set_bind(&previous, &any, &err), MS_OK, "%s", err.text);
+    config.port = port_of(previous.fds[0]);
+    (void)snprintf(config.listen_peer_urls, sizeof(config.listen_peer_urls), "http://127.0.0.1:0");
+    holder = fork();
+    if (holder == 0) {
+        (void)usleep(50000); /* A slow exit. */
+        _exit(0);
+    }
+    listener_set_close(&previous);
+    cr_assert_eq(listeners_open(&config, &listeners, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(port_of(listeners.api.fds[0]), config.port);
+    cr_assert_eq(waitpid(holder, NULL, 0), holder);
     listeners_close(&listeners);
 }
 
