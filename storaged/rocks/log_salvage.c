@@ -271,7 +271,7 @@ int rocks_log_salvage_read(const char *directory, struct log_salvage *salvage, s
     if (rc == MS_OK) {
         rc = pass_tables(&reader, db, err);
         rocks_close(db);
-    } else if (rc == MS_ENOMEM || (rc == MS_EIO && cause.sys_errno != EIO)) {
+    } else if (rc == MS_ENOMEM || rc == MS_ENOSPC || (rc == MS_EIO && cause.sys_errno != EIO)) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     } else {
         log_salvage_gap(salvage, &cause);
