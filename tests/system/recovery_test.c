@@ -537,6 +537,9 @@ Test(recovery_by_default, missing_log_fails_startup_unless_the_state_holds_every
     cr_assert(files_remove_tree(wal_dir));
     cr_assert_eq(rename(kept, wal_dir), 0);
     node_start(&node, NULL);
+    /* A new leader appends entries of its own. After a write, the state holds them too. */
+    reconnect();
+    ASSERT_STATUS(http_put(client, "/other", "v", &response), 204);
     node_stop(&node);
     cr_assert(files_remove_tree(wal_dir));
     node_start(&node, NULL);
