@@ -13,8 +13,7 @@
 /* The step from a last term that is itself a clock reading, and is ahead of this clock: one day. */
 #define TERM_STEP UINT64_C(86400000)
 
-#define TERM_ONLY_BYTES 8
-#define FORMAT_2_BYTES  17
+#define FORMAT_2_BYTES 17
 
 /* ---- the first term ---- */
 
@@ -58,21 +57,19 @@ struct revision_bump_record revision_bump_encode(const struct revision_bump *bum
 int revision_bump_decode(size_t name_bytes, const uint8_t *value, size_t value_bytes,
                          struct revision_bump *out, struct ms_err *err)
 {
-    const bool is_term_only = value_bytes == TERM_ONLY_BYTES;
     const bool is_format_2 = value_bytes == FORMAT_2_BYTES && value[8] == 2;
     const bool is_format_3 = value_bytes == REVISION_BUMP_VALUE_BYTES_MAX && value[8] == 3;
 
     if ((name_bytes != 1 && name_bytes != REVISION_BUMP_NAME_BYTES_MAX) ||
-        !(is_term_only || is_format_2 || is_format_3)) {
+        !(is_format_2 || is_format_3)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the restore marker record");
     }
-    /* The builds that wrote only the term always continued at a revision with 15 digits. */
-    *out = (struct revision_bump){
-        .last_term = ms_le_get_u64(value),
-        .follows_another = name_bytes > 1,
-        .min_revision = is_term_only ? MS_REVISION_LONG : ms_le_get_u64(value + 9),
-        .confirmed_index = is_format_3 ? ms_le_get_u64(value + 17) : 0,
-        .confirmed_revision = is_format_3 ? ms_le_get_u64(value + 25) : 0};
+    *out =
+        (struct revision_bump){.last_term = ms_le_get_u64(value),
+                               .follows_another = name_bytes > 1,
+                               .min_revision = ms_le_get_u64(value + 9),
+                               .confirmed_index = is_format_3 ? ms_le_get_u64(value + 17) : 0,
+                               .confirmed_revision = is_format_3 ? ms_le_get_u64(value + 25) : 0};
     return MS_OK;
 }
 

@@ -25,7 +25,7 @@
  *         17  8  confirmed_index, only in format 3
  *         25  8  confirmed_revision, only in format 3
  *
- * Release 0.2.0 reads a single record of format 2. Builds before it wrote only last_term.
+ * Release 0.2.0 reads a single record of format 2.
  */
 #ifndef METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 #define METASTORE_STORAGED_APPLY_REVISION_BUMP_H

@@ -14,7 +14,6 @@
 #include "storaged/disk/node_dirs.h"
 #include "storaged/memory/engine.h"
 #include "storaged/memory/shutdown_checkpoint.h"
-#include "storaged/snapshot/sha256_trailer.h"
 #if MS_ROCKSDB
 #include "storaged/rocks/engine.h"
 #endif
@@ -161,7 +160,6 @@ static int read_snapshot(const struct saved_state *state,
     if (source.fd < 0 || lseek(source.fd, 0, SEEK_SET) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", state->path);
     } else {
-        snapshot_sha256_trailer_skip(&source);
         rc = snapshot_verify(&verify, summary, err);
     }
     if (state->fd < 0) {

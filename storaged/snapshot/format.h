@@ -14,7 +14,7 @@
  *
  *   0  8  SNAPSHOT_MAGIC
  *   8  4  format: the cluster version of the state plus 1, so that a build rejects the
- *         snapshots of later versions; format 1 has no compressed chunks and no engine name
+ *         snapshots of later versions
  *  12  4  length of the encoded configuration
  *  16  8  applied index
  *  24  8  term of the applied index
@@ -22,7 +22,7 @@
  *  40  8  compact revision
  *  48  8  revision up to which history is physically compacted
  *  56  8  number of live keys
- *  64  8  name of the source engine, padded with zeros; absent in format 1
+ *  64  8  name of the source engine, padded with zeros
  *  72  .  configuration (common/conf_state.h)
  *
  * Items follow the header, each preceded by a one-byte tag. All records come first, sorted by name,
@@ -46,15 +46,12 @@
 /* Snapshot format number that is written while the cluster version is 1. */
 #define SNAPSHOT_FORMAT 2
 
-/* The old format without compression. It can be read but is no longer written. */
-#define SNAPSHOT_FORMAT_UNCOMPRESSED 1
-
 #define SNAPSHOT_CHUNK_BYTES        (256 * 1024)
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
 #define SNAPSHOT_COMPRESSED_BIT     UINT32_C(0x80000000)
-/* Header size in format 1. Later formats add their new fields after these bytes. */
-#define SNAPSHOT_HEADER_BYTES      64
-#define SNAPSHOT_ENGINE_NAME_BYTES 8
+#define SNAPSHOT_HEADER_BYTES       72 /* without the configuration */
+#define SNAPSHOT_ENGINE_NAME_AT     64
+#define SNAPSHOT_ENGINE_NAME_BYTES  8
 
 #define SNAPSHOT_TAG_RECORD 'R'
 #define SNAPSHOT_TAG_KEY    'K'

@@ -53,7 +53,7 @@ int snapshot_reader_run(struct snapshot_reader *reader, const struct engine_sink
 uint32_t snapshot_reader_format(const struct snapshot_reader *reader);
 
 /*
- * Returns the name of the engine that wrote the snapshot, or "" for format 1. Valid after
+ * Returns the name of the engine that wrote the snapshot, or "" if that is unknown. Valid after
  * snapshot_reader_header().
  */
 const char *snapshot_reader_engine_name(const struct snapshot_reader *reader);

@@ -151,18 +151,6 @@ Test(revision_bump, the_bump_resets_the_history_size)
     machine_fini(&m);
 }
 
-Test(revision_bump, a_restore_by_an_old_build_replays_unchanged)
-{
-    for (size_t kind = 0; kind < ENGINE_KINDS; kind++) {
-        const struct revision_bump_record term_only = {{ENGINE_RECORD_RESTORED}, 1, {5}, 8};
-        struct machine m;
-
-        machine_init_with(&m, engine_kinds[kind], &term_only, 1);
-        cr_assert_eq(begin_term(&m, UINT64_C(220000000000)).revision, UINT64_C(450560000000000));
-        machine_fini(&m);
-    }
-}
-
 Test(revision_bump, revisions_have_14_digits_for_decades)
 {
     const uint64_t year_2069_ms = UINT64_C(3124224000000);

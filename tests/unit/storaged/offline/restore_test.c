@@ -4,10 +4,7 @@
 #include <signal.h>
 #include <sys/resource.h>
 
-#include <openssl/evp.h>
-
 #include "common/kv/revision_jump.h"
-#include "storaged/snapshot/sha256_trailer.h"
 #include "tests/engine_hash.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
@@ -252,51 +249,6 @@ Test(restore, backup_modified_after_verification_is_rejected)
     site_flip_bit(site.backup, 3000);
     cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "at byte"), "%s", cause.text);
-    site_fini(&site);
-}
-
-/*
- * Appends padding and a SHA-256 hash to the backup, as in a file saved by an etcd client. Returns
- * the file's length without the hash.
- */
-static off_t add_sha256_trailer(const struct site *site)
-{
-    uint8_t sum[SNAPSHOT_SHA256_BYTES];
-    int fd = open(site->backup, O_RDWR | O_CLOEXEC);
-    const off_t padded_bytes = (off_t)snapshot_padded_bytes((uint64_t)lseek(fd, 0, SEEK_END));
-    uint8_t *bytes = malloc((size_t)padded_bytes);
-
-    cr_assert_eq(ftruncate(fd, padded_bytes), 0); /* Pads with zeros. */
-    cr_assert_eq(pread(fd, bytes, (size_t)padded_bytes, 0), padded_bytes);
-    cr_assert_eq(EVP_Digest(bytes, (size_t)padded_bytes, sum, NULL, EVP_sha256(), NULL), 1);
-    cr_assert_eq(pwrite(fd, sum, sizeof(sum), padded_bytes), sizeof(sum));
-    free(bytes);
-    (void)close(fd);
-    return padded_bytes;
-}
-
-Test(restore, snapshot_saved_by_etcd_client_can_be_restored)
-{
-    static struct site site;
-    struct ms_err cause;
-    uint64_t plain_id = 0;
-    uint64_t cluster_id = 0;
-    off_t padded_bytes;
-
-    site_init(&site, &memory_kind);
-    MUST(site_restore(&site, &plain_id, err));
-    padded_bytes = add_sha256_trailer(&site);
-    MUST(site_check_backup(&site, err));
-    MUST(site_restore(&site, &cluster_id, err));
-    cr_assert_eq(cluster_id, plain_id, "the trailer must not affect the cluster ID");
-    site_flip_bit(site.backup, padded_bytes - 1);
-    cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "SHA-256"), "%s", cause.text);
-    cr_assert_eq(truncate(site.backup, padded_bytes), 0, "cannot remove the SHA-256");
-    MUST(site_check_backup(&site, err));
-    MUST(site_restore(&site, &cluster_id, err));
-    cr_assert_eq(truncate(site.backup, padded_bytes - 1), 0);
-    cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);
     site_fini(&site);
 }
 

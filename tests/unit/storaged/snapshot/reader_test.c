@@ -5,7 +5,6 @@
 #include "storaged/snapshot/reader.h"
 
 #include <fcntl.h>
-#include <xxhash.h>
 #include <zstd.h>
 
 #include "common/le.h"
@@ -175,64 +174,6 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
     return stream;
 }
 
-/* Splits a stream into uncompressed chunks. The caller frees the result. */
-static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t *len_bytes)
-{
-    uint8_t *framed = malloc(stream_bytes + (stream_bytes / SNAPSHOT_CHUNK_BYTES + 1) *
-                                                SNAPSHOT_CHUNK_HEADER_BYTES);
-    size_t fill = 0;
-
-    cr_assert_not_null(framed);
-    for (uint32_t number = 0; stream_bytes > 0; number++) {
-        size_t part = stream_bytes < SNAPSHOT_CHUNK_BYTES ? stream_bytes : SNAPSHOT_CHUNK_BYTES;
-
-        snapshot_chunk_encode_header(framed + fill, number, false, stream, part);
-        memcpy(framed + fill + SNAPSHOT_CHUNK_HEADER_BYTES, stream, part);
-        fill += SNAPSHOT_CHUNK_HEADER_BYTES + part;
-        stream += part;
-        stream_bytes -= part;
-    }
-    *len_bytes = fill;
-    return framed;
-}
-
-/* Converts a snapshot to format 1, which has no engine name and no compression. */
-static uint8_t *make_uncompressed(const uint8_t *data, size_t len_bytes, size_t *out_bytes)
-{
-    const size_t engine_name_end = SNAPSHOT_HEADER_BYTES + SNAPSHOT_ENGINE_NAME_BYTES;
-    size_t stream_bytes;
-    size_t compressed_chunks;
-    uint8_t *stream = stream_of(data, len_bytes, &stream_bytes, &compressed_chunks);
-    uint8_t *framed;
-    uint8_t *digest;
-
-    ms_le_put_u32(stream + 8, SNAPSHOT_FORMAT_UNCOMPRESSED);
-    memmove(stream + SNAPSHOT_HEADER_BYTES, stream + engine_name_end,
-            stream_bytes - engine_name_end);
-    stream_bytes -= SNAPSHOT_ENGINE_NAME_BYTES;
-    digest = stream + stream_bytes - sizeof(uint64_t);
-    ms_le_put_u64(digest, XXH3_64bits(stream, stream_bytes - SNAPSHOT_END_BYTES - 1));
-    framed = frame_stream(stream, stream_bytes, out_bytes);
-    free(stream);
-    return framed;
-}
-
-static void write_file(const struct world *world, struct snapshot_file *file, const uint8_t *data,
-                       size_t len_bytes)
-{
-    char name[SNAPSHOT_NAME_BYTES];
-    char path[400];
-    int fd;
-
-    snapshot_files_name(file, name);
-    (void)snprintf(path, sizeof(path), "%s/%s", world->snap, name);
-    fd = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC);
-    cr_assert_geq(fd, 0);
-    cr_assert_eq(write(fd, data, len_bytes), (ssize_t)len_bytes);
-    (void)close(fd);
-    file->size_bytes = len_bytes;
-}
-
 /* Compressible content is stored compressed and can be read back. */
 Test(snapshot_reader, chunks_are_compressed_where_that_makes_them_smaller)
 {
@@ -264,75 +205,24 @@ Test(snapshot_reader, chunks_are_compressed_where_that_makes_them_smaller)
     world_fini(&world);
 }
 
-Test(snapshot_reader, previous_format_is_still_readable)
-{
-    struct snapshot_file file;
-    struct world world;
-    struct engine *copy = NULL;
-    struct ms_store_meta meta;
-    uint8_t *data;
-    uint8_t *old;
-    size_t old_bytes;
-
-    world_init(&world, "previous_format_is_still_readable");
-    set_conf(&world);
-    write_some(&world, 2000);
-    file = take_snapshot(&world);
-    data = load_file(&world, &file);
-    old = make_uncompressed(data, file.size_bytes, &old_bytes);
-    write_file(&world, &file, old, old_bytes);
-    MUST(install(&world, &file, &copy, err));
-    engine_meta(world.engine, &meta);
-    expect_equal(world.engine, copy, meta.revision);
-    engine_close(copy);
-    free(old);
-    free(data);
-    world_fini(&world);
-}
-
-/*
- * The reader rejects a compressed chunk in a snapshot of format version 1, and rejects future
- * format versions.
- */
 Test(snapshot_reader, format_version_is_enforced)
 {
-    struct snapshot_file file;
-    struct snapshot_compressor *compressor;
-    struct world world;
-    struct ms_err cause;
-    static uint8_t framed[SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_COMPRESS_BOUND];
-    uint8_t *data;
-    uint8_t *old;
-    size_t old_bytes;
-    size_t compressed_bytes;
+    static const struct {
+        uint32_t format;
+        const char *text;
+    } cases[] = {{1, "open it with release 0.2.0"}, {78, "requires cluster version 77"}};
+    uint8_t header[SNAPSHOT_HEADER_BYTES] = SNAPSHOT_MAGIC;
 
-    world_init(&world, "format_version_is_enforced");
-    write_some(&world, 20);
-    file = take_snapshot(&world);
-    data = load_file(&world, &file);
-    old = make_uncompressed(data, file.size_bytes, &old_bytes);
-    cr_assert_eq(read_through(old, old_bytes, &cause), MS_OK, "%s", cause.text);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        uint8_t chunk[SNAPSHOT_CHUNK_HEADER_BYTES + sizeof(header)];
+        struct ms_err cause;
 
-    MUST(snapshot_compressor_create(&compressor, err));
-    MUST(snapshot_compress(compressor, old + SNAPSHOT_CHUNK_HEADER_BYTES,
-                           old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES,
-                           framed + SNAPSHOT_CHUNK_HEADER_BYTES, &compressed_bytes, err));
-    snapshot_chunk_encode_header(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES,
-                                 compressed_bytes);
-    cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
-                 MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "compressed chunk in a format version without"), "%s",
-                       cause.text);
-
-    ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, 78);
-    snapshot_chunk_encode_header(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
-                                 old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
-    cr_assert_eq(read_through(old, old_bytes, &cause), MS_EVERSION);
-    cr_assert_not_null(strstr(cause.text, "requires cluster version 77"), "%s", cause.text);
-    snapshot_compressor_destroy(compressor);
-    free(old);
-    free(data);
-    world_fini(&world);
+        ms_le_put_u32(header + 8, cases[i].format);
+        snapshot_chunk_encode_header(chunk, 0, false, header, sizeof(header));
+        memcpy(chunk + SNAPSHOT_CHUNK_HEADER_BYTES, header, sizeof(header));
+        cr_assert_eq(read_through(chunk, sizeof(chunk), &cause), MS_EVERSION);
+        cr_assert_not_null(strstr(cause.text, cases[i].text), "%s", cause.text);
+    }
 }
 
 /* A small chunk that would decompress to more than SNAPSHOT_CHUNK_BYTES is rejected. */
