@@ -97,13 +97,10 @@ static void print_node_options(void)
 {
     const struct ms_option *option;
 
-    (void)puts("_metastore_words[metastore]='--help --version'");
+    (void)puts("_metastore_words[metastore]='--help --help-all --version'");
     for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
-        if ((option->traits & MS_OPTION_HIDDEN) == 0) {
-            (void)printf("_metastore_words[metastore]+=' --%s'\n", option->name);
-            (void)printf("_metastore_shapes['metastore --%s']='%s'\n", option->name,
-                         option->metavar);
-        }
+        (void)printf("_metastore_words[metastore]+=' --%s'\n", option->name);
+        (void)printf("_metastore_shapes['metastore --%s']='%s'\n", option->name, option->metavar);
     }
 }
 

@@ -168,14 +168,58 @@ int ctl_help(const struct ctl_command *command)
 
 int ctl_node_help(void)
 {
+    (void)puts(
+        "usage: metastore [OPTIONS]\n"
+        "\n"
+        "Runs one node of a metastore cluster in the foreground.\n"
+        "\n"
+        "A single node on 127.0.0.1:" MS_DEFAULT_PORT ", with its data in ./data:\n"
+        "  metastore\n"
+        "The first of three nodes, which all have a copy of the same key file:\n"
+        "  (umask 077; openssl rand -hex 32 > cluster.key)\n"
+        "  metastore --id 1 --listen 0.0.0.0 --cluster-key-file cluster.key \\\n"
+        "      --cluster http://db1:9021,http://db2:9021,http://db3:9021\n"
+        "\n"
+        "Cluster:\n"
+        "  --id N                    position of this node in --cluster (default 1)\n"
+        "  --cluster URLS            comma-separated peer URLs of all members\n"
+        "  --join                    join a running cluster, after `member add`\n"
+        "  --cluster-key-file FILE   shared key for TLS between the members\n"
+        "\n"
+        "Clients:\n"
+        "  --listen ADDR             address of the client API (default 127.0.0.1)\n"
+        "  --port P                  port for REST, gRPC and the console (default " MS_DEFAULT_PORT
+        ")\n"
+        "  --tls-cert FILE           serve HTTPS with this certificate chain\n"
+        "  --tls-key FILE            private key for --tls-cert\n"
+        "  --tls-client-ca FILE      require client certificates from these CAs\n"
+        "\n"
+        "Data:\n"
+        "  --data-dir DIR            where all persistent data is kept (default ./data)\n"
+        "  --storage memory|rocksdb  use rocksdb for more data than fits in memory\n"
+        "  --backup-dir DIR          write a verified backup there every hour\n"
+        "\n"
+        "Other:\n"
+        "  --config FILE             read options from an INI file\n"
+        "  --log-level LEVEL         debug, info, warn or error (default info)\n"
+        "  --help-all                show all options\n"
+        "  --version                 show the version\n"
+        "\n"
+        "To use etcd's flags instead, see `metastore etcd --help`.\n"
+        "To read and write keys, and to administer a node, see `metastorectl --help`.");
+    return ctl_manual_end();
+}
+
+int ctl_node_help_all(void)
+{
     const struct ms_option *option;
 
-    (void)puts("usage: metastore [OPTIONS]\n\n" MS_OPTION_INTRODUCTION "\nOptions:");
+    (void)fputs("usage: metastore [OPTIONS]\n\n" MS_OPTION_INTRODUCTION, stdout);
     for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
         struct paragraph paragraph = {.indent = NODE_HELP_INDENT};
 
-        if ((option->traits & MS_OPTION_HIDDEN) != 0) {
-            continue;
+        if (option->heading != NULL) {
+            (void)printf("\n%s:\n", option->heading);
         }
         (void)printf("  --%s%s%s\n", option->name, option->metavar[0] != '\0' ? " " : "",
                      option->metavar);
@@ -183,8 +227,8 @@ int ctl_node_help(void)
         print_remark(&paragraph, "(default ", option->default_value, ")");
         (void)putchar('\n');
     }
-    (void)puts("  --help\n        Show this help and exit\n"
-               "  --version\n        Show the version and exit\n\n"
-               "Use metastorectl to read and write keys and to administer a running node.");
+    (void)puts("\nHelp:\n  --help\n        Show the common options and exit\n"
+               "  --help-all\n        Show all options and exit\n"
+               "  --version\n        Show the version and exit");
     return ctl_manual_end();
 }

@@ -113,8 +113,8 @@ int ctl_node_manual(const struct arguments *arguments)
                ".SH SYNOPSIS\n.B metastore\n.RI [ OPTIONS ]\n"
                ".SH DESCRIPTION\n" MS_OPTION_INTRODUCTION ".SH OPTIONS");
     for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
-        if ((option->traits & MS_OPTION_HIDDEN) != 0) {
-            continue;
+        if (option->heading != NULL) {
+            print(".SS ", option->heading, "\n");
         }
         print(".TP\n\\fB\\-\\-", option->name, "\\fR ");
         print("\\fI", option->metavar, "\\fR\n");

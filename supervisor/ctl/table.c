@@ -215,6 +215,9 @@ const struct ctl_command ctl_commands[] = {
      "Uses the admin socket of a node on this machine. Prompts for the password, or\n"
      "reads it from the first line of standard input.\n",
      .run = ctl_reset_root},
+    {{"snapshot", NULL, 0, 0, "snapshot", .options = OPTIONS_NODE},
+     "take a snapshot of this node's state",
+     .run = ctl_snapshot},
 
 #include "supervisor/admin/commands.def"
 
@@ -231,9 +234,6 @@ const struct ctl_command ctl_commands[] = {
      "  metastorectl events --kind election --since 10:00 --until 10:10\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},
-    {{"snapshot", NULL, 0, 0, "snapshot", .options = OPTIONS_NODE},
-     "take a snapshot of this node's state",
-     .run = ctl_snapshot},
     {{"backup", NULL, 0, 1, "backup FILE|-|--backup-dir DIR",
       .options = OPTIONS_NODE_OR_DATA | OPTION(LOCAL) | OPTION(BACKUP_DIR) | OPTION(BACKUP_KEEP) |
                  OPTION(BACKUP_KEY_FILE)},

@@ -201,9 +201,9 @@ void etcd_command_print_help(void)
                 "  etcd --config-file FILE\n"
                 "    Read the flags from a YAML file.\n\n"
                 "This program is metastore. It accepts the flags of etcd 3.4 to 3.7, and the\n"
-                "matching variables, such as ETCD_DATA_DIR for --data-dir. `metastore --help`\n"
-                "describes the native options. To set one that etcd lacks, use its variable,\n"
-                "such as METASTORE_STORAGE=rocksdb.\n\n"
+                "matching variables, such as ETCD_DATA_DIR for --data-dir. The native options are\n"
+                "in `metastore --help-all`. To set one that etcd lacks, use its variable, such\n"
+                "as METASTORE_STORAGE=rocksdb.\n\n"
                 "Flags:\n",
                 stdout);
     for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {

@@ -30,20 +30,32 @@ class Help(Case):
         self.assertEqual(self.ctl("help", "put"), self.ctl("put", "-h"))
 
     def test_server_options_are_in_manual_and_completion(self):
-        flags = re.findall(r"^  (--\S+)", self.execute(NODE, "--help"), re.M)
+        flags = re.findall(r"^  (--\S+)", self.execute(NODE, "--help-all"), re.M)
         self.assertCountEqual(self.complete("metastore", "--"), flags)
-        self.assertCountEqual(re.findall(r"\\fB(--[a-z-]+)", self.manual("metastore")) + ["--help", "--version"], flags)
+        self.assertCountEqual(re.findall(r"\\fB(--[a-z-]+)", self.manual("metastore")) +
+                              ["--help", "--help-all", "--version"], flags)
 
-    def test_server_help_shows_public_options_with_their_defaults(self):
-        text = self.execute(NODE, "--help")
-        self.assertIn("--snapshot-catch-up-entries N", text)
-        self.assertIn("(default http://127.0.0.1:9021)", text)
-        self.assertNotIn("restart-intensity", text)
+    def test_short_server_help_fits_on_two_screens_and_agrees_with_the_long_one(self):
+        short, everything = self.execute(NODE, "--help"), self.execute(NODE, "--help-all")
+        self.assertLessEqual(len(short.splitlines()), 48)
+        described = {flag: " ".join(text.split())
+                     for flag, text in re.findall(r"^  (--\S+)(.*\n(?: {8}.*\n)+)", everything, re.M)}
+        self.assertLessEqual(set(re.findall(r"--[a-z-]+", short)), set(described))
+        defaults = re.findall(r"^  (--\S+).*(\(default .*\))$", short, re.M)
+        self.assertTrue(defaults)
+        for flag, default in defaults:
+            self.assertIn(default, described[flag])
+
+    def test_each_heading_appears_once(self):
+        for text in self.ctl("--help"), self.execute(NODE, "--help-all"):
+            headings = re.findall(r"^\S.*:$", text, re.M)
+            self.assertGreater(len(headings), 4)
+            self.assertCountEqual(headings, set(headings))
 
     def test_help_fits_in_80_columns(self):
         overview = self.ctl("--help")
         commands = [self.ctl("help", name) for name in set(re.findall(r"^  ([a-z][a-z-]+) ", overview, re.M))]
-        for text in [self.execute(NODE, "--help"), overview, *commands]:
+        for text in [self.execute(NODE, "--help"), self.execute(NODE, "--help-all"), overview, *commands]:
             self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
 
     def test_completion_depends_on_context(self):

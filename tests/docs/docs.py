@@ -24,7 +24,7 @@ UNLIMITED = 2**63 - 1
 OPEN_LABELS = ("member", "code", "To", "From", "grpc_code", "grpc_method", "grpc_service", "grpc_type",
                "version", "commit")
 
-Option = collections.namedtuple("Option", "name metavar default min max reloadable hidden help")
+Option = collections.namedtuple("Option", "name metavar default min max reloadable heading help")
 
 
 def read(path):
@@ -41,7 +41,7 @@ def table(headings, rows):
 
 def load_options(tables):
     rows = [line.split("\t") for line in subprocess.check_output([tables, "options"], text=True).splitlines()]
-    return [Option(*row[:3], *map(int, row[3:7]), row[7]) for row in rows]
+    return [Option(*row[:3], *map(int, row[3:6]), *row[6:]) for row in rows]
 
 
 def quantity(option, number):
@@ -63,9 +63,12 @@ def option_row(option):
 
 def option_reference(options):
     headings = ["Option", "Default", "Reloadable", "Description"]
-    return (f"\n{table(headings, [option_row(o) for o in options if not o.hidden])}"
-            "\nThe following options are rarely needed, and `metastore --help` does not list them:\n"
-            f"\n{table(headings, [option_row(o) for o in options if o.hidden])}\n")
+    groups = {}
+    for option in options:
+        if option.heading:
+            rows = groups[option.heading] = []
+        rows.append(option_row(option))
+    return "".join(f"\n### {title}\n\n{table(headings, rows)}" for title, rows in groups.items()) + "\n"
 
 
 def metric_reference(sample):
@@ -115,7 +118,7 @@ def check_sample_configuration(options):
     shown = dict(re.findall(r"^#([a-z-]+) = (.*)", read("deploy/metastore.ini"), re.M))
     for option in options:
         # The file may not contain "config" or "resize-cluster", and "rocksdb" is a shorthand.
-        if option.hidden or option.name in ("config", "resize-cluster", "rocksdb"):
+        if option.name in ("config", "resize-cluster", "rocksdb"):
             continue
         value = shown.pop(option.name, None)
         if value is None or option.default not in ("", value):
