@@ -110,7 +110,7 @@ def check_installed_links(root):
     for page in {root / "README.md", *root.rglob("*.md")}:
         for link in re.findall(r"\]\((?!\w+:)([^)#\s]+)", read(page)):
             # Contributor documents also link to source code, which is not installed.
-            if link.endswith((".md", ".png", ".ini", "LICENSE", "NOTICE")) and not os.path.lexists(page.parent / link):
+            if link.endswith((".md", ".png", ".svg", ".ini", "LICENSE", "NOTICE")) and not os.path.lexists(page.parent / link):
                 yield f"{page}: {link} is not installed"
 
 
