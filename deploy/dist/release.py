@@ -66,7 +66,7 @@ def tarball_name(release):
         return name
     version = ".".join(map(str, glibc))
     print(f"warning: this tarball needs glibc {version}, so it does not run on Debian 12. To build the portable "
-          "tarball, run 'make dist' on Debian 12, or see deploy/docs/releases.md.", file=sys.stderr)
+          "tarball, run 'make dist' on Debian 12, or see deploy/docs/building.md.", file=sys.stderr)
     return f"{name}-glibc{version}"
 
 
