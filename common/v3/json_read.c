@@ -62,11 +62,6 @@ static int reject_token(const struct reader *reader, struct v3_span token, const
     return reject(reader, end == reader->in.end ? end : token.data, reason);
 }
 
-static bool equals_text(struct v3_span span, const char *text)
-{
-    return span.len_bytes == strlen(text) && memcmp(span.data, text, span.len_bytes) == 0;
-}
-
 /* Consumes a string without decoding its escapes. */
 static int scan_string(struct reader *reader, struct ms_json_string *out)
 {
@@ -132,7 +127,7 @@ static bool enumeration_value(const struct v3_enumeration *enumeration, struct v
                               uint64_t *out)
 {
     for (size_t i = 0; i < enumeration->count; i++) {
-        if (equals_text(name, enumeration->names[i])) {
+        if (v3_span_equals(name, enumeration->names[i])) {
             *out = i;
             return true;
         }
@@ -158,8 +153,8 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
         text = scan_token(reader);
     }
     if (field->kind == V3_BOOL) {
-        number = equals_text(text, "true");
-        is_valid = !is_string && (number == 1 || equals_text(text, "false"));
+        number = v3_span_equals(text, "true");
+        is_valid = !is_string && (number == 1 || v3_span_equals(text, "false"));
     } else if (field->kind == V3_ENUM && is_string) {
         is_valid = enumeration_value(field->enumeration, text, &number);
     } else {
@@ -307,8 +302,8 @@ static int skip_value(struct reader *reader)
         return rc;
     }
     text = scan_token(reader);
-    return equals_text(text, "null") || equals_text(text, "true") || equals_text(text, "false") ||
-                   v3_json_is_number(text)
+    return v3_span_equals(text, "null") || v3_span_equals(text, "true") ||
+                   v3_span_equals(text, "false") || v3_json_is_number(text)
                ? MS_OK
                : reject_token(reader, text, "expected a value");
 }

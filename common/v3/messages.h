@@ -32,6 +32,13 @@ static inline struct v3_span v3_text(const char *text)
     return (struct v3_span){.data = (const uint8_t *)text, .len_bytes = strlen(text)};
 }
 
+/* Returns true if the span equals the text, without its terminating NUL. */
+static inline bool v3_span_equals(struct v3_span span, const char *text)
+{
+    return span.len_bytes == strlen(text) &&
+           (span.len_bytes == 0 || memcmp(span.data, text, span.len_bytes) == 0);
+}
+
 /* Returns a span for a string literal. */
 #define V3_TEXT(literal) \
     ((struct v3_span){.data = (const uint8_t *)("" literal), .len_bytes = sizeof(literal) - 1})

@@ -267,6 +267,39 @@ static int decode(const struct v3_type *type, struct v3_span *text, struct v3_ar
     return rc;
 }
 
+/* ---- reading without a schema --------------------------------------------------------------- */
+
+bool v3_proto_next_field(struct v3_span *message, struct v3_proto_field *out)
+{
+    struct reader reader = {.at = message->data, .end = message->data + message->len_bytes};
+    unsigned wire_type;
+
+    *out = (struct v3_proto_field){.bytes = V3_TEXT("")};
+    if (!read_tag(&reader, &out->number, &wire_type) ||
+        !(wire_type == WIRE_VARINT  ? read_varint(&reader, &out->integer)
+          : wire_type == WIRE_BYTES ? read_span(&reader, &out->bytes)
+                                    : skip_value(&reader, wire_type))) {
+        return false;
+    }
+    *message = (struct v3_span){reader.at, (size_t)(reader.end - reader.at)};
+    return true;
+}
+
+bool v3_proto_read_fields(struct v3_span message, struct v3_proto_field *fields, size_t count)
+{
+    struct v3_proto_field field;
+
+    for (size_t i = 0; i < count; i++) {
+        fields[i] = (struct v3_proto_field){.bytes = V3_TEXT("")};
+    }
+    while (v3_proto_next_field(&message, &field)) {
+        if (field.number < count) {
+            fields[field.number] = field;
+        }
+    }
+    return message.len_bytes == 0;
+}
+
 /* ---- writing -------------------------------------------------------------------------------- */
 
 static size_t encoded_bytes(const struct v3_type *type, const void *message)

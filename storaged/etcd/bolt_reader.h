@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "storaged/etcd/proto_reader.h"
+#include "common/v3/proto.h"
 
 /* Maximum size of a key plus its value. etcd limits a request to 1.5 MiB by default. */
 #define BOLT_READER_ITEM_BYTES_MAX ((size_t)128 << 20)
@@ -25,8 +25,7 @@ struct bolt_reader {
 };
 
 /* Receives one item of a bucket. The bytes are valid only during the call. */
-typedef int bolt_visitor(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
-                         struct ms_err *err);
+typedef int bolt_visitor(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err);
 
 /* Returns true if a meta page of the file has bbolt's magic number. */
 bool bolt_reader_recognizes(int fd);

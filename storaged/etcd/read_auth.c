@@ -24,12 +24,12 @@ struct reading {
     char label[LABEL_BYTES]; /* printable name of the current user or role */
 };
 
-static struct ms_auth_bytes auth_bytes(struct etcd_bytes bytes)
+static struct ms_auth_bytes auth_bytes(struct v3_span bytes)
 {
     return (struct ms_auth_bytes){bytes.data, bytes.len_bytes};
 }
 
-static void begin_item(struct reading *reading, const char *kind, struct etcd_bytes name)
+static void begin_item(struct reading *reading, const char *kind, struct v3_span name)
 {
     const size_t len_bytes = MIN(name.len_bytes, sizeof(reading->label) - 1);
 
@@ -118,16 +118,16 @@ static unsigned granted_access(const struct ms_auth *state, const struct ms_auth
     return 0;
 }
 
-static int add_permission(struct reading *reading, struct etcd_bytes role,
-                          struct etcd_bytes message, struct ms_err *err)
+static int add_permission(struct reading *reading, struct v3_span role, struct v3_span message,
+                          struct ms_err *err)
 {
     static const unsigned access[] = {[ETCD_PERMISSION_READ] = MS_AUTH_READ,
                                       [ETCD_PERMISSION_WRITE] = MS_AUTH_WRITE,
                                       [ETCD_PERMISSION_READWRITE] = MS_AUTH_READ_WRITE};
-    struct proto_field fields[ETCD_PERMISSION_RANGE_END + 1];
+    struct v3_proto_field fields[ETCD_PERMISSION_RANGE_END + 1];
     struct ms_auth_change grant = {.action = MS_AUTH_GRANT_PERMISSION, .name = auth_bytes(role)};
 
-    if (!proto_reader_fields(message, fields, ETCD_PERMISSION_RANGE_END + 1)) {
+    if (!v3_proto_read_fields(message, fields, ETCD_PERMISSION_RANGE_END + 1)) {
         return malformed(reading, err);
     }
     grant.argument = auth_bytes(fields[ETCD_PERMISSION_KEY].bytes);
@@ -154,16 +154,16 @@ static int add_permission(struct reading *reading, struct etcd_bytes role,
     return apply(reading, &grant, err);
 }
 
-static int on_role(void *ctx, struct etcd_bytes name, struct etcd_bytes message, struct ms_err *err)
+static int on_role(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
 {
     const struct ms_auth_change add = {.action = MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
     struct reading *reading = ctx;
-    struct proto_field field;
+    struct v3_proto_field field;
     int rc;
 
     begin_item(reading, "role", name);
     rc = apply(reading, &add, err);
-    while (rc == MS_OK && proto_reader_next(&message, &field)) {
+    while (rc == MS_OK && v3_proto_next_field(&message, &field)) {
         if (field.number == ETCD_ROLE_PERMISSIONS) {
             rc = add_permission(reading, name, field.bytes, err);
         }
@@ -173,16 +173,16 @@ static int on_role(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
 
 /* ---- users ---- */
 
-static int add_user(struct reading *reading, struct etcd_bytes name, struct etcd_bytes message,
+static int add_user(struct reading *reading, struct v3_span name, struct v3_span message,
                     struct ms_err *err)
 {
     struct ms_auth_change add = {.action = MS_AUTH_ADD_USER, .name = auth_bytes(name)};
-    struct proto_field options[ETCD_USER_OPTIONS_NO_PASSWORD + 1];
-    struct proto_field fields[ETCD_USER_OPTIONS + 1];
+    struct v3_proto_field options[ETCD_USER_OPTIONS_NO_PASSWORD + 1];
+    struct v3_proto_field fields[ETCD_USER_OPTIONS + 1];
 
-    if (!proto_reader_fields(message, fields, ETCD_USER_OPTIONS + 1) ||
-        !proto_reader_fields(fields[ETCD_USER_OPTIONS].bytes, options,
-                             ETCD_USER_OPTIONS_NO_PASSWORD + 1)) {
+    if (!v3_proto_read_fields(message, fields, ETCD_USER_OPTIONS + 1) ||
+        !v3_proto_read_fields(fields[ETCD_USER_OPTIONS].bytes, options,
+                              ETCD_USER_OPTIONS_NO_PASSWORD + 1)) {
         return malformed(reading, err);
     }
     if (options[ETCD_USER_OPTIONS_NO_PASSWORD].integer == 0) {
@@ -198,7 +198,7 @@ static int add_user(struct reading *reading, struct etcd_bytes name, struct etcd
     return apply(reading, &add, err);
 }
 
-static int grant_role(struct reading *reading, struct etcd_bytes user, struct etcd_bytes role,
+static int grant_role(struct reading *reading, struct v3_span user, struct v3_span role,
                       struct ms_err *err)
 {
     const struct ms_auth_change grant = {
@@ -214,15 +214,15 @@ static int grant_role(struct reading *reading, struct etcd_bytes user, struct et
     return apply(reading, &grant, err);
 }
 
-static int on_user(void *ctx, struct etcd_bytes name, struct etcd_bytes message, struct ms_err *err)
+static int on_user(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
 {
     struct reading *reading = ctx;
-    struct proto_field field;
+    struct v3_proto_field field;
     int rc;
 
     begin_item(reading, "user", name);
     rc = add_user(reading, name, message, err);
-    while (rc == MS_OK && proto_reader_next(&message, &field)) {
+    while (rc == MS_OK && v3_proto_next_field(&message, &field)) {
         if (field.number == ETCD_USER_ROLES) {
             rc = grant_role(reading, name, field.bytes, err);
         }
@@ -232,17 +232,16 @@ static int on_user(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
 
 /* ---- the whole state ---- */
 
-static int on_setting(void *ctx, struct etcd_bytes name, struct etcd_bytes value,
-                      struct ms_err *err)
+static int on_setting(void *ctx, struct v3_span name, struct v3_span value, struct ms_err *err)
 {
     struct reading *reading = ctx;
 
-    if (etcd_bytes_equal(name, ETCD_AUTH_ENABLED)) {
+    if (v3_span_equals(name, ETCD_AUTH_ENABLED)) {
         if (value.len_bytes != 1 || value.data[0] > 1) {
             return ms_err_set(err, MS_ECORRUPT, 0, "the record " ETCD_AUTH_ENABLED " is malformed");
         }
         reading->is_enabled = value.data[0] == 1;
-    } else if (etcd_bytes_equal(name, ETCD_AUTH_REVISION)) {
+    } else if (v3_span_equals(name, ETCD_AUTH_REVISION)) {
         if (value.len_bytes != sizeof(uint64_t)) {
             return ms_err_set(err, MS_ECORRUPT, 0,
                               "the record " ETCD_AUTH_REVISION " is malformed");

@@ -95,14 +95,14 @@ static void show_progress(struct etcd_keys *keys, const char *phase, uint64_t do
 
 /* ---- leases ---- */
 
-static int decode_lease(struct etcd_bytes name, struct etcd_bytes message, struct lease *out,
+static int decode_lease(struct v3_span name, struct v3_span message, struct lease *out,
                         struct ms_err *err)
 {
-    struct proto_field fields[ETCD_LEASE_REMAINING_TTL + 1];
+    struct v3_proto_field fields[ETCD_LEASE_REMAINING_TTL + 1];
     int64_t remaining_s;
 
     if (name.len_bytes != sizeof(uint64_t) ||
-        !proto_reader_fields(message, fields, ETCD_LEASE_REMAINING_TTL + 1) ||
+        !v3_proto_read_fields(message, fields, ETCD_LEASE_REMAINING_TTL + 1) ||
         fields[ETCD_LEASE_ID].integer != ms_be_get_u64(name.data) ||
         fields[ETCD_LEASE_ID].integer == 0 || fields[ETCD_LEASE_TTL].integer > INT64_MAX) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the record of a lease is malformed");
@@ -114,8 +114,7 @@ static int decode_lease(struct etcd_bytes name, struct etcd_bytes message, struc
     return MS_OK;
 }
 
-static int collect_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
-                         struct ms_err *err)
+static int collect_lease(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     struct lease lease = {.ttl_s = 0};
@@ -143,8 +142,7 @@ static bool has_lease(const struct etcd_keys *keys, uint64_t id)
            bsearch(&id, keys->leases, keys->lease_count, sizeof(id), ms_array_compare_u64) != NULL;
 }
 
-static int export_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
-                        struct ms_err *err)
+static int export_lease(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
 {
     const struct etcd_keys *keys = ctx;
     struct lease lease = {.ttl_s = 0};
@@ -154,8 +152,7 @@ static int export_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes mes
     return rc == MS_OK ? lease_table_export(keys->sink, &lease, err) : rc;
 }
 
-static int export_attachment(void *ctx, struct etcd_bytes name, struct etcd_bytes key,
-                             struct ms_err *err)
+static int export_attachment(void *ctx, struct v3_span name, struct v3_span key, struct ms_err *err)
 {
     const struct engine_sink *sink = ((const struct etcd_keys *)ctx)->sink;
 
@@ -168,7 +165,7 @@ static int export_attachment(void *ctx, struct etcd_bytes name, struct etcd_byte
  * In etcd's bucket `key`, each item is named after its revision. Decodes `name` into
  * keys->last_change, and fails unless the revision is later than the previous item's.
  */
-static int decode_revision(struct etcd_keys *keys, struct etcd_bytes name, struct ms_err *err)
+static int decode_revision(struct etcd_keys *keys, struct v3_span name, struct ms_err *err)
 {
     const bool is_tombstone = name.len_bytes == ETCD_REVISION_BYTES + 1 &&
                               name.data[ETCD_REVISION_BYTES] == ETCD_TOMBSTONE_MARK;
@@ -194,13 +191,13 @@ static int decode_revision(struct etcd_keys *keys, struct etcd_bytes name, struc
  * Decodes one item of etcd's bucket `key`. Sets out->kv.key_bytes to 0 if the item does not
  * describe a change that can be converted.
  */
-static int decode_change(struct etcd_keys *keys, struct etcd_bytes name, struct etcd_bytes message,
+static int decode_change(struct etcd_keys *keys, struct v3_span name, struct v3_span message,
                          struct engine_change *out, struct ms_err *err)
 {
     const struct engine_rev *rev = &keys->last_change;
-    struct proto_field fields[ETCD_KV_LEASE + 1];
-    const bool is_valid = proto_reader_fields(message, fields, ETCD_KV_LEASE + 1);
-    const struct etcd_bytes key = fields[ETCD_KV_KEY].bytes;
+    struct v3_proto_field fields[ETCD_KV_LEASE + 1];
+    const bool is_valid = v3_proto_read_fields(message, fields, ETCD_KV_LEASE + 1);
+    const struct v3_span key = fields[ETCD_KV_KEY].bytes;
     const int rc = decode_revision(keys, name, err);
     struct ms_kv *kv = &out->kv;
 
@@ -243,7 +240,7 @@ static int decode_change(struct etcd_keys *keys, struct etcd_bytes name, struct 
     return MS_OK;
 }
 
-static int collect_change(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
+static int collect_change(void *ctx, struct v3_span name, struct v3_span message,
                           struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
@@ -262,12 +259,11 @@ static int collect_change(void *ctx, struct etcd_bytes name, struct etcd_bytes m
                                .value_bytes = change.kv.value_bytes & INT32_MAX,
                                .is_tombstone = change.tombstone};
     ms_be_put_u64(version.ordinal, keys->changes++);
-    return sorter_add(keys->versions, (struct etcd_bytes){change.kv.key, change.kv.key_bytes},
-                      (struct etcd_bytes){(const uint8_t *)&version, sizeof(version)}, err);
+    return sorter_add(keys->versions, (struct v3_span){change.kv.key, change.kv.key_bytes},
+                      (struct v3_span){(const uint8_t *)&version, sizeof(version)}, err);
 }
 
-static int export_change(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
-                         struct ms_err *err)
+static int export_change(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     const uint64_t ordinal = keys->done;
@@ -287,8 +283,7 @@ static int export_change(void *ctx, struct etcd_bytes name, struct etcd_bytes me
 
 /* ---- versions in key order ---- */
 
-static struct version take_version(struct etcd_keys *keys, const char *phase,
-                                   struct etcd_bytes value)
+static struct version take_version(struct etcd_keys *keys, const char *phase, struct v3_span value)
 {
     struct version version;
 
@@ -297,12 +292,12 @@ static struct version take_version(struct etcd_keys *keys, const char *phase,
     return version;
 }
 
-static bool is_current_key(const struct etcd_keys *keys, struct etcd_bytes key)
+static bool is_current_key(const struct etcd_keys *keys, struct v3_span key)
 {
     return key.len_bytes == keys->key_bytes && memcmp(key.data, keys->key, key.len_bytes) == 0;
 }
 
-static void set_current_key(struct etcd_keys *keys, struct etcd_bytes key)
+static void set_current_key(struct etcd_keys *keys, struct v3_span key)
 {
     memcpy(keys->key, key.data, key.len_bytes);
     keys->key_bytes = key.len_bytes;
@@ -339,8 +334,8 @@ static int add_live_key(struct etcd_keys *keys, struct ms_err *err)
         return MS_OK;
     }
     lease_table_attachment_name(&kv, name);
-    return sorter_add(keys->attachments, (struct etcd_bytes){name, sizeof(name)},
-                      (struct etcd_bytes){keys->key, keys->key_bytes}, err);
+    return sorter_add(keys->attachments, (struct v3_span){name, sizeof(name)},
+                      (struct v3_span){keys->key, keys->key_bytes}, err);
 }
 
 /*
@@ -373,8 +368,7 @@ static int classify(struct etcd_keys *keys, const struct version *next, struct m
     return MS_OK;
 }
 
-static int classify_version(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
-                            struct ms_err *err)
+static int classify_version(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     const struct version version = take_version(keys, "sorting etcd's keys", value);
@@ -417,8 +411,7 @@ static int flush_revs(struct etcd_keys *keys, struct ms_err *err)
                                         count, err);
 }
 
-static int export_version(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
-                          struct ms_err *err)
+static int export_version(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     const struct version version = take_version(keys, "converting etcd's keys", value);

@@ -127,27 +127,27 @@ static bool is_harmless(uint64_t field)
     return false;
 }
 
-static bool put_cannot_fail(const struct etcd_wal_database *database, struct etcd_bytes request,
-                            struct etcd_bytes header)
+static bool put_cannot_fail(const struct etcd_wal_database *database, struct v3_span request,
+                            struct v3_span header)
 {
-    struct proto_field put[PUT_IGNORE_LEASE + 1];
-    struct proto_field user[HEADER_USER + 1];
+    struct v3_proto_field put[PUT_IGNORE_LEASE + 1];
+    struct v3_proto_field user[HEADER_USER + 1];
 
-    return proto_reader_fields(request, put, PUT_IGNORE_LEASE + 1) &&
-           proto_reader_fields(header, user, HEADER_USER + 1) && put[PUT_LEASE].integer == 0 &&
+    return v3_proto_read_fields(request, put, PUT_IGNORE_LEASE + 1) &&
+           v3_proto_read_fields(header, user, HEADER_USER + 1) && put[PUT_LEASE].integer == 0 &&
            put[PUT_IGNORE_VALUE].integer == 0 && put[PUT_IGNORE_LEASE].integer == 0 &&
            !database->has_alarms &&
-           (!database->has_auth || etcd_bytes_equal(user[HEADER_USER].bytes, "root"));
+           (!database->has_auth || v3_span_equals(user[HEADER_USER].bytes, "root"));
 }
 
-static bool is_v2_write(struct etcd_bytes request)
+static bool is_v2_write(struct v3_span request)
 {
-    struct proto_field fields[V2_PATH + 1] = {{0}};
-    const struct etcd_bytes *method = &fields[V2_METHOD].bytes;
-    const struct etcd_bytes *path = &fields[V2_PATH].bytes;
+    struct v3_proto_field fields[V2_PATH + 1] = {{0}};
+    const struct v3_span *method = &fields[V2_METHOD].bytes;
+    const struct v3_span *path = &fields[V2_PATH].bytes;
 
-    return proto_reader_fields(request, fields, V2_PATH + 1) &&
-           (etcd_bytes_equal(*method, "PUT") || etcd_bytes_equal(*method, "POST")) &&
+    return v3_proto_read_fields(request, fields, V2_PATH + 1) &&
+           (v3_span_equals(*method, "PUT") || v3_span_equals(*method, "POST")) &&
            path->len_bytes > strlen(V2_KEY_PREFIX) &&
            memcmp(path->data, V2_KEY_PREFIX, strlen(V2_KEY_PREFIX)) == 0;
 }
@@ -156,14 +156,14 @@ static bool is_v2_write(struct etcd_bytes request)
  * Determines whether the request in a normal log entry changes keys, leases, users or roles. A
  * request without a header belongs to the v2 API.
  */
-static enum effect examine_request(struct wal_scan *scan, struct etcd_bytes request)
+static enum effect examine_request(struct wal_scan *scan, struct v3_span request)
 {
-    struct etcd_bytes rest = request;
-    struct proto_field header = {.number = 0};
-    struct proto_field write = {.number = 0};
-    struct proto_field field;
+    struct v3_span rest = request;
+    struct v3_proto_field header = {.number = 0};
+    struct v3_proto_field write = {.number = 0};
+    struct v3_proto_field field;
 
-    while (proto_reader_next(&rest, &field)) {
+    while (v3_proto_next_field(&rest, &field)) {
         if (field.number == REQUEST_HEADER) {
             header = field;
         } else if (!is_harmless(field.number)) {
@@ -192,7 +192,7 @@ static void truncate_log(struct wal_scan *scan, raft_index index)
     scan->last_possible = scan->first_possible == 0 ? 0 : MIN(scan->last_possible, index - 1);
 }
 
-static void add_entry(struct wal_scan *scan, const struct proto_field *fields)
+static void add_entry(struct wal_scan *scan, const struct v3_proto_field *fields)
 {
     const raft_index index = fields[ENTRY_INDEX].integer;
     const enum effect effect = fields[ENTRY_TYPE].integer == 0
@@ -253,7 +253,7 @@ static void init_crc_table(struct wal_scan *scan)
     }
 }
 
-static uint32_t extend_crc(const struct wal_scan *scan, struct etcd_bytes data)
+static uint32_t extend_crc(const struct wal_scan *scan, struct v3_span data)
 {
     uint32_t crc = ~scan->crc;
 
@@ -264,12 +264,12 @@ static uint32_t extend_crc(const struct wal_scan *scan, struct etcd_bytes data)
 }
 
 /* Processes one record. Returns false if it is invalid. */
-static bool add_record(struct wal_scan *scan, struct etcd_bytes message)
+static bool add_record(struct wal_scan *scan, struct v3_span message)
 {
-    struct proto_field record[RECORD_DATA + 1];
-    struct proto_field fields[ENTRY_DATA + 1];
+    struct v3_proto_field record[RECORD_DATA + 1];
+    struct v3_proto_field fields[ENTRY_DATA + 1];
 
-    if (!proto_reader_fields(message, record, RECORD_DATA + 1)) {
+    if (!v3_proto_read_fields(message, record, RECORD_DATA + 1)) {
         return false;
     }
     /* Each file starts with a record that repeats the checksum of the files before it. */
@@ -277,7 +277,7 @@ static bool add_record(struct wal_scan *scan, struct etcd_bytes message)
         scan->crc = (uint32_t)record[RECORD_CHECKSUM].integer;
     }
     if (extend_crc(scan, record[RECORD_DATA].bytes) != record[RECORD_CHECKSUM].integer ||
-        !proto_reader_fields(record[RECORD_DATA].bytes, fields, ENTRY_DATA + 1)) {
+        !v3_proto_read_fields(record[RECORD_DATA].bytes, fields, ENTRY_DATA + 1)) {
         return false;
     }
     scan->crc = (uint32_t)record[RECORD_CHECKSUM].integer;
@@ -314,7 +314,7 @@ struct wal_file {
  * Returns true if a write is torn. As in etcd, this means that the write's bytes in at least one
  * sector are all zero.
  */
-static bool is_torn(struct etcd_bytes data, uint64_t offset)
+static bool is_torn(struct v3_span data, uint64_t offset)
 {
     static const uint8_t zeros[SECTOR_BYTES];
 
@@ -368,8 +368,8 @@ static int read_frame(struct wal_scan *scan, struct wal_file *file, bool *is_end
     if (got != (ssize_t)padded_bytes) {
         return ms_err_set(err, MS_EIO, got < 0 ? errno : 0, "cannot read %s", file->path);
     }
-    if (!add_record(scan, (struct etcd_bytes){scan->buffer, len_bytes})) {
-        return may_be_torn && is_torn((struct etcd_bytes){scan->buffer, padded_bytes}, start)
+    if (!add_record(scan, (struct v3_span){scan->buffer, len_bytes})) {
+        return may_be_torn && is_torn((struct v3_span){scan->buffer, padded_bytes}, start)
                    ? MS_OK
                    : corrupt_frame(file, err);
     }

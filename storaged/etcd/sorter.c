@@ -60,14 +60,14 @@ struct cursor {
     uint8_t buffer[BUFFER_BYTES];
 };
 
-static struct etcd_bytes key_of(const uint8_t *item)
+static struct v3_span key_of(const uint8_t *item)
 {
-    return (struct etcd_bytes){item + HEADER_BYTES, ms_le_get_u16(item)};
+    return (struct v3_span){item + HEADER_BYTES, ms_le_get_u16(item)};
 }
 
-static struct etcd_bytes value_of(const uint8_t *item)
+static struct v3_span value_of(const uint8_t *item)
 {
-    return (struct etcd_bytes){item + HEADER_BYTES + ms_le_get_u16(item), ms_le_get_u16(item + 2)};
+    return (struct v3_span){item + HEADER_BYTES + ms_le_get_u16(item), ms_le_get_u16(item + 2)};
 }
 
 static size_t size_of(const uint8_t *item)
@@ -75,7 +75,7 @@ static size_t size_of(const uint8_t *item)
     return HEADER_BYTES + key_of(item).len_bytes + value_of(item).len_bytes;
 }
 
-static int compare_bytes(struct etcd_bytes a, struct etcd_bytes b)
+static int compare_bytes(struct v3_span a, struct v3_span b)
 {
     return ms_key_compare(a.data, a.len_bytes, b.data, b.len_bytes);
 }
@@ -181,8 +181,7 @@ static int write_run(struct sorter *sorter, struct ms_err *err)
     return MS_OK;
 }
 
-int sorter_add(struct sorter *sorter, struct etcd_bytes key, struct etcd_bytes value,
-               struct ms_err *err)
+int sorter_add(struct sorter *sorter, struct v3_span key, struct v3_span value, struct ms_err *err)
 {
     const size_t item_bytes = HEADER_BYTES + key.len_bytes + value.len_bytes;
     uint8_t *item;

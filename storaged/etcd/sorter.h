@@ -11,7 +11,7 @@
 #include <stddef.h>
 
 #include "common/err.h"
-#include "storaged/etcd/proto_reader.h"
+#include "common/v3/proto.h"
 
 /* Maximum size of a key plus its value. */
 #define SORTER_ITEM_BYTES_MAX 12288
@@ -22,8 +22,7 @@
 struct sorter;
 
 /* Receives one item. The bytes are valid only during the call. */
-typedef int sorter_visitor(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
-                           struct ms_err *err);
+typedef int sorter_visitor(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err);
 
 /*
  * Creates a sorter that holds up to memory_bytes of items in memory. scratch_dir is the directory
@@ -39,8 +38,7 @@ void sorter_destroy(struct sorter *sorter);
  * Adds a copy of an item. Must not be called after sorter_scan(). Returns MS_EFULL if the items are
  * thousands of times larger than the memory limit. Also fails with MS_ENOMEM, MS_ENOSPC or MS_EIO.
  */
-int sorter_add(struct sorter *sorter, struct etcd_bytes key, struct etcd_bytes value,
-               struct ms_err *err);
+int sorter_add(struct sorter *sorter, struct v3_span key, struct v3_span value, struct ms_err *err);
 
 /*
  * Calls visit for each item in order. May be called repeatedly. Returns the errors of sorter_add()

@@ -49,11 +49,6 @@ static const char *name_in(const char *name, const char *scope)
                : NULL;
 }
 
-static bool is_text(struct v3_span text, const char *wanted)
-{
-    return text.len_bytes == strlen(wanted) && memcmp(text.data, wanted, text.len_bytes) == 0;
-}
-
 /*
  * Sets *out to `name` with a leading dot, which is the form in which descriptors refer to a type.
  */
@@ -120,7 +115,7 @@ static struct v3_span service_in(const struct v3_call *call, const char *package
 const struct v3_file *v3_file_by_name(struct v3_span name)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {
-        if (is_text(name, files[i].name)) {
+        if (v3_span_equals(name, files[i].name)) {
             return &files[i];
         }
     }
@@ -164,10 +159,10 @@ const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
         is_known = names_service_or_method(symbol, &v3_calls[i]);
     }
     for (size_t i = 0; v3_types[i] != NULL && !is_known; i++) {
-        is_known = is_text(symbol, v3_types[i]->name);
+        is_known = v3_span_equals(symbol, v3_types[i]->name);
     }
     for (size_t i = 0; v3_enumerations[i] != NULL && !is_known; i++) {
-        is_known = is_text(symbol, v3_enumerations[i]->name);
+        is_known = v3_span_equals(symbol, v3_enumerations[i]->name);
     }
     return is_known ? file_of(symbol) : NULL;
 }

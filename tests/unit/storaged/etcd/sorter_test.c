@@ -26,12 +26,11 @@ static int add(struct sorter *sorter, uint32_t number, struct ms_err *err)
 
     ms_be_put_u32(key, number / SAME_KEY);
     ms_be_put_u32(value, number);
-    return sorter_add(sorter, (struct etcd_bytes){key, sizeof(key)},
-                      (struct etcd_bytes){value, value_bytes_of(number)}, err);
+    return sorter_add(sorter, (struct v3_span){key, sizeof(key)},
+                      (struct v3_span){value, value_bytes_of(number)}, err);
 }
 
-static int expect_next(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
-                       struct ms_err *err)
+static int expect_next(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err)
 {
     uint32_t *next = ctx;
     const uint32_t number = (*next)++;
