@@ -19,8 +19,8 @@
 #include "common/kv/command.h"
 #include "storaged/apply/history_size.h"
 #include "storaged/apply/lease_table.h"
+#include "storaged/disk/sorter.h"
 #include "storaged/etcd/schema.h"
-#include "storaged/etcd/sorter.h"
 
 /*
  * Size of a histogram of the history's bytes by revision. Each bin covers a run of consecutive
@@ -152,6 +152,32 @@ static int export_lease(void *ctx, struct v3_span name, struct v3_span message, 
     return rc == MS_OK ? lease_table_export(keys->sink, &lease, err) : rc;
 }
 
+static int create_sorter(const struct etcd_keys *keys, struct sorter **out, struct ms_err *err)
+{
+    const struct sorter_options options = {.directory = keys->options.scratch_dir,
+                                           .memory_bytes = keys->options.sort_bytes};
+
+    return sorter_create(&options, out, err);
+}
+
+/* Calls `visit` for each of the sorter's items, in order. */
+static int scan_sorted(struct sorter *sorter, bolt_visitor *visit, void *ctx, struct ms_err *err)
+{
+    int rc = sorter_rewind(sorter, err);
+
+    while (rc == MS_OK) {
+        struct sorter_item item;
+
+        rc = sorter_next(sorter, &item, err);
+        if (rc != MS_OK) {
+            return rc == MS_ENOENT ? MS_OK : rc;
+        }
+        rc = visit(ctx, (struct v3_span){item.key, item.key_bytes},
+                   (struct v3_span){item.value, item.value_bytes}, err);
+    }
+    return rc;
+}
+
 static int export_attachment(void *ctx, struct v3_span name, struct v3_span key, struct ms_err *err)
 {
     const struct engine_sink *sink = ((const struct etcd_keys *)ctx)->sink;
@@ -259,8 +285,10 @@ static int collect_change(void *ctx, struct v3_span name, struct v3_span message
                                .value_bytes = change.kv.value_bytes & INT32_MAX,
                                .is_tombstone = change.tombstone};
     ms_be_put_u64(version.ordinal, keys->changes++);
-    return sorter_add(keys->versions, (struct v3_span){change.kv.key, change.kv.key_bytes},
-                      (struct v3_span){(const uint8_t *)&version, sizeof(version)}, err);
+    return sorter_add(keys->versions,
+                      &(struct sorter_item){change.kv.key, change.kv.key_bytes,
+                                            (const uint8_t *)&version, sizeof(version)},
+                      err);
 }
 
 static int export_change(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
@@ -334,8 +362,8 @@ static int add_live_key(struct etcd_keys *keys, struct ms_err *err)
         return MS_OK;
     }
     lease_table_attachment_name(&kv, name);
-    return sorter_add(keys->attachments, (struct v3_span){name, sizeof(name)},
-                      (struct v3_span){keys->key, keys->key_bytes}, err);
+    return sorter_add(keys->attachments,
+                      &(struct sorter_item){name, sizeof(name), keys->key, keys->key_bytes}, err);
 }
 
 /*
@@ -393,10 +421,9 @@ static int classify_all(struct etcd_keys *keys, struct ms_err *err)
     keys->orphans = 0;
     memset(keys->bins, 0, sizeof(keys->bins));
     begin_scan(keys);
-    rc =
-        sorter_create(keys->options.scratch_dir, keys->options.sort_bytes, &keys->attachments, err);
+    rc = create_sorter(keys, &keys->attachments, err);
     if (rc == MS_OK) {
-        rc = sorter_scan(keys->versions, classify_version, keys, err);
+        rc = scan_sorted(keys->versions, classify_version, keys, err);
     }
     return rc == MS_OK ? classify(keys, NULL, err) : rc;
 }
@@ -437,7 +464,7 @@ static int collect(struct etcd_keys *keys, struct ms_err *err)
     int rc = bolt_reader_scan(options->bolt, ETCD_BUCKET_LEASE, false, collect_lease, keys, err);
 
     if (rc == MS_OK) {
-        rc = sorter_create(options->scratch_dir, options->sort_bytes, &keys->versions, err);
+        rc = create_sorter(keys, &keys->versions, err);
     }
     if (rc == MS_OK) {
         rc = bolt_reader_scan(options->bolt, ETCD_BUCKET_KEY, true, collect_change, keys, err);
@@ -529,7 +556,7 @@ int etcd_keys_export(struct etcd_keys *keys, const struct engine_sink *sink, str
     int rc;
 
     keys->sink = sink;
-    rc = sorter_scan(keys->attachments, export_attachment, keys, err);
+    rc = scan_sorted(keys->attachments, export_attachment, keys, err);
     if (rc == MS_OK) {
         rc = bolt_reader_scan(bolt, ETCD_BUCKET_LEASE, false, export_lease, keys, err);
     }
@@ -538,7 +565,7 @@ int etcd_keys_export(struct etcd_keys *keys, const struct engine_sink *sink, str
     }
     if (rc == MS_OK) {
         begin_scan(keys);
-        rc = sorter_scan(keys->versions, export_version, keys, err);
+        rc = scan_sorted(keys->versions, export_version, keys, err);
     }
     if (rc == MS_OK) {
         rc = flush_revs(keys, err);

@@ -28,7 +28,7 @@ struct etcd_read_options {
     const char *path;
     const char *wal_dir;     /* the member's --wal-dir, or NULL if its WAL is in member/wal */
     const char *scratch_dir; /* directory for unnamed temporary files */
-    size_t sort_bytes;       /* memory limit of each of the two sorters (sorter.h) */
+    size_t sort_bytes;       /* memory limit of each of the two sorters (disk/sorter.h) */
     bool skips_hash_check;   /* true to ignore the SHA-256 at the end of a snapshot */
     /* receives the converted snapshot, uncompressed; if NULL, the source is only checked */
     const struct snapshot_output *output;

@@ -3,7 +3,8 @@
  *
  * Export reads everything from one read view, which later writes do not affect. It first scans the
  * versions in key order, and passes them to a sorter. It then scans the history, and takes each
- * version from the sorter if possible.
+ * version from the sorter if possible. Looking up each version instead would decompress a whole
+ * block for one row.
  *
  * Installation stores each change as two rows, one in the `versions` column family and one in the
  * `history` column family. A separated value takes a third row. A snapshot also lists the revisions
@@ -15,9 +16,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/log.h"
+#include "storaged/disk/sorter.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/rocks/private.h"
-#include "storaged/rocks/row_sorter.h"
 
 /*
  * During snapshot installation, the write batch is written to RocksDB whenever it reaches this many
@@ -28,14 +30,76 @@
 /* The most memory that an export uses for sorting rows. A node with little memory uses less. */
 #define SORTER_BYTES (UINT64_C(16) << 20)
 
+/* Larger rows are not sorted. A block holds few of them, so looking them up wastes little work. */
+#define SORTED_ROW_BYTES_MAX 2048
+
+/* The version rows, sorted by revision. A row that is missing here is looked up instead. */
+struct sorted_rows {
+    struct sorter *sorter; /* NULL if there are no further rows to read. */
+    bool is_adding;
+    struct sorter_item current; /* The row that was read last. Its key is empty at first. */
+};
+
 struct engine_snapshot {
     struct rocks_engine *engine;
     struct rocks_view *view;
     bool exported;
-    struct rocks_row_sorter_options sorter_options;
-    struct rocks_row_sorter *sorter; /* Exists only during the export. */
+    struct sorter_options sorter_options; /* The directory is NULL if no file can be written. */
+    struct sorted_rows *rows;             /* Exists only during the export. */
     struct engine_snapshot_info info;
 };
+
+/* ---- sorted rows --------------------------------------------------------------------------- */
+
+/* Logs a failure of the sorter, which only makes the export slower. Returns true for MS_OK. */
+static bool is_sort_ok(int rc, const struct ms_err *err)
+{
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        ms_log_err(MS_LOG_INFO, "reading the store for a snapshot or a check will take longer",
+                   err);
+    }
+    return rc == MS_OK;
+}
+
+static void add_row(struct sorted_rows *rows, struct engine_rev rev, struct rocks_slice row)
+{
+    uint8_t key[ROCKS_LAYOUT_REV_BYTES];
+    const struct sorter_item item = {key, sizeof(key), row.data, row.bytes};
+    struct ms_err err;
+
+    if (rows->is_adding && row.bytes <= SORTED_ROW_BYTES_MAX) {
+        rocks_layout_history_key(rev.revision, rev.sub, key);
+        rows->is_adding = is_sort_ok(sorter_add(rows->sorter, &item, &err), &err);
+    }
+}
+
+static void drop_rows(struct sorted_rows *rows)
+{
+    sorter_destroy(rows->sorter);
+    rows->sorter = NULL;
+}
+
+/* Finds the row of a revision. Revisions must be requested in ascending order. */
+static bool find_row(struct sorted_rows *rows, struct engine_rev rev, struct rocks_slice *out)
+{
+    uint8_t key[ROCKS_LAYOUT_REV_BYTES];
+
+    rocks_layout_history_key(rev.revision, rev.sub, key);
+    while (rows->sorter != NULL) {
+        const struct sorter_item *current = &rows->current;
+        const int order = current->key_bytes == 0 ? -1 : memcmp(current->key, key, sizeof(key));
+        struct ms_err err;
+
+        if (order >= 0) {
+            *out = (struct rocks_slice){current->value, current->value_bytes};
+            return order == 0;
+        }
+        if (!is_sort_ok(sorter_next(rows->sorter, &rows->current, &err), &err)) {
+            drop_rows(rows);
+        }
+    }
+    return false;
+}
 
 /* ---- export -------------------------------------------------------------------------------- */
 
@@ -55,7 +119,7 @@ int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **ou
      * The sorter leaves disk space for the engine and for the export's output. The repair of a
      * diverged member needs the most: a copy of its own state, and a snapshot from the leader.
      */
-    snapshot->sorter_options = (struct rocks_row_sorter_options){
+    snapshot->sorter_options = (struct sorter_options){
         .directory = rocks_is_writable(engine->db) ? rocks_directory(engine->db) : NULL,
         .memory_bytes = MIN(engine->batch_bytes_max, SORTER_BYTES),
         .keep_free_bytes = engine->reserve_bytes + ROCKS_COMPACTION_BYTES + 2 * engine->used_bytes,
@@ -226,7 +290,7 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
         }
         at->count++;
         row.data = rocks_iter_value(iter, &row.bytes);
-        rocks_row_sorter_add(snapshot->sorter, version.rev, row);
+        add_row(snapshot->rows, version.rev, row);
     }
     if (rc == MS_OK) {
         rc = rocks_iter_status(iter, err);
@@ -267,7 +331,7 @@ static int export_change(const struct engine_snapshot *snapshot, struct rocks_la
     struct rocks_slice row;
     int rc;
 
-    if (rocks_row_sorter_find(snapshot->sorter, rev, &row)) {
+    if (find_row(snapshot->rows, rev, &row)) {
         rc = rocks_engine_decode_change(snapshot->engine, row, found, err);
     } else {
         rc = rocks_engine_load_change(snapshot->engine, snapshot->view, name, found, &value, err);
@@ -341,25 +405,29 @@ int rocks_engine_snapshot_records(struct engine_snapshot *snapshot,
 int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
                                  struct ms_err *err)
 {
+    struct sorted_rows rows = {.sorter = NULL};
+    struct ms_err cause;
     int rc;
 
     assert(!snapshot->exported);
     snapshot->exported = true;
-    snapshot->sorter = rocks_row_sorter_create(&snapshot->sorter_options);
-    if (snapshot->sorter == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
-    }
+    snapshot->rows = &rows;
+    rows.is_adding =
+        snapshot->sorter_options.directory != NULL &&
+        is_sort_ok(sorter_create(&snapshot->sorter_options, &rows.sorter, &cause), &cause);
     rc = rocks_engine_walk_records(snapshot->engine->db, snapshot->view,
                                    &(struct engine_record_range){0}, sink->record, sink->ctx, err);
     if (rc == MS_OK) {
         rc = export_keys(snapshot, sink, err);
     }
     if (rc == MS_OK) {
-        rocks_row_sorter_finish(snapshot->sorter);
+        if (rows.sorter != NULL && !is_sort_ok(sorter_rewind(rows.sorter, &cause), &cause)) {
+            drop_rows(&rows);
+        }
         rc = export_history(snapshot, sink, err);
     }
-    rocks_row_sorter_destroy(snapshot->sorter);
-    snapshot->sorter = NULL;
+    drop_rows(&rows);
+    snapshot->rows = NULL;
     return rc;
 }
 

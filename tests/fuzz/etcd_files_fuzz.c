@@ -16,10 +16,10 @@
 #include "common/file.h"
 #include "common/le.h"
 #include "storaged/apply/lease_table.h"
+#include "storaged/disk/sorter.h"
 #include "storaged/etcd/bolt_format.h"
 #include "storaged/etcd/read_wal.h"
 #include "storaged/etcd/reader.h"
-#include "storaged/etcd/sorter.h"
 #include "storaged/snapshot/verify.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

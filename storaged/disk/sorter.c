@@ -1,0 +1,439 @@
+/*
+ * Collects items in a buffer. Whenever the buffer is full, its items are sorted and appended to the
+ * temporary file as a run. Reading merges all runs in one pass.
+ *
+ * In the buffer and in the file, an item is stored as a record. Numbers are little-endian.
+ *
+ *   0  8  XXH3-64 of the rest of the record; set only in the file
+ *   8  2  length of the key
+ *  10  2  length of the value
+ *  12  .  key, value
+ */
+#include "storaged/disk/sorter.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/array.h"
+#include "common/be.h"
+#include "common/file.h"
+#include "common/heap.h"
+#include "common/kv/op.h"
+#include "common/le.h"
+#include "common/node_files.h"
+#include "storaged/disk/io.h"
+
+#define CHECKSUM_BYTES 8
+#define HEADER_BYTES   12
+
+/* Maximum number of runs. The merge needs memory for the largest record once per run. */
+#define RUNS_MAX 4096
+
+/* A run is written in pieces of this size, so that it does not delay the syncs of the Raft log. */
+#define PIECE_BYTES ((size_t)512 << 10)
+
+/* The free disk space is checked once for this many items that are added or read. */
+#define ITEMS_PER_SPACE_CHECK 4096
+
+/* One record in the buffer. */
+struct entry {
+    uint64_t prefix; /* See prefix_of(). */
+    const uint8_t *record;
+};
+
+/* A sorted sequence of records in the file. */
+struct run {
+    struct ms_heap_node node; /* Must be first. Its key is the prefix of the current record. */
+    uint64_t start;
+    uint64_t end;
+    uint64_t offset; /* File offset of the current record. */
+    uint8_t *window; /* This run's share of the buffer. It holds a part of the file. */
+    uint64_t window_offset;
+    uint64_t window_end;
+};
+
+struct sorter {
+    struct sorter_options options;
+    uint64_t calls; /* Number of items that were added or read. */
+    uint8_t *buffer;
+    size_t used_bytes;
+    size_t record_bytes_max; /* Size of the largest record so far. */
+    struct entry *entries;
+    size_t entry_count;
+    size_t entry_capacity;
+    int fd; /* The temporary file, or -1. */
+    struct run *runs;
+    size_t run_count;
+    size_t run_capacity;
+    size_t window_bytes;
+    struct ms_heap heap; /* The runs that have records left. */
+    size_t returned;     /* Number of items that were read since sorter_rewind(). */
+};
+
+/* ---- records ---- */
+
+static struct sorter_item item_of(const uint8_t *record)
+{
+    const size_t key_bytes = ms_le_get_u16(record + CHECKSUM_BYTES);
+
+    return (struct sorter_item){record + HEADER_BYTES, key_bytes, record + HEADER_BYTES + key_bytes,
+                                ms_le_get_u16(record + CHECKSUM_BYTES + 2)};
+}
+
+static size_t size_of(const uint8_t *record)
+{
+    return (size_t)HEADER_BYTES + ms_le_get_u16(record + CHECKSUM_BYTES) +
+           ms_le_get_u16(record + CHECKSUM_BYTES + 2);
+}
+
+static uint64_t checksum_of(const uint8_t *record)
+{
+    return XXH3_64bits(record + CHECKSUM_BYTES, size_of(record) - CHECKSUM_BYTES);
+}
+
+/* Returns the start of the key as a number. It decides many comparisons without a cache miss. */
+static uint64_t prefix_of(const uint8_t *record)
+{
+    const struct sorter_item item = item_of(record);
+    uint8_t prefix[sizeof(uint64_t)] = {0};
+
+    memcpy(prefix, item.key, MIN(item.key_bytes, sizeof(prefix)));
+    return ms_be_get_u64(prefix);
+}
+
+static int compare_records(const uint8_t *left, const uint8_t *right)
+{
+    const struct sorter_item a = item_of(left);
+    const struct sorter_item b = item_of(right);
+    const int order = ms_key_compare(a.key, a.key_bytes, b.key, b.key_bytes);
+
+    return order != 0 ? order : ms_key_compare(a.value, a.value_bytes, b.value, b.value_bytes);
+}
+
+static int compare_entries(const void *left, const void *right)
+{
+    const struct entry *a = left;
+    const struct entry *b = right;
+
+    if (a->prefix != b->prefix) {
+        return a->prefix < b->prefix ? -1 : 1;
+    }
+    return compare_records(a->record, b->record);
+}
+
+static const uint8_t *current_record(const struct run *run)
+{
+    return run->window + (run->offset - run->window_offset);
+}
+
+static bool comes_first(const void *ctx, const struct ms_heap_node *a, const struct ms_heap_node *b)
+{
+    (void)ctx;
+    return compare_records(current_record((const struct run *)a),
+                           current_record((const struct run *)b)) < 0;
+}
+
+/* ---- the sorter and its file ---- */
+
+static int out_of_memory(struct ms_err *err)
+{
+    return ms_err_set(err, MS_ENOMEM, 0, "out of memory while sorting");
+}
+
+int sorter_create(const struct sorter_options *options, struct sorter **out, struct ms_err *err)
+{
+    const size_t memory_bytes = MAX(options->memory_bytes, SORTER_MEMORY_BYTES_MIN);
+    struct sorter *sorter = malloc(sizeof(*sorter));
+    uint8_t *buffer = malloc(memory_bytes);
+
+    if (sorter == NULL || buffer == NULL) {
+        free(buffer);
+        free(sorter);
+        return out_of_memory(err);
+    }
+    *sorter = (struct sorter){
+        .options = *options, .buffer = buffer, .fd = -1, .heap = {.break_tie = comes_first}};
+    sorter->options.memory_bytes = memory_bytes;
+    *out = sorter;
+    return MS_OK;
+}
+
+void sorter_destroy(struct sorter *sorter)
+{
+    if (sorter != NULL) {
+        ms_heap_fini(&sorter->heap);
+        ms_file_close(sorter->fd);
+        free(sorter->runs);
+        free(sorter->entries);
+        free(sorter->buffer);
+        free(sorter);
+    }
+}
+
+static int open_file(struct sorter *sorter, struct ms_err *err)
+{
+    const char *directory = sorter->options.directory;
+    char path[PATH_MAX];
+
+    sorter->fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (sorter->fd >= 0) {
+        return MS_OK;
+    }
+    /* Some file systems do not support O_TMPFILE. */
+    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_SCRATCH_PREFIX "XXXXXX", directory);
+    sorter->fd = mkostemp(path, O_CLOEXEC);
+    return sorter->fd >= 0 && unlink(path) == 0
+               ? MS_OK
+               : DISK_IO_ERROR(err, "cannot create a temporary file in %s", directory);
+}
+
+/* Fails unless the disk has `bytes` free beyond options.keep_free_bytes. */
+static int check_space(const struct sorter *sorter, uint64_t bytes, struct ms_err *err)
+{
+    const uint64_t keep_free_bytes = sorter->options.keep_free_bytes;
+    struct statvfs fs;
+
+    if (keep_free_bytes == 0 || (fstatvfs(sorter->fd, &fs) == 0 &&
+                                 (uint64_t)fs.f_bavail * fs.f_frsize >= keep_free_bytes + bytes)) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_ENOSPC, 0, "not enough disk space for a temporary file in %s",
+                      sorter->options.directory);
+}
+
+/* Deletes the file if other writers need its disk space. */
+static int yield_space(struct sorter *sorter, struct ms_err *err)
+{
+    const int rc = ++sorter->calls % ITEMS_PER_SPACE_CHECK == 0 && sorter->fd >= 0
+                       ? check_space(sorter, 0, err)
+                       : MS_OK;
+
+    if (rc != MS_OK) {
+        ms_file_close(sorter->fd);
+        sorter->fd = -1;
+        sorter->run_count = 0;
+    }
+    return rc;
+}
+
+/* ---- writing runs ---- */
+
+static void sort_buffer(struct sorter *sorter)
+{
+    if (sorter->entry_count > 0) {
+        qsort(sorter->entries, sorter->entry_count, sizeof(*sorter->entries), compare_entries);
+    }
+}
+
+/* Writes the buffered records to the file at `offset`, in the order of their entries. */
+static int write_records(const struct sorter *sorter, uint64_t offset, struct ms_err *err)
+{
+    uint8_t *piece = malloc(PIECE_BYTES + sorter->record_bytes_max);
+    size_t piece_bytes = 0;
+    int rc = MS_OK;
+
+    if (piece == NULL) {
+        return out_of_memory(err);
+    }
+    for (size_t i = 0; i < sorter->entry_count && rc == MS_OK; i++) {
+        const uint8_t *record = sorter->entries[i].record;
+
+        memcpy(piece + piece_bytes, record, size_of(record));
+        ms_le_put_u64(piece + piece_bytes, checksum_of(record));
+        piece_bytes += size_of(record);
+        if (piece_bytes >= PIECE_BYTES || i + 1 == sorter->entry_count) {
+            if (!ms_file_write_at(sorter->fd, piece, piece_bytes, (off_t)offset) ||
+                !disk_io_write_back(sorter->fd, offset, piece_bytes)) {
+                rc = DISK_IO_ERROR(err, "cannot write a temporary file in %s",
+                                   sorter->options.directory);
+            }
+            offset += piece_bytes;
+            piece_bytes = 0;
+        }
+    }
+    free(piece);
+    return rc;
+}
+
+/* Empties the buffer into a new run. If that fails, the buffer's items are lost. */
+static int write_run(struct sorter *sorter, struct ms_err *err)
+{
+    const uint64_t start = sorter->run_count > 0 ? sorter->runs[sorter->run_count - 1].end : 0;
+    int rc = MS_OK;
+
+    if (sorter->run_count == RUNS_MAX) {
+        rc = ms_err_set(err, MS_EFULL, 0, "there are too many items to sort");
+    } else if (MS_ARRAY_RESERVE(&sorter->runs, &sorter->run_capacity, sorter->run_count + 1) !=
+               MS_OK) {
+        rc = out_of_memory(err);
+    } else if (sorter->fd < 0) {
+        rc = open_file(sorter, err);
+    }
+    if (rc == MS_OK) {
+        rc = check_space(sorter, start + 2 * (uint64_t)sorter->used_bytes, err);
+    }
+    if (rc == MS_OK) {
+        sort_buffer(sorter);
+        rc = write_records(sorter, start, err);
+    }
+    if (rc == MS_OK) {
+        sorter->runs[sorter->run_count++] =
+            (struct run){.start = start, .end = start + sorter->used_bytes};
+    }
+    sorter->used_bytes = 0;
+    sorter->entry_count = 0;
+    return rc;
+}
+
+int sorter_add(struct sorter *sorter, const struct sorter_item *item, struct ms_err *err)
+{
+    const size_t record_bytes = HEADER_BYTES + item->key_bytes + item->value_bytes;
+    /* The entries count twice, because qsort() can allocate a copy of them. */
+    const size_t entry_bytes = 2 * sorter->entry_count * sizeof(struct entry);
+    uint8_t *record;
+    int rc = yield_space(sorter, err);
+
+    assert(item->key_bytes + item->value_bytes <= SORTER_ITEM_BYTES_MAX);
+    if (rc == MS_OK &&
+        sorter->used_bytes + record_bytes + entry_bytes > sorter->options.memory_bytes) {
+        rc = write_run(sorter, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (MS_ARRAY_RESERVE(&sorter->entries, &sorter->entry_capacity, sorter->entry_count + 1) !=
+        MS_OK) {
+        return out_of_memory(err);
+    }
+    record = sorter->buffer + sorter->used_bytes;
+    ms_le_put_u16(record + CHECKSUM_BYTES, (uint16_t)item->key_bytes);
+    ms_le_put_u16(record + CHECKSUM_BYTES + 2, (uint16_t)item->value_bytes);
+    memcpy(mempcpy(record + HEADER_BYTES, item->key, item->key_bytes), item->value,
+           item->value_bytes);
+    sorter->entries[sorter->entry_count++] = (struct entry){prefix_of(record), record};
+    sorter->used_bytes += record_bytes;
+    sorter->record_bytes_max = MAX(sorter->record_bytes_max, record_bytes);
+    return MS_OK;
+}
+
+/* ---- merging runs ---- */
+
+static bool holds_record(const struct run *run)
+{
+    const uint64_t left = run->window_end - run->offset;
+
+    return left >= HEADER_BYTES && left >= size_of(current_record(run));
+}
+
+/* Loads and verifies the record at run->offset. */
+static int load_record(const struct sorter *sorter, struct run *run, struct ms_err *err)
+{
+    if (!holds_record(run)) {
+        const ssize_t got =
+            ms_file_read_at(sorter->fd, run->window,
+                            MIN(sorter->window_bytes, run->end - run->offset), (off_t)run->offset);
+
+        if (got < 0) {
+            return ms_err_set(err, MS_EIO, errno, "cannot read a temporary file in %s",
+                              sorter->options.directory);
+        }
+        run->window_offset = run->offset;
+        run->window_end = run->offset + (uint64_t)got;
+    }
+    if (!holds_record(run) ||
+        ms_le_get_u64(current_record(run)) != checksum_of(current_record(run))) {
+        return ms_err_set(err, MS_EIO, 0, "a temporary file in %s is corrupt",
+                          sorter->options.directory);
+    }
+    return MS_OK;
+}
+
+/* Divides the buffer among the runs, and loads the first record of each. */
+static int start_merge(struct sorter *sorter, struct ms_err *err)
+{
+    sorter->window_bytes =
+        MAX(sorter->options.memory_bytes / sorter->run_count, sorter->record_bytes_max);
+    ms_heap_fini(&sorter->heap);
+    free(sorter->buffer);
+    sorter->buffer = reallocarray(NULL, sorter->run_count, sorter->window_bytes);
+    if (sorter->buffer == NULL) {
+        return out_of_memory(err);
+    }
+    for (size_t i = 0; i < sorter->run_count; i++) {
+        struct run *run = &sorter->runs[i];
+        int rc;
+
+        run->window = sorter->buffer + i * sorter->window_bytes;
+        run->offset = run->window_offset = run->window_end = run->start;
+        rc = load_record(sorter, run, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        run->node.key = prefix_of(current_record(run));
+        if (ms_heap_add(&sorter->heap, &run->node) != MS_OK) {
+            return out_of_memory(err);
+        }
+    }
+    return MS_OK;
+}
+
+int sorter_rewind(struct sorter *sorter, struct ms_err *err)
+{
+    int rc;
+
+    sorter->returned = 0;
+    if (sorter->run_count == 0) {
+        sort_buffer(sorter);
+        return MS_OK;
+    }
+    rc = sorter->entry_count > 0 ? write_run(sorter, err) : MS_OK;
+    return rc == MS_OK ? start_merge(sorter, err) : rc;
+}
+
+/* Moves a run to its next record, or removes it from the heap if it has none. */
+static int advance(struct sorter *sorter, struct run *run, struct ms_err *err)
+{
+    int rc;
+
+    if (run->offset + size_of(current_record(run)) == run->end) {
+        ms_heap_remove(&sorter->heap, &run->node);
+        return MS_OK;
+    }
+    run->offset += size_of(current_record(run));
+    rc = load_record(sorter, run, err);
+    if (rc == MS_OK) {
+        ms_heap_set_key(&sorter->heap, &run->node, prefix_of(current_record(run)));
+    }
+    return rc;
+}
+
+int sorter_next(struct sorter *sorter, struct sorter_item *out, struct ms_err *err)
+{
+    int rc = yield_space(sorter, err);
+
+    if (rc == MS_OK && sorter->returned > 0 && sorter->heap.count > 0) {
+        rc = advance(sorter, (struct run *)ms_heap_first(&sorter->heap), err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (sorter->heap.count > 0) {
+        *out = item_of(current_record((const struct run *)ms_heap_first(&sorter->heap)));
+    } else if (sorter->returned < sorter->entry_count) {
+        *out = item_of(sorter->entries[sorter->returned].record);
+    } else {
+        return MS_ENOENT;
+    }
+    sorter->returned++;
+    return MS_OK;
+}
