@@ -78,11 +78,13 @@ static int write_output(void *ctx, const uint8_t *data, size_t len_bytes, struct
 static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                        size_t value_bytes, struct ms_err *err)
 {
+    struct lease lease;
+
     if (name[0] == ENGINE_RECORD_AUTH) {
         return ms_auth_load_record(ctx, ms_be_get_u32(name + 1), value, value_bytes);
     }
     return name[0] == ENGINE_RECORD_LEASE
-               ? lease_table_verify_record(name, name_bytes, value, value_bytes, err)
+               ? lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err)
                : MS_OK;
 }
 
