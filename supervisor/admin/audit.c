@@ -32,15 +32,13 @@ void admin_audit_command(const struct client *client, const struct admin_request
         ms_audit_set_member_change(&record, member->header.operation, member->header.id);
         ms_audit_set_text(&record, MS_AUDIT_DETAIL, member->peer_url);
         break;
-    case ADMIN_REQUEST_BACKUP:
-        ms_audit_set_text(&record, MS_AUDIT_DETAIL, request->backup_file);
-        break;
     case ADMIN_REQUEST_RESET_ROOT:
         ms_audit_set_text(&record, MS_AUDIT_TARGET_USER, "root");
         break;
     case ADMIN_REQUEST_NONE:
     case ADMIN_REQUEST_RELOAD:
     case ADMIN_REQUEST_SNAPSHOT:
+    case ADMIN_REQUEST_BACKUP:
         break;
     }
     if (!record.values[MS_AUDIT_OPERATION].is_set) {

@@ -6,7 +6,6 @@
 
 #include <stdbool.h>
 
-#include "common/config/config.h"
 #include "common/ipc/control.h"
 
 enum admin_request_kind {
@@ -14,7 +13,7 @@ enum admin_request_kind {
     ADMIN_REQUEST_MEMBER, /* raftd executes a membership change or leadership transfer. */
     ADMIN_REQUEST_RELOAD,
     ADMIN_REQUEST_SNAPSHOT, /* storaged takes a snapshot. */
-    /* storaged takes a snapshot, which is passed to the client or copied to a file. */
+    /* storaged takes a snapshot, whose descriptor is passed to the client. */
     ADMIN_REQUEST_BACKUP,
     ADMIN_REQUEST_RESET_ROOT, /* apid proposes a new password for the user root. */
 };
@@ -29,13 +28,7 @@ struct admin_request {
     struct ms_control_reset_root reset_root;
     /* The code that sends this request to raftd fills in the request id and the deadline. */
     struct ms_control_member_request member;
-    /* The following fields apply to backups. */
-    bool local; /* If true, back up this node's data without contacting the leader. */
-    /*
-     * Absolute path of the backup file to write, or "" to send the client a file descriptor
-     * instead.
-     */
-    char backup_file[MS_CONFIG_PATH_BYTES];
+    bool local; /* If true, a backup takes this node's data without contacting the leader. */
 };
 
 #endif

@@ -32,6 +32,19 @@ char *admin_response_error(const char *text, const char *notices)
     return join("error: ", text, notices);
 }
 
+char *admin_response_snapshot(const struct ms_control_snapshot_taken *taken, bool json)
+{
+    char text[160];
+
+    (void)snprintf(text, sizeof(text),
+                   json ? "{\"index\":%" PRIu64 ",\"term\":%" PRIu64 ",\"revision\":%" PRIu64
+                          ",\"bytes\":%" PRIu64 "}"
+                        : "index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
+                          " bytes",
+                   taken->index, taken->term, taken->revision, taken->size_bytes);
+    return admin_response_text(text, "");
+}
+
 json_t *admin_response_number(uint64_t number)
 {
     return number <= MS_JSON_EXACT_MAX ? json_integer((json_int_t)number)

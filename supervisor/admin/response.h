@@ -5,7 +5,10 @@
 #define METASTORE_SUPERVISOR_ADMIN_RESPONSE_H
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stdint.h>
+
+#include "common/ipc/control.h"
 
 /*
  * Returns "TEXT", or "TEXT; NOTICES" if notices is not empty. Unprintable bytes become '?', because
@@ -15,6 +18,9 @@ char *admin_response_text(const char *text, const char *notices);
 
 /* Like admin_response_text(), but prefixes the response with "error: ". */
 char *admin_response_error(const char *text, const char *notices);
+
+/* Like admin_response_text(), for the result of `snapshot` or `backup`. */
+char *admin_response_snapshot(const struct ms_control_snapshot_taken *taken, bool json);
 
 /*
  * Returns a new JSON value for a number that may be a member id: an integer up to

@@ -2,38 +2,17 @@
  * Runs the admin commands `snapshot` and `backup`, and delivers the result from storaged to the
  * client.
  *
- * The supervisor never interprets the snapshot data. metastorectl receives a descriptor and writes
- * the file itself. For other clients, a pool thread writes the file, so that a slow disk does not
- * block the event loop.
+ * The supervisor never reads the snapshot. For `backup`, it attaches the snapshot's descriptor to
+ * the first byte of the response (SCM_RIGHTS), and the client's backup job writes the file.
  */
 #include <assert.h>
-#include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/tsan_annotations.h"
-#include "supervisor/admin/backup_file.h"
 #include "supervisor/admin/private.h"
-
-struct backup_copy {
-    /*
-     * Must be the first field, because libuv callbacks cast this field's address to the enclosing
-     * struct.
-     */
-    uv_work_t work;
-    /* ThreadSanitizer annotation for passing the struct between threads. */
-    struct ms_tsan_sync handoff;
-    struct client *client; /* NULL after the client has disconnected. */
-    atomic_bool canceled;
-    int fd; /* Snapshot descriptor, owned by this struct. */
-    struct ms_control_snapshot_taken taken;
-    char path[MS_CONFIG_PATH_BYTES];
-    int status;
-    struct ms_err err;
-};
+#include "supervisor/admin/response.h"
 
 /* ---- raftd and storaged --------------------------------------------------------------------- */
 
@@ -77,16 +56,7 @@ static void request_read_index(struct client *client)
 
 void admin_snapshot_begin(struct client *client)
 {
-    struct ms_err err = {0};
-
-    /*
-     * Fail early if the backup file already exists. If such a file appears later, the backup fails
-     * in its last step instead of overwriting the file.
-     */
-    if (client->request.backup_file[0] != '\0' &&
-        backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {
-        admin_reply_error(client, err.text);
-    } else if (client->request.kind == ADMIN_REQUEST_BACKUP && !client->request.local) {
+    if (client->request.kind == ADMIN_REQUEST_BACKUP && !client->request.local) {
         request_read_index(client);
     } else {
         take_snapshot(client, 0);
@@ -200,7 +170,7 @@ static bool send_first_byte(struct client *client, const char *response, int fd)
 static void send_descriptor(struct client *client, const struct ms_control_snapshot_taken *taken,
                             int fd)
 {
-    char *response = admin_backup_response(&client->request, taken);
+    char *response = admin_response_snapshot(taken, client->request.json);
 
     if (response != NULL) {
         if (send_first_byte(client, response, fd)) {
@@ -213,93 +183,15 @@ static void send_descriptor(struct client *client, const struct ms_control_snaps
     admin_reply(client, response);
 }
 
-/* ---- writing a backup file ------------------------------------------------------------------ */
-
-static bool should_continue(void *ctx, uint64_t done_bytes)
-{
-    const struct backup_copy *copy = ctx;
-
-    (void)done_bytes;
-    return !atomic_load_explicit(&copy->canceled, memory_order_relaxed);
-}
-
-/* Writes the backup file. Runs in libuv's thread pool. */
-static void on_copy(uv_work_t *work)
-{
-    struct backup_copy *copy = (struct backup_copy *)work;
-    const struct backup_file_progress progress = {.should_continue = should_continue, .ctx = copy};
-
-    ms_tsan_acquire(&copy->handoff);
-    copy->status =
-        backup_file_write(copy->fd, copy->taken.size_bytes, copy->path, &progress, &copy->err);
-    ms_tsan_release(&copy->handoff);
-}
-
-static void on_copied(uv_work_t *work, int status)
-{
-    struct backup_copy *copy = (struct backup_copy *)work;
-    struct client *client = copy->client;
-
-    ms_tsan_acquire(&copy->handoff);
-    /* `status` is unused, because this libuv work request is never canceled with uv_cancel(). */
-    (void)status;
-    if (client != NULL && copy->status == MS_OK) {
-        admin_reply(client, admin_backup_response(&client->request, &copy->taken));
-    } else if (client != NULL) {
-        admin_reply_error(client, copy->err.text);
-    }
-    (void)close(copy->fd);
-    free(copy);
-}
-
-/* Starts copying the snapshot to the client's backup file. Takes ownership of fd. */
-static void write_file(struct client *client, const struct ms_control_snapshot_taken *taken, int fd)
-{
-    struct backup_copy *copy = calloc(1, sizeof(*copy));
-    int rc = UV_ENOMEM;
-
-    if (copy != NULL) {
-        copy->client = client;
-        copy->fd = fd;
-        copy->taken = *taken;
-        memcpy(copy->path, client->request.backup_file, sizeof(copy->path));
-        ms_tsan_release(&copy->handoff);
-        rc = uv_queue_work(client->pipe.loop, &copy->work, on_copy, on_copied);
-    }
-    if (rc != 0) {
-        (void)close(fd);
-        free(copy);
-        admin_reply_error(client, "cannot write the backup: out of memory");
-        return;
-    }
-    client->snapshot.stage = SNAPSHOT_COPY;
-    client->snapshot.copy = copy;
-}
-
 void admin_on_snapshot_taken(struct admin *admin, const struct ms_control_snapshot_taken *taken,
                              int fd)
 {
     struct client *client = find_client(admin, SNAPSHOT_TAKE, taken->request);
 
-    if (client != NULL && client->request.kind == ADMIN_REQUEST_BACKUP &&
-        client->request.backup_file[0] != '\0') {
-        write_file(client, taken, fd);
-        return;
-    }
     if (client != NULL && client->request.kind == ADMIN_REQUEST_BACKUP) {
         send_descriptor(client, taken, fd);
     } else if (client != NULL) {
-        admin_reply(client, admin_backup_response(&client->request, taken));
+        admin_reply(client, admin_response_snapshot(taken, client->request.json));
     }
     (void)close(fd);
-}
-
-void admin_snapshot_cancel(struct client *client)
-{
-    struct backup_copy *copy = client->snapshot.copy;
-
-    if (copy != NULL) {
-        atomic_store(&copy->canceled, true);
-        copy->client = NULL;
-    }
 }

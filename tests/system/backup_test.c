@@ -263,25 +263,6 @@ Test(backup, revisions_are_never_reused)
     node_finish(&node);
 }
 
-/* If the admin client is not metastorectl, the node writes the backup file itself. */
-Test(backup, backup_works_without_metastorectl)
-{
-    char line[FILES_PATH_BYTES + 32];
-
-    name_backup();
-    node_start(&node, NULL);
-    put_numbers(3);
-    (void)snprintf(line, sizeof(line), "backup %s\n", backup_path);
-    admin_command(&node, line, out, sizeof(out));
-    cr_assert_not_null(strstr(out, "revision 4"), "%s", out);
-    cr_assert_eq(RUN(node_ctl(), "check", backup_path), 0, "%s", out);
-    admin_command(&node, line, out, sizeof(out));
-    cr_assert_not_null(strstr(out, "already exists"), "%s", out);
-    admin_command(&node, "snapshot\n", out, sizeof(out));
-    cr_assert_not_null(strstr(out, "revision 4"), "%s", out);
-    node_finish(&node);
-}
-
 Test(backup, a_restore_warns_of_a_clock_that_is_behind)
 {
     const struct timespec tomorrow[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = time(NULL) + 86400}};

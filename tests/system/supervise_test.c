@@ -384,14 +384,9 @@ Test(supervise, repeated_signals_do_not_change_the_exit_status)
 {
     for (int round = 0; round < 10; round++) {
         struct pollfd end;
-        char line[256];
-        char text[512];
 
         node_start(&node, NULL);
         end = (struct pollfd){.fd = node.pid_fd, .events = POLLIN};
-        /* Run a backup, so that the supervisor starts its threads. */
-        (void)snprintf(line, sizeof(line), "backup %s/backup-%d", node.dir, round);
-        admin_command(&node, line, text, sizeof(text));
         /*
          * In a sanitizer build, wait 1 ms between signals. Signal handling is so slow there that
          * the node would otherwise make no progress.

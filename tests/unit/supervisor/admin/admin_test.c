@@ -237,7 +237,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "leader transfer [ID]",
                                         "events [--since TIME]",
                                         "snapshot",
-                                        "backup FILE [--local]",
+                                        "backup --descriptor [--local]",
                                         "auth reset-root HASH",
                                         "stop",
                                         "help"};
@@ -351,47 +351,22 @@ Test(admin_backup_words, arguments_are_parsed_into_requests)
     memset(&request, 0xff, sizeof(request));
     cr_assert_eq(execute("snapshot", &request), MS_EAGAIN);
     cr_assert(request.kind == ADMIN_REQUEST_SNAPSHOT && !request.json);
-    cr_assert_str_eq(request.backup_file, "");
     memset(&request, 0xff, sizeof(request));
-    cr_assert_eq(execute("backup /var/b --json", &request), MS_EAGAIN);
+    cr_assert_eq(execute("backup --descriptor --json", &request), MS_EAGAIN);
     cr_assert(request.kind == ADMIN_REQUEST_BACKUP && request.json && !request.local);
-    cr_assert_str_eq(request.backup_file, "/var/b");
     memset(&request, 0xff, sizeof(request));
     cr_assert_eq(execute("backup --local --descriptor", &request), MS_EAGAIN);
     cr_assert(request.kind == ADMIN_REQUEST_BACKUP && request.local);
-    cr_assert_str_eq(request.backup_file, "", "a descriptor");
     cr_assert_str_eq(calls, "", "parsing a request must not run any action");
 }
 
 Test(admin_backup_words, invalid_arguments_are_rejected)
 {
-    char line[2 * MS_CONFIG_PATH_BYTES] = "backup /";
-
     expect_error("snapshot now", "usage: snapshot");
-    expect_error("backup", "usage: backup FILE [--local]");
-    expect_error("backup --local", "usage: backup FILE [--local]");
-    expect_error("backup /a /b", "usage: backup FILE [--local]");
-    expect_error("backup /a --descriptor", "usage: backup FILE [--local]");
-    expect_error("backup a", "must be absolute");
-    memset(line + 8, 'x', sizeof(line) - 9);
-    line[sizeof(line) - 1] = '\0';
-    expect_error(line, "too long");
-}
-
-Test(admin_backup_words, results_are_formatted)
-{
-    const struct ms_control_snapshot_taken taken = {
-        .index = 9, .term = 2, .revision = 7, .size_bytes = 1234};
-    struct admin_request request;
-
-    cr_assert_eq(execute("snapshot", &request), MS_EAGAIN);
-    last = admin_backup_response(&request, &taken);
-    cr_assert_str_eq(last, "index 9, term 2, revision 7, 1234 bytes\n\n");
-    cr_assert_eq(execute("backup /a --json", &request), MS_EAGAIN);
-    (void)strcpy(request.backup_file, "/a\"b\\c");
-    last = admin_backup_response(&request, &taken);
-    cr_assert_str_eq(last, "{\"index\":9,\"term\":2,\"revision\":7,\"bytes\":1234,"
-                           "\"file\":\"/a\\\"b\\\\c\"}\n\n");
+    expect_error("backup", "usage: backup --descriptor [--local]");
+    expect_error("backup --local", "run \"metastorectl backup FILE\"");
+    expect_error("backup /a", "run \"metastorectl backup FILE\"");
+    expect_error("backup /a --descriptor", "run \"metastorectl backup FILE\"");
 }
 
 /* ---- reload ---------------------------------------------------------------------------------- */

@@ -4,11 +4,9 @@
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/exit_codes.h"
@@ -16,12 +14,10 @@
 #include "tests/unit/supervisor/fake_worker.h"
 
 static struct fake_node node;
-static char path[128];
 
 static void set_up(void)
 {
     fake_node_set_up(&node);
-    (void)snprintf(path, sizeof(path), "%s/backup", node.base);
 }
 
 static void clean_up(void)
@@ -51,15 +47,6 @@ static void expect_response(const char *line, const char *expected)
     cr_assert_str_eq(response, expected, "%s: %s", line, response);
 }
 
-/* Returns the command "backup PATH" followed by the text in `option`. */
-static const char *backup_line(const char *option)
-{
-    static char line[256];
-
-    (void)snprintf(line, sizeof(line), "backup %s%s", path, option);
-    return line;
-}
-
 TestSuite(admin_backup, .init = set_up, .fini = clean_up, .timeout = 120);
 
 Test(admin_backup, snapshot_uses_local_state)
@@ -70,51 +57,13 @@ Test(admin_backup, snapshot_uses_local_state)
     stop();
 }
 
-/*
- * The backup file must be complete and include all committed entries. It must never replace an
- * existing file.
- */
-Test(admin_backup, node_writes_file_for_plain_client)
-{
-    char expected[256];
-    char content[64] = "";
-    struct stat found;
-    FILE *file;
-
-    start_ready(NULL);
-    (void)snprintf(expected, sizeof(expected), "%s: index 42, term 3, revision 7, 29 bytes", path);
-    expect_response(backup_line(""), expected);
-    cr_assert(fake_node_log_has(&node, "take snapshot\" min_index=41"), "%s", fake_node_log(&node));
-    cr_assert_eq(stat(path, &found), 0);
-    cr_assert_eq(found.st_mode & 07777, 0600);
-    file = fopen(path, "r");
-    cr_assert_not_null(file);
-    cr_assert_not_null(fgets(content, sizeof(content), file));
-    (void)fclose(file);
-    cr_assert_str_eq(content, FAKE_SNAPSHOT);
-    (void)snprintf(expected, sizeof(expected),
-                   "error: %s already exists; a backup never overwrites a file", path);
-    expect_response(backup_line(""), expected);
-    expect_response(
-        "backup /nonexistent/file",
-        "error: cannot open the directory of /nonexistent/file: No such file or directory");
-    expect_response(
-        "backup file",
-        "error: the backup path must be absolute, because the node writes the file and has its own working directory");
-    stop();
-}
-
 Test(admin_backup, local_backup_needs_no_leader)
 {
-    char expected[256];
-
     start_ready("FAKE_RAFTD=leaderless");
     expect_response(
-        backup_line(""),
+        "backup --descriptor",
         "error: cannot get the commit index: no leader is available; to back up this node's data, run \"metastorectl backup FILE --local\"");
-    cr_assert_neq(access(path, F_OK), 0);
-    (void)snprintf(expected, sizeof(expected), "%s: index 1, term 3, revision 7, 29 bytes", path);
-    expect_response(backup_line(" --local"), expected);
+    expect_response("backup --descriptor --local", "index 1, term 3, revision 7, 29 bytes");
     stop();
 }
 
@@ -122,7 +71,7 @@ Test(admin_backup, unresponsive_raftd_times_out)
 {
     start_ready("FAKE_RAFTD=silent");
     expect_response(
-        backup_line(""),
+        "backup --descriptor",
         "error: cannot get the commit index: no leader is available; to back up this node's data, run \"metastorectl backup FILE --local\"");
     stop();
 }
@@ -130,7 +79,7 @@ Test(admin_backup, unresponsive_raftd_times_out)
 Test(admin_backup, raftd_death_is_reported)
 {
     start_ready("FAKE_RAFTD=dies-of-reading");
-    expect_response(backup_line(""),
+    expect_response("backup --descriptor",
                     "error: raftd died during the request; nothing was written, try again");
     fake_node_wait_restarts(&node, "raftd", 1);
     stop();
@@ -139,12 +88,11 @@ Test(admin_backup, raftd_death_is_reported)
 Test(admin_backup, storaged_death_is_reported)
 {
     start_ready("FAKE_STORAGED=dies-of-snapshots");
-    expect_response(backup_line(""),
+    expect_response("backup --descriptor",
                     "error: storaged died during the request; nothing was written, try again");
     fake_node_wait_restarts(&node, "storaged", 1);
     expect_response("snapshot",
                     "error: storaged died during the request; nothing was written, try again");
-    cr_assert_neq(access(path, F_OK), 0);
     fake_node_wait_restarts(&node, "storaged", 2);
     stop();
 }
@@ -153,7 +101,7 @@ Test(admin_backup, storaged_error_is_reported)
 {
     start_ready("FAKE_STORAGED=full");
     expect_response("snapshot", "error: no space?for it");
-    expect_response(backup_line(""), "error: no space?for it");
+    expect_response("backup --descriptor", "error: no space?for it");
     stop();
 }
 
@@ -199,6 +147,7 @@ Test(admin_backup, metastorectl_gets_a_descriptor)
         used += len;
     }
     cr_assert_str_eq(text, "{\"index\":42,\"term\":3,\"revision\":7,\"bytes\":29}\n\n");
+    cr_assert(fake_node_log_has(&node, "take snapshot\" min_index=41"), "%s", fake_node_log(&node));
     cr_assert_eq(send(fd, "workers\n", 8, 0), 8);
     cr_assert_gt(recv(fd, text, sizeof(text), 0), 0);
     cr_assert_eq(strncmp(text, "WORKER ", 7), 0);
