@@ -16,12 +16,12 @@
 #include "common/config/initial_cluster.h"
 #include "common/file.h"
 #include "common/log.h"
-#include "supervisor/ctl/admin/offline.h"
 #include "supervisor/datadir/removal.h"
 #include "supervisor/helper.h"
 #include "supervisor/member_id.h"
 #include "supervisor/notify.h"
 #include "supervisor/supervisor_private.h"
+#include "supervisor/worker/offline.h"
 
 /*
  * Interval of the periodic work while the node waits to become a member. Also the delay before the

@@ -17,9 +17,9 @@
 #include "common/file.h"
 #include "common/log.h"
 #include "supervisor/backup/cipher.h"
-#include "supervisor/ctl/admin/offline.h"
-#include "supervisor/ctl/backup/helper.h"
+#include "supervisor/backup/helper.h"
 #include "supervisor/supervisor_private.h"
+#include "supervisor/worker/offline.h"
 #include "supervisor/worker/process.h"
 
 /* The delay after a failure doubles between these limits, but never exceeds the interval. */

@@ -1,6 +1,6 @@
 /*
  * Scheduled backups. This module decides when a backup is due, runs the backup helper
- * (supervisor/ctl/backup/helper.h), and reports the outcome in the log and the metrics. It never
+ * (supervisor/backup/helper.h), and reports the outcome in the log and the metrics. It never
  * touches the backup directory or the data.
  *
  * The backup directory is the only persistent state. At startup, the time in the name of the newest

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/worker/offline.h"
 
 static void on_event(void *ctx, const struct ms_offline_response *event)
 {

@@ -59,7 +59,7 @@ int backup_series_prune(const char *dir, const struct backup_name *newest, uint6
                         uint64_t *deleted, struct ms_err *err);
 
 /*
- * Removes the temporary files (supervisor/admin/backup_file.h) of backups whose writer was killed.
+ * Removes the temporary files (supervisor/backup/file.h) of backups whose writer was killed.
  * A running writer keeps its file locked. A file whose name does not have `source` as its source
  * may come from another machine, whose locks may not be visible here. Such a file is therefore
  * removed only after a day. Errors are ignored, because the next backup tries again.

@@ -8,8 +8,8 @@
 #include "common/etcd_version.h"
 #include "common/file.h"
 #include "common/log.h"
-#include "supervisor/ctl/cli/build_info.h"
 #include "supervisor/etcd/yaml_file.h"
+#include "supervisor/worker/build_info.h"
 
 #if defined(__x86_64__)
 #define GO_ARCHITECTURE "amd64"

@@ -15,11 +15,16 @@
 #include "common/auth/password.h"
 #include "common/err.h"
 #include "common/exit_codes.h"
+#include "common/file.h"
 #include "supervisor/admin/command.h"
+#include "supervisor/admin/connection.h"
+#include "supervisor/backup/snapshot.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/cli/local.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/worker/process.h"
 
 #define TIMEOUT_S 30
@@ -135,7 +140,7 @@ static int send_command(const struct arguments *arguments, const char *line, pid
     int fd = -1;
     int rc;
 
-    rc = ctl_connect(local_socket(arguments, socket_path), (int)timeout_s, &fd, err);
+    rc = admin_connection_open(local_socket(arguments, socket_path), (int)timeout_s, &fd, err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -146,7 +151,7 @@ static int send_command(const struct arguments *arguments, const char *line, pid
         (void)close(fd);
         return rc;
     }
-    rc = ctl_send_all(fd, line, err);
+    rc = admin_connection_send(fd, line, err);
     if (rc == MS_OK) {
         rc = print_response(in, err);
     } else if (err->sys_errno == EPIPE) {
@@ -228,4 +233,26 @@ int ctl_reset_root(const struct arguments *arguments)
         rc = send_command(arguments, line, &node, &err);
     }
     return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
+}
+
+int ctl_snapshot(const struct arguments *arguments)
+{
+    char socket_path[LOCAL_SOCKET_BYTES];
+    char text[BACKUP_SNAPSHOT_TEXT_BYTES];
+    struct progress progress;
+    struct backup_monitor monitor = {progress_callback, &progress, .cancel_fd = -1};
+    struct ms_err err = {0};
+    int rc = ctl_signals_open(&monitor.cancel_fd, &err);
+
+    progress_begin(&progress);
+    if (rc == MS_OK) {
+        rc = backup_snapshot_take(local_socket(arguments, socket_path),
+                                  arguments_has(arguments, OPTION_JSON), &monitor, text, &err);
+    }
+    progress_end(&progress);
+    ms_file_close(monitor.cancel_fd);
+    if (rc != MS_OK) {
+        return ctl_failure(&err);
+    }
+    return puts(text) >= 0 ? MS_EXIT_OK : MS_EXIT_CANNOT_RUN;
 }

@@ -21,10 +21,9 @@
 #include "common/file.h"
 #include "common/identity_file.h"
 #include "supervisor/backup/cipher.h"
+#include "supervisor/backup/verifier.h"
 #include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
-#include "supervisor/ctl/admin/verifier.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
@@ -32,6 +31,7 @@
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/outdated.h"
+#include "supervisor/worker/offline.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
@@ -201,7 +201,7 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
 
 static int check_encrypted(struct check *check, int fd, struct ms_err *err)
 {
-    const struct backup_monitor monitor = {backup_monitor_show, &check->progress, check->signal_fd};
+    const struct backup_monitor monitor = {progress_callback, &check->progress, check->signal_fd};
     struct verifier verifier = {.name = check->request.file, .monitor = &monitor};
     int rc;
 

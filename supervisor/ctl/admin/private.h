@@ -24,13 +24,4 @@ json_t *ctl_json_name(const char *name);
 /* Prints value as one line of JSON. Returns a negative number on failure or if value is NULL. */
 int ctl_json_print(const json_t *value);
 
-/*
- * Connects to the admin socket at path. timeout_s limits each read and write, and 0 means no limit.
- * The caller owns *out_fd.
- */
-int ctl_connect(const char *path, int timeout_s, int *out_fd, struct ms_err *err);
-
-/* Writes all of text to the socket fd. Returns MS_EIO on failure. */
-int ctl_send_all(int fd, const char *text, struct ms_err *err);
-
 #endif

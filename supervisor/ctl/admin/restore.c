@@ -19,7 +19,6 @@
 #include "common/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_config.h"
 #include "supervisor/ctl/admin/restore_members.h"
@@ -27,6 +26,7 @@
 #include "supervisor/ctl/admin/restore_target.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
+#include "supervisor/worker/offline.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60

@@ -16,8 +16,8 @@
 #include "common/exit_codes.h"
 #include "common/file.h"
 #include "supervisor/backup/cipher.h"
+#include "supervisor/backup/job.h"
 #include "supervisor/ctl/admin/private.h"
-#include "supervisor/ctl/backup/job.h"
 #include "supervisor/ctl/cli/local.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/download.h"
@@ -80,7 +80,7 @@ static int begin(struct command *command, const struct arguments *arguments, str
     command->arguments = arguments;
     command->options.source = SOURCE;
     command->options.keys = &command->keys;
-    *monitor = (struct backup_monitor){backup_monitor_show, &command->progress, .cancel_fd = -1};
+    *monitor = (struct backup_monitor){progress_callback, &command->progress, .cancel_fd = -1};
     progress_begin(&command->progress);
     rc = read_destination(command, err);
     if (rc == MS_OK && key_file != NULL &&

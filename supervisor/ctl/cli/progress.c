@@ -67,6 +67,11 @@ void progress_show(struct progress *progress, const char *what, uint64_t done_by
     end_line(progress);
 }
 
+void progress_callback(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes)
+{
+    progress_show(ctx, what, done_bytes, total_bytes);
+}
+
 void progress_show_count(struct progress *progress, const char *what, uint64_t done, uint64_t total,
                          const char *unit)
 {

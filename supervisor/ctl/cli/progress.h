@@ -37,6 +37,9 @@ void progress_log(struct progress *progress);
 void progress_show(struct progress *progress, const char *what, uint64_t done_bytes,
                    uint64_t total_bytes);
 
+/* progress_show() as a callback, such as that of a backup_monitor. ctx is a struct progress. */
+void progress_callback(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes);
+
 /* Like progress_show(), but counts keys. total is 0 if unknown. */
 void progress_show_keys(struct progress *progress, const char *what, uint64_t done, uint64_t total);
 

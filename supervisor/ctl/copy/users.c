@@ -9,7 +9,7 @@
 
 #include "common/auth/state.h"
 #include "common/file.h"
-#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/worker/offline.h"
 
 #define ROOT "root"
 

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/backup/job.h"
+#include "supervisor/backup/job.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,10 +13,9 @@
 
 #include "common/clock.h"
 #include "common/file.h"
-#include "supervisor/admin/backup_file.h"
 #include "supervisor/backup/cipher.h"
-#include "supervisor/ctl/admin/snapshot.h"
-#include "supervisor/ctl/cli/signals.h"
+#include "supervisor/backup/file.h"
+#include "supervisor/backup/snapshot.h"
 
 /*
  * A backup on the node's own disk must leave enough free space for this many snapshots and for the
@@ -87,9 +86,10 @@ int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_byt
                      struct ms_err *err)
 {
     const struct backup_monitor *monitor = &job->options->monitor;
+    struct pollfd cancel = {.fd = monitor->cancel_fd, .events = POLLIN};
     int rc = MS_OK;
 
-    if (ctl_signals_pending(monitor->cancel_fd)) {
+    if (poll(&cancel, 1, 0) > 0) {
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written");
     }
     monitor->progress(monitor->ctx, "writing", job->done_bytes, job->total_bytes);
@@ -146,8 +146,8 @@ int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)
     const struct backup_socket *node = ctx;
     uint64_t size_bytes = 0;
     int fd = -1;
-    int rc = ctl_snapshot_open(node->path, node->is_local, &job->options->monitor, &fd, &size_bytes,
-                               err);
+    int rc = backup_snapshot_open(node->path, node->is_local, &job->options->monitor, &fd,
+                                  &size_bytes, err);
 
     if (rc == MS_OK) {
         rc = check_node_space(job, fd, size_bytes, err);

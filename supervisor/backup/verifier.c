@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/verifier.h"
+#include "supervisor/backup/verifier.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,12 +10,6 @@
 
 #include "common/file.h"
 #include "supervisor/backup/cipher.h"
-#include "supervisor/ctl/cli/progress.h"
-
-void backup_monitor_show(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes)
-{
-    progress_show(ctx, what, done_bytes, total_bytes);
-}
 
 static int send_request(struct verifier *verifier, struct ms_offline_request *request,
                         struct ms_err *err)

@@ -1,8 +1,8 @@
 /*
- * Tests how metastorectl handles the helper process that works on data files offline. The helper
+ * Tests how a parent handles the helper process that works on data files offline. The helper
  * succeeds, fails, sends garbage, hangs or dies.
  */
-#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/worker/offline.h"
 
 #include <criterion/criterion.h>
 #include <criterion/options.h>

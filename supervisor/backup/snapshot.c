@@ -1,36 +1,22 @@
-/*
- * Asks the node for a snapshot, either for `metastorectl snapshot` or for a backup. For a backup,
- * the node returns an open descriptor of the snapshot, and metastorectl writes the backup file.
- */
-#include "supervisor/ctl/admin/snapshot.h"
+#include "supervisor/backup/snapshot.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <jansson.h>
 #include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
 #include "common/file.h"
-#include "supervisor/admin/command.h"
-#include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/private.h"
-#include "supervisor/ctl/cli/local.h"
-#include "supervisor/ctl/cli/progress.h"
-#include "supervisor/ctl/cli/signals.h"
-
-#define RESPONSE_BYTES_MAX 4096
+#include "supervisor/admin/connection.h"
 
 /* Interval for refreshing the progress line while waiting for the node. */
 #define TICK_MS 100
 
 /* The node's response text and the descriptor that came with it. */
 struct response {
-    char text[RESPONSE_BYTES_MAX];
+    char text[BACKUP_SNAPSHOT_TEXT_BYTES];
     size_t used;
     int fd; /* -1 if no descriptor was received. */
 };
@@ -87,12 +73,12 @@ static int send_command(const char *socket_path, const struct backup_monitor *mo
 {
     static const char error_prefix[] = "error: ";
     struct pollfd wait[2] = {{.events = POLLIN}, {.fd = monitor->cancel_fd, .events = POLLIN}};
-    int rc = ctl_connect(socket_path, 0, &wait[0].fd, err);
+    int rc = admin_connection_open(socket_path, 0, &wait[0].fd, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    rc = ctl_send_all(wait[0].fd, line, err);
+    rc = admin_connection_send(wait[0].fd, line, err);
     while (rc == MS_OK && strstr(response->text, "\n\n") == NULL) {
         if (poll(wait, 2, TICK_MS) > 0) {
             rc = wait[1].revents != 0
@@ -111,8 +97,9 @@ static int send_command(const char *socket_path, const struct backup_monitor *mo
 
 /* ---- requests ------------------------------------------------------------------------------- */
 
-int ctl_snapshot_open(const char *socket_path, bool is_local, const struct backup_monitor *monitor,
-                      int *out_fd, uint64_t *size_bytes, struct ms_err *err)
+int backup_snapshot_open(const char *socket_path, bool is_local,
+                         const struct backup_monitor *monitor, int *out_fd, uint64_t *size_bytes,
+                         struct ms_err *err)
 {
     struct response response = {.fd = -1};
     int rc = send_command(socket_path, monitor,
@@ -135,27 +122,14 @@ int ctl_snapshot_open(const char *socket_path, bool is_local, const struct backu
     return MS_OK;
 }
 
-int ctl_snapshot(const struct arguments *arguments)
+int backup_snapshot_take(const char *socket_path, bool json, const struct backup_monitor *monitor,
+                         char text[static BACKUP_SNAPSHOT_TEXT_BYTES], struct ms_err *err)
 {
-    char socket_path[LOCAL_SOCKET_BYTES];
     struct response response = {.fd = -1};
-    struct progress progress;
-    struct backup_monitor monitor = {backup_monitor_show, &progress, .cancel_fd = -1};
-    struct ms_err err = {0};
-    int rc = ctl_signals_open(&monitor.cancel_fd, &err);
+    const int rc = send_command(socket_path, monitor, json ? "--json snapshot\n" : "snapshot\n",
+                                &response, err);
 
-    progress_begin(&progress);
-    if (rc == MS_OK) {
-        rc =
-            send_command(local_socket(arguments, socket_path), &monitor,
-                         arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n",
-                         &response, &err);
-    }
-    progress_end(&progress);
-    ms_file_close(monitor.cancel_fd);
-    if (rc != MS_OK) {
-        return ctl_failure(&err);
-    }
-    *strstr(response.text, "\n\n") = '\0';
-    return puts(response.text) >= 0 ? MS_EXIT_OK : MS_EXIT_CANNOT_RUN;
+    (void)snprintf(text, BACKUP_SNAPSHOT_TEXT_BYTES, "%.*s", (int)strcspn(response.text, "\n"),
+                   response.text);
+    return rc;
 }

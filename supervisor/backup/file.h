@@ -13,8 +13,8 @@
  *   MS_EPERM   The directory is not writable.
  *   MS_EIO     Any other failure.
  */
-#ifndef METASTORE_SUPERVISOR_ADMIN_BACKUP_FILE_H
-#define METASTORE_SUPERVISOR_ADMIN_BACKUP_FILE_H
+#ifndef METASTORE_SUPERVISOR_BACKUP_FILE_H
+#define METASTORE_SUPERVISOR_BACKUP_FILE_H
 
 #include <limits.h>
 #include <stddef.h>

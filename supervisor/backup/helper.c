@@ -1,4 +1,4 @@
-#include "supervisor/ctl/backup/helper.h"
+#include "supervisor/backup/helper.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "common/exit_codes.h"
 #include "common/ipc/fds.h"
 #include "common/sandbox/sandbox.h"
-#include "supervisor/ctl/backup/job.h"
+#include "supervisor/backup/job.h"
 
 #define REPORT_INTERVAL_MS 1000
 

@@ -1,4 +1,4 @@
-#include "supervisor/admin/backup_file.h"
+#include "supervisor/backup/file.h"
 
 #include <errno.h>
 #include <fcntl.h>

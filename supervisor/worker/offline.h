@@ -1,9 +1,9 @@
 /*
  * Runs the offline helper, a child process that reads and writes the storage files of a stopped
- * node for metastorectl. common/ipc/offline.h defines the protocol.
+ * node. common/ipc/offline.h defines the protocol.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_OFFLINE_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_OFFLINE_H
+#ifndef METASTORE_SUPERVISOR_WORKER_OFFLINE_H
+#define METASTORE_SUPERVISOR_WORKER_OFFLINE_H
 
 #include <sys/types.h>
 

@@ -8,8 +8,8 @@
  * report about once a second while it makes progress, and a last one before it exits. The helper
  * cleans up and exits early if the supervisor shuts down its end of the socket.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_BACKUP_HELPER_H
-#define METASTORE_SUPERVISOR_CTL_BACKUP_HELPER_H
+#ifndef METASTORE_SUPERVISOR_BACKUP_HELPER_H
+#define METASTORE_SUPERVISOR_BACKUP_HELPER_H
 
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /*
  * Tests that a backup file is either written completely or not at all.
  */
-#include "supervisor/admin/backup_file.h"
+#include "supervisor/backup/file.h"
 
 #include <criterion/criterion.h>
 #include <dirent.h>

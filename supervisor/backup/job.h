@@ -9,15 +9,15 @@
  *
  * Memory use does not depend on the size of the backup.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
-#define METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
+#ifndef METASTORE_SUPERVISOR_BACKUP_JOB_H
+#define METASTORE_SUPERVISOR_BACKUP_JOB_H
 
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "supervisor/backup/series.h"
-#include "supervisor/ctl/admin/verifier.h"
+#include "supervisor/backup/verifier.h"
 
 /* All pointers are borrowed. With neither `file` nor `dir`, the backup goes to standard output. */
 struct backup_options {

@@ -2,14 +2,14 @@
  * Verifies a stream of backup data, by passing it through a pipe to an offline helper. The data
  * needs no temporary file, and the helper never sees an encryption key. SIGPIPE must be ignored.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_VERIFIER_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_VERIFIER_H
+#ifndef METASTORE_SUPERVISOR_BACKUP_VERIFIER_H
+#define METASTORE_SUPERVISOR_BACKUP_VERIFIER_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "common/tls/cluster_key.h"
-#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/worker/offline.h"
 
 /* Receives the progress of a long operation on a backup, and can cancel the operation. */
 struct backup_monitor {
@@ -19,9 +19,6 @@ struct backup_monitor {
     /* The operation fails with MS_EAGAIN once this borrowed descriptor is readable. May be -1. */
     int cancel_fd;
 };
-
-/* A progress callback that shows the progress on the terminal. ctx is a struct progress. */
-void backup_monitor_show(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes);
 
 /* The caller zeroes the struct, and then sets the first three fields, which are borrowed. */
 struct verifier {

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/worker/offline.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/cli/build_info.h"
+#include "supervisor/worker/build_info.h"
 
 #include <stdio.h>
 
