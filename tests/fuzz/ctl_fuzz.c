@@ -19,24 +19,20 @@ static void read_response(struct bytes encoded)
 {
     struct message message = {0};
     struct records records = {0};
-    struct key_range range;
+    struct message copy = {0};
     struct ms_err err;
-    json_t *response;
 
     if (message_decode(&message, &v3_range_response_type, encoded, &err) == MS_OK) {
         (void)records_of_range(&records, message.fields, &err);
     }
     if (message_decode(&message, &v3_txn_response_type, encoded, &err) == MS_OK) {
-        response = message_to_json(&message);
-        (void)records_decode(&records, message_txn_result(response, 0, "response_range"), &err);
-        json_decref(response);
+        (void)records_of_range(&records, message_txn_range(message.fields, 0), &err);
     }
-    if (message_decode(&message, &v3_auth_role_get_response_type, encoded, &err) == MS_OK) {
-        response = message_to_json(&message);
-        (void)key_range_decode(&range, json_array_get(json_object_get(response, "perm"), 0), &err);
-        key_range_fini(&range);
-        json_decref(response);
+    if (message_decode(&message, &v3_auth_role_get_response_type, encoded, &err) == MS_OK &&
+        message_copy(&copy, &message, &err) != MS_OK) {
+        abort();
     }
+    message_fini(&copy);
     records_fini(&records);
     message_fini(&message);
 }
@@ -118,14 +114,13 @@ static void round_trip_export(struct bytes input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes input = {(const char *)data, size};
-    json_t *request;
+    struct message request = {0};
 
     read_response(input);
     read_in_chunks(input);
     round_trip_quoting(input);
     round_trip_export(input);
-    if (txn_parser_parse(input, &request, NULL) == MS_OK) {
-        json_decref(request);
-    }
+    (void)txn_parser_parse(input, &request, NULL);
+    message_fini(&request);
     return 0;
 }

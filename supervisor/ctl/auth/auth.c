@@ -9,6 +9,7 @@
 #include "common/utf8.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/auth/private.h"
+#include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/quote.h"
 
@@ -57,25 +58,21 @@ static int print_result(struct command_context *ctx, const char *sentence,
     return MS_OK;
 }
 
-int auth_change(struct command_context *ctx, enum v3_call_id method, json_t *request,
+int auth_change(struct command_context *ctx, enum v3_call_id method, const void *request,
                 const char *sentence, const struct bytes *names, struct ms_err *err)
 {
-    const int rc = client_call(&ctx->client, CLIENT_ONCE, method, request, NULL, err);
+    const int rc = client_invoke(&ctx->client, CLIENT_ONCE, method, request, err);
 
     return rc == MS_OK ? print_result(ctx, sentence, names, err) : rc;
 }
 
 int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
 {
-    const bool is_user = strcmp(kind, "user") == 0;
-    json_t *response = NULL;
-    const int rc =
-        client_call(&ctx->client, CLIENT_IDEMPOTENT,
-                    is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST, json_object(), &response, err);
-    const json_t *names = json_object_get(response, is_user ? "users" : "roles");
+    struct client_names names;
+    const int rc = client_auth_list(&ctx->client, strcmp(kind, "user") == 0, &names, err);
 
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        const struct bytes name = bytes_of(json_string_value(json_array_get(names, i)));
+    for (size_t i = 0; i < names.count; i++) {
+        const struct bytes name = bytes_of(names.at[i]);
 
         switch (ctx->output.format) {
         case OUTPUT_JSON:
@@ -90,26 +87,26 @@ int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
             break;
         }
     }
-    json_decref(response);
+    client_names_fini(&names);
     return rc;
 }
 
 static int grant_root_role(struct client *client, struct ms_err *err)
 {
-    int rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_ADD,
-                         json_pack("{ss}", "name", ROOT), NULL, err);
+    const struct v3_auth_role_add_request add = {.name = V3_TEXT(ROOT)};
+    const struct v3_auth_user_grant_role_request grant = {.user = add.name, .role = add.name};
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_ADD, &add, err);
 
     if (rc != MS_OK && rc != MS_EEXIST) {
         return rc;
     }
-    return client_call(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GRANT_ROLE,
-                       json_pack("{ss ss}", "user", ROOT, "role", ROOT), NULL, err);
+    return client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GRANT_ROLE, &grant, err);
 }
 
 static int enable(struct command_context *ctx, struct ms_err *err)
 {
-    return auth_change(ctx, V3_CALL_AUTH_ENABLE, json_object(), "Authentication Enabled", NULL,
-                       err);
+    return auth_change(ctx, V3_CALL_AUTH_ENABLE, &(struct v3_auth_enable_request){},
+                       "Authentication Enabled", NULL, err);
 }
 
 int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
@@ -131,33 +128,30 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
 
 int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)
 {
-    return auth_change(ctx, V3_CALL_AUTH_DISABLE, json_object(), "Authentication Disabled", NULL,
-                       err);
+    return auth_change(ctx, V3_CALL_AUTH_DISABLE, &(struct v3_auth_disable_request){},
+                       "Authentication Disabled", NULL, err);
 }
 
 int ctl_auth_status(struct command_context *ctx, struct ms_err *err)
 {
-    json_t *response = NULL;
-    const int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(),
-                               &response, err);
-    const bool is_enabled = message_is(response, "enabled");
-    const char *state = is_enabled ? "true" : "false";
-    const uint64_t revision = message_get(response, "authRevision");
+    struct v3_auth_status_response status;
+    const int rc = client_auth_status(&ctx->client, &status, err);
+    const char *state = status.enabled ? "true" : "false";
 
-    json_decref(response);
     if (rc != MS_OK) {
         return rc;
     }
     switch (ctx->output.format) {
     case OUTPUT_JSON:
-        output_json(&ctx->output, json_pack("{sb so}", "enabled", is_enabled, "auth_revision",
-                                            message_number(revision)));
+        output_json(&ctx->output, json_pack("{sb so}", "enabled", status.enabled, "auth_revision",
+                                            message_number(status.auth_revision)));
         break;
     case OUTPUT_RAW:
         (void)puts(state);
         break;
     case OUTPUT_TABLE:
-        (void)printf("Authentication Status: %s\nAuthRevision: %" PRIu64 "\n", state, revision);
+        (void)printf("Authentication Status: %s\nAuthRevision: %" PRIu64 "\n", state,
+                     status.auth_revision);
         break;
     }
     return MS_OK;

@@ -12,9 +12,9 @@ int auth_check_names(const struct command_context *ctx, size_t count, struct ms_
 /*
  * Sends a change, and prints `sentence` if it succeeds. Each % in the sentence stands
  * for the next string in `names`, which is quoted if necessary. The JSON format prints the sentence
- * as the member "result". Takes ownership of `request`.
+ * as the member "result". `request` is the method's request struct.
  */
-int auth_change(struct command_context *ctx, enum v3_call_id method, json_t *request,
+int auth_change(struct command_context *ctx, enum v3_call_id method, const void *request,
                 const char *sentence, const struct bytes *names, struct ms_err *err);
 
 /*

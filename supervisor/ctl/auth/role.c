@@ -75,88 +75,69 @@ static void print_range(const struct key_range *range)
     (void)putchar('\n');
 }
 
-/* Decodes one permission of a response. The caller must free *range, even after an error. */
-static int decode(const json_t *permission, enum type *type, struct key_range *range,
-                  struct ms_err *err)
+static struct key_range range_of(const struct v3_permission *permission)
 {
-    const char *name = json_string_value(json_object_get(permission, "permType"));
-    const int rc = key_range_decode(range, permission, err);
-
-    *type = name != NULL ? type_named(name) : TYPE_READ;
-    if (rc == MS_OK && *type == TYPE_END) {
-        return ms_err_set(err, MS_EPROTO, 0, "the response contains an unknown permission type");
-    }
-    return rc;
+    return (struct key_range){bytes_of_span(permission->key), bytes_of_span(permission->range_end)};
 }
 
 /* Prints the key range of each permission that grants the `wanted` access (read or write). */
-static int print_ranges(const json_t *permissions, enum type wanted, struct ms_err *err)
+static void print_ranges(const struct v3_auth_role_get_response *role, enum type wanted)
 {
-    int rc = MS_OK;
-
     (void)puts(wanted == TYPE_READ ? "KV Read:" : "KV Write:");
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(permissions); i++) {
-        struct key_range range;
-        enum type type;
+    for (size_t i = 0; i < role->perm.count; i++) {
+        const struct key_range range = range_of(&role->perm.items[i]);
+        const enum type type = (enum type)role->perm.items[i].perm_type;
 
-        rc = decode(json_array_get(permissions, i), &type, &range, err);
-        if (rc == MS_OK && (type == wanted || type == TYPE_READWRITE)) {
+        if (type == wanted || type == TYPE_READWRITE) {
             print_range(&range);
         }
-        key_range_fini(&range);
     }
-    return rc;
 }
 
-static int print_table(const char *role, const json_t *permissions, struct ms_err *err)
-{
-    int rc;
-
-    (void)fputs("Role ", stdout);
-    (void)quote_print(stdout, bytes_of(role));
-    (void)putchar('\n');
-    rc = print_ranges(permissions, TYPE_READ, err);
-    return rc == MS_OK ? print_ranges(permissions, TYPE_WRITE, err) : rc;
-}
-
-static int print_json(struct output *output, const char *role, const json_t *permissions,
-                      struct ms_err *err)
+/* Returns a new JSON array, or NULL if out of memory. */
+static json_t *permissions_to_json(const struct v3_auth_role_get_response *role)
 {
     json_t *list = json_array();
-    int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(permissions); i++) {
-        struct key_range range;
-        enum type type;
+    for (size_t i = 0; i < role->perm.count; i++) {
+        const struct key_range range = range_of(&role->perm.items[i]);
+        json_t *type = json_string(type_names[role->perm.items[i].perm_type]);
 
-        rc = decode(json_array_get(permissions, i), &type, &range, err);
-        if (rc == MS_OK &&
-            json_array_append_new(list, message_with(key_range_to_json(&range), "type",
-                                                     json_string(type_names[type]))) != 0) {
-            rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+        if (json_array_append_new(list, message_with(key_range_to_json(&range), "type", type)) !=
+            0) {
+            json_decref(list);
+            return NULL;
         }
-        key_range_fini(&range);
     }
-    if (rc == MS_OK) {
-        output_json(output, json_pack("{ss sO}", "role", role, "permissions", list));
-    }
-    json_decref(list);
-    return rc;
+    return list;
 }
 
 int auth_show_role(struct command_context *ctx, const char *role, struct ms_err *err)
 {
-    json_t *response = NULL;
-    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
-                         json_pack("{ss}", "role", role), &response, err);
-    const json_t *permissions = json_object_get(response, "perm");
+    const struct v3_auth_role_get_request request = {.role = v3_text(role)};
+    const int rc = client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET, &request, err);
+    const struct v3_auth_role_get_response *response = ctx->client.response.fields;
 
-    if (rc == MS_OK) {
-        rc = ctx->output.format == OUTPUT_JSON ? print_json(&ctx->output, role, permissions, err)
-                                               : print_table(role, permissions, err);
+    if (rc != MS_OK) {
+        return rc;
     }
-    json_decref(response);
-    return rc;
+    for (size_t i = 0; i < response->perm.count; i++) {
+        if ((uint32_t)response->perm.items[i].perm_type >= TYPE_END) {
+            return ms_err_set(err, MS_EPROTO, 0,
+                              "the response contains an unknown permission type");
+        }
+    }
+    if (ctx->output.format == OUTPUT_JSON) {
+        output_json(&ctx->output, json_pack("{ss so}", "role", role, "permissions",
+                                            permissions_to_json(response)));
+        return MS_OK;
+    }
+    (void)fputs("Role ", stdout);
+    (void)quote_print(stdout, bytes_of(role));
+    (void)putchar('\n');
+    print_ranges(response, TYPE_READ);
+    print_ranges(response, TYPE_WRITE);
+    return MS_OK;
 }
 
 int ctl_role_get(struct command_context *ctx, struct ms_err *err)
@@ -176,33 +157,34 @@ int ctl_role_list(struct command_context *ctx, struct ms_err *err)
 int ctl_role_add(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
+    const struct v3_auth_role_add_request request = {.name = bytes_to_span(name)};
     const int rc = auth_check_names(ctx, 1, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_ROLE_ADD, json_pack("{ss}", "name", name.data),
-                       "Role % created", &name, err);
+    return auth_change(ctx, V3_CALL_ROLE_ADD, &request, "Role % created", &name, err);
 }
 
 int ctl_role_delete(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
+    const struct v3_auth_role_delete_request request = {.role = bytes_to_span(name)};
     const int rc = auth_check_names(ctx, 1, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_ROLE_DELETE, json_pack("{ss}", "role", name.data),
-                       "Role % deleted", &name, err);
+    return auth_change(ctx, V3_CALL_ROLE_DELETE, &request, "Role % deleted", &name, err);
 }
 
 /*
  * Builds the key and range end of a permission from the operands KEY and END, which start at
- * `position`, and from --prefix and --from-key. Also checks the name of the role.
+ * `position`, and from --prefix and --from-key. Also checks the name of the role. The range end
+ * may be allocated in `arena`.
  */
-static int parse_keys(const struct command_context *ctx, size_t position, json_t **out,
-                      struct ms_err *err)
+static int parse_keys(const struct command_context *ctx, size_t position, struct v3_arena *arena,
+                      struct v3_permission *out, struct ms_err *err)
 {
     const option_set range_options = OPTION(PREFIX) | OPTION(OPEN_ENDED);
     const struct arguments *arguments = ctx->arguments;
@@ -211,6 +193,9 @@ static int parse_keys(const struct command_context *ctx, size_t position, json_t
     const struct bytes unbounded = {"\0", 1};
     const struct bytes end =
         arguments_has(arguments, OPTION_OPEN_ENDED) ? unbounded : bytes_of(end_text);
+    struct query keys = key.len_bytes == 0 || arguments_has(arguments, OPTION_PREFIX)
+                            ? query_prefix(key)
+                            : query_key(key);
     int rc = auth_check_names(ctx, 1, err);
 
     if (rc == MS_OK && end_text != NULL) {
@@ -225,65 +210,66 @@ static int parse_keys(const struct command_context *ctx, size_t position, json_t
     if (end_text != NULL && bytes_compare(end, key) <= 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "END must sort after KEY");
     }
-    *out = key.len_bytes == 0 || arguments_has(arguments, OPTION_PREFIX)
-               ? message_prefix(key)
-               : message_with(message_key(key), "range_end", message_bytes(end));
-    return *out != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    rc = query_resolve(&keys, arena, err);
+    out->key = keys.request.key;
+    out->range_end = keys.is_prefix ? keys.request.range_end : bytes_to_span(end);
+    return rc;
 }
 
 int ctl_role_grant_permission(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
-    const enum type type = type_named(ctx->arguments->operands[1]);
-    json_t *keys = NULL;
+    struct v3_permission permission = {.perm_type =
+                                           (int32_t)type_named(ctx->arguments->operands[1])};
+    const struct v3_auth_role_grant_permission_request request = {.name = bytes_to_span(name),
+                                                                  .perm = &permission};
+    struct v3_arena arena;
     int rc;
 
-    if (type == TYPE_END) {
+    if (permission.perm_type == TYPE_END) {
         return ms_err_set(err, MS_EUSAGE, 0, "TYPE must be read, write or readwrite");
     }
-    rc = parse_keys(ctx, 2, &keys, err);
-    if (rc != MS_OK) {
-        return rc;
+    v3_arena_init(&arena, SIZE_MAX);
+    rc = parse_keys(ctx, 2, &arena, &permission, err);
+    if (rc == MS_OK) {
+        rc =
+            auth_change(ctx, V3_CALL_ROLE_GRANT_PERMISSION, &request, "Role % updated", &name, err);
     }
-    return auth_change(ctx, V3_CALL_ROLE_GRANT_PERMISSION,
-                       json_pack("{ss so}", "name", name.data, "perm",
-                                 message_with(keys, "permType", message_number(type))),
-                       "Role % updated", &name, err);
+    v3_arena_fini(&arena);
+    return rc;
 }
 
-static int revoke_range(struct command_context *ctx, json_t *keys, const struct key_range *range,
+static int revoke_range(struct command_context *ctx, const struct v3_permission *keys,
                         struct ms_err *err)
 {
     const struct bytes role = bytes_of(ctx->arguments->operands[0]);
+    const struct v3_auth_role_revoke_permission_request request = {
+        .role = bytes_to_span(role), .key = keys->key, .range_end = keys->range_end};
+    const struct key_range range = range_of(keys);
     const char *sentence = "Permission of range [%, %) is revoked from role %";
-    struct bytes names[] = {range->key, range->end, role};
+    struct bytes names[] = {range.key, range.end, role};
 
-    if (range->end.len_bytes == 0) {
+    if (range.end.len_bytes == 0) {
         sentence = "Permission of key % is revoked from role %";
         names[1] = role;
-    } else if (is_open_ended(range)) {
+    } else if (is_open_ended(&range)) {
         sentence = "Permission of range [%, <open ended> is revoked from role %";
         names[1] = role;
     }
-    return auth_change(ctx, V3_CALL_ROLE_REVOKE_PERMISSION,
-                       message_with(json_incref(keys), "role", json_string(role.data)), sentence,
-                       names, err);
+    return auth_change(ctx, V3_CALL_ROLE_REVOKE_PERMISSION, &request, sentence, names, err);
 }
 
 int ctl_role_revoke_permission(struct command_context *ctx, struct ms_err *err)
 {
-    struct key_range range;
-    json_t *keys = NULL;
-    int rc = parse_keys(ctx, 1, &keys, err);
+    struct v3_permission keys = {0};
+    struct v3_arena arena;
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = key_range_decode(&range, keys, err);
+    v3_arena_init(&arena, SIZE_MAX);
+    rc = parse_keys(ctx, 1, &arena, &keys, err);
     if (rc == MS_OK) {
-        rc = revoke_range(ctx, keys, &range, err);
+        rc = revoke_range(ctx, &keys, err);
     }
-    key_range_fini(&range);
-    json_decref(keys);
+    v3_arena_fini(&arena);
     return rc;
 }

@@ -6,7 +6,7 @@
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/auth/private.h"
 #include "supervisor/ctl/cli/credentials.h"
-#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/keys/quote.h"
 
 int ctl_user_add(struct command_context *ctx, struct ms_err *err)
@@ -14,14 +14,16 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
     struct credentials new;
     const int rc = credentials_load_new(&new, ctx->arguments->operands[0], ctx->arguments, err);
     const struct bytes name = bytes_of(new.user);
+    struct v3_user_add_options options = {.no_password =
+                                              arguments_has(ctx->arguments, OPTION_NO_PASSWORD)};
 
     if (rc != MS_OK) {
         return rc;
     }
     return auth_change(ctx, V3_CALL_USER_ADD,
-                       json_pack("{ss ss s{sb}}", "name", new.user, "password", new.password,
-                                 "options", "no_password",
-                                 arguments_has(ctx->arguments, OPTION_NO_PASSWORD)),
+                       &(struct v3_auth_user_add_request){.name = v3_text(new.user),
+                                                          .password = v3_text(new.password),
+                                                          .options = &options},
                        "User % created", &name, err);
 }
 
@@ -34,58 +36,75 @@ int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
         return rc;
     }
     return auth_change(ctx, V3_CALL_USER_CHANGE_PASSWORD,
-                       json_pack("{ss ss}", "name", new.user, "password", new.password),
+                       &(struct v3_auth_user_change_password_request){
+                           .name = v3_text(new.user), .password = v3_text(new.password)},
                        "Password updated", NULL, err);
 }
 
 int ctl_user_delete(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
+    const struct v3_auth_user_delete_request request = {.name = bytes_to_span(name)};
     const int rc = auth_check_names(ctx, 1, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_USER_DELETE, json_pack("{ss}", "name", name.data),
-                       "User % deleted", &name, err);
+    return auth_change(ctx, V3_CALL_USER_DELETE, &request, "User % deleted", &name, err);
 }
 
-static void print_user(struct command_context *ctx, const char *name, json_t *roles)
+/* Returns a new JSON array, or NULL if out of memory. */
+static json_t *names_to_json(const struct client_names *names)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < names->count; i++) {
+        if (json_array_append_new(list, json_string(names->at[i])) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+    }
+    return list;
+}
+
+static void print_user(struct command_context *ctx, const char *name,
+                       const struct client_names *roles)
 {
     const bool has_details = arguments_has(ctx->arguments, OPTION_DETAIL);
 
     switch (ctx->output.format) {
     case OUTPUT_JSON:
-        output_json(&ctx->output, json_pack("{ss so}", "user", name, "roles",
-                                            roles != NULL ? json_incref(roles) : json_array()));
+        output_json(&ctx->output,
+                    json_pack("{ss so}", "user", name, "roles", names_to_json(roles)));
         break;
     case OUTPUT_RAW:
-        for (size_t i = 0; !has_details && i < json_array_size(roles); i++) {
-            (void)puts(bytes_of(json_string_value(json_array_get(roles, i))).data);
+        for (size_t i = 0; !has_details && i < roles->count; i++) {
+            (void)puts(roles->at[i]);
         }
         break;
     case OUTPUT_TABLE:
         (void)fputs("User: ", stdout);
         (void)quote_print(stdout, bytes_of(name));
         (void)fputs(has_details ? "" : "\nRoles:", stdout);
-        for (size_t i = 0; !has_details && i < json_array_size(roles); i++) {
+        for (size_t i = 0; !has_details && i < roles->count; i++) {
             (void)putchar(' ');
-            (void)quote_print(stdout, bytes_of(json_string_value(json_array_get(roles, i))));
+            (void)quote_print(stdout, bytes_of(roles->at[i]));
         }
         (void)putchar('\n');
         break;
     }
 }
 
-static int show_roles(struct command_context *ctx, const json_t *roles, struct ms_err *err)
+static int show_roles(struct command_context *ctx, const struct client_names *roles,
+                      struct ms_err *err)
 {
     int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(roles); i++) {
+    for (size_t i = 0; rc == MS_OK && i < roles->count; i++) {
         if (ctx->output.format == OUTPUT_TABLE) {
             (void)putchar('\n');
         }
-        rc = auth_show_role(ctx, bytes_of(json_string_value(json_array_get(roles, i))).data, err);
+        rc = auth_show_role(ctx, roles->at[i], err);
     }
     return rc;
 }
@@ -93,20 +112,19 @@ static int show_roles(struct command_context *ctx, const json_t *roles, struct m
 int ctl_user_get(struct command_context *ctx, struct ms_err *err)
 {
     const char *name = ctx->arguments->operands[0];
-    json_t *response = NULL;
+    struct client_names roles = {0};
     int rc = auth_check_names(ctx, 1, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
-                         json_pack("{ss}", "name", name), &response, err);
+        rc = client_auth_roles_of(&ctx->client, name, &roles, err);
     }
     if (rc == MS_OK) {
-        print_user(ctx, name, json_object_get(response, "roles"));
+        print_user(ctx, name, &roles);
     }
     if (rc == MS_OK && arguments_has(ctx->arguments, OPTION_DETAIL)) {
-        rc = show_roles(ctx, json_object_get(response, "roles"), err);
+        rc = show_roles(ctx, &roles, err);
     }
-    json_decref(response);
+    client_names_fini(&roles);
     return rc;
 }
 
@@ -119,26 +137,28 @@ int ctl_user_grant_role(struct command_context *ctx, struct ms_err *err)
 {
     char *const *operands = ctx->arguments->operands;
     const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
+    const struct v3_auth_user_grant_role_request request = {.user = v3_text(operands[0]),
+                                                            .role = v3_text(operands[1])};
     const int rc = auth_check_names(ctx, 2, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_USER_GRANT_ROLE,
-                       json_pack("{ss ss}", "user", operands[0], "role", operands[1]),
-                       "Role % is granted to user %", names, err);
+    return auth_change(ctx, V3_CALL_USER_GRANT_ROLE, &request, "Role % is granted to user %", names,
+                       err);
 }
 
 int ctl_user_revoke_role(struct command_context *ctx, struct ms_err *err)
 {
     char *const *operands = ctx->arguments->operands;
     const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
+    const struct v3_auth_user_revoke_role_request request = {.name = v3_text(operands[0]),
+                                                             .role = v3_text(operands[1])};
     const int rc = auth_check_names(ctx, 2, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_USER_REVOKE_ROLE,
-                       json_pack("{ss ss}", "name", operands[0], "role", operands[1]),
-                       "Role % is revoked from user %", names, err);
+    return auth_change(ctx, V3_CALL_USER_REVOKE_ROLE, &request, "Role % is revoked from user %",
+                       names, err);
 }

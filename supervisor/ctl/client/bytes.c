@@ -34,6 +34,25 @@ int bytes_compare(struct bytes left, struct bytes right)
                       : (left.len_bytes > right.len_bytes) - (left.len_bytes < right.len_bytes);
 }
 
+int bytes_copy(struct bytes *copy, struct bytes bytes, struct ms_err *err)
+{
+    char *data = malloc(bytes.len_bytes + 1);
+
+    if (data == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    *(char *)mempcpy(data, bytes.data, bytes.len_bytes) = '\0';
+    bytes_free(copy);
+    *copy = (struct bytes){data, bytes.len_bytes};
+    return MS_OK;
+}
+
+void bytes_free(struct bytes *copy)
+{
+    free((void *)copy->data);
+    *copy = (struct bytes){NULL, 0};
+}
+
 int buffer_extend(struct buffer *buffer, size_t len_bytes, char **out, struct ms_err *err)
 {
     if (buffer->taken > 0) {

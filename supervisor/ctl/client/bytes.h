@@ -29,6 +29,15 @@ struct v3_span bytes_to_span(struct bytes bytes);
 /* Compares two byte strings in key order. The result has the same sign convention as memcmp(). */
 int bytes_compare(struct bytes left, struct bytes right);
 
+/*
+ * Replaces *copy, which is zeroed or an earlier copy, with a copy of `bytes` that is followed by a
+ * NUL byte. Returns MS_ENOMEM, and then leaves *copy unchanged. Free it with bytes_free().
+ */
+int bytes_copy(struct bytes *copy, struct bytes bytes, struct ms_err *err);
+
+/* Frees a copy and zeroes *copy. */
+void bytes_free(struct bytes *copy);
+
 /* A growing byte buffer. To initialize it, set limit_bytes and zero all other fields. */
 struct buffer {
     size_t limit_bytes; /* Maximum number of unconsumed bytes. */

@@ -444,22 +444,12 @@ int client_invoke(struct client *client, enum client_call kind, enum v3_call_id 
     return call_cluster(client, &(struct call){kind, method, request}, err);
 }
 
-int client_call(struct client *client, enum client_call kind, enum v3_call_id method,
-                json_t *request, json_t **response, struct ms_err *err)
+int client_read(struct client *client, enum v3_call_id method, const void *request,
+                struct message *response, struct ms_err *err)
 {
-    struct message message = {0};
-    int rc = message_from_json(&message, v3_calls[method].request, request, err);
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, method, request, err);
 
-    json_decref(request);
-    if (rc == MS_OK) {
-        rc = client_invoke(client, kind, method, message.fields, err);
-    }
-    message_fini(&message);
-    if (rc == MS_OK && response != NULL) {
-        *response = message_to_json(&client->response);
-        rc = *response != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    }
-    return rc;
+    return rc == MS_OK ? message_copy(response, &client->response, err) : rc;
 }
 
 /*

@@ -14,7 +14,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -69,7 +68,7 @@ struct client {
      */
     bool endpoint_verified;
     /*
-     * True once any node has been reached. While this is false, client_call() tries each endpoint
+     * True once any node has been reached. While this is false, client_invoke() tries each endpoint
      * once and then gives up.
      */
     bool has_reached_node;
@@ -103,12 +102,11 @@ int client_invoke(struct client *client, enum client_call kind, enum v3_call_id 
                   const void *request, struct ms_err *err);
 
 /*
- * Like client_invoke(), for messages in JSON form. Takes ownership of `request`, and returns
- * MS_ENOMEM if `request` is NULL. On MS_OK, the caller owns *response. The `response` argument may
- * be NULL.
+ * Like client_invoke() with CLIENT_IDEMPOTENT, but replaces *response with a copy of the response,
+ * which stays valid during later calls. Call message_fini() even after an error.
  */
-int client_call(struct client *client, enum client_call kind, enum v3_call_id method,
-                json_t *request, json_t **response, struct ms_err *err);
+int client_read(struct client *client, enum v3_call_id method, const void *request,
+                struct message *response, struct ms_err *err);
 
 /* Maximum number of requests for client_invoke_all(). */
 #define CLIENT_REQUESTS_MAX 4096
@@ -125,7 +123,7 @@ int client_invoke_all(struct client *client, enum v3_call_id method, const void 
 
 /*
  * Selects an endpoint that can serve a linearizable read, and logs in again if necessary. Returns
- * the same errors as client_call().
+ * the same errors as client_invoke().
  */
 int client_find_node(struct client *client, struct ms_err *err);
 

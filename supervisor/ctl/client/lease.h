@@ -1,5 +1,5 @@
 /*
- * Client-side view of a lease. The functions return the same errors as client_call().
+ * Client-side view of a lease. The functions return the same errors as client_invoke().
  *
  * A lease always expires on the client before it expires in the cluster. The reason is that the
  * client starts counting the TTL earlier, before it sends the grant or renewal request.
@@ -41,8 +41,5 @@ int client_lease_revoke(const struct client_lease *lease, struct client *client,
 
 /* Sets *ttl_s to the lease's granted TTL, or to 0 if the lease no longer exists. */
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err);
-
-/* Returns a new JSON request that contains the lease id, or NULL if out of memory. */
-json_t *client_lease_request(uint64_t id);
 
 #endif

@@ -7,8 +7,6 @@
 #include <sys/param.h>
 
 #include "common/base64.h"
-#include "common/decimal.h"
-#include "common/v3/json.h"
 #include "common/v3/proto.h"
 
 /* The gRPC status codes that a server uses to reject a request. */
@@ -64,7 +62,7 @@ static const struct {
 /* Limit on the memory for the structs of one message. */
 #define ARENA_BYTES_MAX ((size_t)1 << 30)
 
-static void *reset(struct message *message, const struct v3_type *type)
+void *message_reset(struct message *message, const struct v3_type *type)
 {
     message_fini(message);
     v3_arena_init(&message->arena, ARENA_BYTES_MAX);
@@ -80,7 +78,7 @@ int message_decode(struct message *message, const struct v3_type *type, struct b
     struct ms_err why;
     int rc;
 
-    if (reset(message, type) == NULL) {
+    if (message_reset(message, type) == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     rc = v3_proto.decode(type, &text, &message->arena, message->fields, &why);
@@ -89,35 +87,19 @@ int message_decode(struct message *message, const struct v3_type *type, struct b
                                     "invalid response: %s", why.text);
 }
 
-int message_from_json(struct message *message, const struct v3_type *type, const json_t *json,
-                      struct ms_err *err)
+int message_copy(struct message *copy, const struct message *message, struct ms_err *err)
 {
-    const size_t len_bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
-    char *text = len_bytes > 0 && reset(message, type) != NULL
-                     ? v3_arena_alloc(&message->arena, len_bytes)
-                     : NULL;
-    struct v3_span span = {(const uint8_t *)text, len_bytes};
+    const struct v3_type *type = message->type;
+    const size_t max_bytes = v3_proto.max_encoded_bytes(type, message->fields);
+    uint8_t *data =
+        message_reset(copy, type) != NULL ? v3_arena_alloc(&copy->arena, max_bytes + 1) : NULL;
+    struct v3_span encoded = {.data = data};
 
-    if (text == NULL || json_dumpb(json, text, len_bytes, JSON_COMPACT) != len_bytes) {
+    if (data == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    return v3_json.decode(type, &span, &message->arena, message->fields, err);
-}
-
-json_t *message_to_json(const struct message *message)
-{
-    const size_t max_bytes = v3_json.max_encoded_bytes(message->type, message->fields);
-    char *text = malloc(max_bytes);
-    json_t *json;
-
-    if (text == NULL) {
-        return NULL;
-    }
-    json =
-        json_loadb(text, v3_json.encode(message->type, message->fields, (uint8_t *)text, max_bytes),
-                   JSON_ALLOW_NUL, NULL);
-    free(text);
-    return json;
+    encoded.len_bytes = v3_proto.encode(type, message->fields, data, max_bytes);
+    return v3_proto.decode(type, &encoded, &copy->arena, copy->fields, err);
 }
 
 void message_fini(struct message *message)
@@ -129,6 +111,24 @@ void message_fini(struct message *message)
 uint64_t message_header_revision(const struct v3_response_header *header)
 {
     return header != NULL ? (uint64_t)header->revision : 0;
+}
+
+const struct v3_range_response *message_txn_range(const struct v3_txn_response *response,
+                                                  size_t position)
+{
+    static const struct v3_range_response none;
+    const struct v3_response_op *result =
+        position < response->responses.count ? &response->responses.items[position] : NULL;
+
+    return result != NULL && result->which == V3_RESPONSE_RANGE ? result->response_range : &none;
+}
+
+struct v3_compare message_compare_revision(struct bytes key, uint64_t revision)
+{
+    return (struct v3_compare){.key = bytes_to_span(key),
+                               .target = V3_COMPARE_MOD,
+                               .which = V3_OPERAND_MOD,
+                               .mod_revision = (int64_t)revision};
 }
 
 json_t *message_bytes(struct bytes bytes)
@@ -157,48 +157,6 @@ json_t *message_with(json_t *object, const char *name, json_t *value)
         return NULL;
     }
     return object;
-}
-
-json_t *message_key(struct bytes key)
-{
-    return message_with(json_object(), "key", message_bytes(key));
-}
-
-json_t *message_prefix(struct bytes prefix)
-{
-    const struct bytes unbounded = {"\0", 1};
-    char *end = malloc(prefix.len_bytes + 1);
-    size_t end_bytes = prefix.len_bytes;
-    json_t *request;
-
-    if (end == NULL) {
-        return NULL;
-    }
-    /*
-     * The range end is the prefix with its last byte incremented. If the prefix consists only of
-     * 0xff bytes, the range has no upper bound.
-     */
-    memcpy(end, prefix.data, prefix.len_bytes);
-    while (end_bytes > 0 && ++((uint8_t *)end)[end_bytes - 1] == 0) {
-        end_bytes--;
-    }
-    request =
-        message_with(message_key(prefix.len_bytes > 0 ? prefix : unbounded), "range_end",
-                     message_bytes(end_bytes > 0 ? (struct bytes){end, end_bytes} : unbounded));
-    free(end);
-    return request;
-}
-
-json_t *message_put(struct bytes key, struct bytes value, uint64_t lease)
-{
-    return json_pack("{so so so}", "key", message_bytes(key), "value", message_bytes(value),
-                     "lease", message_number(lease));
-}
-
-json_t *message_compare_revision(struct bytes key, uint64_t revision)
-{
-    return json_pack("{so ss so}", "key", message_bytes(key), "target", "MOD", "mod_revision",
-                     message_number(revision));
 }
 
 int message_quote(struct bytes server_text, int status, struct ms_err *err)
@@ -267,38 +225,4 @@ int message_parse_cancel(struct bytes reason, struct ms_err *err)
 bool message_error_has(const struct ms_err *err, const char *text)
 {
     return strstr(err->text, text) != NULL;
-}
-
-uint64_t message_get(const json_t *object, const char *name)
-{
-    const json_t *member = json_object_get(object, name);
-    const char *text = json_string_value(member);
-    uint64_t number;
-    bool is_negative;
-
-    if (text == NULL) {
-        return (uint64_t)json_integer_value(member);
-    }
-    is_negative = text[0] == '-';
-    if (!ms_decimal_parse(text + is_negative, strlen(text + is_negative), &number)) {
-        return 0;
-    }
-    return is_negative ? -number : number;
-}
-
-bool message_is(const json_t *object, const char *name)
-{
-    const json_t *member = json_object_get(object, name);
-
-    return json_is_true(member);
-}
-
-uint64_t message_revision(const json_t *response)
-{
-    return message_get(json_object_get(response, "header"), "revision");
-}
-
-const json_t *message_txn_result(const json_t *response, size_t position, const char *kind)
-{
-    return json_object_get(json_array_get(json_object_get(response, "responses"), position), kind);
 }

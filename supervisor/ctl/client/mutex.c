@@ -6,18 +6,20 @@
 
 #include "supervisor/ctl/client/message.h"
 
-static json_t *by_create_revision(struct bytes prefix, const char *order, uint64_t limit)
+static struct query by_create_revision(const char *prefix, enum v3_sort_order order, int64_t limit)
 {
-    json_t *request = message_with(message_prefix(prefix), "sort_target", json_string("CREATE"));
+    struct query query = query_prefix(bytes_of(prefix));
 
-    request = message_with(request, "sort_order", json_string(order));
-    return message_with(request, "limit", message_number(limit));
+    query.request.sort_target = V3_SORT_BY_CREATE;
+    query.request.sort_order = (int32_t)order;
+    query.request.limit = limit;
+    return query;
 }
 
 int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
                              struct ms_err *err)
 {
-    return scan_page(client, by_create_revision(bytes_of(prefix), "ASCEND", 1), page, err);
+    return scan_page(client, by_create_revision(prefix, V3_SORT_ASCEND, 1), page, err);
 }
 
 /*
@@ -27,21 +29,23 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
  */
 static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
-    const struct bytes key = bytes_of(mutex->key);
-    json_t *request =
-        json_pack("{s[o] s[{so}] s[{so}]}", "compare", message_compare_revision(key, 0), "success",
-                  "request_put", message_put(key, value, mutex->lease.id), "failure",
-                  "request_range", message_key(key));
-    struct records found = {0};
-    json_t *response = NULL;
-    int rc = client_call(mutex->client, CLIENT_IDEMPOTENT, V3_CALL_TXN, request, &response, err);
+    struct v3_compare is_absent = message_compare_revision(bytes_of(mutex->key), 0);
+    struct v3_put_request put = {
+        .key = is_absent.key, .value = bytes_to_span(value), .lease = (int64_t)mutex->lease.id};
+    struct v3_range_request get = {.key = is_absent.key};
+    struct v3_request_op success = {.which = V3_REQUEST_PUT, .request_put = &put};
+    struct v3_request_op failure = {.which = V3_REQUEST_RANGE, .request_range = &get};
+    const struct v3_txn_request request = {
+        .compare = {&is_absent, 1}, .success = {&success, 1}, .failure = {&failure, 1}};
+    const int rc = client_invoke(mutex->client, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err);
 
     if (rc == MS_OK) {
-        rc = records_decode(&found, message_txn_result(response, 0, "response_range"), err);
+        const struct v3_txn_response *response = mutex->client->response.fields;
+        const struct v3_range_response *found = message_txn_range(response, 0);
+
+        mutex->revision = found->kvs.count > 0 ? (uint64_t)found->kvs.items[0].create_revision
+                                               : message_header_revision(response->header);
     }
-    mutex->revision = found.count > 0 ? found.at[0].create_revision : message_revision(response);
-    records_fini(&found);
-    json_decref(response);
     return rc;
 }
 
@@ -65,19 +69,24 @@ int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct 
  */
 static int find_position(struct client_mutex *mutex, struct ms_err *err)
 {
-    json_t *request = message_with(by_create_revision(bytes_of(mutex->prefix), "DESCEND", 2),
-                                   "max_create_revision", message_number(mutex->revision));
+    struct query query = by_create_revision(mutex->prefix, V3_SORT_DESCEND, 2);
     struct page page = {0};
     const struct records *queue = &page.records;
-    int rc = scan_page(mutex->client, request, &page, err);
+    int rc;
 
+    query.request.max_create_revision = (int64_t)mutex->revision;
+    rc = scan_page(mutex->client, query, &page, err);
     if (queue->count > 0 && queue->at[0].create_revision == mutex->revision) {
         mutex->is_holder = queue->count == 1;
         mutex->position_known = true;
         client_watcher_fini(&mutex->watcher);
         client_watcher_init(&mutex->watcher, mutex->client,
-                            message_key(queue->at[queue->count - 1].key), page.revision + 1);
-    } else if (rc == MS_OK) {
+                            query_key(queue->at[queue->count - 1].key), page.revision + 1);
+        records_fini(&mutex->queue);
+        mutex->queue = page.records;
+        return rc;
+    }
+    if (rc == MS_OK) {
         rc = ms_err_set(err, MS_ENOENT, 0, "this client's key in the wait queue was deleted");
     }
     records_fini(&page.records);
@@ -132,6 +141,7 @@ int client_mutex_release(struct client_mutex *mutex, struct ms_err *err)
     int rc = MS_OK;
 
     client_watcher_fini(&mutex->watcher);
+    records_fini(&mutex->queue);
     if (mutex->key != NULL) {
         mutex->client->not_after = mutex->lease.expires_at;
         rc = client_lease_revoke(&mutex->lease, mutex->client, err);

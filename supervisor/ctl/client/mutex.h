@@ -33,11 +33,13 @@ struct client_mutex {
      */
     bool position_known;
     struct client_watcher watcher;
+    struct records queue; /* The keys that were read last. The watcher borrows one of them. */
 };
 
 /*
  * Grants the mutex's lease and joins the wait queue by creating this client's key. The caller must
- * call client_mutex_release() afterwards, even on error. Returns the same errors as client_call().
+ * call client_mutex_release() afterwards, even on error. Returns the same errors as
+ * client_invoke().
  */
 int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err);
 

@@ -11,23 +11,20 @@
 
 #define LEASE_DIGITS 16
 
-/*
- * Copies a JSON string into newly allocated memory, decoding base64 if requested. A NULL string
- * yields an empty result.
- */
+/* Copies a JSON string into newly allocated memory, decoding base64 if requested. */
 static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
 {
     size_t len_bytes = json_string_length(string);
     char *data;
 
-    if (string != NULL && !json_is_string(string)) {
+    if (!json_is_string(string)) {
         return MS_EPROTO;
     }
     data = malloc(len_bytes + 1);
     if (data == NULL) {
         return MS_ENOMEM;
     }
-    memcpy(data, string != NULL ? json_string_value(string) : "", len_bytes);
+    memcpy(data, json_string_value(string), len_bytes);
     if (is_base64 && !ms_base64_decode(data, len_bytes, (uint8_t *)data, &len_bytes)) {
         free(data);
         return MS_EPROTO;
@@ -35,17 +32,6 @@ static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
     data[len_bytes] = '\0';
     *out = (struct bytes){data, len_bytes};
     return MS_OK;
-}
-
-static bool copy_span(struct v3_span span, struct bytes *out)
-{
-    char *data = malloc(span.len_bytes + 1);
-
-    if (data != NULL) {
-        *(char *)mempcpy(data, bytes_of_span(span).data, span.len_bytes) = '\0';
-        *out = (struct bytes){data, span.len_bytes};
-    }
-    return data != NULL;
 }
 
 int records_add(struct records *records, const struct v3_key_value *kv, bool is_deletion,
@@ -57,7 +43,8 @@ int records_add(struct records *records, const struct v3_key_value *kv, bool is_
         return ms_err_set(err, MS_EPROTO, 0, "the response contains an empty key");
     }
     if (MS_ARRAY_RESERVE(&records->at, &records->capacity, records->count + 1) != MS_OK ||
-        !copy_span(kv->key, &record.key) || !copy_span(kv->value, &record.value)) {
+        bytes_copy(&record.key, bytes_of_span(kv->key), NULL) != MS_OK ||
+        bytes_copy(&record.value, bytes_of_span(kv->value), NULL) != MS_OK) {
         record_fini(&record);
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
@@ -81,20 +68,6 @@ int records_of_range(struct records *records, const struct v3_range_response *re
     return rc;
 }
 
-int records_decode(struct records *records, const json_t *response, struct ms_err *err)
-{
-    struct message range = {0};
-    int rc = MS_OK;
-
-    records_fini(records);
-    if (response != NULL) {
-        rc = message_from_json(&range, &v3_range_response_type, response, err);
-        rc = rc == MS_OK ? records_of_range(records, range.fields, err) : rc;
-    }
-    message_fini(&range);
-    return rc;
-}
-
 void records_fini(struct records *records)
 {
     for (size_t i = 0; i < records->count; i++) {
@@ -106,28 +79,8 @@ void records_fini(struct records *records)
 
 void record_fini(struct record *record)
 {
-    free((void *)record->key.data);
-    free((void *)record->value.data);
-}
-
-int key_range_decode(struct key_range *range, const json_t *object, struct ms_err *err)
-{
-    int rc;
-
-    *range = (struct key_range){.key.data = NULL};
-    rc = copy_string(json_object_get(object, "key"), true, &range->key);
-    if (rc == MS_OK) {
-        rc = copy_string(json_object_get(object, "range_end"), true, &range->end);
-    }
-    return rc == MS_OK
-               ? MS_OK
-               : ms_err_set(err, rc, 0, "cannot decode a key range: %s", ms_status_text(rc));
-}
-
-void key_range_fini(struct key_range *range)
-{
-    free((void *)range->key.data);
-    free((void *)range->end.data);
+    bytes_free(&record->key);
+    bytes_free(&record->value);
 }
 
 /* ---- user-facing format ---------------------------------------------------------------------- */

@@ -49,9 +49,6 @@ int records_add(struct records *records, const struct v3_key_value *kv, bool is_
 int records_of_range(struct records *records, const struct v3_range_response *response,
                      struct ms_err *err);
 
-/* Like records_of_range(), for a response in JSON form. NULL counts as an empty response. */
-int records_decode(struct records *records, const json_t *response, struct ms_err *err);
-
 /* Frees all records. The list is left empty and can be reused. */
 void records_fini(struct records *records);
 
@@ -85,20 +82,14 @@ json_t *record_lease_to_json(uint64_t lease);
 /* Parses a hexadecimal lease id. Returns false if text is invalid or the id is 0. */
 bool record_lease_parse(struct bytes text, uint64_t *out);
 
-/* The keys that a permission covers. An empty `end` means a single key, and "\0" means no end. */
+/*
+ * The keys that a permission covers. An empty `end` means a single key, and "\0" means no end. Both
+ * strings are borrowed.
+ */
 struct key_range {
     struct bytes key;
     struct bytes end;
 };
-
-/*
- * Decodes the members "key" and "range_end" of a JSON object. Returns MS_EPROTO or MS_ENOMEM on
- * failure. Call key_range_fini() even after an error.
- */
-int key_range_decode(struct key_range *range, const json_t *object, struct ms_err *err);
-
-/* Frees the memory of a decoded range. */
-void key_range_fini(struct key_range *range);
 
 /* Returns the range in the user-facing JSON format, or NULL if out of memory. */
 json_t *key_range_to_json(const struct key_range *range);

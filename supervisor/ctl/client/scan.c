@@ -9,12 +9,18 @@
 #define PAGE_GROWTH       8
 #define PAGE_BYTES_WANTED ((uint64_t)2 << 20)
 
-int scan_page(struct client *client, json_t *request, struct page *page, struct ms_err *err)
+int scan_page(struct client *client, struct query query, struct page *page, struct ms_err *err)
 {
-    const enum client_call kind =
-        message_is(request, "serializable") ? CLIENT_LOCAL : CLIENT_IDEMPOTENT;
-    int rc = client_call(client, kind, V3_CALL_RANGE, request, NULL, err);
+    const enum client_call kind = query.request.serializable ? CLIENT_LOCAL : CLIENT_IDEMPOTENT;
+    struct v3_arena arena;
+    int rc;
 
+    v3_arena_init(&arena, SIZE_MAX);
+    rc = query_resolve(&query, &arena, err);
+    if (rc == MS_OK) {
+        rc = client_invoke(client, kind, V3_CALL_RANGE, &query.request, err);
+    }
+    v3_arena_fini(&arena);
     if (rc == MS_OK) {
         const struct v3_range_response *response = client->response.fields;
 
@@ -28,22 +34,22 @@ int scan_page(struct client *client, json_t *request, struct page *page, struct 
     return rc;
 }
 
-void scan_init(struct scan *scan, struct client *client, json_t *request)
+void scan_init(struct scan *scan, struct client *client, struct query query)
 {
     *scan = (struct scan){.client = client,
-                          .request = request,
+                          .query = query,
                           .page.has_more = true,
                           .page_keys = PAGE_KEYS_FIRST,
-                          .revision = message_get(request, "revision")};
+                          .revision = (uint64_t)query.request.revision};
 }
 
 void scan_fini(struct scan *scan)
 {
     records_fini(&scan->page.records);
-    json_decref(scan->request);
+    bytes_free(&scan->next_key);
 }
 
-static void plan_next_page(struct scan *scan)
+static int plan_next_page(struct scan *scan, struct ms_err *err)
 {
     const struct records *records = &scan->page.records;
     const struct bytes last = records->at[records->count - 1].key;
@@ -52,24 +58,29 @@ static void plan_next_page(struct scan *scan)
      * possible key.
      */
     const struct bytes after_last = {last.data, last.len_bytes + 1};
+    const int rc = bytes_copy(&scan->next_key, after_last, err);
     uint64_t page_bytes = 1;
 
+    if (rc != MS_OK) {
+        return rc;
+    }
     for (size_t i = 0; i < records->count; i++) {
         page_bytes += records->at[i].key.len_bytes + records->at[i].value.len_bytes;
     }
     scan->page_keys = MIN(scan->page_keys * PAGE_GROWTH, PAGE_KEYS_MAX);
     scan->page_keys = MIN(scan->page_keys, records->count * PAGE_BYTES_WANTED / page_bytes + 1);
-    scan->request = message_with(scan->request, "key", message_bytes(after_last));
+    scan->query.request.key = bytes_to_span(scan->next_key);
+    return MS_OK;
 }
 
 int scan_next_page(struct scan *scan, struct ms_err *err)
 {
     int rc;
 
-    scan->request = message_with(scan->request, "revision", message_number(scan->revision));
+    scan->query.request.revision = (int64_t)scan->revision;
     for (;;) {
-        scan->request = message_with(scan->request, "limit", message_number(scan->page_keys));
-        rc = scan_page(scan->client, json_incref(scan->request), &scan->page, err);
+        scan->query.request.limit = (int64_t)scan->page_keys;
+        rc = scan_page(scan->client, scan->query, &scan->page, err);
         if (rc != MS_ERANGE || scan->page_keys == 1) {
             break;
         }
@@ -84,8 +95,9 @@ int scan_next_page(struct scan *scan, struct ms_err *err)
         scan->revision = scan->page.revision;
     }
     if (scan->page.records.count > 0) {
-        plan_next_page(scan);
-    } else if (scan->page.has_more) {
+        return plan_next_page(scan, err);
+    }
+    if (scan->page.has_more) {
         return ms_err_set(err, MS_EPROTO, 0,
                           "the server returned an empty page but reported more keys");
     }

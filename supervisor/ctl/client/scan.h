@@ -6,6 +6,7 @@
 #define METASTORE_SUPERVISOR_CTL_CLIENT_SCAN_H
 
 #include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"
 
 /* The response to one range request. Zero-initialize it, and free it with records_fini(). */
@@ -18,14 +19,15 @@ struct page {
 };
 
 /*
- * Sends one range request and replaces *page with the result. Takes ownership of `request`. Returns
- * the same errors as client_call().
+ * Sends one range request and replaces *page with the result. Returns the same errors as
+ * client_invoke().
  */
-int scan_page(struct client *client, json_t *request, struct page *page, struct ms_err *err);
+int scan_page(struct client *client, struct query query, struct page *page, struct ms_err *err);
 
 struct scan {
     struct client *client;
-    json_t *request;
+    struct query query;    /* The query for the next page. */
+    struct bytes next_key; /* Owned copy of the key at which the next page starts. */
     struct page page;
     size_t position;    /* Index of the next record to return from the current page. */
     uint64_t page_keys; /* Maximum number of keys to request for the next page. */
@@ -37,15 +39,15 @@ struct scan {
     uint64_t total;
 };
 
-/* Initializes a scan. Takes ownership of `request`, which must be a range request. */
-void scan_init(struct scan *scan, struct client *client, json_t *request);
+/* Initializes a scan. It borrows the strings of `query` until scan_fini(). */
+void scan_init(struct scan *scan, struct client *client, struct query query);
 
-/* Frees the scan's request and current page. */
+/* Frees the scan's memory. */
 void scan_fini(struct scan *scan);
 
 /*
  * Sets *out to the next record, or to NULL after the last key. The record is valid until the next
- * call. Returns the same errors as client_call().
+ * call. Returns the same errors as client_invoke().
  */
 int scan_next(struct scan *scan, const struct record **out, struct ms_err *err);
 

@@ -15,7 +15,7 @@
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
 
-void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys,
+void client_watcher_init(struct client_watcher *watcher, struct client *client, struct query keys,
                          uint64_t revision)
 {
     *watcher = (struct client_watcher){.client = client, .keys = keys, .next_revision = revision};
@@ -25,7 +25,6 @@ void client_watcher_fini(struct client_watcher *watcher)
 {
     grpc_end(watcher->call);
     grpc_channel_destroy(watcher->channel);
-    json_decref(watcher->keys);
     records_fini(&watcher->changes);
 }
 
@@ -45,24 +44,28 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
 {
     struct v3_watch_progress_request progress = {};
     const struct v3_watch_request ask = {.which = V3_WATCH_PROGRESS, .progress_request = &progress};
-    struct message keys = {0};
-    int rc = message_from_json(&keys, &v3_watch_create_request_type, watcher->keys, err);
+    struct query keys = watcher->keys;
+    struct v3_arena arena;
+    int rc;
 
+    v3_arena_init(&arena, SIZE_MAX);
+    rc = query_resolve(&keys, &arena, err);
     close_watch(watcher);
     watcher->endpoint = watcher->client->current;
     if (rc == MS_OK && watcher->channel == NULL) {
         rc = grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err);
     }
     if (rc == MS_OK) {
-        const struct v3_watch_request create = {.which = V3_WATCH_CREATE,
-                                                .create_request = keys.fields};
+        struct v3_watch_create_request watch = {.key = keys.request.key,
+                                                .range_end = keys.request.range_end,
+                                                .start_revision = (int64_t)watcher->next_revision,
+                                                .progress_notify = true};
+        const struct v3_watch_request create = {.which = V3_WATCH_CREATE, .create_request = &watch};
 
-        create.create_request->start_revision = (int64_t)watcher->next_revision;
-        create.create_request->progress_notify = true;
         rc = client_begin_stream(watcher->client, watcher->channel, CLIENT_IDEMPOTENT,
                                  V3_CALL_WATCH, &create, &watcher->call, err);
     }
-    message_fini(&keys);
+    v3_arena_fini(&arena);
     return rc == MS_OK && watcher->request_progress ? grpc_send(watcher->call, &ask, err) : rc;
 }
 

@@ -10,6 +10,7 @@
 #define METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
 
 #include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"
 
 struct client_watcher {
@@ -27,7 +28,7 @@ struct client_watcher {
     bool request_progress;
 
     struct client *client;
-    json_t *keys;
+    struct query keys;
     struct grpc_channel *channel;
     struct grpc_call *call; /* NULL while the watch is not open. */
     size_t endpoint;        /* Index of the endpoint on which the watch is open. */
@@ -37,11 +38,10 @@ struct client_watcher {
 };
 
 /*
- * Initializes a watcher. Takes ownership of `keys`, a request built by message_key() or
- * message_prefix(). The watch starts at the given revision, or at the next change if the revision
- * is 0.
+ * Initializes a watcher. It borrows the strings of `keys` until client_watcher_fini(). The watch
+ * starts at the given revision, or at the next change if the revision is 0.
  */
-void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys,
+void client_watcher_init(struct client_watcher *watcher, struct client *client, struct query keys,
                          uint64_t revision);
 
 /* Frees the watcher. A zeroed struct is also accepted. */

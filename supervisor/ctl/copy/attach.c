@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/copy/standby.h"
 
 #define DEMOTE_ADVICE "run \"metastorectl mirror demote --from URLS\" on it first"
@@ -56,13 +57,11 @@ static int check_still_attached(const struct copy_attachment *attachment,
 static int check_no_names(struct client *target, bool is_user, bool has_auth, struct ms_err *err)
 {
     const char *login = is_user ? target->options.user : NULL;
-    json_t *list = NULL;
-    int rc = client_call(target, CLIENT_IDEMPOTENT, is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST,
-                         json_object(), &list, err);
-    const json_t *names = json_object_get(list, is_user ? "users" : "roles");
+    struct client_names names;
+    int rc = client_auth_list(target, is_user, &names, err);
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
+    for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
+        const char *name = names.at[i];
         const bool is_needed =
             has_auth && (strcmp(name, "root") == 0 || (login != NULL && strcmp(name, login) == 0));
 
@@ -73,20 +72,17 @@ static int check_no_names(struct client *target, bool is_user, bool has_auth, st
                             is_user ? "user" : "role", name);
         }
     }
-    json_decref(list);
+    client_names_fini(&names);
     return rc;
 }
 
 static int check_no_users_or_roles(struct client *target, struct ms_err *err)
 {
-    json_t *status = NULL;
-    int rc =
-        client_call(target, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(), &status, err);
-    const bool has_auth = message_is(status, "enabled");
+    struct v3_auth_status_response status;
+    int rc = client_auth_status(target, &status, err);
 
-    json_decref(status);
-    rc = rc == MS_OK ? check_no_names(target, true, has_auth, err) : rc;
-    return rc == MS_OK ? check_no_names(target, false, has_auth, err) : rc;
+    rc = rc == MS_OK ? check_no_names(target, true, status.enabled, err) : rc;
+    return rc == MS_OK ? check_no_names(target, false, status.enabled, err) : rc;
 }
 
 /* Fails if the target has keys, users, roles or leases that the first copy would delete. */
@@ -325,12 +321,13 @@ int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err)
 
 static int compare_counts(struct copier *copier, bool *is_same, struct ms_err *err)
 {
-    json_t *request = message_with(message_prefix(copier->source.prefix), "revision",
-                                   message_number(copier->sink.position.revision));
+    struct query query = query_prefix(copier->source.prefix);
     struct page page = {.total = 0};
-    int rc = scan_page(copier->source.client, message_with(request, "count_only", json_true()),
-                       &page, err);
+    int rc;
 
+    query.request.revision = (int64_t)copier->sink.position.revision;
+    query.request.count_only = true;
+    rc = scan_page(copier->source.client, query, &page, err);
     if (rc == MS_OK) {
         rc = copier_count(copier, err);
     }
@@ -343,7 +340,7 @@ static int compare_change(struct client *target, const struct record *change, bo
                           struct ms_err *err)
 {
     struct page page = {.total = 0};
-    const int rc = scan_page(target, message_key(change->key), &page, err);
+    const int rc = scan_page(target, query_key(change->key), &page, err);
 
     *is_same = page.records.count == 0
                    ? change->is_deletion
@@ -365,7 +362,7 @@ static int compare_last_changes(struct copier *copier, bool *is_same, struct ms_
     const struct records *changes = &watcher.changes;
     int rc;
 
-    client_watcher_init(&watcher, copier->source.client, message_prefix(copier->source.prefix),
+    client_watcher_init(&watcher, copier->source.client, query_prefix(copier->source.prefix),
                         revision);
     rc = client_watcher_next(&watcher, ms_clock_add_ms(ms_clock_now(), CHANGES_WAIT_MS), err);
     for (size_t i = 0; rc == MS_OK && *is_same && i < MIN(changes->count, CHANGES_COMPARED_MAX) &&

@@ -18,7 +18,7 @@ struct copy_attachment {
 
 /*
  * Asks each of the client's endpoints for its cluster ID, and returns MS_EUSAGE if they differ.
- * Skips endpoints that are unavailable. May also return the other errors of client_call().
+ * Skips endpoints that are unavailable. May also return the other errors of client_invoke().
  */
 int copy_attach_check_endpoints(const struct client *client, struct ms_err *err);
 
@@ -32,7 +32,7 @@ int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, stru
 /*
  * Attaches the mirror. This increments the standby's epoch, which makes the standby reject all
  * delayed writes of earlier attachments. Stores the new epoch and the standby's position in the
- * copier's sink. Returns the errors of client_call(), or:
+ * copier's sink. Returns the errors of client_invoke(), or:
  *
  *   MS_EBUSY    The target is not allowed to be a standby of this source. err says what to do.
  *   MS_EEXIST   The standby was promoted, demoted or taken over since this mirror last attached.

@@ -1,78 +1,82 @@
 #include "supervisor/ctl/copy/auth_calls.h"
 
-static json_t *text_of(struct ms_auth_bytes bytes)
+#include "common/base64.h"
+
+static struct v3_span span_of(struct ms_auth_bytes bytes)
 {
-    return json_stringn(bytes.len_bytes > 0 ? (const char *)bytes.data : "", bytes.len_bytes);
+    return (struct v3_span){bytes.data, bytes.len_bytes};
 }
 
-static json_t *base64_of(struct ms_auth_bytes bytes)
+/* Adds a user or changes a password. etcd's API takes the password's hash in base64. */
+static int set_password(struct client *client, const struct ms_auth_change *change,
+                        struct ms_err *err)
 {
-    return message_bytes((struct bytes){(const char *)bytes.data, bytes.len_bytes});
+    char text[MS_BASE64_ENCODED_BYTES(MS_AUTH_HASH_BYTES_MAX)];
+    struct v3_user_add_options options = {.no_password = change->argument.len_bytes == 0};
+    struct v3_auth_user_add_request add = {.name = span_of(change->name), .options = &options};
+    struct v3_auth_user_change_password_request set = {.name = add.name};
+
+    if (change->argument.len_bytes > MS_AUTH_HASH_BYTES_MAX) {
+        return ms_err_set(err, MS_EINVAL, 0, "cannot copy a user: its password hash is too long");
+    }
+    add.hashed_password =
+        (struct v3_span){(const uint8_t *)text,
+                         ms_base64_encode(change->argument.data, change->argument.len_bytes, text)};
+    set.hashed_password = add.hashed_password;
+    return change->action == MS_AUTH_ADD_USER
+               ? client_invoke(client, CLIENT_ONCE, V3_CALL_USER_ADD, &add, err)
+               : client_invoke(client, CLIENT_ONCE, V3_CALL_USER_CHANGE_PASSWORD, &set, err);
 }
 
-static json_t *named(const char *field, const struct ms_auth_change *change)
+static int grant_permission(struct client *client, const struct ms_auth_change *change,
+                            struct ms_err *err)
 {
-    return json_pack("{so}", field, text_of(change->name));
-}
+    static const int32_t types[] = {[MS_AUTH_READ] = V3_PERMISSION_READ,
+                                    [MS_AUTH_WRITE] = V3_PERMISSION_WRITE,
+                                    [MS_AUTH_READ_WRITE] = V3_PERMISSION_READWRITE};
+    struct v3_permission permission = {.perm_type = types[change->access],
+                                       .key = span_of(change->argument),
+                                       .range_end = span_of(change->range_end)};
+    const struct v3_auth_role_grant_permission_request request = {.name = span_of(change->name),
+                                                                  .perm = &permission};
 
-static json_t *with_password(const struct ms_auth_change *change)
-{
-    return json_pack("{so so s{sb}}", "name", text_of(change->name), "hashedPassword",
-                     base64_of(change->argument), "options", "no_password",
-                     change->argument.len_bytes == 0);
-}
-
-static json_t *range_of(const struct ms_auth_change *change)
-{
-    return json_pack("{so so}", "key", base64_of(change->argument), "range_end",
-                     base64_of(change->range_end));
-}
-
-static json_t *with_permission(const struct ms_auth_change *change)
-{
-    static const char *const types[] = {
-        [MS_AUTH_READ] = "READ", [MS_AUTH_WRITE] = "WRITE", [MS_AUTH_READ_WRITE] = "READWRITE"};
-
-    return message_with(
-        named("name", change), "perm",
-        message_with(range_of(change), "permType", json_string(types[change->access])));
-}
-
-static int call_once(struct client *client, enum v3_call_id method, json_t *request,
-                     struct ms_err *err)
-{
-    return client_call(client, CLIENT_ONCE, method, request, NULL, err);
+    return client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GRANT_PERMISSION, &request, err);
 }
 
 int copy_auth_call(struct client *client, const struct ms_auth_change *change, struct ms_err *err)
 {
+    const struct v3_span name = span_of(change->name);
+    const struct v3_span argument = span_of(change->argument);
+
     switch (change->action) {
     case MS_AUTH_ENABLE:
-        return call_once(client, V3_CALL_AUTH_ENABLE, json_object(), err);
+        return client_invoke(client, CLIENT_ONCE, V3_CALL_AUTH_ENABLE,
+                             &(struct v3_auth_enable_request){}, err);
     case MS_AUTH_ADD_USER:
-        return call_once(client, V3_CALL_USER_ADD, with_password(change), err);
-    case MS_AUTH_DELETE_USER:
-        return call_once(client, V3_CALL_USER_DELETE, named("name", change), err);
     case MS_AUTH_CHANGE_PASSWORD:
-        return call_once(client, V3_CALL_USER_CHANGE_PASSWORD, with_password(change), err);
+        return set_password(client, change, err);
+    case MS_AUTH_DELETE_USER:
+        return client_invoke(client, CLIENT_ONCE, V3_CALL_USER_DELETE,
+                             &(struct v3_auth_user_delete_request){name}, err);
     case MS_AUTH_GRANT_ROLE:
-        return client_call(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GRANT_ROLE,
-                           message_with(named("user", change), "role", text_of(change->argument)),
-                           NULL, err);
+        return client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GRANT_ROLE,
+                             &(struct v3_auth_user_grant_role_request){name, argument}, err);
     case MS_AUTH_REVOKE_ROLE:
-        return call_once(client, V3_CALL_USER_REVOKE_ROLE,
-                         message_with(named("name", change), "role", text_of(change->argument)),
-                         err);
+        return client_invoke(client, CLIENT_ONCE, V3_CALL_USER_REVOKE_ROLE,
+                             &(struct v3_auth_user_revoke_role_request){name, argument}, err);
     case MS_AUTH_ADD_ROLE:
-        return call_once(client, V3_CALL_ROLE_ADD, named("name", change), err);
+        return client_invoke(client, CLIENT_ONCE, V3_CALL_ROLE_ADD,
+                             &(struct v3_auth_role_add_request){name}, err);
     case MS_AUTH_DELETE_ROLE:
-        return call_once(client, V3_CALL_ROLE_DELETE, named("role", change), err);
+        return client_invoke(client, CLIENT_ONCE, V3_CALL_ROLE_DELETE,
+                             &(struct v3_auth_role_delete_request){name}, err);
     case MS_AUTH_GRANT_PERMISSION:
-        return client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GRANT_PERMISSION,
-                           with_permission(change), NULL, err);
+        return grant_permission(client, change, err);
     case MS_AUTH_REVOKE_PERMISSION:
-        return call_once(client, V3_CALL_ROLE_REVOKE_PERMISSION,
-                         message_with(range_of(change), "role", text_of(change->name)), err);
+        return client_invoke(client, CLIENT_ONCE, V3_CALL_ROLE_REVOKE_PERMISSION,
+                             &(struct v3_auth_role_revoke_permission_request){
+                                 name, argument, span_of(change->range_end)},
+                             err);
     case MS_AUTH_DISABLE:
     case MS_AUTH_ADD_TOKEN_KEY:
         break;

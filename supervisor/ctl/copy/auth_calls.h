@@ -9,7 +9,7 @@
 
 /*
  * Applies a valid change by calling the matching method of the Auth service. Returns the errors of
- * client_call().
+ * client_invoke().
  */
 int copy_auth_call(struct client *client, const struct ms_auth_change *change, struct ms_err *err);
 

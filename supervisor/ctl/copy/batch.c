@@ -1,7 +1,6 @@
 #include "supervisor/ctl/copy/batch.h"
 
 #include "common/kv/op.h"
-#include "supervisor/ctl/client/message.h"
 
 /*
  * Maximum size of one batch of writes. This value is well below the default request size limits of
@@ -11,46 +10,50 @@
 
 static bool fits(const struct batch *batch, const struct record *record)
 {
-    return json_object_getn(batch->keys, record->key.data, record->key.len_bytes) == NULL &&
-           json_array_size(batch->operations) < MS_TXN_OPS_DEFAULT &&
+    /* A transaction may modify each key only once. */
+    for (size_t i = 0; i < batch->pending.count; i++) {
+        if (bytes_compare(batch->pending.at[i].key, record->key) == 0) {
+            return false;
+        }
+    }
+    return batch->pending.count < MS_TXN_OPS_DEFAULT &&
            batch->size_bytes + record->key.len_bytes + record->value.len_bytes <= BATCH_BYTES_MAX;
-}
-
-static int append(struct batch *batch, const struct record *change, struct ms_err *err)
-{
-    const struct bytes key = change->key;
-    json_t *operation =
-        json_pack("{so}", "request_put", message_put(key, change->value, change->lease));
-
-    if (batch->operations == NULL) {
-        batch->operations = json_array();
-        batch->keys = json_object();
-    }
-    if (json_array_append_new(batch->operations, operation) != 0 ||
-        json_object_setn_new_nocheck(batch->keys, key.data, key.len_bytes, json_true()) != 0) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    }
-    batch->size_bytes += key.len_bytes + change->value.len_bytes;
-    return MS_OK;
 }
 
 int batch_add(struct batch *batch, const struct record *record, struct ms_err *err)
 {
+    const struct v3_key_value kv = {.key = bytes_to_span(record->key),
+                                    .value = bytes_to_span(record->value),
+                                    .lease = (int64_t)record->lease};
     const int rc = fits(batch, record) ? MS_OK : batch_flush(batch, err);
 
-    return rc == MS_OK ? append(batch, record, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    batch->size_bytes += record->key.len_bytes + record->value.len_bytes;
+    return records_add(&batch->pending, &kv, false, err);
 }
 
 int batch_flush(struct batch *batch, struct ms_err *err)
 {
+    struct v3_put_request puts[MS_TXN_OPS_DEFAULT];
+    struct v3_request_op operations[MS_TXN_OPS_DEFAULT];
+    const struct v3_txn_request request = {.success = {operations, batch->pending.count}};
     int rc = MS_OK;
 
-    if (batch->operations != NULL) {
-        rc = client_call(batch->client, CLIENT_ONCE, V3_CALL_TXN,
-                         json_pack("{sO}", "success", batch->operations), NULL, err);
+    for (size_t i = 0; i < batch->pending.count; i++) {
+        const struct record *record = &batch->pending.at[i];
+
+        puts[i] = (struct v3_put_request){.key = bytes_to_span(record->key),
+                                          .value = bytes_to_span(record->value),
+                                          .lease = (int64_t)record->lease};
+        operations[i] = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &puts[i]};
+    }
+    if (batch->pending.count > 0) {
+        rc = client_invoke(batch->client, CLIENT_ONCE, V3_CALL_TXN, &request, err);
     }
     if (rc == MS_OK) {
-        batch->written += json_array_size(batch->operations);
+        batch->written += batch->pending.count;
     }
     batch_fini(batch);
     return rc;
@@ -58,7 +61,6 @@ int batch_flush(struct batch *batch, struct ms_err *err)
 
 void batch_fini(struct batch *batch)
 {
-    json_decref(batch->operations);
-    json_decref(batch->keys);
-    *batch = (struct batch){.client = batch->client, .written = batch->written};
+    records_fini(&batch->pending);
+    batch->size_bytes = 0;
 }

@@ -1,6 +1,6 @@
 /*
  * Groups many writes into few transactions, preserving their order. The functions return the same
- * errors as client_call().
+ * errors as client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_BATCH_H
 #define METASTORE_SUPERVISOR_CTL_COPY_BATCH_H
@@ -14,13 +14,8 @@
  */
 struct batch {
     struct client *client;
-    uint64_t written;   /* Number of key changes that the target store has acknowledged. */
-    json_t *operations; /* Pending operations, or NULL if there are none. */
-    /*
-     * Set of the keys that the pending operations modify. A transaction may modify each key only
-     * once.
-     */
-    json_t *keys;
+    uint64_t written; /* Number of key changes that the target store has acknowledged. */
+    struct records pending;
     size_t size_bytes;
 };
 

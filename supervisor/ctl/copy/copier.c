@@ -40,8 +40,7 @@ void copier_fini(struct copier *copier)
     copier->watcher = (struct client_watcher){.client = NULL};
     copy_leases_fini(&copier->leases);
     copy_sink_fini(&copier->sink);
-    json_decref(copier->copied_end);
-    copier->copied_end = NULL;
+    bytes_free(&copier->copied_end);
 }
 
 bool copier_can_recover(int status)
@@ -76,20 +75,21 @@ static int read_source_revision(struct copier *copier, uint64_t *revision, struc
 }
 
 /* Returns a range request for the keys that have been copied. */
-static json_t *copied_range(const struct copier *copier)
+static struct query copied_range(const struct copier *copier)
 {
-    json_t *range = message_prefix(copier->source.prefix);
+    struct query query = query_prefix(copier->source.prefix);
 
-    return copier->copied_end != NULL
-               ? message_with(range, "range_end", json_incref(copier->copied_end))
-               : range;
+    query.request.range_end = bytes_to_span(copier->copied_end);
+    return query;
 }
 
 static int count_keys(const struct copier *copier, struct client *client, struct page *page,
                       struct ms_err *err)
 {
-    return scan_page(client, message_with(copied_range(copier), "count_only", json_true()), page,
-                     err);
+    struct query query = copied_range(copier);
+
+    query.request.count_only = true;
+    return scan_page(client, query, page, err);
 }
 
 int copier_count(struct copier *copier, struct ms_err *err)
@@ -210,14 +210,14 @@ static int check_equal(struct copier *copier, struct ms_err *err)
     int rc = count_keys(copier, client, &source, err);
 
     if (rc == MS_OK && source.revision != copier->revision) {
-        json_t *newer;
+        struct query newer = copied_range(copier);
 
         if (!may_search) {
             return MS_OK;
         }
-        newer = message_with(copied_range(copier), "min_mod_revision",
-                             message_number(copier->revision + 1));
-        rc = scan_page(client, message_with(newer, "limit", message_number(1)), &source, err);
+        newer.request.min_mod_revision = (int64_t)copier->revision + 1;
+        newer.request.limit = 1;
+        rc = scan_page(client, newer, &source, err);
     }
     if (rc == MS_OK) {
         rc = copier_count(copier, err);
@@ -432,29 +432,34 @@ static void advance_position(struct copier *copier, const struct page *page)
 static int walk_page(struct copier *copier, struct walk *walk, struct ms_err *err)
 {
     const struct records *page = &walk->source.page.records;
-    /* Scan the target from the key at which the source's next page starts. */
-    json_t *range = message_with(message_prefix(copier->source.prefix), "key",
-                                 json_incref(json_object_get(walk->source.request, "key")));
-    json_t *end;
+    struct query range = query_prefix(copier->source.prefix);
+    struct bytes first = {0};
+    struct bytes end = {0};
     struct scan target;
-    int rc = read_page(copier, &walk->source, err);
+    /* Scan the target from the key at which the source's next page starts. */
+    int rc = bytes_copy(&first, query_first_key(&walk->source.query), err);
 
-    end = walk->source.page.has_more ? json_object_get(walk->source.request, "key") : NULL;
+    rc = rc == MS_OK ? read_page(copier, &walk->source, err) : rc;
+    if (walk->source.page.has_more) {
+        end = query_first_key(&walk->source.query);
+    }
     if (rc == MS_OK && page->count > 0) {
         rc = copy_sink_check_key(page->at[page->count - 1].key, err);
     }
     if (rc == MS_OK) {
         rc = copy_leases_ensure(&copier->leases, page, err);
     }
-    scan_init(&target, copier->sink.client,
-              end != NULL ? message_with(range, "range_end", json_incref(end)) : range);
+    range.request.key = bytes_to_span(first);
+    range.request.range_end = bytes_to_span(end);
+    scan_init(&target, copier->sink.client, range);
     if (rc == MS_OK) {
         rc = compare_page(walk, &target, err);
     }
     scan_fini(&target);
-    if (walk->is_copy) {
-        json_decref(copier->copied_end);
-        copier->copied_end = json_incref(end);
+    bytes_free(&first);
+    if (rc == MS_OK && walk->is_copy) {
+        bytes_free(&copier->copied_end);
+        rc = end.len_bytes > 0 ? bytes_copy(&copier->copied_end, end, err) : MS_OK;
     }
     copier->activity.total = copier->activity.done + walk->source.page.total;
     copier->activity.done += page->count;
@@ -464,17 +469,18 @@ static int walk_page(struct copier *copier, struct walk *walk, struct ms_err *er
 static int walk_keys(struct copier *copier, struct walk *walk, struct ms_err *err)
 {
     const struct ms_standby_position *position = &copier->sink.position;
-    const struct bytes first_key = {(const char *)position->next_key, position->next_key_bytes};
-    json_t *range = message_prefix(copier->source.prefix);
+    struct query range = query_prefix(copier->source.prefix);
+    uint8_t first_key[sizeof(position->next_key)];
     int rc = MS_OK;
 
     copier->activity =
         (struct copier_activity){.what = walk->is_copy ? "copying" : "verifying", .unit = "keys"};
-    scan_init(&walk->source, copier->source.client,
-              first_key.len_bytes > 0 ? message_with(range, "key", message_bytes(first_key))
-                                      : range);
+    /* The position may change while the scan borrows its key. */
+    memcpy(first_key, position->next_key, position->next_key_bytes);
+    range.request.key = (struct v3_span){first_key, position->next_key_bytes};
+    scan_init(&walk->source, copier->source.client, range);
     if (walk->is_copy) {
-        copier->copied_end = json_incref(json_object_get(walk->source.request, "key"));
+        rc = bytes_copy(&copier->copied_end, query_first_key(&range), err);
     }
     while (rc == MS_OK && walk->source.page.has_more) {
         rc = walk_page(copier, walk, err);
@@ -520,7 +526,7 @@ static int watch_and_walk(struct copier *copier, struct ms_err *err)
     copier->revision = copier->sink.position.revision;
     copier->changed_at = ms_clock_now();
     client_watcher_init(&copier->watcher, copier->source.client,
-                        message_prefix(copier->source.prefix), copier->revision + 1);
+                        query_prefix(copier->source.prefix), copier->revision + 1);
     return (copier->sink.position.flags & MS_STANDBY_COPYING_KEYS) != 0
                ? walk_keys(copier, &walk, err)
                : MS_OK;

@@ -1,6 +1,6 @@
 /*
  * Makes the keys and leases of a target store equal to those of a running source store, and keeps
- * them equal. The functions return the same errors as client_call().
+ * them equal. The functions return the same errors as client_invoke().
  *
  * The copier reads all keys, one page at a time, which is called a walk. It also watches the
  * source, and applies the watched changes between pages. Each page is read at the revision of the
@@ -46,8 +46,8 @@ struct copier {
     struct copy_sink sink;
     struct copy_leases leases;
     struct client_watcher watcher;
-    /* The first key that has not been copied yet, in base64. NULL if no copy is in progress. */
-    json_t *copied_end;
+    /* Owned copy of the first key that is not copied yet. Zeroed if no copy is in progress. */
+    struct bytes copied_end;
     struct ms_instant changed_at; /* When the watch last delivered a change. */
     struct ms_instant sync_leases_at;
     struct ms_instant compare_at; /* A standby is not compared with the source before this time. */

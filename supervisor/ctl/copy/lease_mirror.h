@@ -17,7 +17,7 @@ struct lease_mirror {
 
 /*
  * Ensures that the lease exists in the target store. Does nothing if its id is 0. Returns the same
- * errors as client_call().
+ * errors as client_invoke().
  */
 int lease_mirror_ensure(struct lease_mirror *leases, struct client_lease lease, struct ms_err *err);
 

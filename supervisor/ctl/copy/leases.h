@@ -1,6 +1,6 @@
 /*
  * Copies leases with their ids and TTLs, so that their holders can go on renewing them in the
- * target. The functions return the same errors as client_call().
+ * target. The functions return the same errors as client_invoke().
  *
  * Until clients move to the target, they renew their leases only in the source. This module
  * therefore keeps the copies alive, which the code calls "holding" them. It gives each copy at

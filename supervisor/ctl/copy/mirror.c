@@ -101,7 +101,7 @@ static void print_state(struct mirror *mirror)
         fields = message_with(fields, "lag_seconds",
                               message_number((now_ms - MIN(now_ms, mirror->synced_ms)) / 1000));
     }
-    if (mirror->copier.copied_end != NULL && activity->total > 0) {
+    if (mirror->copier.copied_end.len_bytes > 0 && activity->total > 0) {
         fields =
             message_with(fields, "keys_left", message_number(activity->total - activity->done));
     }

@@ -1,7 +1,7 @@
 /*
  * The store that receives a copy. This module writes keys and leases to it with the Import call,
  * which common/kv/import.h describes, or with the Mirror call if the store is a standby. The
- * functions return the same errors as client_call().
+ * functions return the same errors as client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_SINK_H
 #define METASTORE_SUPERVISOR_CTL_COPY_SINK_H

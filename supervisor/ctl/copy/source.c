@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/file.h"
+#include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/download.h"
 #include "supervisor/ctl/client/lease.h"
 
@@ -33,10 +34,11 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
 {
     const struct bytes first_key = {"\0", 1};
-    json_t *request = message_key(source->prefix.len_bytes > 0 ? source->prefix : first_key);
+    struct query query = query_key(source->prefix.len_bytes > 0 ? source->prefix : first_key);
 
     *out = (struct page){.revision = 0};
-    return scan_page(source->client, message_with(request, "count_only", json_true()), out, err);
+    query.request.count_only = true;
+    return scan_page(source->client, query, out, err);
 }
 
 /*
@@ -127,34 +129,30 @@ int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids,
 
 int copy_source_has_users(const struct copy_source *source, bool *has_any, struct ms_err *err)
 {
-    json_t *users = NULL;
-    json_t *roles = NULL;
-    int rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_USER_LIST, json_object(),
-                         &users, err);
+    struct client_names users;
+    struct client_names roles = {0};
+    int rc = client_auth_list(source->client, true, &users, err);
 
     if (rc == MS_OK) {
-        rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_LIST, json_object(),
-                         &roles, err);
+        rc = client_auth_list(source->client, false, &roles, err);
     }
-    *has_any = json_object_get(users, "users") != NULL || json_object_get(roles, "roles") != NULL;
-    json_decref(roles);
-    json_decref(users);
+    *has_any = users.count > 0 || roles.count > 0;
+    client_names_fini(&roles);
+    client_names_fini(&users);
     return rc;
 }
 
 int copy_source_auth_revision(const struct copy_source *source, uint64_t *revision,
                               struct ms_err *err)
 {
-    json_t *status = NULL;
-    const int rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS,
-                               json_object(), &status, err);
+    struct v3_auth_status_response status;
+    const int rc = client_auth_status(source->client, &status, err);
 
     /*
      * *revision must change when authentication is turned on, but etcd's auth revision does not.
      * Therefore store the "enabled" flag in the lowest bit.
      */
-    *revision = 2 * message_get(status, "authRevision") + message_is(status, "enabled");
-    json_decref(status);
+    *revision = 2 * status.auth_revision + status.enabled;
     return rc == MS_EVERSION ? MS_OK : rc;
 }
 

@@ -1,6 +1,6 @@
 /*
  * The store that is copied: a running etcd or metastore. This module only reads from it. The
- * functions return the same errors as client_call().
+ * functions return the same errors as client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H

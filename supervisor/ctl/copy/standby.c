@@ -67,18 +67,19 @@ int copy_standby_read(struct client *client, struct copy_standby *out, struct ms
 
 int copy_standby_disarm(struct client *client, struct ms_err *err)
 {
-    json_t *list = NULL;
-    int rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM,
-                         json_pack("{ss ss}", "action", "GET", "alarm", "NOSPACE"), &list, err);
-    const json_t *alarms = json_object_get(list, "alarms");
+    const struct v3_alarm_request get = {.action = V3_ALARM_GET, .alarm = V3_ALARM_NOSPACE};
+    struct message response = {0};
+    int rc = client_read(client, V3_CALL_ALARM, &get, &response, err);
+    const struct v3_alarm_response *list = response.fields;
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(alarms); i++) {
-        json_t *alarm = json_copy(json_array_get(alarms, i));
+    for (size_t i = 0; rc == MS_OK && i < list->alarms.count; i++) {
+        const struct v3_alarm_request disarm = {.action = V3_ALARM_DEACTIVATE,
+                                                .member_id = list->alarms.items[i].member_id,
+                                                .alarm = list->alarms.items[i].alarm};
 
-        rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM,
-                         message_with(alarm, "action", json_string("DEACTIVATE")), NULL, err);
+        rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &disarm, err);
     }
-    json_decref(list);
+    message_fini(&response);
     return rc;
 }
 

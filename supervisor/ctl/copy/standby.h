@@ -1,6 +1,6 @@
 /*
  * Reads and changes the standby state of a cluster (common/kv/standby.h). The functions return the
- * same errors as client_call().
+ * same errors as client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_STANDBY_H
 #define METASTORE_SUPERVISOR_CTL_COPY_STANDBY_H
@@ -29,7 +29,7 @@ int copy_standby_read(struct client *client, struct copy_standby *out, struct ms
 /* Chooses a random value for ms_standby_position.mirror_id. Returns MS_EIO on failure. */
 int copy_standby_new_id(uint64_t *id, struct ms_err *err);
 
-/* Clears the cluster's NOSPACE alarms. Returns the errors of client_call(). */
+/* Clears the cluster's NOSPACE alarms. Returns the errors of client_invoke(). */
 int copy_standby_disarm(struct client *client, struct ms_err *err);
 
 #endif

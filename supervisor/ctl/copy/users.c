@@ -9,6 +9,7 @@
 
 #include "common/auth/state.h"
 #include "common/file.h"
+#include "supervisor/ctl/client/auth.h"
 #include "supervisor/worker/offline.h"
 
 #define ROOT "root"
@@ -193,24 +194,19 @@ static int revoke_grant(const struct pass *pass, const struct ms_auth_change *ch
 
 static int revoke_permissions(const struct pass *pass, const char *name, struct ms_err *err)
 {
-    json_t *role = NULL;
-    int rc = client_call(pass->users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
-                         json_pack("{ss}", "role", name), &role, err);
-    const json_t *permissions = json_object_get(role, "perm");
+    const struct v3_auth_role_get_request request = {.role = v3_text(name)};
+    struct message response = {0};
+    int rc = client_read(pass->users->sink->client, V3_CALL_ROLE_GET, &request, &response, err);
+    const struct v3_auth_role_get_response *role = response.fields;
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(permissions); i++) {
+    for (size_t i = 0; rc == MS_OK && i < role->perm.count; i++) {
         struct ms_auth_change change = change_of(MS_AUTH_REVOKE_PERMISSION, name);
-        struct key_range range;
 
-        rc = key_range_decode(&range, json_array_get(permissions, i), err);
-        if (rc == MS_OK) {
-            change.argument = auth_bytes(range.key);
-            change.range_end = auth_bytes(range.end);
-            rc = revoke_grant(pass, &change, err);
-        }
-        key_range_fini(&range);
+        change.argument = auth_bytes(bytes_of_span(role->perm.items[i].key));
+        change.range_end = auth_bytes(bytes_of_span(role->perm.items[i].range_end));
+        rc = revoke_grant(pass, &change, err);
     }
-    json_decref(role);
+    message_fini(&response);
     return rc;
 }
 
@@ -238,10 +234,10 @@ static int add_role(const struct pass *pass, const char *name, struct ms_err *er
     return rc == MS_OK ? note_name(users->role_names, name, true, err) : rc;
 }
 
-static bool has_root_role(const json_t *roles)
+static bool has_root_role(const struct client_names *roles)
 {
-    for (size_t i = 0; i < json_array_size(roles); i++) {
-        if (strcmp(json_string_value(json_array_get(roles, i)), ROOT) == 0) {
+    for (size_t i = 0; i < roles->count; i++) {
+        if (strcmp(roles->at[i], ROOT) == 0) {
             return true;
         }
     }
@@ -252,7 +248,8 @@ static bool has_root_role(const json_t *roles)
  * Checks whether this command's own access to the target might depend on the root role of the user
  * `name`. If so, returns the reason as text for a warning. Otherwise returns NULL.
  */
-static const char *login_reason(const struct pass *pass, const char *name, const json_t *roles)
+static const char *login_reason(const struct pass *pass, const char *name,
+                                const struct client_names *roles)
 {
     const char *login = pass->users->sink->client->options.user;
 
@@ -272,12 +269,6 @@ static bool is_required_root(const struct copy_users *users, const char *name)
     return users->target_has_auth && strcmp(name, ROOT) == 0;
 }
 
-static int get_user(struct copy_users *users, const char *name, json_t **user, struct ms_err *err)
-{
-    return client_call(users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
-                       json_pack("{ss}", "name", name), user, err);
-}
-
 /*
  * Sets the password of an existing user in the target, and revokes the roles that the user does not
  * have in the source. To avoid a lockout, the user that this command is logged in as keeps its
@@ -289,10 +280,9 @@ static int reset_user(const struct pass *pass, const char *name, struct ms_auth_
 {
     struct copy_users *users = pass->users;
     struct ms_auth_change change = change_of(MS_AUTH_CHANGE_PASSWORD, name);
-    json_t *user = NULL;
-    int rc = get_user(users, name, &user, err);
-    json_t *roles = json_object_get(user, "roles");
-    const char *reason = login_reason(pass, name, roles);
+    struct client_names roles;
+    int rc = client_auth_roles_of(users->sink->client, name, &roles, err);
+    const char *reason = login_reason(pass, name, &roles);
     const bool keeps_root = reason != NULL || is_required_root(users, name);
 
     if (rc == MS_OK && reason != NULL) {
@@ -302,15 +292,15 @@ static int reset_user(const struct pass *pass, const char *name, struct ms_auth_
         rc = copy_sink_write_auth(users->sink, &change, err);
     }
     change.action = MS_AUTH_REVOKE_ROLE;
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(roles); i++) {
-        const char *role = json_string_value(json_array_get(roles, i));
+    for (size_t i = 0; rc == MS_OK && i < roles.count; i++) {
+        const char *role = roles.at[i];
 
         if (!keeps_root || strcmp(role, ROOT) != 0) {
             change.argument = auth_bytes(bytes_of(role));
             rc = revoke_grant(pass, &change, err);
         }
     }
-    json_decref(user);
+    client_names_fini(&roles);
     return rc == MS_OK ? note_name(users->user_names, name, reason == NULL, err) : rc;
 }
 
@@ -399,7 +389,6 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
 {
     struct copy_users *users = pass->users;
     const char *reason = NULL;
-    json_t *user = NULL;
     int rc = MS_OK;
 
     if (is_required_root(users, name)) {
@@ -407,9 +396,11 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
     } else if (!may_change(pass, is_user ? pass->old_users : pass->old_roles, name)) {
         reason = "only --replace deletes it";
     } else if (is_user) {
-        rc = get_user(users, name, &user, err);
-        reason = login_reason(pass, name, json_object_get(user, "roles"));
-        json_decref(user);
+        struct client_names roles;
+
+        rc = client_auth_roles_of(users->sink->client, name, &roles, err);
+        reason = login_reason(pass, name, &roles);
+        client_names_fini(&roles);
     }
     if (rc == MS_OK && reason != NULL) {
         warn_kept(users, is_user ? "user" : "role", name, NOT_DELETED, reason);
@@ -430,21 +421,18 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
 static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *err)
 {
     const json_t *in_source = is_user ? pass->source_users : pass->source_roles;
-    json_t *list = NULL;
-    int rc =
-        client_call(pass->users->sink->client, CLIENT_IDEMPOTENT,
-                    is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST, json_object(), &list, err);
-    const json_t *names = json_object_get(list, is_user ? "users" : "roles");
+    struct client_names names;
+    int rc = client_auth_list(pass->users->sink->client, is_user, &names, err);
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
+    for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
+        const char *name = names.at[i];
 
         if (json_object_get(in_source, name) == NULL) {
             rc = delete_extra(pass, is_user, name, err);
         }
         rc = rc == MS_OK ? pass->users->on_write(pass->users->ctx, 0, 0, err) : rc;
     }
-    json_decref(list);
+    client_names_fini(&names);
     return rc;
 }
 
@@ -456,12 +444,11 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
                               .source_users = json_object(),
                               .source_roles = json_object(),
                               .grants = json_object()};
-    json_t *status = NULL;
+    struct v3_auth_status_response status;
     struct bytes encoded;
-    int rc = client_call(users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(),
-                         &status, err);
+    int rc = client_auth_status(users->sink->client, &status, err);
 
-    users->target_has_auth = message_is(status, "enabled");
+    users->target_has_auth = status.enabled;
     users->source_has_auth = false;
     users->user_names = json_object();
     users->role_names = json_object();
@@ -499,7 +486,6 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     json_decref(pass.source_users);
     json_decref(pass.source_roles);
     json_decref(pass.grants);
-    json_decref(status);
     return rc;
 }
 

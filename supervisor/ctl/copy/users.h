@@ -1,5 +1,5 @@
 /*
- * Copies users, roles and permissions. The functions return the same errors as client_call().
+ * Copies users, roles and permissions. The functions return the same errors as client_invoke().
  *
  * No call of etcd's API returns a password hash. This module therefore saves a snapshot of the
  * source in a temporary file, and has the offline helper read the users and roles from it.

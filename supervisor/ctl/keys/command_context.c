@@ -87,21 +87,18 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
     return exit_status_of(rc);
 }
 
-json_t *command_context_range(const struct command_context *ctx, bool is_prefix)
+struct query command_context_range(const struct command_context *ctx, bool is_prefix)
 {
     const struct arguments *arguments = ctx->arguments;
     const struct bytes key = bytes_of(arguments->operands[0]);
-    json_t *request = is_prefix || arguments_has(arguments, OPTION_PREFIX) ? message_prefix(key)
-                                                                           : message_key(key);
+    struct query query =
+        is_prefix || arguments_has(arguments, OPTION_PREFIX) ? query_prefix(key) : query_key(key);
 
     if (arguments_has(arguments, OPTION_REVISION)) {
-        request =
-            message_with(request, "revision", message_number(arguments->number[OPTION_REVISION]));
+        query.request.revision = (int64_t)arguments->number[OPTION_REVISION];
     }
-    if (arguments_has(arguments, OPTION_LOCAL)) {
-        request = message_with(request, "serializable", json_true());
-    }
-    return request;
+    query.request.serializable = arguments_has(arguments, OPTION_LOCAL);
+    return query;
 }
 
 int command_context_read_input(struct buffer *input, struct ms_err *err)
@@ -128,21 +125,20 @@ int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *
     return MS_OK;
 }
 
-int command_context_write(struct command_context *ctx, json_t *operation, json_t **response,
+int command_context_write(struct command_context *ctx, struct v3_request_op operation,
                           struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
     const char *key = arguments->operands[0];
     const uint64_t revision = arguments->number[OPTION_IF_REVISION];
-    json_t *request = json_pack("{s[o]}", "success", operation);
-    int rc;
+    const bool has_condition = revision != 0 || arguments_has(arguments, OPTION_IF_ABSENT);
+    struct v3_compare condition = message_compare_revision(bytes_of(key), revision);
+    const struct v3_txn_request request = {.compare = {&condition, has_condition ? 1 : 0},
+                                           .success = {&operation, 1}};
+    const int rc = client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, &request, err);
+    const struct v3_txn_response *response = ctx->client.response.fields;
 
-    if (revision != 0 || arguments_has(arguments, OPTION_IF_ABSENT)) {
-        request = message_with(request, "compare",
-                               json_pack("[o]", message_compare_revision(bytes_of(key), revision)));
-    }
-    rc = client_call(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request, response, err);
-    if (rc != MS_OK || message_is(*response, "succeeded")) {
+    if (rc != MS_OK || response->succeeded) {
         return rc;
     }
     if (revision == 0) {

@@ -8,6 +8,7 @@
 #include "supervisor/ctl/cli/arguments.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/keys/output.h"
 
 /*
@@ -42,7 +43,7 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
  * --revision and --local into account. If is_prefix is true, the operand is treated as a prefix
  * even without --prefix.
  */
-json_t *command_context_range(const struct command_context *ctx, bool is_prefix);
+struct query command_context_range(const struct command_context *ctx, bool is_prefix);
 
 /* Reads all of standard input into *input. The caller must free *input, even after an error. */
 int command_context_read_input(struct buffer *input, struct ms_err *err);
@@ -52,11 +53,11 @@ int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *
 
 /*
  * Executes one write operation in a transaction. If --if-revision or --if-absent was given, the
- * transaction checks that condition on the key given as the first operand. Takes ownership of
- * `operation`. Returns MS_EBUSY if the condition is false, or an error from client_call(). The
- * caller must release *response in all cases.
+ * transaction checks that condition on the key given as the first operand. Returns MS_EBUSY if
+ * the condition is false, or an error from client_invoke(). On MS_OK, the client holds the
+ * transaction's response.
  */
-int command_context_write(struct command_context *ctx, json_t *operation, json_t **response,
+int command_context_write(struct command_context *ctx, struct v3_request_op operation,
                           struct ms_err *err);
 
 #endif

@@ -59,45 +59,34 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
     return rc;
 }
 
-static int read_keys(const struct v3_lease_time_to_live_response *response, struct records *keys,
-                     struct ms_err *err)
-{
-    int rc = MS_OK;
-
-    for (size_t i = 0; rc == MS_OK && i < response->keys.count; i++) {
-        rc = records_add(keys, &(struct v3_key_value){.key = response->keys.items[i]}, false, err);
-    }
-    return rc;
-}
-
 static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, struct ms_err *err)
 {
-    json_t *request = message_with(client_lease_request(id), "keys", json_boolean(with_keys));
-    json_t *response = NULL;
-    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, request,
-                         &response, err);
-    const struct client_lease lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
-    struct records keys = {0};
+    const struct v3_lease_time_to_live_request request = {.id = (int64_t)id, .keys = with_keys};
+    const int rc =
+        client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, &request, err);
+    const struct v3_lease_time_to_live_response *response = ctx->client.response.fields;
+    struct client_lease lease = {.id = id};
 
-    if (rc == MS_OK && lease.ttl_s == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " not found", id);
+    if (rc != MS_OK) {
+        return rc;
     }
-    if (rc == MS_OK) {
-        output_fields(&ctx->output, message_with(fields_of(&lease), "remaining",
-                                                 message_number(message_get(response, "TTL"))));
-        rc = read_keys(ctx->client.response.fields, &keys, err);
+    lease.ttl_s = (uint64_t)response->granted_ttl;
+    if (lease.ttl_s == 0) {
+        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " not found", id);
     }
-    for (size_t i = 0; i < keys.count; i++) {
+    output_fields(&ctx->output,
+                  message_with(fields_of(&lease), "remaining", json_integer(response->ttl)));
+    for (size_t i = 0; i < response->keys.count; i++) {
+        const struct record record = {.key = bytes_of_span(response->keys.items[i])};
+
         if (ctx->output.format == OUTPUT_TABLE) {
-            (void)quote_print(stdout, keys.at[i].key);
+            (void)quote_print(stdout, record.key);
             (void)putchar('\n');
         } else {
-            output_row(&ctx->output, &keys.at[i], false);
+            output_row(&ctx->output, &record, false);
         }
     }
-    records_fini(&keys);
-    json_decref(response);
-    return rc;
+    return MS_OK;
 }
 
 int ctl_lease_show(struct command_context *ctx, struct ms_err *err)
@@ -110,17 +99,17 @@ int ctl_lease_show(struct command_context *ctx, struct ms_err *err)
 
 int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 {
-    json_t *response = NULL;
-    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_LEASES, json_object(),
+    struct message response = {0};
+    int rc = client_read(&ctx->client, V3_CALL_LEASE_LEASES, &(struct v3_lease_leases_request){},
                          &response, err);
-    const json_t *leases = json_object_get(response, "leases");
+    const struct v3_lease_leases_response *list = response.fields;
 
-    for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
-        rc = show_lease(ctx, message_get(json_array_get(leases, i), "ID"), false, err);
+    for (size_t i = 0; rc == MS_OK && i < list->leases.count; i++) {
+        rc = show_lease(ctx, (uint64_t)list->leases.items[i].id, false, err);
         /* MS_ENOENT is not an error here: the lease expired after the list of leases was read. */
         rc = rc == MS_ENOENT ? MS_OK : rc;
     }
-    json_decref(response);
+    message_fini(&response);
     return rc;
 }
 
@@ -130,8 +119,8 @@ int ctl_lease_revoke(struct command_context *ctx, struct ms_err *err)
     int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_ONCE, V3_CALL_LEASE_REVOKE, client_lease_request(id),
-                         NULL, err);
+        rc = client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_LEASE_REVOKE,
+                           &(struct v3_lease_revoke_request){.id = (int64_t)id}, err);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));

@@ -201,7 +201,7 @@ static int wait_for_change(struct command_context *ctx, const char *prefix, uint
     struct client_watcher watcher;
     int rc;
 
-    client_watcher_init(&watcher, &ctx->client, message_prefix(bytes_of(prefix)), revision + 1);
+    client_watcher_init(&watcher, &ctx->client, query_prefix(bytes_of(prefix)), revision + 1);
     rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
     client_watcher_fini(&watcher);
     return rc == MS_ECOMPACTED ? MS_OK : rc;

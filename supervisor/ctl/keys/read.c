@@ -21,10 +21,12 @@ int ctl_get(struct command_context *ctx, struct ms_err *err)
 
 static int count_keys(struct command_context *ctx, struct ms_err *err)
 {
-    json_t *request = message_with(command_context_range(ctx, true), "count_only", json_true());
+    struct query query = command_context_range(ctx, true);
     struct page page = {0};
-    int rc = scan_page(&ctx->client, request, &page, err);
+    int rc;
 
+    query.request.count_only = true;
+    rc = scan_page(&ctx->client, query, &page, err);
     if (rc == MS_OK) {
         output_fields(&ctx->output, json_pack("{so}", "count", message_number(page.total)));
     }
@@ -37,14 +39,15 @@ int ctl_list(struct command_context *ctx, struct ms_err *err)
     const uint64_t limit = ctx->arguments->number[OPTION_LIMIT];
     const bool keys_only =
         arguments_has(ctx->arguments, OPTION_KEYS_ONLY) || ctx->output.format == OUTPUT_RAW;
+    struct query query = command_context_range(ctx, true);
     struct scan scan;
     int rc = MS_OK;
 
     if (arguments_has(ctx->arguments, OPTION_COUNT)) {
         return count_keys(ctx, err);
     }
-    scan_init(&scan, &ctx->client,
-              message_with(command_context_range(ctx, true), "keys_only", json_boolean(keys_only)));
+    query.request.keys_only = keys_only;
+    scan_init(&scan, &ctx->client, query);
     for (uint64_t count = 0; rc == MS_OK && (limit == 0 || count < limit); count++) {
         const struct record *record = NULL;
 

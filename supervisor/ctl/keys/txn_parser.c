@@ -1,11 +1,10 @@
 #include "supervisor/ctl/keys/txn_parser.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/decimal.h"
 #include "common/kv/op.h"
-#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"
 #include "supervisor/ctl/keys/quote.h"
 
@@ -16,51 +15,36 @@ struct line {
     size_t count;
 };
 
-/*
- * Maps a keyword of the `txn` command's input to its name in the etcd API. Each keyword table ends
- * with a zeroed row.
- */
+/* A keyword and its meaning in the etcd API. Each table of keywords ends with a zeroed row. */
 struct keyword {
     const char *token;
-    const char *name;
-    /*
-     * For a keyword that names the property to compare (such as value or version): the name of the
-     * JSON field that holds the value to compare with. Not set for other keywords.
-     */
-    const char *operand;
-    /* True if the keyword names an operation that applies to a key prefix. */
-    bool is_prefix;
-};
-
-static const struct keyword parts[] = {
-    {"if", .name = "compare"},
-    {"then", .name = "success"},
-    {"else", .name = "failure"},
-    {0},
+    int32_t value;  /* The value of an enum field. */
+    uint32_t which; /* The case of a ONE_OF field. */
+    bool is_prefix; /* True for an operation that applies to a key prefix. */
 };
 
 static const struct keyword targets[] = {
-    {"value", "VALUE", .operand = "value"},
-    {"version", "VERSION", .operand = "version"},
-    {"create", "CREATE", .operand = "create_revision"},
-    {"mod", "MOD", .operand = "mod_revision"},
-    {"lease", "LEASE", .operand = "lease"},
+    {"value", V3_COMPARE_VALUE, .which = V3_OPERAND_VALUE},
+    {"version", V3_COMPARE_VERSION, .which = V3_OPERAND_VERSION},
+    {"create", V3_COMPARE_CREATE, .which = V3_OPERAND_CREATE},
+    {"mod", V3_COMPARE_MOD, .which = V3_OPERAND_MOD},
+    {"lease", V3_COMPARE_LEASE, .which = V3_OPERAND_LEASE},
     {0},
 };
 
 static const struct keyword relations[] = {
-    {"=", .name = "EQUAL"},
-    {"!=", .name = "NOT_EQUAL"},
-    {"<", .name = "LESS"},
-    {">", .name = "GREATER"},
+    {"=", .value = V3_COMPARE_EQUAL},
+    {"!=", .value = V3_COMPARE_NOT_EQUAL},
+    {"<", .value = V3_COMPARE_LESS},
+    {">", .value = V3_COMPARE_GREATER},
     {0},
 };
 
 static const struct keyword operations[] = {
-    {"get", "request_range", .is_prefix = false},
-    {"list", "request_range", .is_prefix = true},
-    {"del", "request_delete_range", .is_prefix = false},
-    {"del-prefix", "request_delete_range", .is_prefix = true},
+    {"get", .which = V3_REQUEST_RANGE},
+    {"list", .which = V3_REQUEST_RANGE, .is_prefix = true},
+    {"del", .which = V3_REQUEST_DELETE_RANGE},
+    {"del-prefix", .which = V3_REQUEST_DELETE_RANGE, .is_prefix = true},
     {0},
 };
 
@@ -78,14 +62,14 @@ static const struct keyword *find(const struct line *line, size_t position,
     return table->token != NULL ? table : NULL;
 }
 
-static bool parse_operand(const struct line *line, json_t **out)
+static bool parse_operand(const struct line *line, struct v3_compare *out)
 {
     const struct bytes token = line->tokens[4];
     uint64_t number = 0;
     bool is_valid;
 
     if (token_is(line, 1, "value")) {
-        *out = message_bytes(token);
+        out->value = bytes_to_span(token);
         return true;
     }
     if (token_is(line, 1, "lease")) {
@@ -93,45 +77,70 @@ static bool parse_operand(const struct line *line, json_t **out)
     } else {
         is_valid = ms_decimal_parse(token.data, token.len_bytes, &number) && number <= INT64_MAX;
     }
-    if (is_valid) {
-        *out = message_number(number);
-    }
+    /* All numeric operands share one place in the union. */
+    out->version = (int64_t)number;
     return is_valid;
 }
 
-static int parse_condition(const struct line *line, json_t **out, struct ms_err *err)
+static int parse_condition(const struct line *line, struct v3_compare *out, struct ms_err *err)
 {
     const struct keyword *target = find(line, 1, targets);
     const struct keyword *relation = find(line, 3, relations);
-    json_t *operand;
 
-    if (line->count != 5 || target == NULL || relation == NULL || !parse_operand(line, &operand)) {
+    if (line->count != 5 || target == NULL || relation == NULL || !parse_operand(line, out)) {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "expected a condition: value|version|create|mod|lease KEY =|!=|<|> "
                           "OPERAND");
     }
-    *out = json_pack("{so ss ss so}", "key", message_bytes(line->tokens[2]), "target", target->name,
-                     "result", relation->name, target->operand, operand);
+    out->key = bytes_to_span(line->tokens[2]);
+    out->result = relation->value;
+    out->target = target->value;
+    out->which = target->which;
     return MS_OK;
 }
 
-static int parse_operation(const struct line *line, json_t **out, struct ms_err *err)
+/* Storage for the request of one operation. */
+union operation {
+    struct v3_range_request range;
+    struct v3_delete_range_request delete_range;
+    struct v3_put_request put;
+};
+
+static int parse_operation(const struct line *line, struct v3_arena *arena,
+                           struct v3_request_op *out, struct ms_err *err)
 {
     const struct keyword *operation = find(line, 1, operations);
     const struct bytes key = line->tokens[2];
+    union operation *request = v3_arena_alloc(arena, sizeof(*request));
     uint64_t lease = 0;
 
+    if (request == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
     if (token_is(line, 2, "")) {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
     if (operation != NULL && line->count == 3) {
-        *out = json_pack("{so}", operation->name,
-                         operation->is_prefix ? message_prefix(key) : message_key(key));
-        return MS_OK;
+        struct query keys = operation->is_prefix ? query_prefix(key) : query_key(key);
+        const int rc = query_resolve(&keys, arena, err);
+
+        out->which = operation->which;
+        if (out->which == V3_REQUEST_RANGE) {
+            request->range = keys.request;
+            out->request_range = &request->range;
+        } else {
+            request->delete_range = (struct v3_delete_range_request){
+                .key = keys.request.key, .range_end = keys.request.range_end};
+            out->request_delete_range = &request->delete_range;
+        }
+        return rc;
     }
     if (token_is(line, 1, "put") &&
         (line->count == 4 || (line->count == 5 && record_lease_parse(line->tokens[4], &lease)))) {
-        *out = json_pack("{so}", "request_put", message_put(key, line->tokens[3], lease));
+        request->put = (struct v3_put_request){.key = bytes_to_span(key),
+                                               .value = bytes_to_span(line->tokens[3]),
+                                               .lease = (int64_t)lease};
+        *out = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &request->put};
         return MS_OK;
     }
     return ms_err_set(err, MS_EUSAGE, 0,
@@ -157,30 +166,35 @@ static bool split(struct bytes text, char *buf, struct line *line)
     return true;
 }
 
-static int add_line(json_t *request, const struct line *line, struct ms_err *err)
+static int add_line(struct message *request, const struct line *line, struct ms_err *err)
 {
-    const struct keyword *part = find(line, 0, parts);
-    json_t *item = NULL;
-    json_t *list;
-    int rc;
+    struct v3_txn_request *txn = request->fields;
+    const bool is_condition = token_is(line, 0, "if");
+    struct v3_list *list = (struct v3_list *)&txn->compare;
+    void *item;
 
-    if (part == NULL) {
+    if (token_is(line, 0, "then")) {
+        list = (struct v3_list *)&txn->success;
+    } else if (token_is(line, 0, "else")) {
+        list = (struct v3_list *)&txn->failure;
+    } else if (!is_condition) {
         return ms_err_set(err, MS_EUSAGE, 0, "a line must start with if, then or else");
     }
-    list = json_object_get(request, part->name);
-    if (json_array_size(list) == MS_TXN_TREE_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "the transaction has more than %d \"%s\" lines",
-                          MS_TXN_TREE_MAX, part->token);
+    if (list->count == MS_TXN_TREE_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the transaction has more than %d \"%.*s\" lines",
+                          MS_TXN_TREE_MAX, (int)line->tokens[0].len_bytes, line->tokens[0].data);
     }
-    rc = token_is(line, 0, "if") ? parse_condition(line, &item, err)
-                                 : parse_operation(line, &item, err);
-    if (rc == MS_OK && json_array_append_new(list, item) != 0) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    item = v3_list_add(&request->arena, list,
+                       is_condition ? sizeof(struct v3_compare) : sizeof(struct v3_request_op));
+    if (item == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    return rc;
+    return is_condition ? parse_condition(line, item, err)
+                        : parse_operation(line, &request->arena, item, err);
 }
 
-static int add_lines(json_t *request, struct bytes text, char *buf, struct ms_err *err)
+/* The request points into buf, in which each line has the same offset as in text. */
+static int add_lines(struct message *request, struct bytes text, char *buf, struct ms_err *err)
 {
     bool is_empty = true;
 
@@ -192,7 +206,7 @@ static int add_lines(json_t *request, struct bytes text, char *buf, struct ms_er
         struct ms_err why;
         int rc = MS_OK;
 
-        if (!split(one, buf, &line)) {
+        if (!split(one, buf + at, &line)) {
             rc = ms_err_set(&why, MS_EUSAGE, 0, "invalid quotes or escapes");
         } else if (line.count > 0) {
             rc = add_line(request, &line, &why);
@@ -206,17 +220,12 @@ static int add_lines(json_t *request, struct bytes text, char *buf, struct ms_er
     return is_empty ? ms_err_set(err, MS_EUSAGE, 0, "the transaction is empty") : MS_OK;
 }
 
-int txn_parser_parse(struct bytes text, json_t **request, struct ms_err *err)
+int txn_parser_parse(struct bytes text, struct message *request, struct ms_err *err)
 {
-    json_t *made = json_pack("{s[] s[] s[]}", "compare", "success", "failure");
-    char *buf = malloc(text.len_bytes + 1);
-    const int rc = made != NULL && buf != NULL ? add_lines(made, text, buf, err)
-                                               : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    char *buf = message_reset(request, &v3_txn_request_type) != NULL
+                    ? v3_arena_alloc(&request->arena, text.len_bytes + 1)
+                    : NULL;
 
-    if (rc == MS_OK) {
-        *request = json_incref(made);
-    }
-    free(buf);
-    json_decref(made);
-    return rc;
+    return buf != NULL ? add_lines(request, text, buf, err)
+                       : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }

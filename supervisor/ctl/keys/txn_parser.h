@@ -8,14 +8,12 @@
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_TXN_PARSER_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_TXN_PARSER_H
 
-#include <jansson.h>
-
-#include "supervisor/ctl/client/bytes.h"
+#include "supervisor/ctl/client/message.h"
 
 /*
- * Converts text to a v3 transaction request. On MS_OK, the caller owns *request. Returns MS_EUSAGE,
- * with the line number, for a syntax error, or MS_ENOMEM.
+ * Replaces *request with the v3 transaction request that `text` describes. Call message_fini() even
+ * after an error. Returns MS_EUSAGE, with the line number, for a syntax error, or MS_ENOMEM.
  */
-int txn_parser_parse(struct bytes text, json_t **request, struct ms_err *err);
+int txn_parser_parse(struct bytes text, struct message *request, struct ms_err *err);
 
 #endif

@@ -112,11 +112,12 @@ static void show(struct history *history, const struct records *changes)
 
 static int show_oldest(struct history *history, struct ms_err *err)
 {
-    json_t *request = message_with(command_context_range(history->ctx, false), "revision",
-                                   message_number(history->oldest));
+    struct query query = command_context_range(history->ctx, false);
     struct page page = {0};
-    int rc = scan_page(&history->ctx->client, request, &page, err);
+    int rc;
 
+    query.request.revision = (int64_t)history->oldest;
+    rc = scan_page(&history->ctx->client, query, &page, err);
     show(history, &page.records);
     records_fini(&page.records);
     /*

@@ -8,27 +8,32 @@
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/txn_parser.h"
 
-static json_t *with_revision(json_t *fields, const json_t *response)
+/* Adds the revision of the transaction whose response the client holds. */
+static json_t *with_revision(json_t *fields, const struct client *client)
 {
-    return message_with(fields, "revision", message_number(message_revision(response)));
+    const struct v3_txn_response *response = client->response.fields;
+
+    return message_with(fields, "revision",
+                        message_number(message_header_revision(response->header)));
 }
 
 /* ---- put ------------------------------------------------------------------------------------- */
 
 static int put(struct command_context *ctx, struct bytes value, uint64_t lease, struct ms_err *err)
 {
-    json_t *request = message_put(bytes_of(ctx->arguments->operands[0]), value, lease);
-    json_t *response = NULL;
-    int rc = command_context_write(ctx, json_pack("{so}", "request_put", request), &response, err);
+    struct v3_put_request request = {.key = v3_text(ctx->arguments->operands[0]),
+                                     .value = bytes_to_span(value),
+                                     .lease = (int64_t)lease};
+    const int rc = command_context_write(
+        ctx, (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &request}, err);
 
     if (rc == MS_OK) {
-        json_t *fields = with_revision(json_object(), response);
+        json_t *fields = with_revision(json_object(), &ctx->client);
 
         output_fields(&ctx->output, lease != 0
                                         ? message_with(fields, "lease", record_lease_to_json(lease))
                                         : fields);
     }
-    json_decref(response);
     return rc;
 }
 
@@ -76,11 +81,37 @@ int ctl_put(struct command_context *ctx, struct ms_err *err)
 
 /* ---- del ------------------------------------------------------------------------------------- */
 
+static int delete_keys(struct command_context *ctx, uint64_t *deleted, struct ms_err *err)
+{
+    struct query keys = command_context_range(ctx, false);
+    const struct v3_txn_response *response;
+    struct v3_arena arena;
+    int rc;
+
+    v3_arena_init(&arena, SIZE_MAX);
+    rc = query_resolve(&keys, &arena, err);
+    if (rc == MS_OK) {
+        struct v3_delete_range_request request = {.key = keys.request.key,
+                                                  .range_end = keys.request.range_end};
+
+        rc = command_context_write(ctx,
+                                   (struct v3_request_op){.which = V3_REQUEST_DELETE_RANGE,
+                                                          .request_delete_range = &request},
+                                   err);
+    }
+    v3_arena_fini(&arena);
+    response = ctx->client.response.fields;
+    if (rc == MS_OK && response->responses.count > 0 &&
+        response->responses.items[0].which == V3_RESPONSE_DELETE_RANGE) {
+        *deleted = (uint64_t)response->responses.items[0].response_delete_range->deleted;
+    }
+    return rc;
+}
+
 int ctl_del(struct command_context *ctx, struct ms_err *err)
 {
     const char *key = ctx->arguments->operands[0];
-    json_t *response = NULL;
-    uint64_t deleted;
+    uint64_t deleted = 0;
     int rc;
 
     /*
@@ -90,32 +121,28 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
     if (key[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
-    rc = command_context_write(
-        ctx, json_pack("{so}", "request_delete_range", command_context_range(ctx, false)),
-        &response, err);
-    deleted = message_get(message_txn_result(response, 0, "response_delete_range"), "deleted");
+    rc = delete_keys(ctx, &deleted, err);
     if (rc == MS_OK && deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
         rc = ms_err_set(err, MS_ENOENT, 0, "key %s not found", key);
     }
     if (rc == MS_OK) {
         output_fields(
             &ctx->output,
-            with_revision(json_pack("{so}", "deleted", message_number(deleted)), response));
+            with_revision(json_pack("{so}", "deleted", message_number(deleted)), &ctx->client));
     }
-    json_decref(response);
     return rc;
 }
 
 /* ---- txn ------------------------------------------------------------------------------------- */
 
-static int print_reads(struct command_context *ctx, const json_t *response, struct ms_err *err)
+static int print_reads(struct command_context *ctx, const struct v3_txn_response *response,
+                       struct ms_err *err)
 {
-    const size_t count = json_array_size(json_object_get(response, "responses"));
     struct records found = {0};
     int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = records_decode(&found, message_txn_result(response, i, "response_range"), err);
+    for (size_t i = 0; rc == MS_OK && i < response->responses.count; i++) {
+        rc = records_of_range(&found, message_txn_range(response, i), err);
         output_fit(&ctx->output, &found);
         for (size_t j = 0; j < found.count; j++) {
             output_row(&ctx->output, &found.at[j], true);
@@ -127,8 +154,8 @@ static int print_reads(struct command_context *ctx, const json_t *response, stru
 
 int ctl_txn(struct command_context *ctx, struct ms_err *err)
 {
-    json_t *request = NULL;
-    json_t *response = NULL;
+    const struct v3_txn_response *response = NULL;
+    struct message request = {0};
     struct buffer input;
     int rc = command_context_read_input(&input, err);
 
@@ -136,18 +163,20 @@ int ctl_txn(struct command_context *ctx, struct ms_err *err)
         rc = txn_parser_parse(buffer_take_rest(&input), &request, err);
     }
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request, &response, err);
+        rc = client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request.fields, err);
+        response = ctx->client.response.fields;
     }
     if (rc == MS_OK) {
-        const char *branch = message_is(response, "succeeded") ? "then" : "else";
+        const char *branch = response->succeeded ? "then" : "else";
 
-        output_fields(&ctx->output, with_revision(json_pack("{ss}", "branch", branch), response));
+        output_fields(&ctx->output,
+                      with_revision(json_pack("{ss}", "branch", branch), &ctx->client));
         rc = print_reads(ctx, response, err);
     }
-    if (rc == MS_OK && !message_is(response, "succeeded")) {
+    if (rc == MS_OK && !response->succeeded) {
         rc = ms_err_set(err, MS_EBUSY, 0, "a condition of the transaction was false");
     }
-    json_decref(response);
+    message_fini(&request);
     buffer_fini(&input);
     return rc;
 }
