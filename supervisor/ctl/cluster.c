@@ -1,13 +1,9 @@
 #include "supervisor/ctl/cluster.h"
 
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
+#include <stdio.h>
 
 #include "supervisor/admin/execute.h"
 #include "supervisor/ctl/admin/commands.h"
-
-#define ERROR_PREFIX "error: "
 
 /* Like client_invoke(), but skips the endpoints whose server is too old to support the method. */
 static int invoke(struct client *client, enum client_call kind, enum v3_call_id method,
@@ -28,13 +24,11 @@ static int invoke(struct client *client, enum client_call kind, enum v3_call_id 
     return MS_EVERSION;
 }
 
-static int get_status(void *ctx, struct v3_arena *arena, struct admin_status *out,
-                      struct ms_err *err)
+/* On MS_OK, *out points into the client's last response. */
+static int get_status(struct client *client, struct admin_status *out, struct ms_err *err)
 {
     static const struct v3_cluster_status_request request;
-    struct client *client = ctx;
 
-    (void)arena;
     client->sends_password = true;
     /* If a node lacks current information, for example because it is starting, ask the next one. */
     for (size_t left = client->endpoint_count; left > 0; left--) {
@@ -54,16 +48,26 @@ static int get_status(void *ctx, struct v3_arena *arena, struct admin_status *ou
     return MS_OK;
 }
 
-/* Sends a membership request. On MS_OK, the caller frees *response, which can be NULL. */
-static int change_member(struct client *client, struct admin_request *admin, char **response,
-                         struct ms_err *err)
+static int show_status(struct client *client, const struct admin_definition *definition, bool json,
+                       struct ms_err *err)
 {
-    const struct v3_change_member_request request = {.operation =
-                                                         (int32_t)admin->member.header.operation,
-                                                     .id = admin->member.header.id,
-                                                     .peer_url = v3_text(admin->member.peer_url)};
+    struct admin_status status = {0};
+    const int rc = get_status(client, &status, err);
+
+    return rc == MS_OK && definition->render(&status, json, stdout) != MS_OK
+               ? ms_err_set(err, MS_ENOMEM, 0, "out of memory while formatting the response")
+               : rc;
+}
+
+static int change_member(struct client *client, const struct ms_control_member_request *change,
+                         bool json, struct ms_err *err)
+{
+    const struct v3_change_member_request request = {.operation = (int32_t)change->header.operation,
+                                                     .id = change->header.id,
+                                                     .peer_url = v3_text(change->peer_url)};
     const int rc = invoke(client, CLIENT_ONCE, V3_CALL_CHANGE_MEMBER, &request, err);
     const struct v3_change_member_response *result = client->response.fields;
+    char line[MS_ERR_TEXT_BYTES];
     struct ms_err message;
 
     if (rc == MS_ETIMEDOUT) {
@@ -74,48 +78,32 @@ static int change_member(struct client *client, struct admin_request *admin, cha
     }
     if (rc == MS_OK) {
         (void)message_quote(bytes_of_span(result->message), MS_EIO, &message);
-        *response = admin_member_response(admin, MS_MEMBER_OK, result->id, message.text);
+        admin_member_describe(&change->header, json, result->id, message.text, line);
+        (void)puts(line);
     }
     return rc;
 }
 
-/* Prints a response of the admin protocol without its final empty line, or returns its error. */
-static int print_response(const char *response, struct ms_err *err)
-{
-    if (response == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while formatting the response");
-    }
-    if (strncmp(response, ERROR_PREFIX, strlen(ERROR_PREFIX)) == 0) {
-        const char *text = response + strlen(ERROR_PREFIX);
-
-        return ms_err_set(err, MS_EIO, 0, "%.*s", (int)strcspn(text, "\n"), text);
-    }
-    if (fwrite(response, strlen(response) - 1, 1, stdout) != 1 || fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot write the output");
-    }
-    return MS_OK;
-}
-
 int ctl_cluster(struct command_context *ctx, struct ms_err *err)
 {
-    static const struct admin_actions actions = {.get_status = get_status};
-    struct admin_request request = {0};
-    char line[ADMIN_LINE_BYTES_MAX];
-    char *response = NULL;
-    int rc = ctl_admin_line(ctx->arguments, line, err);
+    const struct admin_definition *definition;
+    struct ms_control_member_request change;
+    struct admin_command command;
+    int rc = ctl_admin_command(ctx->arguments, &command, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    line[strcspn(line, "\n")] = '\0';
-    /* If admin_execute() runs out of memory, `response` stays NULL. */
-    if (admin_execute(line, strlen(line), &actions, &ctx->client, &response, &request) ==
-        MS_EAGAIN) {
-        rc = change_member(&ctx->client, &request, &response, err);
+    definition = admin_execute_find(&command, err);
+    if (definition == NULL) {
+        return MS_EIO;
     }
-    if (rc == MS_OK) {
-        rc = print_response(response, err);
+    if (definition->render != NULL) {
+        rc = show_status(&ctx->client, definition, command.json, err);
+    } else {
+        rc = admin_member_parse(definition->operation, command.words + 2, command.word_count - 2,
+                                &change, err);
+        rc = rc == MS_OK ? change_member(&ctx->client, &change, command.json, err) : rc;
     }
-    free(response);
     return rc == MS_OK || rc == MS_EUSAGE ? rc : MS_EIO;
 }

@@ -1,8 +1,7 @@
 /*
  * Runs `status`, `member` and `leader` through the client API instead of the admin socket.
  *
- * This module reuses the admin socket's code to parse the command and format its output. It
- * replaces only the actions, which become calls to the Admin service.
+ * The commands have the same syntax and output as on the admin socket, but call the Admin service.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLUSTER_H
 #define METASTORE_SUPERVISOR_CTL_CLUSTER_H

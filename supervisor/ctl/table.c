@@ -21,11 +21,11 @@
  * Defines the table row of an admin command. The node checks the number of arguments, so the row
  * accepts any number and ignores the limits `min` and `max`.
  */
-#define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
+#define ADMIN_COMMAND(name, subcommand, min, max, usage, help, action)             \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                         \
      .run = ctl_admin},
-#define CLUSTER_COMMAND(name, subcommand, min, max, usage, help, function)                 \
+#define CLUSTER_COMMAND(name, subcommand, min, max, usage, help, action)                   \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE_OR_DATA | OPTION(LEARNER)}, \
      help,                                                                                 \
      .run = ctl_admin,                                                                     \

@@ -29,50 +29,38 @@
 
 #define TIMEOUT_S 30
 
-/*
- * Joins the arguments into one command line. Returns MS_EINVAL if an argument is empty or contains
- * whitespace, and MS_ERANGE if the line is too long.
- */
-static int make_line(const struct arguments *arguments, char *line, size_t line_bytes)
+int ctl_admin_command(const struct arguments *arguments, struct admin_command *out,
+                      struct ms_err *err)
 {
-    char *const *args = arguments->positional;
-    size_t used = 0;
+    /* Leave space for the options, which are part of the command line too. */
+    size_t line_bytes = sizeof("--json --learner\n");
 
-    if (arguments_want_json(arguments)) {
-        used = (size_t)snprintf(line, line_bytes, "--json");
-    }
+    *out = (struct admin_command){.json = arguments_want_json(arguments)};
     for (size_t i = 0; i < arguments->positional_count; i++) {
-        int len;
+        const char *word = arguments->positional[i];
 
-        if (args[i][0] == '\0' || strpbrk(args[i], " \t\r\n") != NULL) {
-            return MS_EINVAL;
+        line_bytes += strlen(word) + 1;
+        if (word[0] == '\0' || strpbrk(word, " \t\r\n") != NULL ||
+            line_bytes > ADMIN_LINE_BYTES_MAX || i + 1 == ADMIN_WORDS_MAX) {
+            return ms_err_set(err, MS_EUSAGE, 0,
+                              "arguments must not be empty, contain whitespace, or be too long");
         }
-        len = snprintf(line + used, line_bytes - used, "%s%s", used > 0 ? " " : "", args[i]);
-        if ((size_t)len + 1 >= line_bytes - used) {
-            return MS_ERANGE;
-        }
-        used += (size_t)len;
+        out->words[out->word_count++] = word;
     }
     if (arguments_has(arguments, OPTION_LEARNER)) {
-        int len = snprintf(line + used, line_bytes - used, " --learner");
-
-        if ((size_t)len + 1 >= line_bytes - used) {
-            return MS_ERANGE;
-        }
-        used += (size_t)len;
+        out->words[out->word_count++] = "--learner";
     }
-    line[used++] = '\n';
-    line[used] = '\0';
     return MS_OK;
 }
 
-int ctl_admin_line(const struct arguments *arguments, char line[static ADMIN_LINE_BYTES_MAX],
-                   struct ms_err *err)
+/* Writes the command line for a result of ctl_admin_command(). */
+static void make_line(const struct admin_command *command, char line[static ADMIN_LINE_BYTES_MAX])
 {
-    return make_line(arguments, line, ADMIN_LINE_BYTES_MAX) == MS_OK
-               ? MS_OK
-               : ms_err_set(err, MS_EUSAGE, 0,
-                            "arguments must not be empty, contain whitespace, or be too long");
+    char *end = stpcpy(line, command->json ? "--json " : "");
+
+    for (size_t i = 0; i < command->word_count; i++) {
+        end = stpcpy(stpcpy(end, command->words[i]), i + 1 < command->word_count ? " " : "\n");
+    }
 }
 
 /*
@@ -179,11 +167,13 @@ int ctl_admin(const struct arguments *arguments)
 {
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_err err = {0};
+    struct admin_command command;
     pid_t node = 0;
 
-    if (ctl_admin_line(arguments, line, &err) != MS_OK) {
+    if (ctl_admin_command(arguments, &command, &err) != MS_OK) {
         return arguments_usage_error(arguments, err.text);
     }
+    make_line(&command, line);
     if (send_command(arguments, line, &node, &err) != MS_OK) {
         return ctl_failure(&err);
     }

@@ -9,11 +9,11 @@
 #include "supervisor/ctl/cli/arguments.h"
 
 /*
- * Joins the arguments into a command line of the admin socket, which ends with a newline. Returns
- * MS_EUSAGE if an argument is empty or contains whitespace, or if the line is too long.
+ * Turns the arguments into a command of the admin socket, which borrows them. Returns MS_EUSAGE if
+ * an argument is empty or contains whitespace, or if the command is too long.
  */
-int ctl_admin_line(const struct arguments *arguments, char line[static ADMIN_LINE_BYTES_MAX],
-                   struct ms_err *err);
+int ctl_admin_command(const struct arguments *arguments, struct admin_command *out,
+                      struct ms_err *err);
 
 /*
  * Forwards the command line to the admin socket and prints the response. For `stop`, also waits for
