@@ -93,6 +93,8 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     }
     rc = watch_create(&(struct watch_options){.store = apid->store,
                                               .metrics = store->metrics,
+                                              .status_page = store->status_page,
+                                              .own_status = store->own_status,
                                               .progress_ms = watches->progress_ms,
                                               .bytes_max = watches->bytes_max,
                                               .catch_up_bytes_max = watches->catch_up_bytes_max,

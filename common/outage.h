@@ -2,8 +2,7 @@
  * An outage is a state in which a member knows that it cannot serve current data.
  *
  * apid determines the current outage (apid/store/outage.h). It reports the outage to clients, in
- * /readyz, in log messages and in the metric metastore_outage. The status command reads that
- * metric.
+ * /readyz, in log messages, in the metric metastore_outage and on the status page.
  *
  * storaged detects some kinds of outage, which are called halts. storaged reports a halt to apid in
  * the `halt` field of its STORE_SPACE message.

@@ -11,18 +11,18 @@
 #define PEER_COUNT   (MS_STATUS_MEMBERS_MAX + 1)
 
 void history_holds_init(struct history_holds *holds, node_id self,
-                        const struct peers_network *network, struct ms_metrics *metrics,
+                        const struct peers_network *network, struct ms_status_page *page,
                         struct ms_instant now)
 {
     *holds = (struct history_holds){
-        .self = self, .network = network, .metrics = metrics, .sent_revision = UINT64_MAX};
+        .self = self, .network = network, .page = page, .sent_revision = UINT64_MAX};
     /*
      * After a restart of raftd, the peers need time to report again which revisions they need.
-     * Meanwhile, use the oldest revision that they needed before the restart, which is still in the
-     * shared metrics page.
+     * Meanwhile, use the oldest revision that they needed before the restart, which is still on the
+     * status page.
      */
     holds->peers[0] =
-        (struct peer_hold){.revision = ms_metrics_own_history_hold(metrics),
+        (struct peer_hold){.revision = ms_status_get_hold(&page->raftd.peer_hold),
                            .expires_at = ms_clock_add_ms(now, HISTORY_HOLDS_EXPIRY_MS)};
 }
 
@@ -35,15 +35,13 @@ static void publish(const struct history_holds *holds, struct ms_instant now)
             lowest = holds->peers[i].revision;
         }
     }
-    ms_metrics_set_history_hold(holds->metrics, lowest);
+    ms_status_set_hold(&holds->page->raftd.peer_hold, lowest);
 }
 
 void history_holds_tick(struct history_holds *holds, const struct ms_conf_state *conf,
                         bool is_stalled, struct ms_instant now)
 {
-    const uint64_t revision =
-        is_stalled ? UINT64_MAX
-                   : ms_metrics_history_hold(ms_metrics_page_of(holds->metrics), false);
+    const uint64_t revision = is_stalled ? UINT64_MAX : ms_status_page_local_hold(holds->page);
     const uint64_t elapsed_ms = ms_clock_elapsed_ms(holds->sent_at, now);
     uint8_t report[REPORT_BYTES];
 

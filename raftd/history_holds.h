@@ -2,9 +2,9 @@
  * History holds: keep automatic history compaction from removing revisions that readers on any
  * member still need. A hold is the oldest revision that a reader needs.
  *
- * This module reads the holds of the local apids from the shared metrics page, and reports the
+ * This module reads the holds of the local apids from the status page, and reports the
  * lowest one to all other members. A member that becomes leader therefore already knows the other
- * members' holds. The module also writes the lowest hold of all peers to the metrics page, where
+ * members' holds. The module also writes the lowest hold of all peers to the status page, where
  * storaged reads it.
  *
  * A report expires unless it is repeated, so a member that is down or partitioned cannot block
@@ -15,7 +15,7 @@
 
 #include "common/clock.h"
 #include "common/conf_state.h"
-#include "common/ipc/metrics.h"
+#include "common/ipc/status_page.h"
 #include "raftd/peer/peers.h"
 
 /* Minimum interval between two reports of the oldest revision that this node's readers need. */
@@ -37,7 +37,7 @@ struct peer_hold {
 struct history_holds {
     node_id self;
     const struct peers_network *network;
-    struct ms_metrics *metrics;
+    struct ms_status_page *page;
     /*
      * The oldest revision that each peer needs. After raftd restarts, one extra element protects
      * the oldest revision that was needed before the restart, while the peers report again.
@@ -47,9 +47,9 @@ struct history_holds {
     struct ms_instant sent_at;
 };
 
-/* Initializes `holds`. `network` and `metrics` must outlive `holds`. */
+/* Initializes `holds`. `network` and `page` must outlive `holds`. */
 void history_holds_init(struct history_holds *holds, node_id self,
-                        const struct peers_network *network, struct ms_metrics *metrics,
+                        const struct peers_network *network, struct ms_status_page *page,
                         struct ms_instant now);
 
 /*

@@ -44,8 +44,7 @@ static void publish_saturation(struct raftd_node *node, bool has_backlog)
         node->saturated_ticks--;
     }
     node->had_leader_backlog = has_backlog;
-    ms_metrics_set(node->options.metrics, MS_METRIC_PEER_LEADER_LINK_SATURATED,
-                   node->saturated_ticks > 0);
+    ms_status_set(&node->options.page->raftd.is_leader_link_saturated, node->saturated_ticks > 0);
 }
 
 void raftd_node_observe_transfers(struct raftd_node *node)

@@ -13,33 +13,22 @@
  */
 #define REPLAY_WAIT_MS 10000u
 
-static uint64_t storaged_gauge(const struct raftd_node *node, enum ms_metric metric)
-{
-    return ms_metrics_peek(ms_metrics_page_of(node->options.metrics), MS_ROLE_STORAGED, 0, metric);
-}
-
-static bool is_hung(const struct raftd_node *node, enum ms_metric gauge)
-{
-    const struct ms_metrics_page *page = ms_metrics_page_of(node->options.metrics);
-
-    return ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, gauge) != 0;
-}
-
 static uint32_t problem_if(bool condition, uint32_t problems)
 {
     return condition ? problems : 0;
 }
 
-static void sample_gauges(struct raftd_node *node)
+static void sample_status_page(struct raftd_node *node)
 {
-    const enum ms_outage outage = ms_metrics_outage(ms_metrics_page_of(node->options.metrics));
+    const struct ms_status_page *page = node->options.page;
+    const enum ms_outage outage = ms_status_page_outage(page);
 
-    node->sampled_size_bytes = storaged_gauge(node, MS_METRIC_DB_BYTES);
+    node->sampled_size_bytes = ms_status_get(&page->storaged.size_bytes);
     node->sampled_problems =
-        problem_if(storaged_gauge(node, MS_METRIC_STORE_FULL) != 0, MS_PROBLEM_OUT_OF_SPACE) |
-        problem_if(is_hung(node, MS_METRIC_HUNG_STORAGED),
+        problem_if(ms_status_get(&page->storaged.is_full) != 0, MS_PROBLEM_OUT_OF_SPACE) |
+        problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_STORAGED]) != 0,
                    MS_PROBLEM_HUNG | MS_PROBLEM_STORAGE_DOWN) |
-        problem_if(is_hung(node, MS_METRIC_HUNG_APID), MS_PROBLEM_HUNG) |
+        problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_APID]) != 0, MS_PROBLEM_HUNG) |
         problem_if(outage == MS_OUTAGE_CORRUPT, MS_PROBLEM_QUARANTINED) |
         problem_if(outage == MS_OUTAGE_LAGGING, MS_PROBLEM_LAGGING);
 }
@@ -62,7 +51,7 @@ void raftd_node_sample_health(struct raftd_node *node)
     node->sampled_is_unelectable =
         !node->was_member || admission_elections_disabled(&node->admission, node->now) ||
         !member_reports_reaches_quorum(&node->reports, &node->membership.conf, node->now);
-    sample_gauges(node);
+    sample_status_page(node);
 }
 
 static bool has_apid(const struct raftd_node *node)
@@ -105,8 +94,8 @@ void raftd_node_report_health(struct raftd_node *node, const struct status_write
                                    .is_unelectable = node->sampled_is_unelectable};
 
     if (node->sampled_size_bytes == 0) {
-        /* Read the gauges now, because the first reports are sent before a tick has read them. */
-        sample_gauges(node);
+        /* Read the page now, because the first reports are sent before a tick has read it. */
+        sample_status_page(node);
     }
     own.size_bytes = node->sampled_size_bytes;
     own.problems = own_problems(node, inputs);

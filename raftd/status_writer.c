@@ -86,21 +86,23 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
  * Records the time at which the current term's leader became known, and counts the leader change.
  * Both happen only once per term, even if raftd restarts.
  */
-static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
+static void update_leader_since(const struct status_writer *status_writer,
+                                const struct raft_basic_status *basic)
 {
-    if (ms_metrics_get(metrics, MS_METRIC_RAFT_TERM) != basic->term) {
-        ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, 0);
-    }
-    if (basic->lead != 0 && ms_metrics_get(metrics, MS_METRIC_RAFT_LEADER_SINCE) == 0) {
-        ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, ms_clock_wall_ms() / 1000);
-        ms_metrics_add(metrics, MS_METRIC_RAFT_ELECTIONS, 1);
+    struct ms_status_value *term_with_leader = &status_writer->page->raftd.term_with_leader;
+    const bool has_leader = basic->lead != 0;
+
+    if (ms_status_get(term_with_leader) != basic->term) {
+        ms_status_set(term_with_leader, has_leader ? basic->term : 0);
+        ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_LEADER_SINCE,
+                       has_leader ? ms_clock_wall_ms() / 1000 : 0);
+        ms_metrics_add(status_writer->metrics, MS_METRIC_RAFT_ELECTIONS, has_leader);
     }
 }
 
 static void update_metrics(struct ms_metrics *metrics, const struct raft_basic_status *basic,
                            const struct ms_raft_status *status)
 {
-    update_leader_since(metrics, basic);
     ms_metrics_set(metrics, MS_METRIC_RAFT_TERM, basic->term);
     ms_metrics_set(metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
     ms_metrics_set(metrics, MS_METRIC_RAFT_IS_LEADER, basic->state == RAFT_STATE_LEADER ? 1 : 0);
@@ -174,5 +176,6 @@ void status_writer_update(struct status_writer *status_writer,
     ms_status_page_write(status_writer->page, status, status_writer->members_changed);
     status_writer->members_changed = false;
     status_writer->written = true;
+    update_leader_since(status_writer, basic);
     update_metrics(status_writer->metrics, basic, status);
 }

@@ -12,9 +12,17 @@
  */
 static bool is_limited_by_follower(const struct history_compactor *compactor, uint64_t bytes_max)
 {
-    return bytes_max > HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES && compactor->metrics != NULL &&
-           ms_metrics_peek(ms_metrics_page_of(compactor->metrics), MS_ROLE_RAFTD, 0,
-                           MS_METRIC_RAFT_FOLLOWER_FULL) != 0;
+    return bytes_max > HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES &&
+           ms_status_get(&compactor->page->raftd.has_full_follower) != 0;
+}
+
+/* Returns the oldest revision that a reader on any member still needs, or UINT64_MAX for none. */
+static uint64_t oldest_hold(const struct ms_status_page *page)
+{
+    const uint64_t local = ms_status_page_local_hold(page);
+    const uint64_t peers = ms_status_get_hold(&page->raftd.peer_hold);
+
+    return MIN(local, peers);
 }
 
 static void report_forced(struct history_compactor *compactor, const struct retention_input *input,
@@ -78,7 +86,6 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
                                     .now = now,
                                     .revision = meta->revision,
                                     .compact_revision = meta->compact_revision,
-                                    .hold = UINT64_MAX,
                                     .is_full = is_full};
     struct retention_decision decision;
     struct ms_raft_status status;
@@ -107,10 +114,10 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
 
         input.bytes_max = MIN(input.bytes_max, within_quota);
     }
+    input.hold = oldest_hold(compactor->page);
     input.is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
                       status.role == MS_RAFT_LEADER;
     if (compactor->metrics != NULL) {
-        input.hold = ms_metrics_history_hold(ms_metrics_page_of(compactor->metrics), true);
         ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_BYTES, input.size->bytes);
         ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_LIMIT_BYTES, input.bytes_max);
     }

@@ -1,5 +1,6 @@
 /*
- * Publishes the gauges that describe the store, the Raft log and their file systems.
+ * Publishes the state of the store, the Raft log and their file systems, on the status page and in
+ * the metrics.
  */
 #include <sys/statvfs.h>
 
@@ -11,67 +12,59 @@
 #include "storaged/node_private.h"
 #include "storaged/rocks/setup.h"
 
-static void publish_standby(struct ms_metrics *metrics, const struct ms_standby *standby)
+static void publish_standby(struct ms_storaged_status *status, const struct ms_standby *standby)
 {
     static const struct ms_standby_position none;
     const bool is_active = standby->role == MS_STANDBY_ACTIVE;
     const struct ms_standby_position *position = is_active ? &standby->position : &none;
     const uint64_t now_ms = is_active ? ms_clock_wall_ms() : 0;
 
-    ms_metrics_set(metrics, MS_METRIC_STANDBY_INCONSISTENT,
-                   (position->flags & MS_STANDBY_INCONSISTENT) != 0);
-    ms_metrics_set(metrics, MS_METRIC_STANDBY_DIVERGED,
-                   (position->flags & MS_STANDBY_DIVERGED) != 0);
-    ms_metrics_set(metrics, MS_METRIC_STANDBY_SOURCE_ID, position->source_id);
-    ms_metrics_set(metrics, MS_METRIC_STANDBY_REVISION, position->revision);
-    ms_metrics_set(metrics, MS_METRIC_STANDBY_LAG_REVISIONS, ms_standby_lag_revisions(position));
-    ms_metrics_set(metrics, MS_METRIC_STANDBY_LAG_SECONDS,
-                   now_ms > standby->synced_ms ? (now_ms - standby->synced_ms) / 1000 : 0);
-    ms_metrics_set(metrics, MS_METRIC_STANDBY, is_active);
+    ms_status_set(&status->is_standby_inconsistent,
+                  (position->flags & MS_STANDBY_INCONSISTENT) != 0);
+    ms_status_set(&status->has_standby_diverged, (position->flags & MS_STANDBY_DIVERGED) != 0);
+    ms_status_set(&status->standby_source_id, position->source_id);
+    ms_status_set(&status->standby_revision, position->revision);
+    ms_status_set(&status->standby_lag_revisions, ms_standby_lag_revisions(position));
+    ms_status_set(&status->standby_lag_s,
+                  now_ms > standby->synced_ms ? (now_ms - standby->synced_ms) / 1000 : 0);
+    ms_status_set(&status->is_standby, is_active);
 }
 
 void node_metrics_publish_store(struct store_node *node)
 {
     const struct ms_store_meta *meta = applier_meta(node->applier);
+    struct ms_storaged_status *status = &node->options.page->storaged;
     struct ms_metrics *metrics = node->options.metrics;
     struct engine_stats stats;
 
+    publish_standby(status, apply_standby(node->parts.apply));
+    ms_status_set(&status->is_auth_enabled, apply_auth(node->parts.apply)->is_enabled);
+    ms_status_set(&status->is_full, node->api.memory_full);
+    ms_status_set(&status->alarms, node->api.alarms);
+    ms_status_set(&status->compact_revision, meta->compact_revision);
+    ms_status_set(&status->revision, meta->revision);
+    /* This release store comes last, so that a reader of `applied` finds the rest up to date. */
+    ms_status_set(&status->applied, meta->applied);
     engine_stats(node->parts.engine, &stats);
     if (metrics == NULL) {
         return;
     }
-    /*
-     * Set AUTH_ENABLED before STORE_APPLIED. Once STORE_APPLIED reaches the end of the log, the
-     * supervisor assumes that AUTH_ENABLED is up to date.
-     */
-    ms_metrics_set(metrics, MS_METRIC_AUTH_ENABLED, apply_auth(node->parts.apply)->is_enabled);
-    publish_standby(metrics, apply_standby(node->parts.apply));
-    ms_metrics_set(metrics, MS_METRIC_STORE_APPLIED, meta->applied);
-    ms_metrics_set(metrics, MS_METRIC_STORE_REVISION, meta->revision);
-    ms_metrics_set(metrics, MS_METRIC_STORE_COMPACTED, meta->compact_revision);
     ms_metrics_set(metrics, MS_METRIC_STORE_KEYS, meta->keys);
     ms_metrics_set(metrics, MS_METRIC_LEASES, lease_table_count(apply_leases(node->parts.apply)));
     ms_metrics_set(metrics, MS_METRIC_STORE_BYTES, stats.used_bytes);
     ms_metrics_set(metrics, MS_METRIC_STORE_LIMIT_BYTES, stats.limit_bytes);
-    ms_metrics_set(metrics, MS_METRIC_STORE_FULL, node->api.memory_full);
-    ms_metrics_set(metrics, MS_METRIC_ALARM_NO_SPACE,
-                   (node->api.alarms & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0);
-    ms_metrics_set(metrics, MS_METRIC_ALARM_CORRUPT,
-                   (node->api.alarms & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0);
     ms_metrics_set(metrics, MS_METRIC_RING_RESULT, api_links_backlog_bytes(&node->api));
 }
 
 void node_metrics_publish_log(struct store_node *node)
 {
+    struct ms_storaged_status *status = &node->options.page->storaged;
     struct log_state state;
 
-    if (node->options.metrics == NULL) {
-        return;
-    }
     log_store_state(node->parts.store, &state);
-    ms_metrics_set(node->options.metrics, MS_METRIC_LOG_FIRST_INDEX, state.first_index);
-    ms_metrics_set(node->options.metrics, MS_METRIC_LOG_LAST_INDEX, state.last_index);
-    ms_metrics_set(node->options.metrics, MS_METRIC_SNAPSHOT_INDEX, state.snapshot_index);
+    ms_status_set(&status->log_first_index, state.first_index);
+    ms_status_set(&status->log_last_index, state.last_index);
+    ms_status_set(&status->snapshot_index, state.snapshot_index);
 }
 
 /* Publishes the space of the file system that holds `path`. On an error, keeps the old values. */

@@ -55,9 +55,6 @@ static void publish(struct store_node *node, uint64_t size_bytes)
 {
     uint64_t quota_bytes = node->options.config->quota_bytes;
 
-    if (node->options.metrics == NULL) {
-        return;
-    }
     if (quota_bytes == 0) {
         struct engine_stats stats;
 
@@ -68,9 +65,8 @@ static void publish(struct store_node *node, uint64_t size_bytes)
         engine_stats(node->parts.engine, &stats);
         quota_bytes = size_bytes + stats.limit_bytes - MIN(stats.used_bytes, stats.limit_bytes);
     }
-    ms_metrics_set(node->options.metrics, MS_METRIC_DB_BYTES, size_bytes);
-    ms_metrics_set(node->options.metrics, MS_METRIC_DB_BYTES_IN_USE, size_bytes);
-    ms_metrics_set(node->options.metrics, MS_METRIC_QUOTA_BYTES, quota_bytes);
+    ms_status_set(&node->options.page->storaged.size_bytes, size_bytes);
+    ms_status_set(&node->options.page->storaged.quota_bytes, quota_bytes);
 }
 
 /*

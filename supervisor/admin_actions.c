@@ -83,7 +83,7 @@ static int do_get_status(void *ctx, struct v3_arena *arena, struct admin_status 
     /* If the page is unreadable, last_status keeps the last consistent copy. */
     (void)ms_status_page_read(s->status_page, true, &s->last_status);
     node.raft = s->last_status;
-    ms_node_status_read_metrics(&node, s->metrics_page);
+    ms_node_status_read(&node, s->status_page);
     if (ms_cluster_status_build(&node, arena, &out->cluster) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while collecting the status");
     }
@@ -102,8 +102,9 @@ static int do_get_status(void *ctx, struct v3_arena *arena, struct admin_status 
         row->restarts = worker->generation > 1 ? worker->generation - 1 : 0;
         if (worker_is_alive(worker)) {
             row->uptime_ms = ms_clock_elapsed_ms(worker->started_at, now);
-            row->watches = ms_metrics_peek(s->metrics_page, worker->role->role, worker->instance,
-                                           MS_METRIC_WATCHES);
+            if (worker->role->role == MS_ROLE_APID) {
+                row->watches = ms_status_get(&s->status_page->apids[worker->instance].watches);
+            }
         }
     }
     return MS_OK;

@@ -101,9 +101,11 @@ static void count_failure(struct backup_schedule *schedule, const char *message,
 {
     const struct ms_node_event event = {
         .kind = MS_EVENT_BACKUP, .severity = MS_EVENT_ERROR, .cause = "failed"};
+    struct ms_status_value *failures = &schedule->s->status_page->supervisor.backup_failures;
 
     ms_log_err(MS_LOG_ERROR, message, err);
     ms_event_record(&event, "%s: %s", message, err->text);
+    ms_status_set(failures, ms_status_get(failures) + 1);
     ms_metrics_add(schedule->s->metrics, MS_METRIC_BACKUP_FAILURES, 1);
 }
 
@@ -116,8 +118,8 @@ static void retry_later(struct backup_schedule *schedule, const struct ms_err *e
 
 static void set_newest(const struct backup_schedule *schedule, uint64_t time_s, uint64_t size_bytes)
 {
-    ms_metrics_set(schedule->s->metrics, MS_METRIC_BACKUP_LAST_SIZE, size_bytes);
-    ms_metrics_set(schedule->s->metrics, MS_METRIC_BACKUP_LAST_SUCCESS, time_s);
+    ms_status_set(&schedule->s->status_page->supervisor.backup_size_bytes, size_bytes);
+    ms_status_set(&schedule->s->status_page->supervisor.backup_time_s, time_s);
 }
 
 static void on_found(struct backup_schedule *schedule, const struct backup_helper_report *report)
@@ -303,8 +305,7 @@ static bool is_starting(struct backup_schedule *schedule)
 {
     struct supervisor *s = schedule->s;
     const struct ms_raft_status *status = &s->last_status;
-    const uint64_t applied =
-        ms_metrics_peek(s->metrics_page, MS_ROLE_STORAGED, 0, MS_METRIC_STORE_APPLIED);
+    const uint64_t applied = ms_status_get(&s->status_page->storaged.applied);
 
     if (s->state == NODE_STARTING) {
         return true;
@@ -372,7 +373,8 @@ static int configure(struct backup_schedule *schedule, struct ms_err *err)
 
     memcpy(schedule->dir, config->backup_dir, sizeof(schedule->dir));
     schedule->interval_ms = config->backup_interval_ms;
-    ms_metrics_set(schedule->s->metrics, MS_METRIC_BACKUP_INTERVAL, schedule->interval_ms / 1000);
+    ms_status_set(&schedule->s->status_page->supervisor.backup_interval_s,
+                  schedule->interval_ms / 1000);
     if (has_new_dir) {
         set_newest(schedule, 0, 0);
         ms_file_close(schedule->stalled_pidfd);

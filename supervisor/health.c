@@ -23,7 +23,7 @@ uint64_t health_interval_ms(const struct supervisor *s)
     return MIN(s->config.liveness_deadline_ms / CHECKS_PER_DEADLINE, INTERVAL_MS_MAX);
 }
 
-/* Sets the gauge from which raftd and apid learn that a worker of this role hangs. */
+/* Tells raftd and apid whether a worker of this role hangs. */
 static void publish_hung(const struct supervisor *s, const struct worker_role *role)
 {
     const uint64_t limit_ms =
@@ -35,7 +35,7 @@ static void publish_hung(const struct supervisor *s, const struct worker_role *r
 
         is_hung |= worker->role == role && worker->hung_ms > limit_ms;
     }
-    ms_metrics_set(s->metrics, role->hung_metric, is_hung);
+    ms_status_set(&s->status_page->supervisor.is_hung[role->role], is_hung);
 }
 
 /*
@@ -131,7 +131,7 @@ static uint64_t cpu_time_ns(int who)
            (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
 }
 
-void health_measure(const struct supervisor *s)
+void health_measure(struct supervisor *s)
 {
     uint64_t bytes = process_resident_bytes(getpid());
     uint64_t fds = process_open_fds(getpid());
@@ -147,16 +147,16 @@ void health_measure(const struct supervisor *s)
 
             cpu_ns += process_cpu_ticks(worker->pid) * tick_ns;
             bytes += process_resident_bytes(worker->pid);
-            fds += count > 0 ? count
-                             : ms_metrics_peek(s->metrics_page, worker->role->role,
-                                               worker->instance, MS_METRIC_API_CONNECTIONS);
+            fds += count;
+            if (count == 0 && worker->role->role == MS_ROLE_APID) {
+                fds += ms_status_get(&s->status_page->apids[worker->instance].connections);
+            }
         }
     }
     ms_metrics_set(s->metrics, MS_METRIC_RESIDENT_BYTES, bytes);
     /* A counter must not decrease, even if a worker's entry in /proc could not be read. */
-    if (cpu_ns > ms_metrics_get(s->metrics, MS_METRIC_CPU_TIME)) {
-        ms_metrics_set(s->metrics, MS_METRIC_CPU_TIME, cpu_ns);
-    }
+    s->cpu_ns = MAX(s->cpu_ns, cpu_ns);
+    ms_metrics_set(s->metrics, MS_METRIC_CPU_TIME, s->cpu_ns);
     ms_metrics_set(s->metrics, MS_METRIC_OPEN_FDS, fds);
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         ms_metrics_set(s->metrics, MS_METRIC_MAX_FDS, limit.rlim_cur);

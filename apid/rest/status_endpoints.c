@@ -9,6 +9,7 @@
 #include "apid/rest/health.h"
 #include "apid/rest/rest.h"
 #include "common/etcd_version.h"
+#include "common/ipc/metrics_render.h"
 #include "common/kv/alarm.h"
 
 /* Space for the metrics text to grow before its buffer must be replaced. */
@@ -81,6 +82,59 @@ static void sample_cluster_health(const struct rest *rest, struct ms_instant now
     ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_ZONES_CRITICAL, health.zones_critical);
 }
 
+/* Updates the gauges whose values the processes publish on the status page. */
+static void sample_status_page(struct ms_metrics *metrics, const struct ms_status_page *page)
+{
+    const struct {
+        enum ms_metric metric;
+        const struct ms_status_value *value;
+    } gauges[] = {
+        {MS_METRIC_STORE_APPLIED, &page->storaged.applied},
+        {MS_METRIC_STORE_REVISION, &page->storaged.revision},
+        {MS_METRIC_STORE_COMPACTED, &page->storaged.compact_revision},
+        {MS_METRIC_AUTH_ENABLED, &page->storaged.is_auth_enabled},
+        {MS_METRIC_STORE_FULL, &page->storaged.is_full},
+        {MS_METRIC_DB_BYTES, &page->storaged.size_bytes},
+        {MS_METRIC_DB_BYTES_IN_USE, &page->storaged.size_bytes},
+        {MS_METRIC_QUOTA_BYTES, &page->storaged.quota_bytes},
+        {MS_METRIC_STANDBY_INCONSISTENT, &page->storaged.is_standby_inconsistent},
+        {MS_METRIC_STANDBY_DIVERGED, &page->storaged.has_standby_diverged},
+        {MS_METRIC_STANDBY_SOURCE_ID, &page->storaged.standby_source_id},
+        {MS_METRIC_STANDBY_REVISION, &page->storaged.standby_revision},
+        {MS_METRIC_STANDBY_LAG_REVISIONS, &page->storaged.standby_lag_revisions},
+        {MS_METRIC_STANDBY_LAG_SECONDS, &page->storaged.standby_lag_s},
+        {MS_METRIC_STANDBY, &page->storaged.is_standby},
+        {MS_METRIC_LOG_FIRST_INDEX, &page->storaged.log_first_index},
+        {MS_METRIC_LOG_LAST_INDEX, &page->storaged.log_last_index},
+        {MS_METRIC_SNAPSHOT_INDEX, &page->storaged.snapshot_index},
+        {MS_METRIC_PEER_LEADER_LINK_SATURATED, &page->raftd.is_leader_link_saturated},
+        {MS_METRIC_RAFT_FOLLOWER_FULL, &page->raftd.has_full_follower},
+        {MS_METRIC_HUNG_RAFTD, &page->supervisor.is_hung[MS_ROLE_RAFTD]},
+        {MS_METRIC_HUNG_STORAGED, &page->supervisor.is_hung[MS_ROLE_STORAGED]},
+        {MS_METRIC_HUNG_APID, &page->supervisor.is_hung[MS_ROLE_APID]},
+        {MS_METRIC_BACKUP_INTERVAL, &page->supervisor.backup_interval_s},
+        {MS_METRIC_BACKUP_LAST_SUCCESS, &page->supervisor.backup_time_s},
+        {MS_METRIC_BACKUP_LAST_SIZE, &page->supervisor.backup_size_bytes},
+    };
+    const uint64_t alarms = ms_status_get(&page->storaged.alarms);
+    uint64_t connections = 0;
+    uint64_t watches = 0;
+
+    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
+        ms_metrics_set(metrics, gauges[i].metric, ms_status_get(gauges[i].value));
+    }
+    ms_metrics_set(metrics, MS_METRIC_ALARM_NO_SPACE,
+                   (alarms & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0);
+    ms_metrics_set(metrics, MS_METRIC_ALARM_CORRUPT,
+                   (alarms & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0);
+    for (size_t i = 0; i < MS_API_WORKERS_MAX; i++) {
+        connections += ms_status_get(&page->apids[i].connections);
+        watches += ms_status_get(&page->apids[i].watches);
+    }
+    ms_metrics_set(metrics, MS_METRIC_API_CONNECTIONS, connections);
+    ms_metrics_set(metrics, MS_METRIC_WATCHES, watches);
+}
+
 /* Renders the metrics into `cache`. Returns false if memory is exhausted. */
 static bool render_metrics(const struct rest *rest, struct rest_metrics *cache)
 {
@@ -104,6 +158,7 @@ static struct response metrics_response(struct rest *rest, const struct http_exc
     if (cache->text == NULL || !http_is_limited(exchange) ||
         ms_clock_take_token(&cache->bucket, now, METRICS_INTERVAL_MS, METRICS_BURST)) {
         sample_cluster_health(rest, now);
+        sample_status_page(rest->metrics, store_status_page(rest->store));
         if (!render_metrics(rest, cache)) {
             return response_error(API_ERROR_BUSY);
         }

@@ -16,11 +16,6 @@
  */
 #define REFRESH_MS 250
 
-static uint64_t storaged_metric(const struct store *store, enum ms_metric metric)
-{
-    return ms_metrics_peek(ms_metrics_page_of(store->options.metrics), MS_ROLE_STORAGED, 0, metric);
-}
-
 static uint64_t second_of(struct ms_instant now)
 {
     return now.ns / MS_CLOCK_NS_PER_MS / 1000;
@@ -29,12 +24,13 @@ static uint64_t second_of(struct ms_instant now)
 /* Returns the oldest revision that op reads, ignoring revisions that are already compacted. */
 static uint64_t oldest_revision(const struct store *store, const struct ms_op *op)
 {
+    const struct ms_storaged_status *storaged = &store->options.status_page->storaged;
     /*
-     * Start with the store's current revision, taken from storaged's metrics. The metric can lag
+     * Start with the store's current revision, taken from the status page. The page can lag
      * behind the store. That is harmless, because a lower revision only makes compaction keep more
      * history.
      */
-    uint64_t oldest = storaged_metric(store, MS_METRIC_STORE_REVISION);
+    uint64_t oldest = ms_status_get(&storaged->revision);
 
     if (op->kind == MS_OP_TXN) {
         for (size_t i = 0; i < op->txn.success.count; i++) {
@@ -48,7 +44,7 @@ static uint64_t oldest_revision(const struct store *store, const struct ms_op *o
             oldest = MIN(oldest, revision);
         }
     } else if (op->kind == MS_OP_RANGE && op->get.revision != 0 &&
-               op->get.revision >= storaged_metric(store, MS_METRIC_STORE_COMPACTED)) {
+               op->get.revision >= ms_status_get(&storaged->compact_revision)) {
         oldest = MIN(oldest, op->get.revision);
     }
     return oldest;
@@ -64,7 +60,7 @@ void holds_init(struct store *store)
 {
     store->holds = (struct holds){.reads = UINT64_MAX, .watches = UINT64_MAX};
     ms_queue_init(&store->holds.pending);
-    ms_metrics_set_history_hold(store->options.metrics, UINT64_MAX);
+    ms_status_set_hold(&store->options.own_status->hold, UINT64_MAX);
 }
 
 void holds_on_read(struct store *store, const struct store_read_request *req)
@@ -130,5 +126,5 @@ void holds_pump(struct store *store, struct ms_instant now)
             holds->reads = MIN(holds->reads, hold->revision);
         }
     }
-    ms_metrics_set_history_hold(store->options.metrics, MIN(holds->reads, holds->watches));
+    ms_status_set_hold(&store->options.own_status->hold, MIN(holds->reads, holds->watches));
 }

@@ -291,8 +291,7 @@ static bool is_forwarding(const struct store *store)
  */
 static bool is_link_saturated(const struct store *store)
 {
-    return ms_metrics_peek(ms_metrics_page_of(store->options.metrics), MS_ROLE_RAFTD, 0,
-                           MS_METRIC_PEER_LEADER_LINK_SATURATED) != 0;
+    return ms_status_get(&store->options.status_page->raftd.is_leader_link_saturated) != 0;
 }
 
 bool proposals_next_repeat(const struct store *store, struct ms_instant *out)

@@ -70,8 +70,7 @@ bool quota_is_exceeded(struct store *store, const struct store_proposal *proposa
                                             .command = &proposal->command,
                                             .op = proposal->op,
                                             .check_lease = permit_lease};
-    const uint64_t size_bytes = ms_metrics_peek(ms_metrics_page_of(store->options.metrics),
-                                                MS_ROLE_STORAGED, 0, MS_METRIC_DB_BYTES);
+    const uint64_t size_bytes = ms_status_get(&store->options.status_page->storaged.size_bytes);
     const uint64_t cost_bytes = cost(proposal);
     struct store_result denial;
 

@@ -341,8 +341,7 @@ static bool port_applied(void *ctx, raft_index *out)
     struct ms_store_meta meta;
 
     if (store->barrier.port.store_waits) {
-        *out = ms_metrics_peek(ms_metrics_page_of(store->options.metrics), MS_ROLE_STORAGED, 0,
-                               MS_METRIC_STORE_APPLIED);
+        *out = ms_status_get(&store->options.status_page->storaged.applied);
         return store->barrier.store_open;
     }
     if (view_meta(&store->view, &meta) != MS_OK) {

@@ -137,8 +137,7 @@ static bool is_sent_scan(const struct store_read_request *req)
 bool remote_is_scanning(const struct store *store, const struct store_read_request *req)
 {
     return is_sent_scan(req) &&
-           req->gate.index <= ms_metrics_peek(ms_metrics_page_of(store->options.metrics),
-                                              MS_ROLE_STORAGED, 0, MS_METRIC_STORE_APPLIED);
+           req->gate.index <= ms_status_get(&store->options.status_page->storaged.applied);
 }
 
 void remote_cancel(struct store *store, const struct store_read_request *req)

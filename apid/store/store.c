@@ -75,6 +75,12 @@ static void init_worker_link(struct store *store, struct worker_link *sibling)
     ms_link_init_closed(&sibling->link);
 }
 
+static void publish_outage(const struct store *store, enum ms_outage outage)
+{
+    ms_status_set(&store->options.own_status->outage, outage);
+    ms_metrics_set_outage(store->options.metrics, outage);
+}
+
 int store_create(const struct store_options *options, struct store **out, struct ms_err *err)
 {
     struct store *store = calloc(1, sizeof(*store));
@@ -87,7 +93,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     store->payload_copy.limit = MS_REASSEMBLY_BYTES_MAX;
     store->detector = (struct outage_detector){.election_timeout_ms = options->election_timeout_ms,
                                                .request_timeout_ms = options->index_timeout_ms};
-    ms_metrics_set_outage(options->metrics, MS_OUTAGE_NONE);
+    publish_outage(store, MS_OUTAGE_NONE);
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
     ms_queue_init(&store->parked);
@@ -152,11 +158,9 @@ static uint64_t silent_ms(const struct worker_link *sibling, struct ms_instant n
     return sibling->has_received ? 0 : ms_clock_elapsed_ms(sibling->silent_since, now);
 }
 
-static bool is_hung(const struct store *store, enum ms_metric gauge)
+static bool is_hung(const struct store *store, enum ms_role role)
 {
-    const struct ms_metrics_page *page = ms_metrics_page_of(store->options.metrics);
-
-    return ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, gauge) != 0;
+    return ms_status_get(&store->options.status_page->supervisor.is_hung[role]) != 0;
 }
 
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out)
@@ -170,8 +174,7 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
         .raftd_down_ms = down_ms(&store->raftd, now),
         .storaged_down_ms = down_ms(&store->storaged, now),
         .storaged_silent_ms = silent_ms(&store->storaged, now),
-        .has_hung_worker =
-            is_hung(store, MS_METRIC_HUNG_RAFTD) || is_hung(store, MS_METRIC_HUNG_STORAGED),
+        .has_hung_worker = is_hung(store, MS_ROLE_RAFTD) || is_hung(store, MS_ROLE_STORAGED),
     };
     out->has_raft = ms_status_page_read(options->status_page, false, &out->raft) == MS_OK;
     expires_at->ns = MAX(expires_at->ns, out->raft.health_expires_ns);
@@ -184,11 +187,10 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
     } else {
         /*
          * With RocksDB, apid cannot read the applied index from the engine, because only storaged
-         * can open the database. Use the value that storaged writes to the shared metrics page.
+         * can open the database. Use the value that storaged publishes on the status page.
          */
         out->is_open = store->barrier.store_open;
-        out->applied = ms_metrics_peek(ms_metrics_page_of(options->metrics), MS_ROLE_STORAGED, 0,
-                                       MS_METRIC_STORE_APPLIED);
+        out->applied = ms_status_get(&options->status_page->storaged.applied);
     }
 }
 
@@ -203,7 +205,12 @@ void store_get_node_status(struct store *store, struct ms_instant now, struct ms
     out->now = now;
     out->is_raftd_down = !ms_link_is_open(&store->raftd.link);
     out->raft = store->last_status;
-    ms_node_status_read_metrics(out, ms_metrics_page_of(options->metrics));
+    ms_node_status_read(out, options->status_page);
+}
+
+const struct ms_status_page *store_status_page(const struct store *store)
+{
+    return store->options.status_page;
 }
 
 enum ms_outage store_outage(const struct store *store)
@@ -220,7 +227,7 @@ static void report_outage(struct store *store, enum ms_outage outage)
     } else {
         ms_log_plain(MS_LOG_INFO, "this member can serve current data again");
     }
-    ms_metrics_set_outage(store->options.metrics, outage);
+    publish_outage(store, outage);
     store->reported = outage;
 }
 

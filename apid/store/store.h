@@ -409,7 +409,8 @@ struct store_loop {
 struct store_options {
     struct ms_worker *worker; /* used to report IPC protocol violations by raftd or storaged */
     struct ms_metrics *metrics;
-    struct ms_status_page *status_page;
+    const struct ms_status_page *status_page;
+    struct ms_apid_status *own_status; /* This process's part of the status page. */
     struct store_loop loop;
     /* client id of this process, which is part of the id of every command that it proposes */
     uint64_t client_id;
@@ -503,6 +504,9 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 /* Fills in *out with what the workers of this node have published. Does not block. */
 void store_get_node_status(struct store *store, struct ms_instant now, struct ms_node_status *out);
 
+/* Returns the status page that the store was created with. */
+const struct ms_status_page *store_status_page(const struct store *store);
+
 /*
  * Returns true if this member has caught up with the cluster at any time since apid started. A
  * successful /readyz counts as having caught up.
@@ -521,7 +525,7 @@ bool store_is_joining(struct store *store);
 
 /*
  * Checks whether this member can serve current data, and updates the result of store_outage(). A
- * change is logged and published in the metrics. If there is a leader, the calls that wait for one
+ * change is logged and published. If there is a leader, the calls that wait for one
  * continue. The function returns quickly if no check is due.
  */
 void store_check_outage(struct store *store, struct ms_instant now);

@@ -254,7 +254,7 @@ static void on_page(void *ctx, const struct store_result *result)
         close_revision(hub);
     }
     if (!page->more) {
-        hub->commit_at = ms_metrics_last_commit(ms_metrics_page_of(hub->options.metrics));
+        hub->commit_at.ns = ms_status_get(&hub->options.status_page->storaged.commit_started_ns);
     }
     /*
      * Never move backward in the event history. A store that is being rebuilt can report an earlier
@@ -410,7 +410,7 @@ void watch_send(struct watch_hub *hub)
     }
     hub->commit_at.ns = 0;
     streams_end(hub);
-    ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES, hub->watch_count);
+    ms_status_set(&hub->options.own_status->watches, hub->watch_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCH_STREAMS, hub->stream_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES_UNSYNCED, hub->unsynced_count);
 }

@@ -245,6 +245,8 @@ uint64_t watch_oldest_revision(const struct watch_hub *hub);
 struct watch_options {
     struct store *store;
     struct ms_metrics *metrics;
+    const struct ms_status_page *status_page;
+    struct ms_apid_status *own_status; /* This process's part of the status page. */
     uint64_t progress_ms; /* Progress notification interval for WATCH_INTERVAL_CONFIGURED. */
     size_t
         bytes_max; /* Memory limit for all watches. A watch on a short key uses about 200 bytes. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/kv/alarm.h"
 
 /*
  * Maximum number of reasons that the health summary spells out. Further reasons are only counted.
@@ -15,32 +16,31 @@
 /* The problems that keep a voter from contributing to a quorum for writes. */
 #define CANNOT_STORE (MS_PROBLEM_OUT_OF_SPACE | MS_PROBLEM_STALLED | MS_PROBLEM_STORAGE_DOWN)
 
-void ms_node_status_read_metrics(struct ms_node_status *node, const struct ms_metrics_page *page)
+void ms_node_status_read(struct ms_node_status *node, const struct ms_status_page *page)
 {
-#define GAUGE(name) ms_metrics_peek(page, MS_ROLE_STORAGED, 0, MS_METRIC_##name)
-    node->outage = ms_metrics_outage(page);
-    node->is_auth_enabled = GAUGE(AUTH_ENABLED) != 0;
-    node->has_space_alarm = GAUGE(ALARM_NO_SPACE) != 0;
-    node->has_corrupt_alarm = GAUGE(ALARM_CORRUPT) != 0;
-    node->first_index = GAUGE(LOG_FIRST_INDEX);
-    node->last_index = GAUGE(LOG_LAST_INDEX);
-    node->applied = GAUGE(STORE_APPLIED);
-    node->snapshot_index = GAUGE(SNAPSHOT_INDEX);
-    node->revision = GAUGE(STORE_REVISION);
-    node->is_standby = GAUGE(STANDBY) != 0;
-    node->is_standby_inconsistent = GAUGE(STANDBY_INCONSISTENT) != 0;
-    node->has_standby_diverged = GAUGE(STANDBY_DIVERGED) != 0;
-    node->standby_source_id = GAUGE(STANDBY_SOURCE_ID);
-    node->standby_revision = GAUGE(STANDBY_REVISION);
-    node->standby_lag_revisions = GAUGE(STANDBY_LAG_REVISIONS);
-    node->standby_lag_s = GAUGE(STANDBY_LAG_SECONDS);
-#undef GAUGE
-#define GAUGE(name) ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, MS_METRIC_BACKUP_##name)
-    node->backup_interval_s = GAUGE(INTERVAL);
-    node->backup_time_s = GAUGE(LAST_SUCCESS);
-    node->backup_size_bytes = GAUGE(LAST_SIZE);
-    node->backup_failures = GAUGE(FAILURES);
-#undef GAUGE
+    const struct ms_storaged_status *storaged = &page->storaged;
+    const uint64_t alarms = ms_status_get(&storaged->alarms);
+
+    node->outage = ms_status_page_outage(page);
+    node->is_auth_enabled = ms_status_get(&storaged->is_auth_enabled) != 0;
+    node->has_space_alarm = (alarms & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0;
+    node->has_corrupt_alarm = (alarms & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
+    node->first_index = ms_status_get(&storaged->log_first_index);
+    node->last_index = ms_status_get(&storaged->log_last_index);
+    node->applied = ms_status_get(&storaged->applied);
+    node->snapshot_index = ms_status_get(&storaged->snapshot_index);
+    node->revision = ms_status_get(&storaged->revision);
+    node->is_standby = ms_status_get(&storaged->is_standby) != 0;
+    node->is_standby_inconsistent = ms_status_get(&storaged->is_standby_inconsistent) != 0;
+    node->has_standby_diverged = ms_status_get(&storaged->has_standby_diverged) != 0;
+    node->standby_source_id = ms_status_get(&storaged->standby_source_id);
+    node->standby_revision = ms_status_get(&storaged->standby_revision);
+    node->standby_lag_revisions = ms_status_get(&storaged->standby_lag_revisions);
+    node->standby_lag_s = ms_status_get(&storaged->standby_lag_s);
+    node->backup_interval_s = ms_status_get(&page->supervisor.backup_interval_s);
+    node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);
+    node->backup_size_bytes = ms_status_get(&page->supervisor.backup_size_bytes);
+    node->backup_failures = ms_status_get(&page->supervisor.backup_failures);
 }
 
 const char *ms_cluster_state_name(enum ms_cluster_state state)

@@ -12,13 +12,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/ipc/metrics.h"
 #include "common/ipc/status_page.h"
 #include "common/outage.h"
 
 /* A copy of what the workers of a node have published. */
 struct ms_node_status {
-    /* The caller of ms_node_status_read_metrics() sets the fields in this group. */
+    /* The caller of ms_node_status_read() sets the fields in this group. */
     node_id id;
     enum ms_storage_kind storage;
     struct ms_instant now;
@@ -91,8 +90,8 @@ struct ms_cluster_health {
     char summary[MS_HEALTH_SUMMARY_BYTES]; /* one line that starts with the state's name */
 };
 
-/* Fills in the fields of *node that come from the metrics page. */
-void ms_node_status_read_metrics(struct ms_node_status *node, const struct ms_metrics_page *page);
+/* Fills in the fields of *node that follow `raft`. */
+void ms_node_status_read(struct ms_node_status *node, const struct ms_status_page *page);
 
 /* Determines the health of the cluster as `node` sees it. */
 void ms_cluster_health_assess(const struct ms_node_status *node, struct ms_cluster_health *out);

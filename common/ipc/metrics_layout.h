@@ -94,13 +94,6 @@ struct ms_metrics {
     _Alignas(64) _Atomic uint64_t values[MS_METRIC_COUNT];
     struct histogram histograms[MS_HISTOGRAM_COUNT];
     _Atomic uint64_t requests[MS_ROUTE_COUNT][CODE_COUNT];
-    /* storaged only: time at which the latest commit to the storage engine started */
-    _Atomic uint64_t commit_ns;
-    /*
-     * Oldest revision that automatic compaction must keep, or UINT64_MAX for none. The bits are
-     * stored inverted, so that zeroed memory means none.
-     */
-    _Atomic uint64_t history_hold;
     /* apid only: 1 once `rpcs` has been written, so that a scrape can skip unused slots */
     _Atomic uint64_t has_rpcs;
     struct rpc_counters rpcs[RPC_METHOD_COUNT];
@@ -115,7 +108,7 @@ enum member_column {
 
 /* The part of the page that the processes of one role write. */
 struct part {
-    uint64_t magic;
+    uint64_t magic; /* Only the supervisor's part uses it. */
     struct ms_metrics slots[MS_API_WORKERS_MAX];
     /*
      * Per-member metrics. raftd writes them without a lock, so a scrape during a membership change
@@ -131,16 +124,13 @@ struct part {
     _Atomic uint64_t commit;
 };
 
-#define PART_BYTES ((size_t)1 << 20)
-#define PAGE_BYTES (MS_ROLE_COUNT * PART_BYTES)
-
 struct ms_metrics_page {
     union {
         struct part part;
-        uint8_t bytes[PART_BYTES];
+        uint8_t bytes[MS_ROLE_PART_BYTES];
     } roles[MS_ROLE_COUNT];
 };
-_Static_assert(sizeof(struct ms_metrics_page) == PAGE_BYTES, "a part must fit in PART_BYTES");
+_Static_assert(sizeof(struct ms_metrics_page) == MS_ROLE_PAGE_BYTES, "a part is too large");
 
 /* Returns the slot of one process. */
 static inline const struct ms_metrics *slot_of(const struct ms_metrics_page *page,
@@ -148,6 +138,15 @@ static inline const struct ms_metrics *slot_of(const struct ms_metrics_page *pag
 {
     assert(instance == 0 || (role == MS_ROLE_APID && instance < MS_API_WORKERS_MAX));
     return &page->roles[role].part.slots[instance];
+}
+
+/*
+ * Returns the page that contains `slot`. A slot holds no pointer to the page, because another
+ * process could overwrite that pointer. Instead, the page is aligned to its own size.
+ */
+static inline struct ms_metrics_page *page_of(const struct ms_metrics *slot)
+{
+    return (struct ms_metrics_page *)((uintptr_t)slot & ~(MS_ROLE_PAGE_BYTES - 1));
 }
 
 /* Reads one value of the page. */

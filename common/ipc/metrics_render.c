@@ -1,6 +1,8 @@
 /*
  * Renders the shared metrics page in the Prometheus text format.
  */
+#include "common/ipc/metrics_render.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -94,6 +96,11 @@ static const struct ms_metrics *slots_of(const struct ms_metrics_page *page, enu
     return slot_of(page, role, 0);
 }
 
+uint64_t ms_metrics_get(const struct ms_metrics *slot, enum ms_metric metric)
+{
+    return load(&slot->values[metric]);
+}
+
 static uint64_t sum_values(const struct ms_metrics_page *page, enum ms_role role, size_t metric)
 {
     size_t count;
@@ -113,7 +120,7 @@ static uint64_t value_of(const struct ms_metrics *own, size_t metric)
     if (row->type == MS_METRIC_SAMPLED) {
         return ms_metrics_get(own, (enum ms_metric)metric);
     }
-    return row->type == MS_METRIC_INFO ? 1 : sum_values(ms_metrics_page_of(own), row->role, metric);
+    return row->type == MS_METRIC_INFO ? 1 : sum_values(page_of(own), row->role, metric);
 }
 
 static void render_values(struct text *text, const struct ms_metrics *own)
@@ -436,7 +443,7 @@ static void render_rpcs(struct text *text, const struct ms_metrics_page *page)
 
 size_t ms_metrics_render(const struct ms_metrics *own, char *dst, size_t dst_bytes)
 {
-    const struct ms_metrics_page *page = ms_metrics_page_of(own);
+    const struct ms_metrics_page *page = page_of(own);
     struct text text = {.dst = dst, .dst_bytes = dst_bytes};
 
     render_build_info(&text, page);

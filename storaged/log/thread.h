@@ -20,6 +20,7 @@
 #include "common/err.h"
 #include "common/ipc/link.h"
 #include "common/ipc/metrics.h"
+#include "common/ipc/status_page.h"
 #include "storaged/log/append_staging.h"
 #include "storaged/log/store.h"
 
@@ -33,7 +34,8 @@ struct log_thread_options {
     struct log_store *store;
     struct log_mark *mark; /* Borrowed in the same way. */
     node_id self;
-    struct ms_metrics *metrics; /* Borrowed. May be NULL. */
+    struct ms_storaged_status *status; /* Borrowed. */
+    struct ms_metrics *metrics;        /* Borrowed. May be NULL. */
     /*
      * Callback that protects a received snapshot from removal. It is called on the log thread, with
      * `ctx` as its first argument.

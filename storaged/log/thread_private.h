@@ -25,6 +25,7 @@ struct log_thread_requests {
 
 struct log_thread {
     struct log_store *store;
+    struct ms_storaged_status *status;
     struct ms_metrics *metrics;
     pthread_t thread;
     int request_fd;

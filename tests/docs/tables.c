@@ -11,6 +11,7 @@
 
 #include "common/config/options.h"
 #include "common/ipc/metrics.h"
+#include "common/ipc/metrics_render.h"
 #include "supervisor/etcd/flags.h"
 
 static int print_options(void)

@@ -27,13 +27,8 @@ static void ignore_report(void *ctx, const struct ms_link_info *peer, const char
 
 static int make_pages(struct fake_raftd *raftd, struct ms_err *err)
 {
-    int fd = -1;
-    int rc = ms_status_page_create(&fd, err);
+    int rc = ms_status_page_create(MS_EVERY_ROLE, NULL, &raftd->page, err);
 
-    if (rc == MS_OK) {
-        rc = ms_status_page_map(fd, true, &raftd->page, err);
-        (void)close(fd);
-    }
     if (rc == MS_OK) {
         rc = ms_metrics_page_create(NULL, &raftd->metrics, err);
     }

@@ -167,7 +167,10 @@ static void attack_pages(void)
     while ((got = pread(maps_fd, maps + used, sizeof(maps) - 1 - used, (off_t)used)) > 0) {
         used += (size_t)got;
     }
-    record("write-status", can_write_page("metastore-status"));
+    record("write-supervisor-status", can_write_page("metastore-status-metastore"));
+    record("write-raftd-status", can_write_page("metastore-status-raftd"));
+    record("write-storaged-status", can_write_page("metastore-status-storaged"));
+    record("write-apid-status", can_write_page("metastore-status-apid"));
     record("write-supervisor-metrics", can_write_page("metastore-metrics-metastore"));
     record("write-raftd-metrics", can_write_page("metastore-metrics-raftd"));
     record("write-storaged-metrics", can_write_page("metastore-metrics-storaged"));

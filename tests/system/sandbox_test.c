@@ -148,9 +148,11 @@ Test(sandbox, no_worker_can_escape)
     require_sandbox();
     skip_unless(ms_sandbox_has_landlock(), "needs Landlock");
     start_with_probe("on");
-    assert_successes("apid", "read-engine write-apid-metrics.");
-    assert_successes("raftd", "connect write-status write-raftd-metrics.");
-    assert_successes("storaged", "read-wal read-engine write-engine write-storaged-metrics.");
+    assert_successes("apid", "read-engine write-apid-status write-apid-metrics.");
+    assert_successes("raftd", "connect write-raftd-status write-raftd-metrics.");
+    assert_successes(
+        "storaged",
+        "read-wal read-engine write-engine write-storaged-status write-storaged-metrics.");
     for (size_t i = 0; i < sizeof(workers) / sizeof(workers[0]); i++) {
         const struct admin_worker worker = admin_worker(&node, workers[i]);
 
@@ -206,8 +208,9 @@ Test(sandbox, without_landlock_the_node_warns_once_and_still_filters_calls)
     enter_restrictive_container();
     start_with_probe("on");
     (void)admin_wait_replaced(&node, "raftd", admin_kill_worker(&node, "raftd", SIGKILL));
-    assert_successes("raftd", "read-wal read-key read-passwd read-engine connect write-status "
-                              "write-raftd-metrics.");
+    assert_successes("raftd",
+                     "read-wal read-key read-passwd read-engine connect write-raftd-status "
+                     "write-raftd-metrics.");
     cr_assert_eq(count_in_log("Landlock is not available"), 1);
     node_finish(&node);
 }

@@ -12,8 +12,7 @@ static struct v3_span span_of(struct ms_auth_bytes bytes)
 
 static struct v3_response_header *current_header(struct rpc *rpc)
 {
-    return rpc_header(rpc, ms_metrics_peek(ms_metrics_page_of(rpc->v3->metrics), MS_ROLE_STORAGED,
-                                           0, MS_METRIC_STORE_REVISION));
+    return rpc_header(rpc, ms_status_get(&rpc->v3->status_page->storaged.revision));
 }
 
 /* ---- changes ---- */

@@ -87,9 +87,9 @@ void v3_maintenance_alarm(struct rpc *rpc)
 
 /* ---- status ------------------------------------------------------------------------------ */
 
-static uint64_t gauge(const struct rpc *rpc, enum ms_metric metric)
+static const struct ms_storaged_status *storaged_status(const struct rpc *rpc)
 {
-    return ms_metrics_peek(ms_metrics_page_of(rpc->v3->metrics), MS_ROLE_STORAGED, 0, metric);
+    return &rpc->v3->status_page->storaged;
 }
 
 /*
@@ -137,7 +137,7 @@ static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
 
 static void respond_with_status(struct rpc *rpc, const struct store_result *result)
 {
-    const int64_t size_bytes = (int64_t)gauge(rpc, MS_METRIC_DB_BYTES);
+    const int64_t size_bytes = (int64_t)ms_status_get(&storaged_status(rpc)->size_bytes);
     struct v3_downgrade_info no_downgrade = {.enabled = false};
     struct v3_status_response response;
     struct store_health health;
@@ -150,7 +150,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
         return;
     }
     response = (struct v3_status_response){
-        .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
+        .header = rpc_header(rpc, ms_status_get(&storaged_status(rpc)->revision)),
         .version = V3_TEXT(MS_ETCD_VERSION),
         .db_size = size_bytes,
         .leader = rpc->v3->raft.leader,
@@ -160,7 +160,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
         .db_size_in_use = size_bytes,
         .is_learner = rpc->v3->raft.is_learner != 0,
         .storage_version = V3_TEXT(MS_ETCD_VERSION),
-        .db_size_quota = (int64_t)gauge(rpc, MS_METRIC_QUOTA_BYTES),
+        .db_size_quota = (int64_t)ms_status_get(&storaged_status(rpc)->quota_bytes),
         .downgrade_info = &no_downgrade,
     };
     response.errors.items = errors.items;
@@ -213,7 +213,7 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
  */
 static int64_t compact_revision(const struct rpc *rpc)
 {
-    const uint64_t compacted = gauge(rpc, MS_METRIC_STORE_COMPACTED);
+    const uint64_t compacted = ms_status_get(&storaged_status(rpc)->compact_revision);
 
     if (compacted == 0) {
         return -1;
@@ -363,7 +363,7 @@ void v3_maintenance_downgrade(struct rpc *rpc)
 
     if (request->action == V3_DOWNGRADE_CANCEL) {
         const struct v3_downgrade_response response = {
-            .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
+            .header = rpc_header(rpc, ms_status_get(&storaged_status(rpc)->revision)),
             .version = V3_TEXT(MS_ETCD_VERSION),
         };
 

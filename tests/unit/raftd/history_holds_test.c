@@ -11,24 +11,24 @@
 #include "common/le.h"
 
 static const struct ms_conf_state no_members;
-static struct ms_metrics_page *page;
+static struct ms_status_page *page;
 static struct history_holds holds;
 static struct ms_instant now;
 
 static void start_raftd(void)
 {
-    history_holds_init(&holds, 1, NULL, ms_metrics_slot(page, MS_ROLE_RAFTD, 0), now);
+    history_holds_init(&holds, 1, NULL, page, now);
 }
 
 static void begin(void)
 {
-    cr_assert_eq(ms_metrics_page_create(NULL, &page, NULL), MS_OK);
+    cr_assert_eq(ms_status_page_create(MS_EVERY_ROLE, NULL, &page, NULL), MS_OK);
     start_raftd();
 }
 
 static void end(void)
 {
-    ms_metrics_page_unmap(page);
+    ms_status_page_unmap(page);
 }
 
 TestSuite(history_holds, .init = begin, .fini = end);
@@ -45,7 +45,7 @@ static uint64_t hold_after(uint64_t elapsed_ms)
 {
     now = ms_clock_add_ms(now, elapsed_ms);
     history_holds_tick(&holds, &no_members, false, now);
-    return ms_metrics_history_hold(page, true);
+    return ms_status_get_hold(&page->raftd.peer_hold);
 }
 
 Test(history_holds, the_lowest_hold_counts_until_it_is_released_or_expires)
@@ -70,7 +70,7 @@ Test(history_holds, holds_survive_a_restart_of_raftd)
 Test(history_holds, only_local_readers_of_a_working_node_are_reported)
 {
     report(2, 20);
-    ms_metrics_set_history_hold(ms_metrics_slot(page, MS_ROLE_APID, 1), 40);
+    ms_status_set_hold(&page->apids[1].hold, 40);
     (void)hold_after(HISTORY_HOLDS_REPORT_MS);
     cr_assert_eq(holds.sent_revision, 40);
     history_holds_tick(&holds, &no_members, true, ms_clock_add_ms(now, HISTORY_HOLDS_REPORT_MS));
@@ -79,7 +79,7 @@ Test(history_holds, only_local_readers_of_a_working_node_are_reported)
 
 Test(history_holds, the_report_is_repeated_at_once_for_a_new_connection)
 {
-    ms_metrics_set_history_hold(ms_metrics_slot(page, MS_ROLE_APID, 1), 40);
+    ms_status_set_hold(&page->apids[1].hold, 40);
     (void)hold_after(HISTORY_HOLDS_REPEAT_MS);
     (void)hold_after(1);
     cr_assert_lt(holds.sent_at.ns, now.ns);

@@ -147,12 +147,12 @@ Test(node_peers, lasting_backlog_to_the_leader_is_published)
 
     follower->network.transit[1].has_outgoing_backlog = true;
     cluster_tick(cluster, 1);
-    cr_assert_eq(world_metric(follower, MS_METRIC_PEER_LEADER_LINK_SATURATED), 0);
+    cr_assert_eq(ms_status_get(&follower->page->raftd.is_leader_link_saturated), 0);
     cluster_tick(cluster, 1);
-    cr_assert_eq(world_metric(follower, MS_METRIC_PEER_LEADER_LINK_SATURATED), 1);
+    cr_assert_eq(ms_status_get(&follower->page->raftd.is_leader_link_saturated), 1);
     follower->network.transit[1].has_outgoing_backlog = false;
     cluster_tick(cluster, 10);
-    cr_assert_eq(world_metric(follower, MS_METRIC_PEER_LEADER_LINK_SATURATED), 0);
+    cr_assert_eq(ms_status_get(&follower->page->raftd.is_leader_link_saturated), 0);
     cluster_destroy(cluster);
 }
 

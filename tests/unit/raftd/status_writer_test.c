@@ -25,12 +25,9 @@ struct fixture {
 
 static void init(struct fixture *f)
 {
-    int fd = -1;
 
     memset(f, 0, sizeof(*f));
-    cr_assert_eq(ms_status_page_create(&fd, NULL), MS_OK);
-    cr_assert_eq(ms_status_page_map(fd, true, &f->page, NULL), MS_OK);
-    close(fd);
+    cr_assert_eq(ms_status_page_create(MS_EVERY_ROLE, NULL, &f->page, NULL), MS_OK);
     status_writer_init(&f->status_writer, f->page, map_metrics());
     f->basic.id = 1;
     f->basic.is_voter = true;

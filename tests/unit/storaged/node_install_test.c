@@ -276,8 +276,8 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     reset_log_to_snapshot(&f, &shipped_snapshot);
     send_apply_snapshot(&f, &shipped_snapshot);
     expect_done(&f, 40);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOT_INDEX), 40);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 41);
+    cr_assert_eq(ms_status_get(&f.page->storaged.snapshot_index), 40);
+    cr_assert_eq(ms_status_get(&f.page->storaged.log_first_index), 41);
     fixture_expect_payload(&f, &f.api, MS_IPC_STORE_OPENED, &after, sizeof(after), &payload);
     cr_assert_neq(after.epoch, before.epoch);
     cr_assert_eq(after.read_floor, 40);

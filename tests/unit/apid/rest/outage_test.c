@@ -36,7 +36,7 @@ static void halt(enum ms_outage outage)
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_SPACE, &space), MS_OK);
     ms_link_flush(&fixture.storaged);
     fixture_run_once();
-    cr_assert_eq(ms_metrics_outage(fixture.metrics_page), outage);
+    cr_assert_eq(ms_status_page_outage(fixture.status_page), outage);
 }
 
 Test(rest_outage, watches_end_and_are_rejected_without_a_leader)

@@ -211,19 +211,17 @@ Test(proposals, follower_resends_after_an_election_timeout)
 Test(proposals, nothing_is_repeated_while_the_link_to_the_leader_is_saturated)
 {
     struct ms_command command;
-    struct ms_metrics *raftd;
     int fd;
 
     fixture_start(TEST_TIMEOUT_MS);
-    raftd = ms_metrics_slot(fixture.metrics_page, MS_ROLE_RAFTD, 0);
-    ms_metrics_set(raftd, MS_METRIC_PEER_LEADER_LINK_SATURATED, 1);
+    ms_status_set(&fixture.status_page->raftd.is_leader_link_saturated, 1);
     fixture.apid.store->options.election_timeout_ms = 50;
     fixture_status_of(MS_RAFT_FOLLOWER, 2, 1);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
     cr_assert_eq(count_proposals(200), 0);
-    ms_metrics_set(raftd, MS_METRIC_PEER_LEADER_LINK_SATURATED, 0);
+    ms_status_set(&fixture.status_page->raftd.is_leader_link_saturated, 0);
     (void)fixture_expect_proposal("/a", &command);
     (void)close(fd);
 }

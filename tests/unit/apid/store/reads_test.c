@@ -48,10 +48,9 @@ static raft_index next_get_index(void)
     return get.index;
 }
 
-static void set_applied_gauge(raft_index index)
+static void publish_applied(raft_index index)
 {
-    ms_metrics_set(ms_metrics_slot(fixture.metrics_page, MS_ROLE_STORAGED, 0),
-                   MS_METRIC_STORE_APPLIED, index);
+    ms_status_set(&fixture.status_page->storaged.applied, index);
 }
 
 static void create_database(void)
@@ -120,7 +119,7 @@ Test(stale_floor, rocksdb_is_not_read_before_the_jump)
 {
     const int fd = start(MS_STORAGE_ROCKSDB);
 
-    set_applied_gauge(JUMP_INDEX - 1);
+    publish_applied(JUMP_INDEX - 1);
     open_store(JUMP_INDEX);
     fixture_send(fd, REQUEST);
     respond_read_index(JUMP_INDEX);
@@ -133,7 +132,7 @@ Test(stale_floor, rocksdb_needs_no_leader_after_the_jump)
     const int fd = start(MS_STORAGE_ROCKSDB);
 
     open_store(JUMP_INDEX);
-    set_applied_gauge(JUMP_INDEX);
+    publish_applied(JUMP_INDEX);
     fixture_send(fd, REQUEST);
     cr_assert_eq(next_get_index(), 0);
     (void)close(fd);

@@ -470,8 +470,7 @@ Test(remote, a_scan_without_a_client_deadline_runs_until_it_is_canceled)
     struct listing listing;
 
     start(50);
-    ms_metrics_set(ms_metrics_slot(fixture.metrics_page, MS_ROLE_STORAGED, 0),
-                   MS_METRIC_STORE_APPLIED, FLOOR);
+    ms_status_set(&fixture.status_page->storaged.applied, FLOOR);
     store_read(fixture.apid.store, &read);
     expect_list(&listing);
     cr_assert_eq(listing.read.deadline_ns, 0);
@@ -559,7 +558,7 @@ static uint64_t published_hold(void)
 
     store->holds.refresh_at.ns = 0;
     store_pump(store, ms_clock_now());
-    return ms_metrics_own_history_hold(store->options.metrics);
+    return ms_status_page_local_hold(fixture.status_page);
 }
 
 Test(remote, a_pending_read_holds_the_oldest_revision_that_it_names)
@@ -575,8 +574,7 @@ Test(remote, a_pending_read_holds_the_oldest_revision_that_it_names)
                                       .op = &txn};
 
     start(5000);
-    ms_metrics_set(ms_metrics_slot(fixture.metrics_page, MS_ROLE_STORAGED, 0),
-                   MS_METRIC_STORE_REVISION, 100);
+    ms_status_set(&fixture.status_page->storaged.revision, 100);
     store_read(fixture.apid.store, &read);
     cr_assert_eq(published_hold(), 7);
     store_cancel(&read.call);

@@ -324,7 +324,7 @@ static uint64_t published_hold(void)
 {
     fixture.apid.watches->hold_scan_at.ns = 0;
     settle();
-    return ms_metrics_own_history_hold(fixture.apid.watches->options.metrics);
+    return ms_status_page_local_hold(fixture.status_page);
 }
 
 Test(hub, a_watch_holds_history_while_its_client_reads)
@@ -339,7 +339,7 @@ Test(hub, a_watch_holds_history_while_its_client_reads)
     cr_assert_eq(published_hold(), 4);
     hold_update(fixture.apid.watches, ms_clock_add_ms(ms_clock_now(), HOLD_STALL_MS));
     store_pump(fixture.apid.store, ms_clock_now());
-    cr_assert_eq(ms_metrics_own_history_hold(fixture.apid.watches->options.metrics), fake.revision,
+    cr_assert_eq(ms_status_page_local_hold(fixture.status_page), fake.revision,
                  "a client that does not read holds nothing");
     clients[0].unsent--;
     cr_assert_eq(published_hold(), 4);

@@ -2,6 +2,7 @@
  * Tests metric updates and the Prometheus text output.
  */
 #include "common/ipc/metrics.h"
+#include "common/ipc/metrics_render.h"
 
 #include <criterion/criterion.h>
 #include <inttypes.h>
@@ -33,7 +34,7 @@ static void metrics_fixture_fini(struct metrics_fixture *f)
 {
     free(f->text);
     ms_metrics_page_unmap(f->page);
-    ms_metrics_page_close(f->fds);
+    ms_role_page_close(f->fds);
 }
 
 static const char *render(struct metrics_fixture *f)
@@ -95,7 +96,7 @@ Test(metrics, values_outlive_the_mapping_that_wrote_them)
     ms_metrics_set(slot, MS_METRIC_RAFT_TERM, 7);
     ms_metrics_add(slot, MS_METRIC_RAFT_PROPOSALS, 3);
     ms_metrics_add(slot, MS_METRIC_RAFT_PROPOSALS, 4);
-    cr_assert_eq(ms_metrics_page_map(f.fds, MS_ROLE_APID, &other, NULL), MS_OK);
+    cr_assert_eq(ms_metrics_page_map(MS_ROLE_APID, f.fds, &other, NULL), MS_OK);
     slot = ms_metrics_slot(other, MS_ROLE_RAFTD, 0);
     cr_assert_eq(ms_metrics_get(slot, MS_METRIC_RAFT_TERM), 7);
     cr_assert_eq(ms_metrics_get(slot, MS_METRIC_RAFT_PROPOSALS), 7);
@@ -110,10 +111,13 @@ Test(metrics, page_can_be_found_from_any_slot)
     struct metrics_fixture f;
 
     metrics_fixture_init(&f);
-    cr_assert_eq(ms_metrics_page_of(ms_metrics_slot(f.page, MS_ROLE_SUPERVISOR, 0)), f.page);
-    cr_assert_eq(ms_metrics_page_of(ms_metrics_slot(f.page, MS_ROLE_STORAGED, 0)), f.page);
-    cr_assert_eq(ms_metrics_page_of(ms_metrics_slot(f.page, MS_ROLE_APID, MS_API_WORKERS_MAX - 1)),
-                 f.page);
+    ms_metrics_set(ms_metrics_slot(f.page, MS_ROLE_STORAGED, 0), MS_METRIC_LEASES, 7);
+    for (enum ms_role role = 0; role < MS_ROLE_COUNT; role++) {
+        const uint32_t last = role == MS_ROLE_APID ? MS_API_WORKERS_MAX - 1 : 0;
+
+        (void)ms_metrics_render(ms_metrics_slot(f.page, role, last), f.text, TEXT_BYTES);
+        cr_assert_not_null(strstr(f.text, "\nmetastore_leases 7\n"));
+    }
     metrics_fixture_fini(&f);
 }
 
@@ -122,12 +126,12 @@ Test(metrics, several_api_processes_are_shown_as_their_sum)
     struct metrics_fixture f;
 
     metrics_fixture_init(&f);
-    ms_metrics_set(ms_metrics_slot(f.page, MS_ROLE_APID, 0), MS_METRIC_API_CONNECTIONS, 2);
-    ms_metrics_set(ms_metrics_slot(f.page, MS_ROLE_APID, 3), MS_METRIC_API_CONNECTIONS, 5);
+    ms_metrics_set(ms_metrics_slot(f.page, MS_ROLE_APID, 0), MS_METRIC_WATCH_STREAMS, 2);
+    ms_metrics_set(ms_metrics_slot(f.page, MS_ROLE_APID, 3), MS_METRIC_WATCH_STREAMS, 5);
     ms_metrics_count_request(ms_metrics_slot(f.page, MS_ROLE_APID, 0), MS_ROUTE_PUT, 204);
     ms_metrics_count_request(ms_metrics_slot(f.page, MS_ROLE_APID, 1), MS_ROUTE_PUT, 204);
     ms_metrics_count_request(ms_metrics_slot(f.page, MS_ROLE_APID, 1), MS_ROUTE_GET, 299);
-    assert_line(&f, "metastore_http_connections 7");
+    assert_line(&f, "etcd_debugging_mvcc_watch_stream_total 7");
     assert_line(&f, "metastore_http_requests_total{route=\"put\",code=\"204\"} 2");
     assert_line(&f, "metastore_http_requests_total{route=\"get\",code=\"other\"} 1");
     metrics_fixture_fini(&f);

@@ -12,10 +12,11 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/ipc/metrics.h"
 #include "tests/timeouts.h"
 
 struct page_fixture {
-    int fd;
+    int fds[MS_ROLE_COUNT];
     struct ms_status_page *writer;
     struct ms_status_page *reader;
 };
@@ -24,16 +25,16 @@ static void page_fixture_init(struct page_fixture *f)
 {
     struct ms_err err;
 
-    cr_assert_eq(ms_status_page_create(&f->fd, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(ms_status_page_map(f->fd, true, &f->writer, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(ms_status_page_map(f->fd, false, &f->reader, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(ms_status_page_create(MS_EVERY_ROLE, f->fds, &f->writer, &err), MS_OK, "%s",
+                 err.text);
+    cr_assert_eq(ms_status_page_map(MS_ROLE_APID, f->fds, &f->reader, &err), MS_OK, "%s", err.text);
 }
 
 static void page_fixture_fini(struct page_fixture *f)
 {
     ms_status_page_unmap(f->writer);
     ms_status_page_unmap(f->reader);
-    (void)close(f->fd);
+    ms_role_page_close(f->fds);
 }
 
 Test(status_page, cached_status_follows_every_change)
@@ -214,12 +215,68 @@ Test(status_page, invalid_member_count_is_clamped)
 
 Test(status_page, map_rejects_other_memory)
 {
+    struct ms_metrics_page *metrics;
     struct ms_status_page *page;
-    int fd = memfd_create("other", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    int fds[MS_ROLE_COUNT];
 
-    cr_assert_geq(fd, 0);
-    cr_assert_eq(ms_status_page_map(fd, false, &page, NULL), MS_ECORRUPT);
-    (void)close(fd);
+    cr_assert_eq(ms_metrics_page_create(fds, &metrics, NULL), MS_OK);
+    cr_assert_eq(ms_status_page_map(MS_ROLE_APID, fds, &page, NULL), MS_ECORRUPT);
+    ms_metrics_page_unmap(metrics);
+    ms_role_page_close(fds);
+
+    cr_assert_eq(ms_status_page_create(MS_ROLE_SUPERVISOR, fds, &page, NULL), MS_OK);
+    ms_status_page_unmap(page);
+    (void)close(fds[MS_ROLE_RAFTD]);
+    fds[MS_ROLE_RAFTD] = memfd_create("other", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    cr_assert_eq(ms_status_page_map(MS_ROLE_APID, fds, &page, NULL), MS_ECORRUPT);
+    ms_role_page_close(fds);
+}
+
+Test(status_page, a_role_can_write_only_its_own_part)
+{
+    struct page_fixture f;
+
+    page_fixture_init(&f);
+    for (enum ms_role writer = 0; writer < MS_ROLE_COUNT; writer++) {
+        struct ms_status_page *page;
+
+        cr_assert_eq(ms_status_page_map(writer, f.fds, &page, NULL), MS_OK);
+        void *const parts[MS_ROLE_COUNT] = {[MS_ROLE_SUPERVISOR] = &page->supervisor,
+                                            [MS_ROLE_RAFTD] = &page->raftd,
+                                            [MS_ROLE_STORAGED] = &page->storaged,
+                                            [MS_ROLE_APID] = page->apids};
+
+        for (enum ms_role role = 0; role < MS_ROLE_COUNT; role++) {
+            cr_assert_eq(mprotect(parts[role], 1, PROT_READ | PROT_WRITE) == 0, role == writer);
+        }
+        ms_status_page_unmap(page);
+    }
+    page_fixture_fini(&f);
+}
+
+Test(status_page, an_invalid_outage_from_apid_is_ignored)
+{
+    struct page_fixture f;
+
+    page_fixture_init(&f);
+    ms_status_set(&f.writer->apids[0].outage, MS_OUTAGE_LAGGING);
+    cr_assert_eq(ms_status_page_outage(f.reader), MS_OUTAGE_LAGGING);
+    ms_status_set(&f.writer->apids[0].outage, MS_OUTAGE_COUNT);
+    cr_assert_eq(ms_status_page_outage(f.reader), MS_OUTAGE_NONE);
+    page_fixture_fini(&f);
+}
+
+Test(status_page, the_local_hold_is_the_lowest_of_all_apids)
+{
+    struct page_fixture f;
+
+    page_fixture_init(&f);
+    ms_status_set_hold(&f.writer->raftd.peer_hold, 10);
+    cr_assert_eq(ms_status_page_local_hold(f.reader), UINT64_MAX);
+    ms_status_set_hold(&f.writer->apids[0].hold, 30);
+    ms_status_set_hold(&f.writer->apids[MS_API_WORKERS_MAX - 1].hold, 20);
+    cr_assert_eq(ms_status_page_local_hold(f.reader), 20);
+    page_fixture_fini(&f);
 }
 
 #define MEMBERS 5

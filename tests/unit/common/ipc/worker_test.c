@@ -15,6 +15,7 @@
 
 #include "common/exit_codes.h"
 #include "common/ipc/fds.h"
+#include "common/ipc/metrics_render.h"
 #include "common/log.h"
 
 #define CAPACITY   4096u
@@ -278,15 +279,16 @@ static void send_pages(struct worker_fixture *f)
 {
     const struct ms_control_empty nothing = {0};
     struct ms_metrics_page *metrics_page;
-    int metrics[MS_ROLE_COUNT];
-    int fd;
+    struct ms_status_page *status_page;
+    int fds[MS_ROLE_COUNT];
 
-    cr_assert_eq(ms_status_page_create(&fd, NULL), MS_OK);
-    send_message(f, MS_CONTROL_STATUS_PAGE, &nothing, &fd);
-    (void)close(fd);
-    cr_assert_eq(ms_metrics_page_create(metrics, &metrics_page, NULL), MS_OK);
-    send_message(f, MS_CONTROL_METRICS_PAGE, &nothing, metrics);
-    ms_metrics_page_close(metrics);
+    cr_assert_eq(ms_status_page_create(MS_ROLE_SUPERVISOR, fds, &status_page, NULL), MS_OK);
+    send_message(f, MS_CONTROL_STATUS_PAGE, &nothing, fds);
+    ms_role_page_close(fds);
+    ms_status_page_unmap(status_page);
+    cr_assert_eq(ms_metrics_page_create(fds, &metrics_page, NULL), MS_OK);
+    send_message(f, MS_CONTROL_METRICS_PAGE, &nothing, fds);
+    ms_role_page_close(fds);
     ms_metrics_page_unmap(metrics_page);
 }
 

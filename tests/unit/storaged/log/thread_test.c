@@ -17,6 +17,7 @@ struct thread_fixture {
     char dir[FIXTURE_PATH_BYTES + 8];
     struct log_store *store;
     struct log_mark mark; /* Never started, so it has no file. */
+    struct ms_storaged_status status;
     struct log_thread *thread;
     struct ms_link raftd;
     struct disk_io io;
@@ -75,8 +76,8 @@ static void fixture_init(struct thread_fixture *f)
     (void)snprintf(f->dir, sizeof(f->dir), "%s/wal", f->root);
     options.directory = f->dir;
     cr_assert_eq(wal_open(&options, &f->store, NULL, NULL), MS_OK);
-    thread =
-        (struct log_thread_options){.store = f->store, .mark = &f->mark, .claim = claim, .ctx = f};
+    thread = (struct log_thread_options){
+        .store = f->store, .mark = &f->mark, .status = &f->status, .claim = claim, .ctx = f};
     cr_assert_eq(log_thread_start(&thread, &f->thread, NULL), MS_OK);
     ms_link_init_closed(&f->raftd);
 }

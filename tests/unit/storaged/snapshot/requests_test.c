@@ -53,7 +53,7 @@ static void put(struct node_fixture *f, uint64_t number)
     fixture_append(f, number);
     fixture_send_apply(f, f->index, number);
     fixture_run_until_idle(f);
-    cr_assert_eq(fixture_metric(f, MS_METRIC_STORE_APPLIED), f->index);
+    cr_assert_eq(ms_status_get(&f->page->storaged.applied), f->index);
     drain(&f->apply);
     drain(&f->api);
 }

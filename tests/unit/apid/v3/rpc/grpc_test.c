@@ -509,7 +509,7 @@ static void await_outage(enum ms_outage outage)
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         http2_run_once(&client);
     }
-    cr_assert_eq(ms_metrics_outage(fixture.metrics_page), outage);
+    cr_assert_eq(ms_status_page_outage(fixture.status_page), outage);
 }
 
 #define DISK_FULL_END \
