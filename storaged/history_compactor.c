@@ -39,9 +39,9 @@ static void report_forced(struct history_compactor *compactor, const struct rete
     if (input->is_full) {
         reason = "the disk or the memory engine is full";
     } else if (is_limited_by_follower(compactor,
-                                      disk_budget_history_bytes_available(compactor->budget))) {
+                                      disk_budget_limits(compactor->budget).history_bytes)) {
         reason = "another member is out of space";
-    } else if (input->bytes_max < disk_budget_history_bytes_max(compactor->budget)) {
+    } else if (input->bytes_max < space_history_bytes_max(disk_budget_input(compactor->budget))) {
         reason = "the disk or the memory engine is nearly full";
     }
     compactor->log_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_LOG_MS);
@@ -103,7 +103,7 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
     }
     compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
     compactor->bytes_at_decision = input.size->bytes;
-    input.bytes_max = disk_budget_history_bytes_available(compactor->budget);
+    input.bytes_max = disk_budget_limits(compactor->budget).history_bytes;
     if (is_limited_by_follower(compactor, input.bytes_max)) {
         input.bytes_max = HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES;
     }

@@ -1,6 +1,7 @@
 /*
  * History compactor: proposes compactions of the MVCC history, following the policy in
- * storaged/retention.h. It logs and counts each compaction that happens early because space is low.
+ * storaged/space/retention.h. It logs and counts each compaction that happens early because space
+ * is low.
  *
  * Only the leader proposes to compact history that is older than the retention period. Members can
  * have different disk and memory limits, so any member is allowed to propose a compaction when it
@@ -11,7 +12,7 @@
 
 #include "common/ipc/status_page.h"
 #include "storaged/disk_budget.h"
-#include "storaged/retention.h"
+#include "storaged/space/retention.h"
 
 /*
  * Limit on the size of the MVCC history while a follower is out of disk space. Less history makes
@@ -39,7 +40,7 @@
 struct history_compactor {
     const struct ms_config *config;
     const struct ms_status_page *page;
-    const struct disk_budget *budget;
+    struct disk_budget *budget;
     struct applier *applier;
     struct ms_metrics *metrics; /* may be NULL */
     struct retention retention;

@@ -1,4 +1,4 @@
-#include "storaged/retention.h"
+#include "storaged/space/retention.h"
 
 #include <sys/param.h>
 

@@ -1,7 +1,7 @@
 /*
  * Tests the rules for automatic history compaction, with a simulated clock.
  */
-#include "storaged/retention.h"
+#include "storaged/space/retention.h"
 
 #include <criterion/criterion.h>
 

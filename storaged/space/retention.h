@@ -15,8 +15,8 @@
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.
  */
-#ifndef METASTORE_STORAGED_RETENTION_H
-#define METASTORE_STORAGED_RETENTION_H
+#ifndef METASTORE_STORAGED_SPACE_RETENTION_H
+#define METASTORE_STORAGED_SPACE_RETENTION_H
 
 #include <stdbool.h>
 #include <stddef.h>
