@@ -128,3 +128,10 @@ int raftd_node_handle_propose(struct raftd_node *node, struct api_client_ref fro
     }
     return MS_OK;
 }
+
+void raftd_node_send_proposals_lost(struct raftd_node *node)
+{
+    node->proposals_at_risk = false;
+    node->repropose_at.ns = 0;
+    api_clients_proposals_lost(&node->api, node->basic.term);
+}

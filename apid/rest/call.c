@@ -42,7 +42,7 @@ static void report_slow(const struct call *call, int status, uint64_t duration_n
 {
     const struct slow_request request = {
         .api = "rest",
-        .operation = rest_method_of(call->request.kind),
+        .operation = call->method,
         .keys = {.key = call->request.key, .key_bytes = call->request.key_bytes},
         .exchange = call->exchange,
         .user = call->user,

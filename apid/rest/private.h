@@ -18,6 +18,7 @@ struct call {
     struct rest *rest;
     struct http_exchange *exchange;
     struct api_request request;
+    const char *method; /* The corresponding method of etcd, or NULL if there is none. */
     struct ms_instant started;
     uint32_t user;
     struct audit_origin *origin; /* NULL without --audit-log. */
@@ -54,9 +55,6 @@ void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(vo
  * deadline. For a deferred request, `call` must be the copy that call_attach() made.
  */
 struct store_call call_to_store_call(const struct call *call, store_done *done, void *ctx);
-
-/* Returns the name of the etcd method that corresponds to a request, or NULL if there is none. */
-const char *rest_method_of(enum api_kind kind);
 
 /* Handles a GET of a key or a prefix. `call` is borrowed. */
 void reads_start(const struct call *call);

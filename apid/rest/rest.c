@@ -50,11 +50,6 @@ static const struct route routes[] = {
 };
 _Static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
 
-const char *rest_method_of(enum api_kind kind)
-{
-    return kind == API_UNKNOWN ? NULL : routes[kind].method;
-}
-
 /* A request that waits for auth_admit(). */
 struct admission {
     struct call call;
@@ -156,5 +151,6 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
         call_reject(&call, error);
         return;
     }
+    call.method = routes[call.request.kind].method;
     admit(&call);
 }

@@ -207,6 +207,17 @@ static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_T
                                                   .retry = retry,
                                                   .cancel = cancel};
 
+bool store_is_joining(struct store *store)
+{
+    if (!store->has_joined) {
+        const struct ms_raft_status *status =
+            ms_status_page_current(store->options.status_page, &store->status_cache);
+
+        store->has_joined = status != NULL && status->has_joined != 0;
+    }
+    return !store->has_joined;
+}
+
 static bool may_be_stale(struct store *store, const struct store_read_request *req)
 {
     return req->serializable &&

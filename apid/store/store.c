@@ -250,17 +250,6 @@ bool store_has_caught_up(struct store *store)
     return store->has_caught_up;
 }
 
-bool store_is_joining(struct store *store)
-{
-    if (!store->has_joined) {
-        const struct ms_raft_status *status =
-            ms_status_page_current(store->options.status_page, &store->status_cache);
-
-        store->has_joined = status != NULL && status->has_joined != 0;
-    }
-    return !store->has_joined;
-}
-
 void store_check_outage(struct store *store, struct ms_instant now)
 {
     if (now.ns >= store->outage_check_at.ns) {

@@ -133,3 +133,14 @@ bool ms_member_name_is_valid(const char *name, size_t name_bytes)
     }
     return name_bytes < MS_MEMBER_NAME_BYTES && ms_utf8_is_valid((const uint8_t *)name, name_bytes);
 }
+
+bool ms_config_peers_use_tls(const struct ms_config *config)
+{
+    return config->cluster_key_file[0] != '\0' || config->peer_tls_cert[0] != '\0' ||
+           config->peer_auto_tls != 0;
+}
+
+bool ms_config_clients_use_tls(const struct ms_config *config)
+{
+    return config->tls_cert[0] != '\0' || config->auto_tls != 0;
+}

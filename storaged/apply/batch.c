@@ -92,13 +92,21 @@ struct work {
     struct ms_err *err;
 };
 
+static int bump_revision(struct apply *apply, const struct apply_entry *entry, struct ms_err *err)
+{
+    struct ms_store_meta meta;
+    const int rc = apply_revision_bump(apply, entry, &meta, err);
+
+    return rc == MS_OK ? apply_commit(apply, &meta, err) : rc;
+}
+
 /* Applies the next entry, a range command or a revision bump, in an engine batch of its own. */
 static int apply_alone(struct apply *apply, struct work *work)
 {
     const struct apply_entry *entry = &work->entries[work->done];
     bool has_result = false;
     const int rc = apply_revision_bump_is_due(apply, entry)
-                       ? apply_revision_bump(apply, entry, work->err)
+                       ? bump_revision(apply, entry, work->err)
                        : apply_range_command(apply, entry, &work->results[*work->result_count],
                                              &has_result, work->err);
 

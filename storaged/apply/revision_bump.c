@@ -333,39 +333,38 @@ static int advance(struct apply *apply, const struct pending *pending, uint64_t 
     return rc == MS_OK && apply->has_bump ? confirm_revision(apply, old_revision, err) : rc;
 }
 
-int apply_revision_bump(struct apply *apply, const struct apply_entry *entry, struct ms_err *err)
+int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
+                        struct ms_store_meta *meta, struct ms_err *err)
 {
     static const struct ms_command by_nobody = {.user = MS_USER_ANONYMOUS};
     struct rewrite rewrite = {.confirmed_revision = apply->bump.confirmed_revision,
                               .batch_size = {.operations = 2}};
-    struct ms_store_meta meta;
     struct apply_step step = {
-        .apply = apply, .index = entry->index, .command = &by_nobody, .meta = &meta, .err = err};
+        .apply = apply, .index = entry->index, .command = &by_nobody, .meta = meta, .err = err};
     struct pending pending;
     uint64_t old_revision;
     int rc = read_pending(apply->engine, &pending, err);
 
-    engine_meta(apply->engine, &meta);
-    old_revision = meta.revision;
+    engine_meta(apply->engine, meta);
+    old_revision = meta->revision;
     if (rc == MS_OK && apply->bump.confirmed_index != 0) {
-        rc = plan_rewrite(apply->engine, &meta, &rewrite, err);
+        rc = plan_rewrite(apply->engine, meta, &rewrite, err);
     }
     if (rc == MS_OK) {
         rc = engine_begin(apply->engine, &rewrite.batch_size, err);
     }
     if (rc == MS_OK) {
-        meta.revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
+        meta->revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
         rc = write_again(&step, &rewrite);
     }
     if (rc == MS_OK) {
         rc = advance(apply, &pending, old_revision, err);
     }
     if (rc == MS_OK) {
-        meta.applied = entry->index;
-        meta.applied_term = entry->term;
-        meta.compact_revision = meta.revision;
-        history_size_drop(&apply->history_size, meta.compact_revision);
-        rc = apply_commit(apply, &meta, err);
+        meta->applied = entry->index;
+        meta->applied_term = entry->term;
+        meta->compact_revision = meta->revision;
+        history_size_drop(&apply->history_size, meta->compact_revision);
     }
     for (size_t i = 0; i < rewrite.count; i++) {
         free_key(&rewrite.keys[i]);

@@ -2,21 +2,12 @@
  * Maintains the state of a standby cluster (common/kv/standby.h). A mirror copies another cluster's
  * data to the standby with MS_COMMAND_IMPORT commands. This file applies those commands and rejects
  * writes by clients.
- *
- * Keys that must become visible together but do not fit in one log entry are split into parts,
- * which are staged: each part's command body is stored as a metadata record. The record's name is
- * ENGINE_RECORD_STAGED followed by the big-endian part number. The last part writes all keys in one
- * revision.
  */
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/be.h"
 #include "common/kv/revision_jump.h"
 #include "storaged/apply/private.h"
-
-#define PART_NAME_BYTES 5
 
 _Static_assert(MS_STANDBY_BYTES_MAX <= SESSIONS_BODY_MAX, "the state must fit in a session body");
 
@@ -63,123 +54,6 @@ static int return_state(struct apply_step *step)
     bodies->limit = bodies->used + step->body_bytes;
     rc = ms_result_bytes(bodies, encoded, step->body_bytes);
     return rc == MS_OK ? MS_OK : ms_err_set(step->err, rc, 0, "out of memory building a result");
-}
-
-/* ---- staged keys ---- */
-
-/* A part of an import, loaded from its ENGINE_RECORD_STAGED record. The caller frees `body`. */
-struct part {
-    uint8_t *body;
-    struct ms_import import;
-};
-
-static void name_part(uint32_t number, uint8_t name[PART_NAME_BYTES])
-{
-    name[0] = ENGINE_RECORD_STAGED;
-    ms_be_put_u32(name + 1, number);
-}
-
-static int copy_part(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                     size_t value_bytes, struct ms_err *err)
-{
-    struct part *part = ctx;
-
-    (void)name;
-    if (name_bytes != PART_NAME_BYTES || value_bytes == 0) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "a record of staged keys is invalid");
-    }
-    part->body = malloc(value_bytes);
-    if (part->body == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory reading staged keys");
-    }
-    memcpy(part->body, value, value_bytes);
-    return ms_import_decode(part->body, value_bytes, &part->import) == MS_RESULT_OK
-               ? MS_OK
-               : ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a record of staged keys");
-}
-
-static int read_part(const struct apply_step *step, uint32_t number, struct part *part)
-{
-    uint8_t name[PART_NAME_BYTES];
-    int rc;
-
-    name_part(number, name);
-    *part = (struct part){.body = NULL};
-    rc = engine_records_with_prefix(step->apply->engine, name, sizeof(name), copy_part, part,
-                                    step->err);
-    return rc == MS_OK && part->import.key_count == 0
-               ? ms_err_set(step->err, MS_ECORRUPT, 0, "a record of staged keys is missing")
-               : rc;
-}
-
-/*
- * Rejects a part of a multi-part write unless its first key is greater than the last key of the
- * previous part. All parts are written in one revision, in which a key may change only once.
- */
-static int check_order(struct apply_step *step, struct ms_import import)
-{
-    const struct ms_kv first = ms_import_next_key(&import);
-    struct ms_kv last = {.key = NULL};
-    struct part previous;
-    const int rc = read_part(step, import.mirror.part - 1, &previous);
-
-    for (uint32_t i = 0; rc == MS_OK && i < previous.import.key_count; i++) {
-        last = ms_import_next_key(&previous.import);
-    }
-    if (rc == MS_OK && ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0) {
-        step->outcome.code = MS_RESULT_INVALID;
-    }
-    free(previous.body);
-    return rc;
-}
-
-static uint64_t key_bytes_of(const struct apply_step *step, const struct ms_import *import)
-{
-    return (uint64_t)(step->command->body + step->command->body_bytes - import->next);
-}
-
-static int stage(struct apply_step *step, const struct ms_import *import)
-{
-    struct ms_standby *standby = &step->apply->standby;
-    uint8_t name[PART_NAME_BYTES];
-
-    name_part(standby->staged_parts++, name);
-    standby->staged_keys += import->key_count;
-    standby->staged_bytes += key_bytes_of(step, import);
-    return engine_record_put(step->apply->engine, name, sizeof(name), step->command->body,
-                             step->command->body_bytes, step->err);
-}
-
-static int discard_staged(struct apply_step *step)
-{
-    struct ms_standby *standby = &step->apply->standby;
-    uint8_t name[PART_NAME_BYTES];
-    int rc = MS_OK;
-
-    for (uint32_t number = 0; rc == MS_OK && number < standby->staged_parts; number++) {
-        name_part(number, name);
-        rc = engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
-    }
-    standby->staged_parts = 0;
-    standby->staged_keys = 0;
-    standby->staged_bytes = 0;
-    return rc;
-}
-
-int apply_standby_write_staged(struct apply_step *step, uint32_t *sub)
-{
-    int rc = MS_OK;
-
-    for (uint32_t number = 0; rc == MS_OK && number < step->apply->standby.staged_parts; number++) {
-        struct part part;
-
-        rc = read_part(step, number, &part);
-        if (rc == MS_OK) {
-            rc = apply_import_keys(step, part.import, sub);
-        }
-        free(part.body);
-    }
-    return rc == MS_OK ? discard_staged(step) : rc;
 }
 
 /* ---- checks ---- */
@@ -240,7 +114,7 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
         return MS_OK;
     }
     if (mirror->action == MS_MIRROR_STAGE &&
-        staged_bytes + key_bytes_of(step, import) > MS_STANDBY_STAGED_BYTES_MAX) {
+        staged_bytes + apply_staged_bytes(step, import) > MS_STANDBY_STAGED_BYTES_MAX) {
         step->outcome.code = MS_RESULT_TOO_MANY_OPS;
         return MS_OK;
     }
@@ -260,7 +134,7 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
         batch_size->operations += 2 * factor * standby->staged_keys;
         batch_size->bytes += factor * staged_bytes;
     }
-    return mirror->part > 0 ? check_order(step, *import) : MS_OK;
+    return mirror->part > 0 ? apply_staged_check_order(step, *import) : MS_OK;
 }
 
 static bool changes_keys(const struct apply_step *step)
@@ -414,7 +288,7 @@ static int run_action(struct apply_step *step, const struct ms_import *import)
     case MS_MIRROR_WRITE:
         return write_batch(step, import);
     case MS_MIRROR_STAGE:
-        return stage(step, import);
+        return apply_staged_add(step, import);
     case MS_MIRROR_AUTH:
         return change_user(step, &import->mirror.auth_change);
     case MS_MIRROR_ATTACH:
@@ -448,7 +322,7 @@ int apply_standby_action(struct apply_step *step, const struct ms_import *import
      * Discard any unfinished multi-part write, unless this action is its next part. Otherwise the
      * action could end a lease that is still needed by a key of the unfinished write.
      */
-    rc = import->mirror.part == 0 ? discard_staged(step) : MS_OK;
+    rc = import->mirror.part == 0 ? apply_staged_discard(step) : MS_OK;
     if (rc == MS_OK) {
         rc = run_action(step, import);
     }

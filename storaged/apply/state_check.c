@@ -219,6 +219,31 @@ int apply_state_check_store(struct apply_step *step)
                              ms_check_encode(latest, value), step->err);
 }
 
+static void compare_alarms(const struct apply_step *step, const struct state_check *before,
+                           node_id member)
+{
+    const struct ms_alarm alarm = {.member = member, .kind = MS_ALARM_CORRUPT};
+    const bool is_active = state_check_has_alarm(&step->apply->check, member);
+
+    if (is_active != state_check_has_alarm(before, member)) {
+        apply_events_on_alarm(step, &alarm, is_active);
+    }
+}
+
+/*
+ * Records an event if the current command has raised or cleared a CORRUPT alarm. `before` is the
+ * state check as it was before the command.
+ */
+static void record_alarm_changes(const struct apply_step *step, const struct state_check *before)
+{
+    const struct ms_check *latest = &step->apply->check.latest;
+
+    compare_alarms(step, before, 0);
+    for (size_t i = 0; i < latest->count; i++) {
+        compare_alarms(step, before, latest->members[i].id);
+    }
+}
+
 int apply_state_check_command(struct apply_step *step)
 {
     const struct state_check before = step->apply->check;
@@ -226,7 +251,7 @@ int apply_state_check_command(struct apply_step *step)
 
     ms_check_decode(step->command->body, step->command->body_bytes, &command);
     state_check_apply(&step->apply->check, &command, step->index);
-    apply_events_on_check(step, &before);
+    record_alarm_changes(step, &before);
     step->apply->check_began = command.round == 0;
     return apply_state_check_store(step);
 }

@@ -60,27 +60,6 @@ void apply_events_on_alarm(const struct apply_step *step, const struct ms_alarm 
                     is_active ? "raised" : "cleared");
 }
 
-static void compare_alarms(const struct apply_step *step, const struct state_check *before,
-                           node_id member)
-{
-    const struct ms_alarm alarm = {.member = member, .kind = MS_ALARM_CORRUPT};
-    const bool is_active = state_check_has_alarm(&step->apply->check, member);
-
-    if (is_active != state_check_has_alarm(before, member)) {
-        apply_events_on_alarm(step, &alarm, is_active);
-    }
-}
-
-void apply_events_on_check(const struct apply_step *step, const struct state_check *before)
-{
-    const struct ms_check *latest = &step->apply->check.latest;
-
-    compare_alarms(step, before, 0);
-    for (size_t i = 0; i < latest->count; i++) {
-        compare_alarms(step, before, latest->members[i].id);
-    }
-}
-
 void apply_events_on_version(const struct apply_step *step)
 {
     const struct ms_node_event event = {

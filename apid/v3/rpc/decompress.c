@@ -78,17 +78,6 @@ enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_sp
     return V3_ERROR_NONE;
 }
 
-void decompress_release(struct rpc *rpc)
-{
-    if (ms_queue_is_linked(&rpc->decompress_wait)) {
-        ms_queue_remove(&rpc->decompress_wait);
-    }
-    rpc->v3->decompressed_bytes -= rpc->decompressed_bytes;
-    rpc->decompressed_bytes = 0;
-    free(rpc->request_buffer);
-    rpc->request_buffer = NULL;
-}
-
 void decompress_begin_iteration(struct v3 *v3)
 {
     v3->decompressed_in_iteration = 0;

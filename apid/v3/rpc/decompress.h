@@ -20,15 +20,10 @@ bool decompress_may_begin(struct rpc *rpc);
 
 /*
  * Replaces *message with its decompressed contents, which are limited to max_bytes. The contents
- * stay valid until decompress_release(). Returns V3_ERROR_NONE, or the error to send to the client.
+ * stay valid until the request completes. Returns V3_ERROR_NONE, or the error to send to the
+ * client.
  */
 enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message);
-
-/*
- * Frees the buffer that holds the RPC's current request, and removes the RPC from the queue of
- * calls waiting to decompress. Call this function when the request completes or the RPC ends.
- */
-void decompress_release(struct rpc *rpc);
 
 /*
  * Resets the count of bytes decompressed in this event loop iteration. Called at the start of each

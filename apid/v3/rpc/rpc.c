@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/rpc/decompress.h"
 #include "apid/v3/rpc/request_keys.h"
 #include "common/clock.h"
 #include "common/kv/read_txn.h"
@@ -50,6 +49,19 @@ static enum ms_route route_of(const struct rpc *rpc)
     }
 }
 
+/* Frees the buffer of the current request, and leaves the queue of calls that wait to decompress.
+ */
+static void release_request_buffer(struct rpc *rpc)
+{
+    if (ms_queue_is_linked(&rpc->decompress_wait)) {
+        ms_queue_remove(&rpc->decompress_wait);
+    }
+    rpc->v3->decompressed_bytes -= rpc->decompressed_bytes;
+    rpc->decompressed_bytes = 0;
+    free(rpc->request_buffer);
+    rpc->request_buffer = NULL;
+}
+
 void rpc_release_request(struct rpc *rpc)
 {
     if (rpc->on_request_end != NULL) {
@@ -65,7 +77,7 @@ void rpc_release_request(struct rpc *rpc)
         rpc->on_sent = NULL;
     }
     v3_arena_fini(&rpc->arena);
-    decompress_release(rpc);
+    release_request_buffer(rpc);
     if (rpc->charged_bytes > 0) {
         http_add_decoded_bytes(rpc->reply.exchange, -(ssize_t)rpc->charged_bytes);
         rpc->charged_bytes = 0;
