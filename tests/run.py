@@ -116,9 +116,10 @@ class Step(Job):
 class Unittest(Job):
     """A file of Python unittest cases."""
 
-    def __init__(self, name, path):
+    def __init__(self, name, path, **options):
         directory, file = os.path.split(path)
-        super().__init__(name, ["python3", "-B", "-m", "unittest", "discover", "-v", "-s", directory, "-p", file])
+        super().__init__(name, ["python3", "-B", "-m", "unittest", "discover", "-v", "-s", directory, "-p", file],
+                         **options)
 
     def count(self, status, text):
         self.skips = re.findall(r"\.\.\. skipped ['\"](.*)['\"]$", text, re.MULTILINE)
@@ -260,10 +261,11 @@ def plan(quick):
     for job in tooling:
         job.skip_if(SANITIZERS, "runs only without sanitizers")
 
-    scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path)
+    # These jobs run a fixed sample of what `make faults` and `make test-operator` explore at random.
+    sample = {"MS_SEED": setting("MS_SEED", "1")}
+    scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path, env=sample)
                for path in sources("tests/ctl/*_test.py")]
-    scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0,
-                           env={"MS_SEED": setting("MS_SEED", "1")}))
+    scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0, env=sample))
     scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/check_text_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}", exclusive=True)
               for path in sources("tests/stress/*.c")]
