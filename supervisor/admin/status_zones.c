@@ -22,6 +22,11 @@ bool status_zones_are_used(const struct v3_cluster_status_response *cluster)
     return false;
 }
 
+bool admin_status_is_unknown(const struct v3_cluster_health *health)
+{
+    return v3_span_equals(health->state, ms_cluster_state_name(MS_CLUSTER_UNKNOWN));
+}
+
 /*
  * Returns the zone's name, or "?" if the name is invalid. The name may come from the network, so it
  * must be validated before it is written to a terminal or as JSON.
