@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/ipc/cluster_health.h"
 #include "common/placement.h"
 #include "supervisor/admin/response.h"
 
