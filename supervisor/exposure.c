@@ -27,8 +27,8 @@ static bool has_caught_up(struct supervisor *s)
 
     if (storaged->generation == 0) {
         /*
-         * storaged has not started yet, so `is_auth_enabled` is still 0. That value
-         * is certain to be correct only if this node is creating a new cluster.
+         * storaged has not started yet, so `is_auth_enabled` is still 0. That value is certain to
+         * be correct only if this node is creating a new cluster.
          */
         return !s->datadir.was_used && s->config.join == 0;
     }
