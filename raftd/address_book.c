@@ -19,10 +19,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
 #include "common/config/client_urls.h"
-#include "common/le.h"
-#include "common/log.h"
 
 #define ADDRESS_URL_AT 8u
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "common/clock.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "raftd/conf/membership.h"
 #include "raftd/lookup.h"
 #include "raftd/lookup_transport.h"

@@ -5,8 +5,8 @@
 #ifndef METASTORE_RAFTD_AUTO_RESIZE_H
 #define METASTORE_RAFTD_AUTO_RESIZE_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /*
  * Repeatedly asks the leader to change the membership, until the membership matches

@@ -4,10 +4,10 @@
  */
 #include "raftd/cluster_version.h"
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
 #include "common/kv/command_version.h"
-#include "common/le.h"
-#include "common/log.h"
 #include "raftd/conf/membership.h"
 
 #define REPORT_BYTES 4u

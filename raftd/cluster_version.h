@@ -1,6 +1,6 @@
 /*
- * Raises the cluster version (common/version.h). Also rejects commands that require a later version
- * than the current one, so that they never enter the Raft log.
+ * Raises the cluster version (common/node/version.h). Also rejects commands that require a later
+ * version than the current one, so that they never enter the Raft log.
  *
  * Each member has a maximum version, set by its build and --max-cluster-version. While its maximum
  * is above the current version, the member reports the maximum to the leader on every tick. The
@@ -18,9 +18,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/conf_state.h"
 #include "common/config/config.h"
 #include "common/kv/op.h"
+#include "common/node/conf_state.h"
 #include "raftd/core/raft.h"
 #include "raftd/peer/peers.h"
 

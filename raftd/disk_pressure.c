@@ -5,8 +5,8 @@
  */
 #include "raftd/disk_pressure.h"
 
+#include "common/base/log.h"
 #include "common/kv/space_policy.h"
-#include "common/log.h"
 
 /*
  * Maximum total size of the put commands that a follower still accepts after its disk space has

@@ -6,7 +6,7 @@
 
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "raftd/conf/membership.h"
 
 /*

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/clock.h"
-#include "common/event.h"
+#include "common/base/clock.h"
+#include "common/node/event.h"
 
 /*
  * If this member learns of an election at least this long after it happened, the event text says

@@ -1,5 +1,5 @@
 /*
- * Records leader changes and their causes in the event history (common/event.h).
+ * Records leader changes and their causes in the event history (common/node/event.h).
  *
  * This module only observes. It combines what this member saw of the previous leader with what the
  * previous and the new leader report (leader_change.h). A leader that runs an older release sends

@@ -9,9 +9,9 @@
 
 #include <stdio.h>
 
-#include "common/clock.h"
-#include "common/event.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/node/event.h"
 
 /*
  * A follower forgets its leader after this many election timeouts without a message from it. This

@@ -5,7 +5,7 @@
  */
 #include "raftd/history_holds.h"
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 #define REPORT_BYTES 8
 #define PEER_COUNT   (MS_STATUS_MEMBERS_MAX + 1)

@@ -13,9 +13,9 @@
 #ifndef METASTORE_RAFTD_HISTORY_HOLDS_H
 #define METASTORE_RAFTD_HISTORY_HOLDS_H
 
-#include "common/clock.h"
-#include "common/conf_state.h"
-#include "common/ipc/status_page.h"
+#include "common/base/clock.h"
+#include "common/node/conf_state.h"
+#include "common/status/status_page.h"
 #include "raftd/peer/peers.h"
 
 /* Minimum interval between two reports of the oldest revision that this node's readers need. */

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 static const struct {
     const char *name;

@@ -21,8 +21,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 
 #define LEADER_CHANGE_BYTES      34
 #define LEADER_CHANGE_TEXT_BYTES 192

@@ -4,8 +4,8 @@
  */
 #include "raftd/leader_transfer.h"
 
-#include "common/clock.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 
 /*
  * Number of times that the leader asks the same member to take over leadership before it tries

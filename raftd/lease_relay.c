@@ -13,7 +13,7 @@
 
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/node_private.h"
 
 static void send_to_peer(struct raftd_node *node, node_id to, enum peers_control kind,

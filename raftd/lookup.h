@@ -8,9 +8,9 @@
 #ifndef METASTORE_RAFTD_LOOKUP_H
 #define METASTORE_RAFTD_LOOKUP_H
 
-#include "common/conf_state.h"
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
+#include "common/node/conf_state.h"
 
 /*
  * Asks the other members in config->members, for up to the request timeout. On success, replaces

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "raftd/allocator.h"
 
 /* Does nothing, because the transport has already logged the rejection and will dial again. */

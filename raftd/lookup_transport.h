@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <uv.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "raftd/peer/peers.h"
 
 struct lookup_transport {

@@ -4,9 +4,9 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
-#include "common/clock.h"
-#include "common/le.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
 #include "raftd/member/report_codec.h"
 
 /*

@@ -18,7 +18,7 @@
 #define METASTORE_RAFTD_MEMBER_REPORTS_H
 
 #include "common/config/config.h"
-#include "common/ipc/status_page.h"
+#include "common/status/status_page.h"
 #include "raftd/peer/peers.h"
 
 /* How a member keeps up with this node's log. All zero unless this node is the leader. */

@@ -6,7 +6,7 @@
  */
 #include <stdio.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "raftd/conf/snapshot_conf.h"
 #include "raftd/node_private.h"
 

@@ -4,7 +4,7 @@
  */
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "raftd/node_private.h"
 
 /*

@@ -5,9 +5,9 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/event.h"
-#include "common/log.h"
-#include "common/version.h"
+#include "common/base/log.h"
+#include "common/node/event.h"
+#include "common/node/version.h"
 #include "raftd/node_private.h"
 
 static uint32_t priority_of(const struct raftd_node *node, node_id id)

@@ -7,9 +7,9 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/log.h"
 #include "raftd/node_private.h"
 
 /*

@@ -10,8 +10,8 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/le.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
 #include "raftd/node_private.h"
 
 #define REQUEST_BYTES 8

@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "raftd/node_private.h"
 
 static bool log_is_empty(const struct raftd_node *node)

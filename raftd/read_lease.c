@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Each voter promises not to vote for another node for a certain time, called its lease guarantee.

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
                         struct ms_metrics *metrics)

@@ -10,9 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/ipc/metrics.h"
-#include "common/ipc/status_page.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/status/metrics.h"
+#include "common/status/status_page.h"
 #include "raftd/conf/membership.h"
 #include "raftd/core/raft.h"
 

@@ -1,6 +1,6 @@
 /*
- * Sends the token page (common/ipc/token_page.h) to all other members, again and again, so that a
- * token that is used on one member stays valid on all of them.
+ * Sends the token page (common/status/token_page.h) to all other members, again and again, so that
+ * a token that is used on one member stays valid on all of them.
  *
  * Each PEERS_CONTROL_TOKENS message holds records of that page, which the receiver merges into its
  * own. Nothing is acknowledged, because the next round replaces a lost message.
@@ -8,9 +8,9 @@
 #ifndef METASTORE_RAFTD_TOKEN_GOSSIP_H
 #define METASTORE_RAFTD_TOKEN_GOSSIP_H
 
-#include "common/clock.h"
-#include "common/conf_state.h"
-#include "common/ipc/token_page.h"
+#include "common/base/clock.h"
+#include "common/node/conf_state.h"
+#include "common/status/token_page.h"
 #include "raftd/peer/peers.h"
 
 /* Set the first four fields, and zero the rest. The pointers are borrowed. */

@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <sys/param.h>
 
+#include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/log.h"
 
 /*
  * Returns true if the MVCC history must be kept smaller than bytes_max because a follower is out of

@@ -10,7 +10,7 @@
 #ifndef METASTORE_STORAGED_HISTORY_COMPACTOR_H
 #define METASTORE_STORAGED_HISTORY_COMPACTOR_H
 
-#include "common/ipc/status_page.h"
+#include "common/status/status_page.h"
 #include "storaged/disk_budget.h"
 #include "storaged/space/retention.h"
 

@@ -15,10 +15,10 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/log.h"
-#include "common/version.h"
+#include "common/node/version.h"
 #include "storaged/apply/state_check.h"
 #include "storaged/engine/state_hash.h"
 #include "storaged/node_private.h"

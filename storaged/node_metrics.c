@@ -5,7 +5,7 @@
 #include <sys/statvfs.h>
 
 #include "common/auth/state.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/kv/standby.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/disk/node_dirs.h"

@@ -13,9 +13,9 @@
  */
 #include <sys/param.h>
 
+#include "common/base/log.h"
 #include "common/kv/alarm.h"
 #include "common/kv/command.h"
-#include "common/log.h"
 #include "storaged/apply/history_size.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/apply/live_size.h"

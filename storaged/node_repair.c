@@ -14,9 +14,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
-#include "common/event.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/node/event.h"
 #include "storaged/apply/state_check.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/node_private.h"

@@ -7,10 +7,10 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "common/clock.h"
-#include "common/exit_codes.h"
-#include "common/log.h"
-#include "common/shm.h"
+#include "common/base/clock.h"
+#include "common/base/exit_codes.h"
+#include "common/base/log.h"
+#include "common/os/shm.h"
 #include "storaged/node.h"
 #include "storaged/rocks/setup.h"
 

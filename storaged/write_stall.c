@@ -9,9 +9,9 @@
  */
 #include <stdio.h>
 
+#include "common/base/log.h"
 #include "common/config/memory_budget.h"
-#include "common/event.h"
-#include "common/log.h"
+#include "common/node/event.h"
 #include "storaged/apply/history_size.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/node_private.h"

@@ -3,9 +3,9 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/ipc/cluster_status.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/status/cluster_status.h"
 #include "supervisor/supervisor_private.h"
 
 static void send_to_all(struct supervisor *s, enum ms_control_type type, const void *payload)

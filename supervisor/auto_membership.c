@@ -12,10 +12,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/config/initial_cluster.h"
-#include "common/file.h"
-#include "common/log.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/removal.h"
 #include "supervisor/helper.h"
 #include "supervisor/member_id.h"

@@ -12,10 +12,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/event.h"
-#include "common/file.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/node/event.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/helper.h"
 #include "supervisor/supervisor_private.h"

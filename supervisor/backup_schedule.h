@@ -9,7 +9,7 @@
 #ifndef METASTORE_SUPERVISOR_BACKUP_SCHEDULE_H
 #define METASTORE_SUPERVISOR_BACKUP_SCHEDULE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct supervisor;
 struct backup_schedule;

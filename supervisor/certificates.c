@@ -14,11 +14,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/config/client_urls.h"
 #include "common/config/listen_urls.h"
-#include "common/file.h"
-#include "common/log.h"
+#include "common/os/file.h"
 #include "supervisor/self_signed.h"
 #include "supervisor/worker/control.h"
 

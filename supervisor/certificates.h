@@ -12,10 +12,10 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/err.h"
-#include "common/ipc/metrics.h"
+#include "common/base/err.h"
+#include "common/base/tsan_annotations.h"
+#include "common/status/metrics.h"
 #include "common/tls/context.h"
-#include "common/tsan_annotations.h"
 #include "supervisor/privileges.h"
 #include "supervisor/trial_handshake.h"
 #include "supervisor/worker/table.h"

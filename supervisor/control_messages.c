@@ -8,10 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/ipc/control.h"
-#include "common/log.h"
+#include "common/os/file.h"
 #include "supervisor/supervisor_private.h"
 #include "supervisor/worker/blocked_calls.h"
 

@@ -5,8 +5,8 @@
  * Whether authentication is enabled is replicated state, which a node learns only by applying its
  * Raft log. The warning about missing authentication therefore waits until the node has caught up.
  */
-#include "common/clock.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "supervisor/supervisor_private.h"
 
 /*

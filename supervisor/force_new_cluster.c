@@ -14,11 +14,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/config/initial_cluster.h"
-#include "common/file.h"
 #include "common/kv/memdb_dirs.h"
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"

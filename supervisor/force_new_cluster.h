@@ -12,7 +12,7 @@
 #ifndef METASTORE_SUPERVISOR_FORCE_NEW_CLUSTER_H
 #define METASTORE_SUPERVISOR_FORCE_NEW_CLUSTER_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct supervisor;
 

@@ -5,7 +5,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "supervisor/worker/offline.h"
 
 static void on_event(void *ctx, const struct ms_offline_response *event)

@@ -4,7 +4,7 @@
 #ifndef METASTORE_SUPERVISOR_HELPER_H
 #define METASTORE_SUPERVISOR_HELPER_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/offline.h"
 
 /*

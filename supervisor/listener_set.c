@@ -11,8 +11,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/config/listen_urls.h"
-#include "common/log.h"
 
 #define BACKLOG       4096
 #define PORT_TEXT_MAX 5

@@ -4,8 +4,8 @@
 #ifndef METASTORE_SUPERVISOR_LOG_FILE_H
 #define METASTORE_SUPERVISOR_LOG_FILE_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /*
  * Makes the first destination in --log-file this process's standard error, and the second one, if

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/config/initial_cluster.h"
-#include "common/dir.h"
-#include "common/identity_file.h"
-#include "common/log.h"
+#include "common/node/identity_file.h"
+#include "common/os/dir.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/helper.h"
 #include "supervisor/supervisor_private.h"

@@ -8,8 +8,8 @@
 #ifndef METASTORE_SUPERVISOR_MEMBER_ID_H
 #define METASTORE_SUPERVISOR_MEMBER_ID_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 struct supervisor;
 

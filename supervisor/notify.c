@@ -13,8 +13,8 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/os/file.h"
 
 #define STATUS_BYTES       256
 #define REQUIRED_TIMEOUT_S 1

@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Sends READY=1. Blocks briefly if the socket is full. */
 int notify_ready(struct ms_err *err);

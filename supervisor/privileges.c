@@ -16,9 +16,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/decimal.h"
-#include "common/file.h"
-#include "common/log.h"
+#include "common/base/decimal.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
 #include "common/sandbox/paths.h"
 #include "common/sandbox/sandbox.h"
 #include "supervisor/datadir/members_file.h"

@@ -13,8 +13,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
 struct privileges_user {

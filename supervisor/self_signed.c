@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/config/listen_urls.h"
-#include "common/file.h"
-#include "common/log.h"
+#include "common/os/file.h"
 
 #define DIR_NAME       "fixtures"
 #define CERT_NAME      "cert.pem"

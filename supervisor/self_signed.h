@@ -8,7 +8,7 @@
 #ifndef METASTORE_SUPERVISOR_SELF_SIGNED_H
 #define METASTORE_SUPERVISOR_SELF_SIGNED_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/tls/bundle.h"
 
 struct self_signed_request {

@@ -1,7 +1,7 @@
 /*
  * Reports the overall state of the node to the service manager and to the log.
  */
-#include "common/log.h"
+#include "common/base/log.h"
 #include "supervisor/notify.h"
 #include "supervisor/supervisor_private.h"
 

@@ -9,13 +9,13 @@
 
 #include <xxhash.h>
 
-#include "common/clock.h"
-#include "common/file.h"
-#include "common/ipc/token_page.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/node_files.h"
-#include "common/work_thread.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
+#include "common/os/work_thread.h"
+#include "common/status/token_page.h"
 
 #define NEW_NAME        MS_NODE_FILE_TOKENS ".new"
 #define CHECKSUM_BYTES  8

@@ -1,6 +1,6 @@
 /*
- * Owns the token page (common/ipc/token_page.h), and keeps a copy of it in the data directory, so
- * that clients stay logged in even if all members restart at once.
+ * Owns the token page (common/status/token_page.h), and keeps a copy of it in the data directory,
+ * so that clients stay logged in even if all members restart at once.
  *
  * The file holds the XXH3-64 of the rest, and then the page's records. They cannot be turned back
  * into tokens. A thread writes the file, so that a stalled disk does not block the supervisor. A
@@ -12,7 +12,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct token_file;
 

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "common/tls/bundle.h"
 
 /* Two different lines for a cluster key file. */

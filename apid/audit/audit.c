@@ -9,8 +9,8 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
-#include "common/clock.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 
 #define BUFFER_BYTES ((size_t)4 << 20)
 

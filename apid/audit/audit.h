@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <sys/socket.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/audit_record.h"
 
 struct audit;

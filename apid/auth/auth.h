@@ -16,7 +16,7 @@
 #include "apid/auth/passwords.h"
 #include "apid/http/http.h"
 #include "apid/store/store.h"
-#include "common/ipc/token_page.h"
+#include "common/status/token_page.h"
 
 struct auth;
 

@@ -6,7 +6,7 @@
 
 #include "apid/http/request.h"
 #include "common/auth/password.h"
-#include "common/base64.h"
+#include "common/base/base64.h"
 
 /* Maximum length of the base64 text of "user:password". */
 #define CREDENTIALS_BASIC_BYTES_MAX \

@@ -1,6 +1,6 @@
 /*
  * Finds the user that a request's credentials name, without waiting, and extends tokens that are in
- * use (common/ipc/token_page.h).
+ * use (common/status/token_page.h).
  *
  * Each connection remembers the last credentials that were accepted on it, so that its next request
  * costs one comparison. Any other credentials erase that memory. A client that shares a proxy's
@@ -12,8 +12,8 @@
 #include "apid/auth/credentials.h"
 #include "apid/auth/passwords.h"
 #include "apid/auth/secret_cache.h"
-#include "common/ipc/status_page.h"
-#include "common/ipc/token_page.h"
+#include "common/status/status_page.h"
+#include "common/status/token_page.h"
 
 /* The owner sets the fields, whose pointers are borrowed, and initializes the cache. */
 struct identifier {

@@ -5,8 +5,8 @@
 #include <sys/param.h>
 
 #include "apid/auth/secret_cache.h"
-#include "common/log.h"
-#include "common/work_thread.h"
+#include "common/base/log.h"
+#include "common/os/work_thread.h"
 
 /*
  * The ways to group client addresses, largest group first. The groups take turns at having their

@@ -23,9 +23,9 @@
 #include "apid/http/http.h"
 #include "common/auth/password.h"
 #include "common/auth/state.h"
-#include "common/clock.h"
-#include "common/heap.h"
-#include "common/queue.h"
+#include "common/base/clock.h"
+#include "common/base/heap.h"
+#include "common/base/queue.h"
 
 /*
  * Soft limit on the number of login queues (one per user and client address). At the limit, a new

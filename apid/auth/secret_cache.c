@@ -1,6 +1,6 @@
 #include "apid/auth/secret_cache.h"
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 void secret_cache_init(struct secret_cache *cache)
 {

@@ -1,6 +1,6 @@
 #include "apid/auth/token.h"
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 #define TOKEN_FORMAT 1
 

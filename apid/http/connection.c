@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 
 void http_refresh_poll(h2o_socket_t *socket)
 {

@@ -6,8 +6,8 @@
 #include <nghttp2/nghttp2.h>
 
 #include "apid/http/request.h"
-#include "common/decimal.h"
-#include "common/le.h"
+#include "common/base/decimal.h"
+#include "common/base/le.h"
 
 /* Maximum number of digits in Content-Length, which keeps the value below 2^63. */
 #define LENGTH_DIGITS_MAX 18

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 
 /* Maximum length of an ETag: the digits of a 64-bit revision plus two quotes. */
 #define ETAG_BYTES_MAX 22

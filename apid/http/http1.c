@@ -19,7 +19,7 @@
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
 #include "apid/http/untrusted.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /*
  * Limit on the unsent bytes that the kernel buffers for a streaming response (TCP_NOTSENT_LOWAT).

@@ -10,7 +10,7 @@
 #include "apid/http/http2_response.h"
 #include "apid/http/http2_stream.h"
 #include "apid/http/untrusted.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /* Initial flow control window for the body of each request. */
 #define STREAM_WINDOW_BYTES (16 << 10)

@@ -13,7 +13,7 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
-#include "common/be.h"
+#include "common/base/be.h"
 
 /*
  * Maximum number of response fields: :status, server, date, content-length, the headers from

@@ -1,6 +1,6 @@
 #include "apid/http/keepalive.h"
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 #define STRIKES_MAX               2
 #define NEEDLESS_PING_MIN_TIME_MS (UINT64_C(2) * 3600 * 1000)

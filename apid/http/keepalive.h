@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 struct keepalive_options {
     uint64_t min_time_ms; /* Minimum interval between a client's pings. 0 allows any interval. */

@@ -18,7 +18,7 @@
 #include "apid/http/connection.h"
 #include "apid/http/protocol.h"
 #include "apid/http/untrusted.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 #define CHECK_AFTER_MS 10
 #define SLOW_AFTER_MS  1000 /* A request that has been arriving for this long counts as slow. */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 /* Maximum length of a line captured from stderr. Longer lines are truncated. */
 #define TEXT_BYTES 512

@@ -7,7 +7,7 @@
 #ifndef METASTORE_APID_HTTP_STDERR_CAPTURE_H
 #define METASTORE_APID_HTTP_STDERR_CAPTURE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Replaces the C library's stderr stream with one that logs each line. The logger and the

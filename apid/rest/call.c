@@ -3,8 +3,8 @@
  * metrics.
  */
 #include "apid/rest/private.h"
-#include "common/base64.h"
-#include "common/clock.h"
+#include "common/base/base64.h"
+#include "common/base/clock.h"
 
 static enum ms_route route_of(enum api_kind kind)
 {

@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "common/json.h"
+#include "common/base/json.h"
 
 /*
  * A patch that is too large for one transaction is split into nested transactions of this many

@@ -5,9 +5,9 @@
  *   {"host": "db1.example", "port": "5432", "old/name": null}
  *
  * The format is a JSON merge patch (RFC 7396), restricted to a flat object with string values. A
- * null value deletes the key. The body is scanned in place with common/json.h, without building a
- * JSON tree. Building trees for a few dozen 1 MB bodies would block the event loop so long that
- * apid would appear hung.
+ * null value deletes the key. The body is scanned in place with common/base/json.h, without
+ * building a JSON tree. Building trees for a few dozen 1 MB bodies would block the event loop so
+ * long that apid would appear hung.
  */
 #ifndef METASTORE_APID_REST_PATCH_H
 #define METASTORE_APID_REST_PATCH_H
@@ -16,7 +16,7 @@
 
 #include "apid/http/response.h"
 #include "apid/rest/request.h"
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/op.h"
 
 /*

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "apid/rest/probe.h"
-#include "common/decimal.h"
-#include "common/err.h"
-#include "common/hex.h"
+#include "common/base/decimal.h"
+#include "common/base/err.h"
+#include "common/base/hex.h"
 #include "common/kv/command.h"
 
 int query_unescape(struct request_text source, bool plus_is_space, char **scratch,

@@ -5,7 +5,7 @@
 
 #include "apid/rest/list.h"
 #include "apid/rest/private.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /* Returns true if the target is one of the endpoints that --listen-metrics serves. */
 static bool is_monitoring_target(struct request_text target)

@@ -19,7 +19,7 @@
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
 #include "common/config/config.h"
-#include "common/ipc/metrics.h"
+#include "common/status/metrics.h"
 
 /* The text of the last response to /metrics. */
 struct rest_metrics {

@@ -8,9 +8,9 @@
 
 #include "apid/rest/health.h"
 #include "apid/rest/rest.h"
-#include "common/etcd_version.h"
-#include "common/ipc/metrics_render.h"
 #include "common/kv/alarm.h"
+#include "common/node/etcd_version.h"
+#include "common/status/metrics_render.h"
 
 /* Space for the metrics text to grow before its buffer must be replaced. */
 #define METRICS_SPARE_BYTES ((size_t)16 << 10)

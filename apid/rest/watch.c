@@ -16,7 +16,7 @@
 
 #include "apid/rest/list.h"
 #include "apid/rest/private.h"
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 
 /* Buffer size for an error that contains the description of an outage. */
 #define OUTAGE_TEXT_BYTES 256

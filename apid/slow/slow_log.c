@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 #define ESCAPED_BYTES    (3 * SLOW_LOG_TEXT_BYTES_MAX + sizeof("..."))
 #define OTHER_FIELDS_MAX 12

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "apid/store/private.h"
-#include "common/exit_codes.h"
-#include "common/log.h"
+#include "common/base/exit_codes.h"
+#include "common/base/log.h"
 
 const struct ms_auth *store_auth(const struct store *store)
 {

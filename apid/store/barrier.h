@@ -19,11 +19,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
+#include "common/base/queue.h"
+#include "common/base/types.h"
 #include "common/config/config.h"
-#include "common/err.h"
-#include "common/ipc/status_page.h"
-#include "common/queue.h"
-#include "common/types.h"
+#include "common/status/status_page.h"
 
 /* Maximum number of READ_INDEX requests that are outstanding at a time. */
 #define BARRIER_REQUESTS_MAX 32

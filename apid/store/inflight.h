@@ -16,10 +16,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/hash_table.h"
-#include "common/queue.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/hash_table.h"
+#include "common/base/queue.h"
+#include "common/base/types.h"
 
 /*
  * An in-flight operation, embedded in the caller's request. Remove it from the table before freeing

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "apid/store/private.h"
-#include "common/log.h"
+#include "common/base/log.h"
 #include "common/sandbox/paths.h"
 
 /*

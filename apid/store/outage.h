@@ -1,5 +1,5 @@
 /*
- * Decides whether this member can serve current data, and if not, why (common/outage.h).
+ * Decides whether this member can serve current data, and if not, why (common/node/outage.h).
  *
  * Short interruptions, such as an election or the restart of a worker, are not outages. Requests
  * wait for them to pass, and streams stay open. The detector does no I/O and reads no clock.

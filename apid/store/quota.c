@@ -8,7 +8,7 @@
 #include <sys/param.h>
 
 #include "apid/store/private.h"
-#include "common/log.h"
+#include "common/base/log.h"
 
 /* The bytes that etcd charges for a put, besides its key and value, and for a lease. */
 #define PUT_BYTES   256

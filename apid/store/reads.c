@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "apid/store/private.h"
-#include "common/log.h"
+#include "common/base/log.h"
 
 struct store_steps {
     struct store_read_request *req;

@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "apid/store/private.h"
-#include "common/log.h"
+#include "common/base/log.h"
 
 /* ---- event loop ------------------------------------------------------------------------------ */
 

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /* X(enumerator, name in the log) */
 #define STORE_STAGES(X)                                                                  \

@@ -3,7 +3,7 @@
  * protocol.
  */
 #include "apid/store/private.h"
-#include "common/log.h"
+#include "common/base/log.h"
 
 void worker_link_close(struct worker_link *sibling)
 {

@@ -19,8 +19,8 @@
 #include "apid/watch/interval_tree.h"
 #include "apid/watch/slab.h"
 #include "apid/watch/watch.h"
-#include "common/hash_table.h"
-#include "common/ipc/metrics.h"
+#include "common/base/hash_table.h"
+#include "common/status/metrics.h"
 
 /*
  * When a stream has this many unsent bytes, its watches stop receiving new events and later catch

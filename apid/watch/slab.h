@@ -10,7 +10,7 @@
 
 #include <stddef.h>
 
-#include "common/queue.h"
+#include "common/base/queue.h"
 
 /*
  * Slot sizes are multiples of SLAB_STEP_BYTES. Objects larger than the largest slot are allocated

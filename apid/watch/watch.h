@@ -20,9 +20,9 @@
 #include <stdint.h>
 
 #include "apid/store/store.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/queue.h"
 #include "common/kv/events.h"
-#include "common/queue.h"
 
 struct watch_hub;
 

@@ -7,7 +7,7 @@
 
 #include <sodium.h>
 
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 
 /* What the OWASP Password Storage Cheat Sheet recommends for MS_PASSWORD_MEMORY_BYTES. */
 #define ARGON2_PASSES 2

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
 #include "common/auth/private.h"
-#include "common/le.h"
+#include "common/base/array.h"
+#include "common/base/le.h"
 
 /* Size of the ID and the length that precede each record in the output of ms_auth_encode(). */
 #define FRAME_BYTES 8

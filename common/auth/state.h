@@ -25,9 +25,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/hash_table.h"
+#include "common/base/hash_table.h"
+#include "common/base/types.h"
 #include "common/kv/auth_change.h"
-#include "common/types.h"
 
 /* The name of the administrator, and of the role that permits everything. */
 #define MS_AUTH_ROOT ((struct ms_auth_bytes){(const uint8_t *)"root", 4})

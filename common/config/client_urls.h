@@ -7,8 +7,8 @@
 
 #include <stdbool.h>
 
+#include "common/base/types.h"
 #include "common/config/config.h"
-#include "common/types.h"
 
 /* Returns true if urls is a comma-separated list of one or more valid URLs. */
 bool ms_client_urls_are_valid(const char *urls);

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/decimal.h"
+#include "common/base/utf8.h"
 #include "common/config/config.h"
-#include "common/decimal.h"
-#include "common/utf8.h"
 
 enum ms_peer_security ms_config_peer_security(const struct ms_config *config)
 {

@@ -8,8 +8,8 @@
 #ifndef METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
 #define METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /*
  * Clears config->id and config->cluster, so that a value found there later must come from the user

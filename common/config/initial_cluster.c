@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 struct entry {
     const char *name; /* Points into --initial-cluster, and is not NUL-terminated. */

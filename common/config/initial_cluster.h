@@ -10,8 +10,8 @@
 
 #include <stdbool.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /* The peer URL that etcd and etcdutl use by default. */
 #define MS_ETCD_PEER_URL "http://localhost:2380"

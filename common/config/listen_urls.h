@@ -7,9 +7,9 @@
 
 #include <stdbool.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
 #include "common/config/peer_url.h"
-#include "common/err.h"
 
 /*
  * Parses the next URL of a comma-separated list into *out, and advances *list past it. Skips

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "common/err.h"
-#include "common/le.h"
+#include "common/base/err.h"
+#include "common/base/le.h"
 
 #define LENGTH_BYTES       2
 #define FIELD_HEADER_BYTES 9

@@ -15,11 +15,11 @@
 
 #include <stdint.h>
 
+#include "common/base/types.h"
 #include "common/ipc/lease_info.h"
 #include "common/ipc/member_request.h"
 #include "common/kv/result_code.h"
-#include "common/roles.h"
-#include "common/types.h"
+#include "common/node/roles.h"
 
 /*
  * A link is a pair of shared-memory ring buffers between two workers. The two ends of a link are
@@ -220,7 +220,7 @@ struct ms_hard_state {
 /*
  * LOG_STATE: reports the durable state of the Raft log. It is the first message on every new link
  * between raftd and storaged's log thread. The payload is the encoded membership
- * (common/conf_state.h) at the state machine's applied index. APPLY_STATE reports that index.
+ * (common/node/conf_state.h) at the state machine's applied index. APPLY_STATE reports that index.
  */
 struct ms_log_state {
     struct ms_hard_state hard_state;
@@ -264,8 +264,8 @@ struct ms_log_durable {
 
 /*
  * LOG_CONF: durably records the membership that results from the configuration change at `index`.
- * The payload is that membership (common/conf_state.h). The message has a sequence number and is
- * acknowledged like LOG_APPEND.
+ * The payload is that membership (common/node/conf_state.h). The message has a sequence number and
+ * is acknowledged like LOG_APPEND.
  *
  * raftd waits for the acknowledgment before it sends the entry to the state machine. If the state
  * machine is later rebuilt, every membership that it applied can thus be found in the Raft log.
@@ -650,7 +650,7 @@ struct ms_store_space {
     uint32_t memory_full;
     uint32_t alarms; /* bit set of the active alarm kinds (MS_ALARM_BIT, common/kv/alarm.h) */
     /*
-     * enum ms_outage (common/outage.h): the reason why storaged has stopped applying Raft log
+     * enum ms_outage (common/node/outage.h): the reason why storaged has stopped applying Raft log
      * entries, or 0
      */
     uint32_t halt;

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/catalog.h"
 
 /* Returns the encoded size of an entry with data_bytes of data, including header and padding. */

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
+#include "common/base/array.h"
 
 void ms_reassembly_fini(struct ms_reassembly *reassembly)
 {

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/result_code.h"
 
 /* Maximum size of a reassembled payload. The largest payload is the result of a read. */

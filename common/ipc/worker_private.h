@@ -24,7 +24,7 @@ void ms_worker_send_or_exit(struct ms_worker *worker, enum ms_control_type type,
 void ms_worker_send_fd_or_exit(struct ms_worker *worker, enum ms_control_type type,
                                const void *payload, const int *fd);
 
-/* The event sink of a worker (common/event.h). ctx is the struct ms_worker. Thread-safe. */
+/* The event sink of a worker (common/node/event.h). ctx is the struct ms_worker. Thread-safe. */
 void ms_worker_send_event(void *ctx, const struct ms_node_event *event);
 
 #endif

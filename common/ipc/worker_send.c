@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
+#include "common/base/exit_codes.h"
+#include "common/base/log.h"
 #include "common/ipc/worker.h"
 #include "common/ipc/worker_private.h"
-#include "common/log.h"
 
 _Noreturn void ms_worker_exit_on_error(int rc, const struct ms_err *err)
 {

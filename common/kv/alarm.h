@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 /* Alarm kinds and actions use the same numbers as etcd's API. */
 enum ms_alarm_kind {

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "common/le.h"
-#include "common/utf8.h"
+#include "common/base/le.h"
+#include "common/base/utf8.h"
 
 int ms_auth_bytes_compare(struct ms_auth_bytes a, struct ms_auth_bytes b)
 {

@@ -1,5 +1,5 @@
 /*
- * Determines the cluster version (common/version.h) that each command requires.
+ * Determines the cluster version (common/node/version.h) that each command requires.
  *
  * The state machine stops if it has to apply a command that the current cluster version does not
  * allow. To keep such a command out of the Raft log, raftd runs the same check before it proposes a
@@ -12,7 +12,7 @@
 
 #include "common/kv/command.h"
 #include "common/kv/op.h"
-#include "common/version.h"
+#include "common/node/version.h"
 
 /*
  * A command that this build cannot decode is treated as requiring this cluster version. No cluster

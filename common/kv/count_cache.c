@@ -9,7 +9,7 @@
 
 #include <sodium.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/command.h"
 #include "common/kv/incremental_scan.h"
 

@@ -2,9 +2,9 @@
 
 #include <string.h>
 
+#include "common/base/le.h"
 #include "common/kv/command.h"
 #include "common/kv/op.h"
-#include "common/le.h"
 
 #define OFFSET_ACTION 7
 #define FLOOR_MASK    ((UINT64_C(1) << 8 * OFFSET_ACTION) - 1)

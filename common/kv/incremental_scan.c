@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Maximum number of bytes that one value adds to the cost of a scan that skips values

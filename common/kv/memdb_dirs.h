@@ -13,7 +13,7 @@
 
 #include <limits.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define MS_MEMDB_FALLBACK_DIR   "memory"
 #define MS_MEMDB_LOCKS_DIR      "locks"

@@ -1,6 +1,6 @@
 #include "common/kv/outline.h"
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 #define LENGTH_BYTES 4
 #define TOTALS_BYTES 16

@@ -12,9 +12,9 @@
 #ifndef METASTORE_COMMON_KV_READ_SCHEDULER_H
 #define METASTORE_COMMON_KV_READ_SCHEDULER_H
 
+#include "common/base/queue.h"
 #include "common/kv/incremental_scan.h"
 #include "common/kv/read_txn.h"
-#include "common/queue.h"
 
 /* Maximum number of queued long reads. */
 #define MS_LONG_READS_MAX 2048

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 /*
  * Encoded sizes: POSITION_BYTES is a standby's position without next_key, and STATE_BYTES is a

@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 #define MS_STANDBY_NEXT_KEY_BYTES_MAX 256
 #define MS_STANDBY_POSITION_BYTES_MAX (48 + MS_STANDBY_NEXT_KEY_BYTES_MAX)

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 bool ms_check_length_is_valid(size_t len_bytes)
 {

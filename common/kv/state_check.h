@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 #define MS_CHECK_HEADER_BYTES 16
 #define MS_CHECK_MEMBER_BYTES 24

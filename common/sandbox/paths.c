@@ -11,8 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
-#include "common/log.h"
+#include "common/base/exit_codes.h"
+#include "common/base/log.h"
 
 #define PATHS_MAX 16
 

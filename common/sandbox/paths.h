@@ -10,7 +10,7 @@
 
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * What a worker may do with a file, or with everything below a directory. The MS_SANDBOX_ENGINE_*

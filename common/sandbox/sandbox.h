@@ -13,8 +13,8 @@
 
 #include <stdbool.h>
 
-#include "common/err.h"
-#include "common/roles.h"
+#include "common/base/err.h"
+#include "common/node/roles.h"
 
 /*
  * Confines the calling process for the rest of its life. The process must have only one thread, and

@@ -30,7 +30,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 
 #define RAFTD    (1U << MS_ROLE_RAFTD)
 #define STORAGED (1U << MS_ROLE_STORAGED)

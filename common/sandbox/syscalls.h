@@ -13,8 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/roles.h"
+#include "common/base/err.h"
+#include "common/node/roles.h"
 
 /*
  * The number reported for a system call of another architecture, or for any call whose number is at

@@ -13,7 +13,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 
 /*
  * Size limit for one TLS file. It is this high because the revocation list of a large organization

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/hex.h"
+#include "common/base/hex.h"
 
 #define HEX_BYTES (2 * MS_CLUSTER_KEY_BYTES)
 

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define MS_CLUSTER_KEY_BYTES 32
 #define MS_CLUSTER_KEYS_MAX  8

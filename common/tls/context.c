@@ -12,7 +12,7 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/tls/verify.h"
 
 /*

@@ -6,9 +6,9 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/base64.h"
-#include "common/decimal.h"
-#include "common/json.h"
+#include "common/base/base64.h"
+#include "common/base/decimal.h"
+#include "common/base/json.h"
 #include "common/v3/field.h"
 #include "common/v3/json_read.h"
 

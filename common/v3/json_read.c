@@ -5,8 +5,8 @@
 
 #include <string.h>
 
-#include "common/base64.h"
-#include "common/json.h"
+#include "common/base/base64.h"
+#include "common/base/json.h"
 #include "common/v3/field.h"
 #include "common/v3/json_number.h"
 

@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/utf8.h"
+#include "common/base/utf8.h"
 #include "common/v3/field.h"
 #include "common/v3/proto_write.h"
 

@@ -2,9 +2,9 @@
 
 #include <assert.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
+#include "common/base/le.h"
 #include "common/kv/command.h"
-#include "common/le.h"
 
 #define HEADER_BYTES 8u
 #define ID_BYTES     16u

@@ -19,8 +19,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/types.h"
 #include "common/ipc/catalog.h"
-#include "common/types.h"
 #include "raftd/core/raft.h"
 #include "raftd/peer/peers.h"
 

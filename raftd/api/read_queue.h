@@ -15,8 +15,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/types.h"
 #include "common/ipc/catalog.h"
-#include "common/types.h"
 #include "raftd/api/client.h"
 #include "raftd/core/raft.h"
 

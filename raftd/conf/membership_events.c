@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/event.h"
+#include "common/node/event.h"
 
 static bool is_learner(const struct ms_conf_member *member)
 {

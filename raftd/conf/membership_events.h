@@ -1,5 +1,5 @@
 /*
- * Records membership changes in the event history (common/event.h).
+ * Records membership changes in the event history (common/node/event.h).
  */
 #ifndef METASTORE_RAFTD_CONF_MEMBERSHIP_EVENTS_H
 #define METASTORE_RAFTD_CONF_MEMBERSHIP_EVENTS_H

@@ -36,8 +36,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 
 #define RAFT_NONE ((node_id)0)
 /* Pseudo node id that addresses storage messages to the component that writes the Raft log. */

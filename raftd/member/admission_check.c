@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "raftd/conf/membership.h"
 #include "raftd/member/admission_private.h"
 

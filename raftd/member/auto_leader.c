@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/log.h"
-#include "common/node_id.h"
+#include "common/base/log.h"
+#include "common/node/node_id.h"
 #include "raftd/conf/membership.h"
 
 /*

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/err.h"
-#include "common/le.h"
+#include "common/base/err.h"
+#include "common/base/le.h"
 
 #define FIELD_HEADER_BYTES 2u
 #define NUMBER_BYTES       8u

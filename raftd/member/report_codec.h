@@ -11,7 +11,7 @@
  *     4     8  the problems, as a bit set of enum ms_problem
  *     5     8  1 if the sender is the leader
  *     6     .  the release version, in printable ASCII without spaces
- *     7     .  the placement in the sender's options (common/placement.h)
+ *     7     .  the placement in the sender's options (common/node/placement.h)
  *     8     8  1 if the sender could not win an election
  *     9    16  a peer's id, and the round-trip time to it in microseconds; once for each peer
  *    10     8  a hash of the ids of the voters
@@ -27,7 +27,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/ipc/member_health.h"
+#include "common/status/member_health.h"
 
 /* Maximum size of a report that this release encodes. */
 #define REPORT_CODEC_BYTES_MAX                                                 \

@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/err.h"
-#include "common/le.h"
+#include "common/base/err.h"
+#include "common/base/le.h"
 
 /* Byte offsets of the fields. The fields up to SEQ_AT are common to requests and responses. */
 #define FORMAT_AT         0

@@ -19,9 +19,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/types.h"
 #include "common/ipc/member_request.h"
-#include "common/ipc/status_page.h"
-#include "common/types.h"
+#include "common/status/status_page.h"
 #include "raftd/conf/member_context.h"
 #include "raftd/peer/peers.h"
 

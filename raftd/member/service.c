@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/node_id.h"
+#include "common/base/clock.h"
+#include "common/node/node_id.h"
 #include "raftd/conf/membership.h"
 #include "raftd/member/auto_leader.h"
 #include "raftd/member/leader.h"

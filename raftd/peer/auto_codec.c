@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 #define REQUEST_HEADER_BYTES  12u
 #define RESPONSE_HEADER_BYTES 20u

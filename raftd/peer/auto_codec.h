@@ -12,7 +12,7 @@
  *        4    8  data id                          4    8  list_hash
  *       12    .  `target`, then `urls`           12    8  index
  *                                                20    .  `text`, then the membership, encoded
- *                                                         as in common/conf_state.h
+ *                                                         as in common/node/conf_state.h
  */
 #ifndef METASTORE_RAFTD_PEER_AUTO_CODEC_H
 #define METASTORE_RAFTD_PEER_AUTO_CODEC_H
@@ -21,9 +21,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/conf_state.h"
 #include "common/config/config.h"
 #include "common/ipc/member_request.h"
+#include "common/node/conf_state.h"
 
 #define AUTO_REQUEST_BYTES_MAX  (12 + MS_PEER_URL_BYTES + MS_CONFIG_CLUSTER_BYTES)
 #define AUTO_RESPONSE_BYTES_MAX (20 + MS_MEMBER_TEXT_BYTES + MS_CONF_STATE_BYTES_MAX)

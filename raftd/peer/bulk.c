@@ -10,7 +10,7 @@
  */
 #include <sys/param.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/peer/private.h"
 
 /*

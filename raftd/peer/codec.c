@@ -44,7 +44,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/conf/snapshot_conf.h"
 
 enum message_offset {

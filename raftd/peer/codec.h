@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/conf_state.h"
+#include "common/node/conf_state.h"
 #include "raftd/core/raft.h"
 #include "raftd/peer/queue.h"
 

@@ -19,8 +19,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/clock.h"
-#include "common/ipc/status_page.h"
+#include "common/base/clock.h"
+#include "common/status/status_page.h"
 #include "raftd/core/raft.h"
 
 /* The delayed commit index update for one follower. */

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define LEVEL 1
 

@@ -13,8 +13,8 @@
 #include <sys/socket.h>
 #include <uv.h>
 
+#include "common/base/err.h"
 #include "common/config/peer_url.h"
-#include "common/err.h"
 
 #define PEER_ADDRESS_TEXT_BYTES 64u
 

@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Limits on the queuing delay that flow control tolerates. Between them, it tolerates half the

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/core/raft.h"
 #include "raftd/peer/tls.h"
 

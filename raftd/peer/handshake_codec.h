@@ -45,7 +45,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "raftd/peer/identity.h"
 
 #define PEER_HANDSHAKE_VERSION_MIN    3u

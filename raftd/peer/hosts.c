@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/peer/private.h"
 
 void peer_hosts_introduce(struct peer_connection *connection)

@@ -7,13 +7,13 @@
  *
  *   offset size (little-endian)
  *        0    8  log index of the membership
- *        8    .  the membership, encoded as in common/conf_state.h
+ *        8    .  the membership, encoded as in common/node/conf_state.h
  *
  * With automatic membership, the two sides exchange AUTO_REQUEST and AUTO_RESPONSE in the same way.
  */
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/peer/private.h"
 
 #define INDEX_BYTES 8u

@@ -12,7 +12,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/queue.h"
+#include "common/base/queue.h"
 #include "raftd/core/raft.h"
 
 /* Data of at least this size is queued by reference instead of being copied. */

@@ -11,8 +11,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/clock.h"
-#include "common/types.h"
+#include "common/base/clock.h"
+#include "common/base/types.h"
 #include "raftd/core/raft.h"
 
 /*

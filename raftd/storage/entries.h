@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/types.h"
 #include "common/ipc/link.h"
-#include "common/types.h"
 #include "raftd/core/raft.h"
 
 /*

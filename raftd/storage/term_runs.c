@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 void term_runs_reset(struct term_runs *terms, raft_index index, raft_term term)
 {

@@ -14,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/types.h"
 #include "common/ipc/catalog.h"
-#include "common/types.h"
 
 /*
  * Maximum number of terms whose first index is stored. Beyond this limit, the oldest terms are

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/file.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
 
 bool api_backups_accepts(enum ms_ipc_type type)
 {

@@ -6,7 +6,7 @@
 
 #include <stddef.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 #define SAMPLES ((size_t)APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES)
 

@@ -16,7 +16,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 /*
  * Number of levels of samples. A sample records when a log index was applied. The samples in each

@@ -4,7 +4,7 @@
  * result, revoking a permission takes effect at the same log index on all members.
  */
 #include "common/auth/decide.h"
-#include "common/be.h"
+#include "common/base/be.h"
 #include "storaged/apply/private.h"
 
 _Static_assert(ENGINE_RECORD_AUTH == MS_AUTH_RECORD_TAG, "apid looks up the header record by name");

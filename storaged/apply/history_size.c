@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 #define BUCKET_BYTES 16
 

@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/engine/engine.h"
 
 #define HISTORY_SIZE_BUCKETS_MAX 64

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 #include "common/kv/import.h"
 #include "storaged/apply/private.h"
 

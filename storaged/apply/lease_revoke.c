@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
+#include "common/base/array.h"
 #include "storaged/apply/private.h"
 
 static const struct ms_history_pos first_position;

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
+#include "common/base/queue.h"
 #include "common/kv/command.h"
-#include "common/le.h"
-#include "common/queue.h"
 
 #define LEASE_NAME_BYTES  9
 #define LEASE_VALUE_BYTES 32

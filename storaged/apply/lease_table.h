@@ -29,10 +29,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/hash_table.h"
+#include "common/base/err.h"
+#include "common/base/hash_table.h"
+#include "common/base/types.h"
 #include "common/kv/kv.h"
-#include "common/types.h"
 #include "storaged/engine/engine.h"
 
 #define LEASE_RECORD_FORMAT 1

@@ -6,8 +6,8 @@
 
 #include <string.h>
 
+#include "common/base/le.h"
 #include "common/kv/op.h"
-#include "common/le.h"
 #include "storaged/apply/history_size.h"
 
 static const uint8_t record_name[] = {ENGINE_RECORD_LIVE_SIZE};

@@ -9,7 +9,7 @@
 #ifndef METASTORE_STORAGED_APPLY_LOADABLE_H
 #define METASTORE_STORAGED_APPLY_LOADABLE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/engine/engine.h"
 
 /*

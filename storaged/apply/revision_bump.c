@@ -4,10 +4,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/array.h"
-#include "common/be.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
 #include "common/kv/revision_jump.h"
-#include "common/le.h"
 #include "storaged/apply/private.h"
 
 /* The step from a last term that is itself a clock reading, and is ahead of this clock: one day. */

@@ -34,9 +34,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "common/kv/kv.h"
-#include "common/types.h"
 
 #define REVISION_BUMP_NAME_BYTES_MAX  9
 #define REVISION_BUMP_VALUE_BYTES_MAX 33

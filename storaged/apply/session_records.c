@@ -5,8 +5,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "common/be.h"
-#include "common/le.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
 #include "storaged/apply/sessions_private.h"
 
 #define SLOTS_OFFSET 16

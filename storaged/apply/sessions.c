@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "common/array.h"
+#include "common/base/array.h"
 #include "storaged/apply/sessions_private.h"
 
 /* ---- changes to be flushed ----------------------------------------------------------------- */

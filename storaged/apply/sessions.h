@@ -38,10 +38,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "common/ipc/catalog.h"
 #include "common/kv/result.h"
-#include "common/types.h"
 #include "storaged/engine/engine.h"
 
 #define SESSIONS_CHUNK 64

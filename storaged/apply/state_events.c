@@ -1,12 +1,12 @@
 /*
  * Records changes of the alarms, the cluster version and the standby role in the event history
- * (common/event.h). Events are not part of the replicated state, and never affect the result of an
- * entry.
+ * (common/node/event.h). Events are not part of the replicated state, and never affect the result
+ * of an entry.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/event.h"
+#include "common/node/event.h"
 #include "storaged/apply/private.h"
 
 void apply_record_events(struct apply *apply, node_id self, raft_index after)

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Creates the directory with mode 0700 if it is missing. The parent must exist. Then fsyncs the

@@ -24,13 +24,13 @@
 
 #include <xxhash.h>
 
-#include "common/array.h"
-#include "common/be.h"
-#include "common/file.h"
-#include "common/heap.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
+#include "common/base/heap.h"
+#include "common/base/le.h"
 #include "common/kv/op.h"
-#include "common/le.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 
 #define CHECKSUM_BYTES 8

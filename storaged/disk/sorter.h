@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Maximum size of a key plus its value. */
 #define SORTER_ITEM_BYTES_MAX 12288

@@ -4,7 +4,7 @@
 #ifndef METASTORE_STORAGED_ENGINE_SOURCE_H
 #define METASTORE_STORAGED_ENGINE_SOURCE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/kv_reader.h"
 #include "storaged/engine/engine.h"
 

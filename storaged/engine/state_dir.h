@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/engine/engine.h"
 
 #define STATE_DIR_PATH_BYTES (4096 + 128)

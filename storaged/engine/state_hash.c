@@ -14,8 +14,8 @@
 
 #include <xxhash.h>
 
-#include "common/array.h"
-#include "common/le.h"
+#include "common/base/array.h"
+#include "common/base/le.h"
 
 /*
  * Each kind of item is hashed with its own seed, so that items of different kinds with the same

@@ -1,7 +1,7 @@
 #include "storaged/engine/version_record.h"
 
-#include "common/le.h"
-#include "common/version.h"
+#include "common/base/le.h"
+#include "common/node/version.h"
 
 #define RECORD_BYTES 4
 

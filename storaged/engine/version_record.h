@@ -1,6 +1,6 @@
 /*
- * The metadata record that holds the cluster version (common/version.h), as 4 little-endian bytes.
- * A state without this record has version 1.
+ * The metadata record that holds the cluster version (common/node/version.h), as 4 little-endian
+ * bytes. A state without this record has version 1.
  */
 #ifndef METASTORE_STORAGED_ENGINE_VERSION_RECORD_H
 #define METASTORE_STORAGED_ENGINE_VERSION_RECORD_H

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/file.h"
+#include "common/base/le.h"
 #include "common/kv/op.h"
-#include "common/le.h"
+#include "common/os/file.h"
 #include "storaged/etcd/bolt_format.h"
 
 #define PAGE_BYTES_MIN 512

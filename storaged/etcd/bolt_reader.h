@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/v3/proto.h"
 
 /* Maximum size of a key plus its value. etcd limits a request to 1.5 MiB by default. */

@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
+#include "common/base/array.h"
+#include "common/base/le.h"
 #include "common/kv/op.h"
-#include "common/le.h"
 #include "storaged/etcd/bolt_format.h"
 
 #define FREELIST_PAGE BOLT_META_PAGES

@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/snapshot/writer.h"
 
 #define BOLT_WRITER_KEY_BYTES_MAX 256

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
 #include "common/auth/state.h"
-#include "common/be.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/engine/discard.h"
 #include "storaged/etcd/schema.h"

@@ -10,7 +10,7 @@
 
 #include <stddef.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/etcd/bolt_writer.h"
 #include "storaged/snapshot/reader.h"
 

@@ -13,10 +13,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "common/eventfd.h"
-#include "common/file.h"
-#include "common/log.h"
-#include "common/work_thread.h"
+#include "common/base/log.h"
+#include "common/os/eventfd.h"
+#include "common/os/file.h"
+#include "common/os/work_thread.h"
 #include "storaged/etcd/bolt_format.h"
 #include "storaged/etcd/export.h"
 #include "storaged/snapshot/verify.h"

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Number of descriptors that export_stream_fds() returns. */
 #define EXPORT_STREAM_FDS 2

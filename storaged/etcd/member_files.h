@@ -11,7 +11,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct etcd_member_files {
     bool is_dir; /* true if the given path is a directory */

@@ -8,9 +8,9 @@
 #include <sys/param.h>
 
 #include "common/auth/password.h"
-#include "common/be.h"
-#include "common/le.h"
-#include "common/queue.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
+#include "common/base/queue.h"
 #include "storaged/etcd/schema.h"
 
 /* Size of a buffer for the part of a name that messages show. */

@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 void etcd_warn(const struct etcd_read_events *events, const char *format, ...)
 {

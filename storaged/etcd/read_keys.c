@@ -14,8 +14,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/array.h"
-#include "common/be.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
 #include "common/kv/command.h"
 #include "storaged/apply/history_size.h"
 #include "storaged/apply/lease_table.h"

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/etcd/bolt_reader.h"
 
 #define ETCD_MEMBERS_LIST_BYTES 4096

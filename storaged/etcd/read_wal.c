@@ -19,9 +19,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/array.h"
-#include "common/file.h"
-#include "common/le.h"
+#include "common/base/array.h"
+#include "common/base/le.h"
+#include "common/os/file.h"
 #include "storaged/etcd/bolt_reader.h"
 
 #define FRAME_HEADER_BYTES 8

@@ -12,8 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "storaged/etcd/read_events.h"
 
 /* The properties of the member's database that the check depends on. */

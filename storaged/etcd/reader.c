@@ -14,11 +14,11 @@
 
 #include <openssl/evp.h>
 
-#include "common/be.h"
-#include "common/decimal.h"
-#include "common/file.h"
+#include "common/base/be.h"
+#include "common/base/decimal.h"
 #include "common/kv/revision_jump.h"
-#include "common/version.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/etcd/bolt_reader.h"
 #include "storaged/etcd/member_files.h"

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/kv.h"
 #include "storaged/etcd/read_events.h"
 #include "storaged/etcd/read_members.h"

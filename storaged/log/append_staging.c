@@ -4,12 +4,12 @@
  */
 #include "storaged/log/append_staging.h"
 
-#include "common/conf_state.h"
-#include "common/event.h"
-#include "common/identity_file.h"
+#include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/log.h"
-#include "common/version.h"
+#include "common/node/conf_state.h"
+#include "common/node/event.h"
+#include "common/node/identity_file.h"
+#include "common/node/version.h"
 
 void append_staging_begin(struct append_staging *staging, uint64_t *seq)
 {

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/entries.h"
 #include "common/ipc/link.h"
 #include "storaged/log/mark.h"

@@ -8,10 +8,10 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
-#include "common/file.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
 
 #define CHECKSUM_AT 16
 #define HINT_BYTES  24

@@ -15,7 +15,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 #include "storaged/log/store.h"
 
 /* A writer. Initialize it with node_dir and data_id, and zero the other fields. */

@@ -13,11 +13,11 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/conf_state.h"
-#include "common/file.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/node/conf_state.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 
 #define NAME        MS_NODE_FILE_LOG_MARK

@@ -26,8 +26,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "storaged/log/store.h"
 
 #define LOG_MARK_BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"

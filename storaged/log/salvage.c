@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/array.h"
+#include "common/base/array.h"
 
 struct log_salvage {
     struct log_store *target; /* NULL in a trial. */

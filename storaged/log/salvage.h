@@ -17,8 +17,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "storaged/log/store.h"
 
 struct log_salvage;

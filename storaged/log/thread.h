@@ -16,11 +16,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/conf_state.h"
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/link.h"
-#include "common/ipc/metrics.h"
-#include "common/ipc/status_page.h"
+#include "common/node/conf_state.h"
+#include "common/status/metrics.h"
+#include "common/status/status_page.h"
 #include "storaged/log/append_staging.h"
 #include "storaged/log/store.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/eventfd.h"
+#include "common/os/eventfd.h"
 #include "storaged/log/thread_private.h"
 
 void log_thread_free_link(struct log_thread_link *link)

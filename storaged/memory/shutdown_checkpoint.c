@@ -26,10 +26,10 @@
 
 #include <xxhash.h>
 
-#include "common/clock.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
 #include "common/kv/memdb_layout.h"
-#include "common/le.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 
 #define MAGIC        UINT64_C(0x314547414d49534d)

@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Describes the file from which a shutdown checkpoint is written. A shutdown checkpoint is a copy

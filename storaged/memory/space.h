@@ -17,7 +17,7 @@
 
 #include <lmdb.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * A limit on the total size of the files of several memory engines. Files in tmpfs count toward the

@@ -18,9 +18,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/file.h"
 #include "common/kv/memdb_layout.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"

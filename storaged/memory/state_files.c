@@ -9,10 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/file.h"
 #include "common/kv/memdb_dirs.h"
 #include "common/kv/memdb_layout.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/engine/state_epochs.h"
 

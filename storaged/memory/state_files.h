@@ -6,7 +6,7 @@
 
 #include <stddef.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/memdb_dirs.h"
 #include "storaged/memory/state_dir.h"
 

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "common/be.h"
-#include "common/file.h"
+#include "common/base/be.h"
+#include "common/os/file.h"
 #include "storaged/etcd/read_auth.h"
 #include "storaged/etcd/schema.h"
 

@@ -4,7 +4,7 @@
 #ifndef METASTORE_STORAGED_OFFLINE_ETCD_USERS_H
 #define METASTORE_STORAGED_OFFLINE_ETCD_USERS_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/offline/check.h"
 
 /*

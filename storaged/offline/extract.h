@@ -4,7 +4,7 @@
 #ifndef METASTORE_STORAGED_OFFLINE_EXTRACT_H
 #define METASTORE_STORAGED_OFFLINE_EXTRACT_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/log/store.h"
 #include "storaged/offline/check.h"
 #include "storaged/offline/saved_state.h"

@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 
 struct conversion {

@@ -4,7 +4,7 @@
 #ifndef METASTORE_STORAGED_OFFLINE_FROM_ETCD_H
 #define METASTORE_STORAGED_OFFLINE_FROM_ETCD_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/offline.h"
 #include "storaged/etcd/reader.h"
 #include "storaged/offline/check.h"

@@ -13,9 +13,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/conf_state.h"
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
+#include "common/node/conf_state.h"
 #include "storaged/snapshot/verify.h"
 
 struct restore_options {

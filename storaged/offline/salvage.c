@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/commit_hint.h"
 #include "storaged/offline/check_private.h"

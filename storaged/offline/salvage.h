@@ -8,7 +8,7 @@
 #ifndef METASTORE_STORAGED_OFFLINE_SALVAGE_H
 #define METASTORE_STORAGED_OFFLINE_SALVAGE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/offline.h"
 #include "storaged/offline/check.h"
 #include "storaged/offline/saved_state.h"

@@ -4,8 +4,8 @@
 #ifndef METASTORE_STORAGED_OFFLINE_SAVED_STATE_H
 #define METASTORE_STORAGED_OFFLINE_SAVED_STATE_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "storaged/snapshot/verify.h"
 
 enum saved_state_kind {

@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/array.h"
-#include "common/dir.h"
-#include "common/file.h"
+#include "common/base/array.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/rocks/setup.h"

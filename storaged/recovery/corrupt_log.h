@@ -11,8 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "storaged/log/mark.h"
 #include "storaged/log/salvage.h"
 

@@ -8,7 +8,7 @@
 #ifndef METASTORE_STORAGED_RECOVERY_CRASH_MARKER_H
 #define METASTORE_STORAGED_RECOVERY_CRASH_MARKER_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Installs handlers for SIGSEGV, SIGBUS, SIGABRT, SIGILL and SIGFPE that write one byte to

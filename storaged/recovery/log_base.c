@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 static int from_snapshots(struct snapshot_files *files, struct engine_snapshot_info *out,
                           struct ms_err *err)

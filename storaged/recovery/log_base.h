@@ -4,7 +4,7 @@
 #ifndef METASTORE_STORAGED_RECOVERY_LOG_BASE_H
 #define METASTORE_STORAGED_RECOVERY_LOG_BASE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/state_dir.h"
 #include "storaged/snapshot/files.h"

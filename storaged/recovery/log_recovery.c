@@ -9,9 +9,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/event.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/node/event.h"
+#include "common/os/dir.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/recovery/corrupt_log.h"

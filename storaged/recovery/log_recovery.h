@@ -12,8 +12,8 @@
 
 #include <stdbool.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "storaged/engine/engine.h"
 #include "storaged/log/mark.h"
 #include "storaged/log/salvage.h"

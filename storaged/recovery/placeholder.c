@@ -10,11 +10,11 @@
 
 #include <xxhash.h>
 
-#include "common/conf_state.h"
-#include "common/file.h"
-#include "common/le.h"
-#include "common/log.h"
-#include "common/version.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/node/conf_state.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_epochs.h"

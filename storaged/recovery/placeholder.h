@@ -21,7 +21,7 @@
  *       32    8  compact revision
  *       40    4  cluster version
  *       44    4  length of the membership
- *       48    .  membership (common/conf_state.h)
+ *       48    .  membership (common/node/conf_state.h)
  */
 #ifndef METASTORE_STORAGED_RECOVERY_PLACEHOLDER_H
 #define METASTORE_STORAGED_RECOVERY_PLACEHOLDER_H
@@ -29,8 +29,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "storaged/engine/engine.h"
 #include "storaged/log/store.h"
 #include "storaged/recovery/quarantine.h"

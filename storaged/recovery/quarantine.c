@@ -13,9 +13,9 @@
 
 #include <xxhash.h>
 
-#include "common/dir.h"
-#include "common/file.h"
-#include "common/le.h"
+#include "common/base/le.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"

@@ -25,8 +25,8 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "storaged/engine/engine.h"
 #include "storaged/log/store.h"
 #include "storaged/snapshot/files.h"

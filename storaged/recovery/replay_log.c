@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/conf_state.h"
+#include "common/node/conf_state.h"
 
 /* Initial size of the replay buffer. The buffer grows if a single entry is larger. */
 #define REPLAY_BYTES (UINT64_C(1) << 20)

@@ -4,8 +4,8 @@
 #ifndef METASTORE_STORAGED_RECOVERY_REPLAY_LOG_H
 #define METASTORE_STORAGED_RECOVERY_REPLAY_LOG_H
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "storaged/log/store.h"
 #include "storaged/recovery/rebuild.h"
 

@@ -10,8 +10,8 @@
 
 #include <stdint.h>
 
-#include "common/hash_table.h"
-#include "common/queue.h"
+#include "common/base/hash_table.h"
+#include "common/base/queue.h"
 #include "storaged/engine/engine.h"
 
 /*

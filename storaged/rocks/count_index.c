@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/op.h"
 
 #define POINTER_BYTES sizeof(struct rocks_count_bucket *)

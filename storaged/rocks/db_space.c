@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "common/dir.h"
+#include "common/os/dir.h"
 #include "storaged/rocks/library.h"
 
 int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)

@@ -16,8 +16,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/log.h"
-#include "common/version.h"
+#include "common/base/log.h"
+#include "common/node/version.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/rocks/private.h"
 

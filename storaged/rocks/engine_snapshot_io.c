@@ -16,7 +16,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storaged/disk/sorter.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/rocks/private.h"

@@ -17,7 +17,7 @@
  */
 #include <string.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 #include "storaged/rocks/private.h"
 
 /*

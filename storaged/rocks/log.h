@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/log/salvage.h"
 #include "storaged/log/store.h"
 

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/file.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 
 /*
  * Returns true if the named file needs a symbolic link in the overlay, a writable directory that

@@ -10,7 +10,7 @@
 
 #include <limits.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/rocks/db.h"
 
 struct rocks_overlay {

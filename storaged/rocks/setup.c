@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/config/memory_budget.h"
 #include "common/kv/memdb_dirs.h"
-#include "common/log.h"
 #include "storaged/disk/dir.h"
 #include "storaged/rocks/engine.h"
 #include "storaged/rocks/log.h"

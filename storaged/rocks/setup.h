@@ -8,10 +8,10 @@
 
 #include <stdint.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
-#include "common/ipc/metrics.h"
+#include "common/status/metrics.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/state_dir.h"
 #include "storaged/log/salvage.h"

@@ -10,7 +10,7 @@
 #ifndef METASTORE_STORAGED_ROCKS_STATE_DIR_H
 #define METASTORE_STORAGED_ROCKS_STATE_DIR_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/engine/state_dir.h"
 #include "storaged/rocks/engine.h"
 

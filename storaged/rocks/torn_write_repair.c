@@ -23,10 +23,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/array.h"
-#include "common/dir.h"
-#include "common/file.h"
-#include "common/le.h"
+#include "common/base/array.h"
+#include "common/base/le.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 
 #define BLOCK_BYTES  32768u

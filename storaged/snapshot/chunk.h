@@ -11,7 +11,7 @@
 
 #include <xxhash.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "storaged/snapshot/format.h"
 
 /*

@@ -23,7 +23,7 @@
  *  48  8  revision up to which history is physically compacted
  *  56  8  number of live keys
  *  64  8  name of the source engine, padded with zeros
- *  72  .  configuration (common/conf_state.h)
+ *  72  .  configuration (common/node/conf_state.h)
  *
  * Items follow the header, each preceded by a one-byte tag. All records come first, sorted by name,
  * then all keys in byte order, then all changes by revision, and finally the end item. An item may

@@ -9,8 +9,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "common/eventfd.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/eventfd.h"
 #include "storaged/snapshot/receiver.h"
 
 /*

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/array.h"
-#include "common/clock.h"
+#include "common/base/array.h"
+#include "common/base/clock.h"
+#include "common/base/le.h"
 #include "common/kv/command_version.h"
-#include "common/le.h"
 
 #define NAME_BYTES   9
 #define HEADER_BYTES 16

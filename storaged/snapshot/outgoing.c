@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
 #include "storaged/snapshot/reverify.h"
 
 /* Number of bytes that the kernel is advised to read ahead. */

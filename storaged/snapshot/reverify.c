@@ -9,9 +9,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/log.h"
-#include "common/work_thread.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
+#include "common/os/work_thread.h"
 #include "storaged/snapshot/verify.h"
 
 struct snapshot_reverify {

@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/snapshot/files.h"
 
 struct snapshot_reverify;

@@ -13,9 +13,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/types.h"
 #include "common/config/config.h"
-#include "common/types.h"
 #include "storaged/engine/engine.h"
 #include "storaged/snapshot/files.h"
 

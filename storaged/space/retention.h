@@ -22,7 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/config/config.h"
 #include "storaged/apply/history_size.h"
 

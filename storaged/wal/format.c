@@ -8,7 +8,7 @@
 
 #include <xxhash.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 #define WAL_BATCH_MAGIC        0x4257534du /* "MSWB" */
 #define WAL_HEADER_CHECKSUM_AT 40u

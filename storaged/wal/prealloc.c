@@ -17,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/eventfd.h"
-#include "common/thread_name.h"
+#include "common/os/dir.h"
+#include "common/os/eventfd.h"
+#include "common/os/thread_name.h"
 #include "storaged/disk/dir.h"
 
 struct wal_prealloc {

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 
 int wal_window_init(struct wal_window *window, int fd, struct ms_err *err)

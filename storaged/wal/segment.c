@@ -12,7 +12,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 
 #define WAL_SUFFIX      ".wal"
 #define WAL_TMP_SUFFIX  ".tmp"

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "storaged/disk/io.h"
 #include "storaged/wal/format.h"
 

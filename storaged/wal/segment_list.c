@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/array.h"
-#include "common/dir.h"
+#include "common/base/array.h"
+#include "common/os/dir.h"
 #include "storaged/wal/private.h"
 #include "storaged/wal/scan.h"
 

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 
 static int use_address(int fd, const char *path, bool is_bind)
 {

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define ADMIN_LINE_BYTES_MAX 4096
 #define ADMIN_WORDS_MAX      16

@@ -4,7 +4,7 @@
 #ifndef METASTORE_SUPERVISOR_ADMIN_CONNECTION_H
 #define METASTORE_SUPERVISOR_ADMIN_CONNECTION_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Connects to the admin socket at path. timeout_s limits each read and write, and 0 means no limit.

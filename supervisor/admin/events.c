@@ -6,7 +6,7 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 #include "supervisor/admin/response.h"
 
 #define MS_PER_S      UINT64_C(1000)

@@ -8,7 +8,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "common/ipc/event_page.h"
+#include "common/status/event_page.h"
 
 #define ADMIN_EVENTS_USAGE "events [--since TIME] [--until TIME] [--kind KINDS] [--limit N]"
 

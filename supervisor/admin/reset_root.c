@@ -2,7 +2,7 @@
  * Runs the admin command `auth reset-root`. apid proposes the new password hash, and reports the
  * outcome.
  */
-#include "common/log.h"
+#include "common/base/log.h"
 #include "supervisor/admin/private.h"
 #include "supervisor/admin/response.h"
 

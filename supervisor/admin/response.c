@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/json.h"
+#include "common/base/json.h"
 
 static char *join(const char *start, const char *text, const char *notices)
 {

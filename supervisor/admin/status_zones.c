@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "common/ipc/cluster_health.h"
-#include "common/placement.h"
+#include "common/node/placement.h"
+#include "common/status/cluster_health.h"
 #include "supervisor/admin/response.h"
 
 /* Width of a column of round-trip times. It holds "1234.5" and the gap before it. */

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/base64.h"
-#include "common/json.h"
-#include "common/utf8.h"
+#include "common/base/base64.h"
+#include "common/base/json.h"
+#include "common/base/utf8.h"
 
 /*
  * Upper bound on the size of one field in JSON. This includes the field's name and, for a truncated

@@ -7,11 +7,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/ipc/control.h"
-#include "common/log.h"
-#include "common/work_thread.h"
+#include "common/os/file.h"
+#include "common/os/work_thread.h"
 #include "supervisor/audit/file.h"
 #include "supervisor/audit/line.h"
 #include "supervisor/worker/control.h"

@@ -14,7 +14,7 @@
 
 #include "common/config/config.h"
 #include "common/ipc/audit_record.h"
-#include "common/ipc/metrics.h"
+#include "common/status/metrics.h"
 #include "supervisor/worker/table.h"
 
 struct audit_log;

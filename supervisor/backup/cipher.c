@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/file.h"
-#include "common/le.h"
+#include "common/base/le.h"
+#include "common/os/file.h"
 
 #define MAGIC       "MSCRYPT\n"
 #define MAGIC_BYTES 8

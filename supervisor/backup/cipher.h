@@ -23,7 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/tls/cluster_key.h"
 
 #define BACKUP_HEADER_BYTES  68

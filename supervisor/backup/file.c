@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 
 /*
  * Writeback is started each time this many bytes have been written, after the previous writeback

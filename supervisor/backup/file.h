@@ -20,7 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* A file that is being written. The caller may read from the two descriptors. */
 struct backup_file {

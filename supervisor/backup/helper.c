@@ -6,8 +6,8 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 
-#include "common/clock.h"
-#include "common/exit_codes.h"
+#include "common/base/clock.h"
+#include "common/base/exit_codes.h"
 #include "common/ipc/fds.h"
 #include "common/sandbox/sandbox.h"
 #include "supervisor/backup/job.h"

@@ -11,8 +11,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/file.h"
 #include "supervisor/backup/snapshot.h"

@@ -10,9 +10,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/dir.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 
 #define TIME_FORMAT "%Y%m%dT%H%M%SZ"
 #define TIME_BYTES  32

@@ -16,7 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define BACKUP_SOURCE_BYTES 40
 #define BACKUP_NAME_BYTES   160

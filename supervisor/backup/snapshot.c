@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/admin/connection.h"
 
 /* Interval for refreshing the progress line while waiting for the node. */

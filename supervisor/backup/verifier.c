@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 
 static int send_request(struct verifier *verifier, struct ms_offline_request *request,

@@ -6,11 +6,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/decimal.h"
-#include "common/dir.h"
-#include "common/exit_codes.h"
-#include "common/node_files.h"
+#include "common/base/clock.h"
+#include "common/base/decimal.h"
+#include "common/base/exit_codes.h"
+#include "common/node/files.h"
+#include "common/os/dir.h"
 #include "supervisor/admin/events.h"
 #include "supervisor/ctl/admin/commands.h"
 

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/exit_codes.h"
 #include "common/config/options.h"
-#include "common/exit_codes.h"
 #include "supervisor/ctl/cli/exits.h"
 #include "supervisor/ctl/ctl.h"
 #include "supervisor/ctl/manual.h"

@@ -16,11 +16,11 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/identity_file.h"
 #include "common/kv/memdb_dirs.h"
-#include "common/node_files.h"
-#include "common/version.h"
+#include "common/node/files.h"
+#include "common/node/identity_file.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/identity.h"
 #include "supervisor/worker/process.h"

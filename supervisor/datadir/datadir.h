@@ -15,10 +15,10 @@
  *     raft-log = wal
  *     used = yes
  *
- * format is the cluster version that the directory requires (common/identity_file.h). data-id is a
- * random number generated when the directory is created. If a node's data-id changes, the other
- * members know that the node has lost its log and its votes. The "used" line is added later, once
- * the node has applied entries. The id is 0 while a node has not found its id yet. A corrupt
+ * format is the cluster version that the directory requires (common/node/identity_file.h). data-id
+ * is a random number generated when the directory is created. If a node's data-id changes, the
+ * other members know that the node has lost its log and its votes. The "used" line is added later,
+ * once the node has applied entries. The id is 0 while a node has not found its id yet. A corrupt
  * or missing file is restored from its copy (identity.h).
  *
  * members_file.h, removal.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe
@@ -31,8 +31,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /* The file that marks a directory which `metastorectl restore` has not completed. */
 #define DATADIR_RESTORE_NAME "unfinished-restore"

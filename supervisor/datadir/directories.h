@@ -5,7 +5,7 @@
 #ifndef METASTORE_SUPERVISOR_DATADIR_DIRECTORIES_H
 #define METASTORE_SUPERVISOR_DATADIR_DIRECTORIES_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Creates dir and its ancestors, with mode 0700, unless they exist. Returns MS_EIO on failure. */
 int directories_create(const char *dir, struct ms_err *err);

@@ -11,12 +11,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/decimal.h"
-#include "common/file.h"
-#include "common/file_copy.h"
-#include "common/identity_file.h"
-#include "common/log.h"
-#include "common/version.h"
+#include "common/base/decimal.h"
+#include "common/base/log.h"
+#include "common/node/identity_file.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
+#include "common/os/file_copy.h"
 #include "supervisor/datadir/text_file.h"
 
 #define DATA_ID_DIGITS 16

@@ -1,5 +1,5 @@
 /*
- * Reads and writes the identity file (datadir.h) and its checksummed copy (common/file_copy.h).
+ * Reads and writes the identity file (datadir.h) and its checksummed copy (common/os/file_copy.h).
  *
  * The copy can be out of date, because it is written second and release 0.2.0 does not write it at
  * all. The two files are therefore merged. An identity only ever gains a member id, a higher format
@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct identity {
     uint64_t format;

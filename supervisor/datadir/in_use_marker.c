@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct datadir *datadir,
                         const struct ms_config *config)

@@ -13,9 +13,9 @@
 #include <stdbool.h>
 #include <uv.h>
 
+#include "common/base/err.h"
+#include "common/base/tsan_annotations.h"
 #include "common/config/config.h"
-#include "common/err.h"
-#include "common/tsan_annotations.h"
 #include "supervisor/datadir/datadir.h"
 
 /*

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/identity_file.h"
-#include "common/node_files.h"
-#include "common/version.h"
+#include "common/node/files.h"
+#include "common/node/identity_file.h"
+#include "common/node/version.h"
 #include "supervisor/datadir/datadir.h"
 
 bool layout_has_entry(const char *dir, const char *name)

@@ -11,8 +11,8 @@
 
 #include <stdbool.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /* Returns true if `dir` has an entry `name` of any type, even a dangling symbolic link. */
 bool layout_has_entry(const char *dir, const char *name);

@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/directories.h"
 

@@ -14,7 +14,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define LOG_OWNER_SUFFIX ".owner"
 

@@ -7,10 +7,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/decimal.h"
-#include "common/file.h"
-#include "common/file_copy.h"
-#include "common/log.h"
+#include "common/base/decimal.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
+#include "common/os/file_copy.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/text_file.h"
 

@@ -11,13 +11,14 @@
  *     join-index = 17
  *     token = etcd-cluster
  *
- * The file has a checksummed copy (common/file_copy.h), which takes precedence while it is valid.
+ * The file has a checksummed copy (common/os/file_copy.h), which takes precedence while it is
+ * valid.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_MEMBERS_FILE_H
 #define METASTORE_SUPERVISOR_DATADIR_MEMBERS_FILE_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 
 /*
  * Sets the fields `members`, `join`, `join_index` and `cluster_token` from the file in

@@ -4,15 +4,16 @@
  * Only a leader that has this member's earlier acknowledgments can tell. After the next restart
  * there may be no such leader, and the member could help elect one that lacks acknowledged writes.
  * The file holds the data id, so it does not apply once the directory has a new identity. It
- * ends with a checksum line and has an identical copy (common/file_copy.h). Either file is a mark.
+ * ends with a checksum line and has an identical copy (common/os/file_copy.h). Either file is a
+ * mark.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_OUTDATED_H
 #define METASTORE_SUPERVISOR_DATADIR_OUTDATED_H
 
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/file_copy.h"
+#include "common/base/err.h"
+#include "common/os/file_copy.h"
 
 #define OUTDATED_FILE_NAME "outdated"
 #define OUTDATED_COPY_NAME OUTDATED_FILE_NAME MS_FILE_COPY_SUFFIX

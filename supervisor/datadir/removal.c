@@ -10,12 +10,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/decimal.h"
-#include "common/dir.h"
-#include "common/file.h"
+#include "common/base/decimal.h"
+#include "common/base/log.h"
 #include "common/kv/memdb_dirs.h"
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/wal_dir.h"

@@ -12,8 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
 #define REMOVAL_FILE_NAME "removed"

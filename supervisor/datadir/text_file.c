@@ -10,9 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/file_copy.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
+#include "common/os/file_copy.h"
 #include "supervisor/datadir/datadir.h"
 
 static int replace(const char *dir, const char *name, const char *suffix, const char *text,

@@ -1,12 +1,12 @@
 /*
- * Writes the small text files of a data directory, and their copies (common/file_copy.h).
+ * Writes the small text files of a data directory, and their copies (common/os/file_copy.h).
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_TEXT_FILE_H
 #define METASTORE_SUPERVISOR_DATADIR_TEXT_FILE_H
 
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Atomically and durably replaces the file `name` in `dir`. Returns MS_EIO on failure. */
 int text_file_write(const char *dir, const char *name, const char *text, struct ms_err *err);

@@ -23,11 +23,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/file.h"
-#include "common/identity_file.h"
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/base/log.h"
+#include "common/node/files.h"
+#include "common/node/identity_file.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"
 

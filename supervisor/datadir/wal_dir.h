@@ -9,8 +9,8 @@
 #ifndef METASTORE_SUPERVISOR_DATADIR_WAL_DIR_H
 #define METASTORE_SUPERVISOR_DATADIR_WAL_DIR_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
 #define WAL_DIR_PATH_BYTES (MS_CONFIG_PATH_BYTES + 64)

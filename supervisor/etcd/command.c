@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/log.h"
 #include "common/config/options.h"
-#include "common/etcd_version.h"
-#include "common/file.h"
-#include "common/log.h"
+#include "common/node/etcd_version.h"
+#include "common/os/file.h"
 #include "supervisor/etcd/yaml_file.h"
 #include "supervisor/worker/build_info.h"
 

@@ -7,8 +7,8 @@
 #ifndef METASTORE_SUPERVISOR_ETCD_COMMAND_H
 #define METASTORE_SUPERVISOR_ETCD_COMMAND_H
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "supervisor/etcd/settings.h"
 #include "supervisor/etcd/translate.h"
 

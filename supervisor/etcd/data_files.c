@@ -9,12 +9,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/config/initial_cluster.h"
-#include "common/dir.h"
-#include "common/file.h"
-#include "common/identity_file.h"
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/node/identity_file.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/wal_dir.h"
 

@@ -3,7 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 
 #define DIGITS "0123456789"
 

@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "supervisor/etcd/flags.h"
 
 #define ETCD_TEXT_BYTES  65536 /* size of the buffer that holds the strings of all settings */

@@ -14,9 +14,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/decimal.h"
 #include "common/config/initial_cluster.h"
 #include "common/config/options.h"
-#include "common/decimal.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/etcd/go_syntax.h"

@@ -4,7 +4,7 @@
 #ifndef METASTORE_SUPERVISOR_ETCD_TRANSLATE_H
 #define METASTORE_SUPERVISOR_ETCD_TRANSLATE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/etcd/settings.h"
 
 /* A native command line, including argv[0]. The strings belong to a struct etcd_settings. */

@@ -9,7 +9,7 @@
 #include <strings.h>
 #include <yaml.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/etcd/go_syntax.h"
 
 /*

@@ -4,7 +4,7 @@
 #ifndef METASTORE_SUPERVISOR_ETCD_YAML_FILE_H
 #define METASTORE_SUPERVISOR_ETCD_YAML_FILE_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/etcd/settings.h"
 
 #define ETCD_YAML_BYTES_MAX 262144

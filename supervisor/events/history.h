@@ -10,7 +10,7 @@
 #ifndef METASTORE_SUPERVISOR_EVENTS_HISTORY_H
 #define METASTORE_SUPERVISOR_EVENTS_HISTORY_H
 
-#include "common/ipc/event_page.h"
+#include "common/status/event_page.h"
 
 /* Time window of the rate limit on similar events. */
 #define EVENT_HISTORY_BURST_MS 60000

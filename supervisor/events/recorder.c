@@ -9,12 +9,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "common/config/config.h"
-#include "common/file.h"
-#include "common/log.h"
-#include "common/node_files.h"
-#include "common/work_thread.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
+#include "common/os/work_thread.h"
 
 #define FILE_MODE 0600
 /* Maximum number of slots that one job writes. */

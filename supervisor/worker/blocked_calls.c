@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/log.h"
+#include "common/base/log.h"
+#include "common/os/file.h"
 #include "common/sandbox/syscalls.h"
 
 struct blocked_calls {

@@ -9,8 +9,8 @@
 
 #include <uv.h>
 
-#include "common/err.h"
-#include "common/ipc/metrics.h"
+#include "common/base/err.h"
+#include "common/status/metrics.h"
 #include "supervisor/worker/table.h"
 
 struct blocked_calls;

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "common/version.h"
+#include "common/node/version.h"
 
 #ifndef MS_COMMIT
 #define MS_COMMIT "unknown"

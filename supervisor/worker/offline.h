@@ -7,7 +7,7 @@
 
 #include <sys/types.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/offline.h"
 
 struct offline {

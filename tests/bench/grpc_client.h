@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/be.h"
-#include "common/clock.h"
+#include "common/base/be.h"
+#include "common/base/clock.h"
 #include "common/v3/proto.h"
 #include "tests/bench/client.h"
 

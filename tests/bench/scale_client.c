@@ -18,10 +18,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/array.h"
-#include "common/be.h"
-#include "common/clock.h"
-#include "common/err.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
+#include "common/base/clock.h"
+#include "common/base/err.h"
 #include "tests/bench/client.h"
 #include "tests/bench/scale_data.h"
 

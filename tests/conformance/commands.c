@@ -1,6 +1,6 @@
 #include "tests/conformance/commands.h"
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 bool command_number_at(struct world *world, const struct script_step *step, size_t at,
                        uint64_t *number)

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "raftd/core/core.h"
 #include "tests/conformance/commands.h"
 #include "tests/conformance/describe.h"

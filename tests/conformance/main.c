@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "tests/conformance/buffer.h"
 #include "tests/conformance/kinds.h"
 #include "tests/conformance/script.h"

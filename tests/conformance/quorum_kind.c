@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "raftd/core/tracker.h"
 #include "tests/conformance/kinds.h"
 

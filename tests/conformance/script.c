@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "tests/conformance/buffer.h"
 
 #define FILE_BYTES_MAX (64u << 20)

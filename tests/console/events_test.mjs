@@ -56,7 +56,7 @@ scenario('older events are loaded on request', async ({page, node, open, press})
 });
 
 scenario('the filter offers every kind that a node records', async ({page, open}) => {
-    const header = readFileSync(new URL('../../common/event.h', import.meta.url), 'utf8');
+    const header = readFileSync(new URL('../../common/node/event.h', import.meta.url), 'utf8');
 
     await open('#events');
     assert.deepEqual(

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/crash/cluster_client.h"
 #include "tests/support/cluster.h"
 

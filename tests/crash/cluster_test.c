@@ -23,7 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/crash/cluster_client.h"
 #include "tests/crash/cluster_faults.h"
 #include "tests/crash/cluster_upgrade.h"

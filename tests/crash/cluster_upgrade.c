@@ -6,9 +6,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/clock.h"
-#include "common/exit_codes.h"
-#include "common/version.h"
+#include "common/base/clock.h"
+#include "common/base/exit_codes.h"
+#include "common/node/version.h"
 #include "tests/crash/connection.h"
 #include "tests/seed.h"
 #include "tests/support/admin.h"

@@ -29,7 +29,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/crash/connection.h"
 #include "tests/crash/ledger.h"
 #include "tests/seed.h"

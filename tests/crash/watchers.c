@@ -18,8 +18,8 @@
 
 #include <xxhash.h>
 
-#include "common/base64.h"
-#include "common/clock.h"
+#include "common/base/base64.h"
+#include "common/base/clock.h"
 #include "tests/crash/connection.h"
 #include "tests/seed.h"
 #include "tests/support/check.h"

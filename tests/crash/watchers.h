@@ -17,7 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 #include "tests/crash/cluster_client.h"
 #include "tests/crash/event_history.h"
 

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "common/config/options.h"
-#include "common/ipc/metrics.h"
-#include "common/ipc/metrics_render.h"
+#include "common/status/metrics.h"
+#include "common/status/metrics_render.h"
 #include "supervisor/etcd/flags.h"
 
 static int print_options(void)

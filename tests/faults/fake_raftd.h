@@ -10,12 +10,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "common/ipc/control.h"
 #include "common/ipc/link.h"
-#include "common/ipc/metrics.h"
-#include "common/ipc/status_page.h"
+#include "common/status/metrics.h"
+#include "common/status/status_page.h"
 #include "storaged/node.h"
 #include "tests/faults/store_script.h"
 

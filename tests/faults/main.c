@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/faults/store_script.h"
 #include "tests/faults/sweep.h"
 #include "tests/seed.h"

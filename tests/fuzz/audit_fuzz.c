@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/audit/line.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

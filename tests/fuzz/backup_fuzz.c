@@ -7,8 +7,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/le.h"
+#include "common/base/le.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/series.h"
 

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/cgroup.h"
+#include "common/os/cgroup.h"
 
 static const char *const names[] = {
     "cgroup", "mountinfo", "memory.max", "memory.high", "memory.limit_in_bytes", "memory.stat"};

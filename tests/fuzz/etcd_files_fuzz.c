@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "common/auth/state.h"
-#include "common/be.h"
-#include "common/file.h"
-#include "common/le.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
+#include "common/os/file.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/disk/sorter.h"
 #include "storaged/etcd/bolt_format.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "apid/v3/codec/gzip.h"
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define LIMIT_BYTES 100000
 

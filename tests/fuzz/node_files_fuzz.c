@@ -11,9 +11,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/conf_state.h"
-#include "common/le.h"
-#include "common/node_files.h"
+#include "common/base/le.h"
+#include "common/node/conf_state.h"
+#include "common/node/files.h"
 #include "storaged/log/commit_hint.h"
 #include "storaged/recovery/placeholder.h"
 

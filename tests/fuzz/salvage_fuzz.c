@@ -11,7 +11,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "storaged/log/mark.h"
 #include "storaged/rocks/log.h"
 #include "storaged/wal/format.h"

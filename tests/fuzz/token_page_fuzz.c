@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/ipc/token_page.h"
+#include "common/status/token_page.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

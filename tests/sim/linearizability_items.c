@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 uint64_t lin_mix(uint64_t number)
 {

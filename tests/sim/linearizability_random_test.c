@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "tests/seed.h"
 
 static struct lin_report report; /* This report is static because it is too large for the stack. */

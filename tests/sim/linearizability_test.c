@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define CHECK(history, result_expected) \
     check_result((history), sizeof(history) / sizeof((history)[0]), (result_expected))

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 /* Starts the trace of a run. *now and *step are read each time an event is recorded. */
 void report_begin(uint64_t seed, const uint64_t *now, const uint64_t *step);

@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/free_port.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"

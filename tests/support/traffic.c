@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/check.h"
 #include "tests/support/http.h"
 

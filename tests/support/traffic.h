@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 enum {
     TRAFFIC_REQUESTS_MAX = 100000, /* A client stops after this many requests. */

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base64.h"
-#include "common/clock.h"
+#include "common/base/base64.h"
+#include "common/base/clock.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 

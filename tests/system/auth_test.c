@@ -5,7 +5,7 @@
 #include <arpa/inet.h>
 #include <signal.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/seed.h"
 #include "tests/support/users.h"
 #include "tests/system/grpc_fixture.h"

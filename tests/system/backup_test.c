@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/cluster.h"
 #include "tests/support/cluster_state.h"
 #include "tests/system/backup_fixture.h"

@@ -1,11 +1,11 @@
 /*
  * Tests a node with --busy-poll on. Whether a worker polls for a given request depends on timing,
- * so that decision is tested in tests/unit/common/busy_poll_test.c.
+ * so that decision is tested in tests/unit/common/os/busy_poll_test.c.
  */
 #include <poll.h>
 
-#include "common/busy_poll.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/os/busy_poll.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(busy_poll);

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/free_port.h"
 #include "tests/system/fixture.h"
 

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster.h"
 #include "tests/support/cluster_state.h"

@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/disk.h"
 #include "tests/system/fixture.h"
 #include "tests/timeouts.h"

@@ -8,8 +8,8 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "common/base64.h"
-#include "common/clock.h"
+#include "common/base/base64.h"
+#include "common/base/clock.h"
 #include "tests/support/admin.h"
 
 SYSTEM_SUITE(etcd);

@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 #include "tests/system/fixture.h"
 
 enum {

@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/system/grpc_fixture.h"
 
 SYSTEM_SUITE(grpc);

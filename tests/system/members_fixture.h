@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/free_port.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"

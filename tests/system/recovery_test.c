@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/seed.h"
 #include "tests/system/fixture.h"
 #include "tests/timeouts.h"

@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/sandbox/paths.h"
 #include "tests/free_port.h"
 #include "tests/system/escape_probe.h"

@@ -7,7 +7,7 @@
 #include <criterion/criterion.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/node.h"
 
 /* Evaluates `condition` until it is true. Fails the test after NODE_DEADLINE_MS. */

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster_state.h"

@@ -9,7 +9,7 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/crash/connection.h"
 #include "tests/support/check.h"
 

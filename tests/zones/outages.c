@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/crash/cluster_client.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster_state.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/seed.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster_state.h"

@@ -10,7 +10,7 @@ import {badge, button, heading, notice, table} from './widgets.js';
 const PAGE_EVENTS = 100;
 const POLL_MS = 2000;
 
-/** The kinds of MS_EVENT_KINDS in common/event.h. */
+/** The kinds of MS_EVENT_KINDS in common/node/event.h. */
 const KINDS = {
     election: 'Election',
     node: 'Start or stop',

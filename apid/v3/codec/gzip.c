@@ -9,7 +9,7 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Use the largest window. Adding 16 makes zlib accept only the gzip format. */
 #define WINDOW_BITS (15 + 16)

@@ -12,10 +12,10 @@
 #include "apid/slow/slow_log.h"
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
+#include "common/base/queue.h"
 #include "common/config/config.h"
-#include "common/ipc/metrics.h"
-#include "common/ipc/status_page.h"
-#include "common/queue.h"
+#include "common/status/metrics.h"
+#include "common/status/status_page.h"
 
 struct http_server;
 struct ms_event_page;

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 #include "common/v3/proto.h"
 
 /* The trailers are grpc-status, grpc-message and grpc-accept-encoding. */

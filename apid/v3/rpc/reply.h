@@ -18,7 +18,7 @@
 
 #include "apid/http/http.h"
 #include "apid/v3/rpc/error.h"
-#include "common/ipc/metrics.h"
+#include "common/status/metrics.h"
 #include "common/v3/codec.h"
 
 /* Size of the prefix of every gRPC message: a compression flag and the length. */

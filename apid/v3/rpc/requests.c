@@ -6,7 +6,7 @@
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/decompress.h"
 #include "apid/v3/rpc/streams.h"
-#include "common/be.h"
+#include "common/base/be.h"
 #include "common/v3/proto.h"
 
 /*

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "apid/v3/rpc/request_keys.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/kv/read_txn.h"
 
 /*

@@ -2,8 +2,8 @@
  * The calls of metastore's own Admin service that show the cluster's status and change its members.
  */
 #include "apid/v3/services/services.h"
-#include "common/clock.h"
-#include "common/ipc/cluster_status.h"
+#include "common/base/clock.h"
+#include "common/status/cluster_status.h"
 
 _Static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
                    (int)V3_OPERATION_TRANSFER_LEADERSHIP == (int)MS_MEMBER_TRANSFER,

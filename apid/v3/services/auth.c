@@ -3,7 +3,7 @@
  * roles, which apid/v3/rpc/access.c has brought up to date.
  */
 #include "apid/v3/services/services.h"
-#include "common/base64.h"
+#include "common/base/base64.h"
 
 static struct v3_span span_of(struct ms_auth_bytes bytes)
 {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "apid/v3/services/services.h"
-#include "common/node_id.h"
+#include "common/node/node_id.h"
 
 /* ---- listing members ---- */
 

@@ -3,7 +3,7 @@
  * workers.
  */
 #include "apid/v3/services/services.h"
-#include "common/ipc/event_page.h"
+#include "common/status/event_page.h"
 
 void v3_admin_events(struct rpc *rpc)
 {

@@ -7,7 +7,7 @@
 
 #include "apid/v3/services/services.h"
 #include "common/auth/password.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 _Static_assert((int)V3_IMPORT_GRANT == MS_IMPORT_GRANT && (int)V3_IMPORT_RENEW == MS_IMPORT_RENEW &&
                    (int)V3_IMPORT_REMOVE == MS_IMPORT_REMOVE,

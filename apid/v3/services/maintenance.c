@@ -8,9 +8,9 @@
 
 #include "apid/rest/rest.h"
 #include "apid/v3/services/services.h"
-#include "common/clock.h"
-#include "common/etcd_version.h"
+#include "common/base/clock.h"
 #include "common/kv/alarm.h"
+#include "common/node/etcd_version.h"
 
 /* ---- alarms ------------------------------------------------------------------------------ */
 

@@ -10,7 +10,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 
 /* The largest message that gRPC libraries accept. */
 #define MESSAGE_BYTES_MAX ((uint64_t)INT32_MAX)

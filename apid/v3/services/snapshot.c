@@ -13,7 +13,7 @@
 
 #include "apid/rest/rest.h"
 #include "apid/v3/services/services.h"
-#include "common/etcd_version.h"
+#include "common/node/etcd_version.h"
 
 struct download {
     EVP_MD_CTX *digest; /* Owned SHA-256 context. */

@@ -9,7 +9,7 @@
 #include <xxhash.h>
 
 #include "common/kv/command.h"
-#include "common/shm.h"
+#include "common/os/shm.h"
 
 /*
  * A key up to this size is stored directly in its table slot. Longer keys go into a separate array,

@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Maximum number of records in the table. */
 #define TICKET_TABLE_SLOTS 16384

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "common/auth/password.h"
-#include "common/err.h"
-#include "common/exit_codes.h"
-#include "common/file.h"
+#include "common/base/err.h"
+#include "common/base/exit_codes.h"
+#include "common/os/file.h"
 #include "supervisor/admin/command.h"
 #include "supervisor/admin/connection.h"
 #include "supervisor/backup/snapshot.h"

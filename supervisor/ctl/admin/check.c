@@ -17,9 +17,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
-#include "common/file.h"
-#include "common/identity_file.h"
+#include "common/base/exit_codes.h"
+#include "common/node/identity_file.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/verifier.h"
 #include "supervisor/ctl/admin/commands.h"

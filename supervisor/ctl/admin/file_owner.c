@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/file.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 
 /* Changes the owner of one file or directory, and returns an open descriptor for it in *out_fd. */
 static int chown_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,

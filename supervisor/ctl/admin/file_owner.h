@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <sys/stat.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Durably changes the owner of `path`, and of everything below it, to the user and group in

@@ -7,7 +7,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Prints the error and returns the exit status. All failures of the admin and offline commands have

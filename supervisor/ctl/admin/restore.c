@@ -14,9 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/exit_codes.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/base/exit_codes.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"

@@ -7,9 +7,9 @@
 
 #include <stdbool.h>
 
-#include "common/conf_state.h"
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
+#include "common/node/conf_state.h"
 #include "supervisor/ctl/cli/arguments.h"
 
 /* Returns true if the arguments are those of etcdutl, whose defaults then apply. */

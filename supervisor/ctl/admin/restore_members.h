@@ -10,7 +10,7 @@
 
 #include <stddef.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/ctl/admin/restore_source.h"
 #include "supervisor/ctl/cli/arguments.h"
 

@@ -15,7 +15,7 @@
 
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/ipc/offline.h"
 #include "common/tls/cluster_key.h"
 

@@ -8,10 +8,10 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "common/dir.h"
-#include "common/file.h"
-#include "common/identity_file.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/node/identity_file.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/admin/file_owner.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"

@@ -12,8 +12,8 @@
 #include <stddef.h>
 #include <sys/stat.h>
 
+#include "common/base/err.h"
 #include "common/config/config.h"
-#include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
 struct restore_target {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/exit_codes.h"
+#include "common/base/exit_codes.h"
 #include "supervisor/ctl/admin/private.h"
 
 int ctl_failure(const struct ms_err *err)

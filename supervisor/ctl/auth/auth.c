@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/utf8.h"
+#include "common/base/utf8.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/auth/private.h"
 #include "supervisor/ctl/client/auth.h"

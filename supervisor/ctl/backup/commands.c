@@ -13,8 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
-#include "common/file.h"
+#include "common/base/exit_codes.h"
+#include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/job.h"
 #include "supervisor/ctl/admin/private.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/decimal.h"
-#include "common/exit_codes.h"
+#include "common/base/decimal.h"
+#include "common/base/exit_codes.h"
 
 static int add_positional(struct arguments *arguments, char *arg, struct ms_err *err)
 {

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/ctl/cli/options.h"
 
 #define ARGUMENTS_MAX 128

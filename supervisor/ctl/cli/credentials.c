@@ -11,8 +11,8 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "common/file.h"
-#include "common/utf8.h"
+#include "common/base/utf8.h"
+#include "common/os/file.h"
 
 #define PROMPT_BYTES 160
 

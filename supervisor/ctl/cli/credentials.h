@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/ctl/cli/arguments.h"
 
 /* Size limit for a user name or a password, including the terminating NUL. */

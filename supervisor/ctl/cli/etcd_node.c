@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "common/config/listen_urls.h"
-#include "common/file.h"
-#include "common/node_files.h"
+#include "common/node/files.h"
+#include "common/os/file.h"
 #include "supervisor/admin/address.h"
 
 #define SOCKET_NAME "/admin.sock"

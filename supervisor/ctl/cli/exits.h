@@ -4,7 +4,7 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_EXITS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_EXITS_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Maps status codes to exit statuses for the data commands, which are the commands that use the

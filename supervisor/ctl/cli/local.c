@@ -11,7 +11,7 @@
 
 #include "common/config/config.h"
 #include "common/config/listen_urls.h"
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/cli/etcd_node.h"
 
 #define DEFAULT_SOCKET "./data/1/admin.sock"

@@ -7,7 +7,7 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
 #define METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "supervisor/ctl/cli/arguments.h"
 
 #define LOCAL_ENDPOINTS_BYTES 512

@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /*
  * Blocks SIGINT, SIGTERM and SIGHUP, and returns a descriptor that becomes readable when one of

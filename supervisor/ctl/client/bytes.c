@@ -6,8 +6,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/array.h"
-#include "common/be.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
 
 #define READ_BYTES 65536
 

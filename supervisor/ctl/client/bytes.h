@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/v3/messages.h"
 
 /* A borrowed byte string. data is never NULL. */

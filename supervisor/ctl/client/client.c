@@ -10,11 +10,11 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/base64.h"
-#include "common/clock.h"
+#include "common/base/base64.h"
+#include "common/base/clock.h"
+#include "common/base/utf8.h"
 #include "common/config/options.h"
 #include "common/config/peer_url.h"
-#include "common/utf8.h"
 
 /*
  * Initial timeout for one attempt on one endpoint. The timeout doubles each time all endpoints have

@@ -17,8 +17,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "supervisor/ctl/client/grpc.h"
 #include "supervisor/ctl/client/message.h"
 

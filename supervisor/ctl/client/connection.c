@@ -21,9 +21,9 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/config/peer_url.h"
-#include "common/file.h"
+#include "common/os/file.h"
 #include "common/tls/context.h"
 #include "common/tls/names.h"
 #include "common/tls/verify.h"

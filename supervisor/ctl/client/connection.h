@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/err.h"
-#include "common/types.h"
+#include "common/base/err.h"
+#include "common/base/types.h"
 #include "supervisor/ctl/client/bytes.h"
 
 /* Paths of PEM files. Each may be NULL. */

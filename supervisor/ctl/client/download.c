@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /*
  * The timeout for the first byte of a snapshot, as a multiple of the request timeout. It is long

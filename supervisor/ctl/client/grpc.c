@@ -11,12 +11,12 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "common/be.h"
-#include "common/clock.h"
+#include "common/base/be.h"
+#include "common/base/clock.h"
+#include "common/base/decimal.h"
+#include "common/base/queue.h"
 #include "common/config/config.h"
 #include "common/config/peer_url.h"
-#include "common/decimal.h"
-#include "common/queue.h"
 #include "common/v3/proto.h"
 #include "supervisor/ctl/client/message.h"
 

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <sys/random.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/kv/command.h"
 
 /* Updates the lease's deadlines from the TTL in the response to a request sent at sent_at. */

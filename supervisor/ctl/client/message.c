@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/base64.h"
+#include "common/base/base64.h"
 #include "common/v3/proto.h"
 
 /* The gRPC status codes that a server uses to reject a request. */

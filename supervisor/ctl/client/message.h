@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/v3/arena.h"
 #include "common/v3/schema.h"
 #include "supervisor/ctl/client/bytes.h"

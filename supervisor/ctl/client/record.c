@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
-#include "common/base64.h"
-#include "common/utf8.h"
+#include "common/base/array.h"
+#include "common/base/base64.h"
+#include "common/base/utf8.h"
 #include "supervisor/ctl/client/message.h"
 
 #define LEASE_DIGITS 16

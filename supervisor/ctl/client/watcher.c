@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "supervisor/ctl/client/message.h"
 
 #define IDLE_MS_MAX 5000

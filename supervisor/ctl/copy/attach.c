@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/copy/standby.h"
 

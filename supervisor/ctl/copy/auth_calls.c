@@ -1,6 +1,6 @@
 #include "supervisor/ctl/copy/auth_calls.h"
 
-#include "common/base64.h"
+#include "common/base/base64.h"
 
 static struct v3_span span_of(struct ms_auth_bytes bytes)
 {

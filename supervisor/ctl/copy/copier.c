@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /*
  * After this much time without a change in the source store, the copier checks whether the source

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/array.h"
-#include "common/clock.h"
+#include "common/base/array.h"
+#include "common/base/clock.h"
+#include "common/base/queue.h"
 #include "common/kv/import.h"
-#include "common/queue.h"
 
 /*
  * Until the clients move to the target, the copier keeps the copied leases alive (see leases.h).

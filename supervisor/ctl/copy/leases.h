@@ -10,7 +10,7 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
 
-#include "common/hash_table.h"
+#include "common/base/hash_table.h"
 #include "supervisor/ctl/copy/sink.h"
 #include "supervisor/ctl/copy/source.h"
 

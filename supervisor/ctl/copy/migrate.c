@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/copier.h"

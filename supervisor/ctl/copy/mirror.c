@@ -10,7 +10,7 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/copy/attach.h"
 #include "supervisor/ctl/copy/commands.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "supervisor/ctl/copy/attach.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/standby.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/kv/command.h"
 #include "common/kv/revision_jump.h"
 #include "supervisor/ctl/copy/auth_calls.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/download.h"
 #include "supervisor/ctl/client/lease.h"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/auth/state.h"
-#include "common/file.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/worker/offline.h"
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 #include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/commands.h"

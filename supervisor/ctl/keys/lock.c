@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/file.h"
+#include "common/base/clock.h"
+#include "common/os/file.h"
 #include "supervisor/ctl/cli/exits.h"
 #include "supervisor/ctl/cli/job.h"
 #include "supervisor/ctl/cli/signals.h"

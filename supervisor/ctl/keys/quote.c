@@ -5,8 +5,8 @@
 #include <string.h>
 #include <wchar.h>
 
-#include "common/hex.h"
-#include "common/utf8.h"
+#include "common/base/hex.h"
+#include "common/base/utf8.h"
 
 /* The bytes that have a single-letter escape, and the corresponding letters. */
 static const char escaped[] = "\\\"\n\t";

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "common/decimal.h"
+#include "common/base/decimal.h"
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"

@@ -5,8 +5,8 @@
  */
 #include "raftd/cluster_version.h"
 
+#include "common/base/le.h"
 #include "common/kv/state_check.h"
-#include "common/le.h"
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/node_fixture.h"
 

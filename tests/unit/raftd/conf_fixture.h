@@ -4,7 +4,7 @@
 #ifndef METASTORE_TESTS_UNIT_RAFTD_CONF_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_CONF_FIXTURE_H
 
-#include "common/conf_state.h"
+#include "common/node/conf_state.h"
 
 /*
  * Encodes the configuration into dst, which must hold MS_CONF_STATE_BYTES_MAX bytes. Returns the

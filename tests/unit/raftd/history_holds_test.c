@@ -8,7 +8,7 @@
 #include <criterion/criterion.h>
 #include <unistd.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 
 static const struct ms_conf_state no_members;
 static struct ms_status_page *page;

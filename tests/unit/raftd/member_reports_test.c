@@ -5,8 +5,8 @@
 #include <criterion/criterion.h>
 #include <criterion/redirect.h>
 
-#include "common/clock.h"
-#include "common/log.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
 #include "raftd/member/report_codec.h"
 #include "raftd/member_reports.h"
 #include "tests/unit/raftd/fake_network.h"

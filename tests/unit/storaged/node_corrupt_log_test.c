@@ -1,8 +1,8 @@
 /*
  * Tests how storaged starts with a corrupt Raft log, and what it then tells raftd.
  */
-#include "common/dir.h"
-#include "common/file.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/mark.h"

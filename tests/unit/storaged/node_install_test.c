@@ -1,7 +1,7 @@
 /*
  * Tests the transfer and installation of a snapshot, including crashes at every step.
  */
-#include "common/conf_state.h"
+#include "common/node/conf_state.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define SNAPSHOT_BYTES_MAX (4u << 20)

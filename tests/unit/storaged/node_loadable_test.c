@@ -4,9 +4,9 @@
  */
 #include <fcntl.h>
 
-#include "common/conf_state.h"
-#include "common/file.h"
-#include "common/version.h"
+#include "common/node/conf_state.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/node_private.h"

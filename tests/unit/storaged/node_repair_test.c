@@ -4,9 +4,9 @@
  */
 #include <fcntl.h>
 
-#include "common/file.h"
 #include "common/kv/state_check.h"
-#include "common/version.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_hash.h"
 #include "storaged/node_private.h"

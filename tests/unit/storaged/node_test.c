@@ -1,7 +1,7 @@
 /*
  * Tests a complete store node, with the test acting as raftd and apid.
  */
-#include "common/conf_state.h"
+#include "common/node/conf_state.h"
 #include "storaged/api/links.h"
 #include "tests/unit/storaged/node_fixture.h"
 

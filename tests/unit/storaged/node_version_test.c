@@ -1,8 +1,8 @@
 /*
  * Tests how storaged handles log entries that require a newer cluster version.
  */
-#include "common/identity_file.h"
-#include "common/version.h"
+#include "common/node/identity_file.h"
+#include "common/node/version.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 static uint8_t data[128];

@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 static const struct keepalive_options options = {
     .min_time_ms = 5000, .interval_ms = 60000, .timeout_ms = 20000};

@@ -5,7 +5,7 @@
 
 #include "apid/rest/list.h"
 #include "apid/store/cursor.h"
-#include "common/le.h"
+#include "common/base/le.h"
 #include "tests/unit/apid/api_fixture.h"
 
 #define FLOOR 5

@@ -13,10 +13,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
+#include "common/base/exit_codes.h"
+#include "common/base/log.h"
 #include "common/ipc/fds.h"
-#include "common/ipc/metrics_render.h"
-#include "common/log.h"
+#include "common/status/metrics_render.h"
 
 #define CAPACITY   4096u
 #define TIMEOUT_MS 20000

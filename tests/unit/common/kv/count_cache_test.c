@@ -3,7 +3,7 @@
  */
 #include "common/kv/count_cache.h"
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "tests/unit/common/kv/fake_kv_reader.h"
 
 static struct ms_count_cache cache;

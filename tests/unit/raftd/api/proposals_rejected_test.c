@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "common/kv/command.h"
 
 static uint8_t commands[200][MS_COMMAND_HEADER_BYTES + 1];

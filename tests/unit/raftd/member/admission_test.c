@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 #define THREE "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9023"
 #define OTHER "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9029"

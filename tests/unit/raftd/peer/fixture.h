@@ -16,7 +16,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "raftd/peer/peers.h"
 #include "tests/timeouts.h"
 #include "tests/tls_bundle.h"

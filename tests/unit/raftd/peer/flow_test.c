@@ -4,7 +4,7 @@
 #include <criterion/criterion.h>
 #include <sys/param.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "raftd/peer/flow.h"
 
 #define SENDERS_MAX  4

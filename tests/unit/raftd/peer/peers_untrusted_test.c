@@ -5,7 +5,7 @@
 
 #include <errno.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/handshake_codec.h"
 #include "tests/seed.h"

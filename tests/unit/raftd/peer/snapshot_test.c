@@ -3,7 +3,7 @@
  * resumption. Each end runs raftd's real transfer code (struct snapshot_exchange) with a fake
  * storaged.
  */
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "raftd/peer/private.h"
 #include "raftd/snapshot/exchange.h"
 #include "tests/seed.h"

@@ -11,7 +11,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "raftd/conf/snapshot_conf.h"
 #include "raftd/snapshot/exchange.h"
 #include "tests/unit/raftd/conf_fixture.h"

@@ -7,9 +7,9 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "common/conf_state.h"
 #include "common/ipc/entries.h"
 #include "common/kv/command.h"
+#include "common/node/conf_state.h"
 #include "raftd/conf/snapshot_conf.h"
 #include "raftd/storage/entries.h"
 #include "tests/unit/raftd/heap_fixture.h"

@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Adds entries 1 to 10 with term 1, entries 11 to 20 with term 5, and entry 21 with term 6. */
 static void fill(struct term_runs *terms)

@@ -6,7 +6,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 #define STEP_MS UINT64_C(100)
 

@@ -2,7 +2,7 @@
  * Tests, with every engine, that commands are authorized when they are applied.
  */
 #include "common/auth/state.h"
-#include "common/version.h"
+#include "common/node/version.h"
 #include "storaged/engine/state_hash.h"
 #include "tests/seed.h"
 #include "tests/unit/storaged/op_fixture.h"

@@ -4,7 +4,7 @@
  */
 #include "common/kv/op.h"
 #include "common/kv/state_check.h"
-#include "common/version.h"
+#include "common/node/version.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
 static char directory[256];

@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/version.h"
+#include "common/node/version.h"
 #include "storaged/apply/history_size.h"
 #include "tests/unit/storaged/engine_fixture.h"
 

@@ -3,7 +3,7 @@
  */
 #include "common/kv/import.h"
 #include "common/kv/revision_jump.h"
-#include "common/version.h"
+#include "common/node/version.h"
 #include "tests/unit/storaged/op_fixture.h"
 
 #define FLOOR     1000

@@ -12,7 +12,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/be.h"
+#include "common/base/be.h"
 
 /* STRIDE and the numbers of items have no common factor, so each item is added exactly once. */
 #define STRIDE 7919

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/array.h"
-#include "common/be.h"
-#include "common/le.h"
+#include "common/base/array.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
 #include "storaged/etcd/bolt_format.h"
 #include "storaged/etcd/bolt_writer.h"
 

@@ -4,8 +4,8 @@
 #include <criterion/criterion.h>
 #include <poll.h>
 
-#include "common/log.h"
-#include "common/node_files.h"
+#include "common/base/log.h"
+#include "common/node/files.h"
 #include "storaged/log/commit_hint.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/store_fixture.h"

@@ -3,7 +3,7 @@
  */
 #include <criterion/criterion.h>
 
-#include "common/node_files.h"
+#include "common/node/files.h"
 #include "storaged/disk/io.h"
 #include "storaged/log/mark.h"
 #include "tests/unit/storaged/store_fixture.h"

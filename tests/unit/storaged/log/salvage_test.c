@@ -4,7 +4,7 @@
  */
 #include <criterion/criterion.h>
 
-#include "common/dir.h"
+#include "common/os/dir.h"
 #include "storaged/log/salvage.h"
 #include "tests/unit/storaged/log_stores.h"
 

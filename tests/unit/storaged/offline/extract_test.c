@@ -6,7 +6,7 @@
 
 #include <poll.h>
 
-#include "common/version.h"
+#include "common/node/version.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/offline/fixture.h"
 

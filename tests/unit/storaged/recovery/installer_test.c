@@ -6,7 +6,7 @@
 #include <signal.h>
 #include <sys/resource.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storaged/memory/state_dir.h"
 #include "storaged/recovery/installer.h"
 #include "tests/timeouts.h"

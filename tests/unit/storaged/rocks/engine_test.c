@@ -6,7 +6,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/engine_hash.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/store_of_engine.h"

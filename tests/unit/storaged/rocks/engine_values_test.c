@@ -5,7 +5,7 @@
 #include <poll.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "storaged/rocks/library.h"
 #include "storaged/rocks/private.h"
 #include "tests/unit/storaged/store_of_engine.h"

@@ -7,7 +7,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storaged/snapshot/format.h"
 #include "storaged/snapshot/incoming.h"
 #include "tests/timeouts.h"

@@ -4,7 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 #include "storaged/snapshot/outgoing.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/engine_fixture.h"

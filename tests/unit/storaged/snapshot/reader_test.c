@@ -7,7 +7,7 @@
 #include <fcntl.h>
 #include <zstd.h>
 
-#include "common/le.h"
+#include "common/base/le.h"
 #include "storaged/snapshot/chunk.h"
 #include "storaged/snapshot/compress.h"
 #include "tests/engine_hash.h"

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
+#include "common/base/exit_codes.h"
 #include "tests/unit/supervisor/fake_node.h"
 #include "tests/unit/supervisor/fake_worker.h"
 

@@ -8,7 +8,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "common/file.h"
+#include "common/os/file.h"
 
 #define PLAIN_BYTES ((size_t)3 * BACKUP_CHUNK_BYTES)
 

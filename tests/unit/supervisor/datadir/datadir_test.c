@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/identity_file.h"
-#include "common/version.h"
+#include "common/node/identity_file.h"
+#include "common/node/version.h"
 #include "supervisor/datadir/datadir.h"
 
 static char base[256];

@@ -14,7 +14,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/log.h"
+#include "common/base/log.h"
 
 /* ---- simulated stalled or failing disk ------------------------------------------------------ */
 

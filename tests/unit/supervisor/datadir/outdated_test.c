@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/dir.h"
+#include "common/os/dir.h"
 
 #define DATA_ID UINT64_C(1234567)
 

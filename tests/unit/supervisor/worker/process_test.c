@@ -13,8 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/exit_codes.h"
-#include "common/thread_name.h"
+#include "common/base/exit_codes.h"
+#include "common/os/thread_name.h"
 #include "supervisor/worker/process.h"
 #include "tests/timeouts.h"
 

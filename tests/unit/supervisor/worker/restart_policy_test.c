@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "common/exit_codes.h"
+#include "common/base/exit_codes.h"
 #include "supervisor/worker/restart_policy.h"
 
 #define MS UINT64_C(1000000)

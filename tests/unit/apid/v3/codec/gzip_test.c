@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "tests/unit/apid/v3/codec/gzip_fixture.h"
 
 static char compressed[65536];

@@ -3,7 +3,7 @@
  * back.
  */
 #include "apid/v3/rpc/reply.h"
-#include "common/be.h"
+#include "common/base/be.h"
 #include "tests/unit/apid/http/http2_fixture.h"
 #include "tests/unit/apid/v3/codec/gzip_fixture.h"
 

@@ -1,0 +1,35 @@
+#include "common/base/decimal.h"
+
+#include <string.h>
+
+bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out)
+{
+    uint64_t value = 0;
+
+    if (len_bytes == 0) {
+        return false;
+    }
+    for (size_t i = 0; i < len_bytes; i++) {
+        unsigned digit = (unsigned)(text[i] - '0');
+
+        if (digit > 9 || value > (UINT64_MAX - digit) / 10) {
+            return false;
+        }
+        value = value * 10 + digit;
+    }
+    *out = value;
+    return true;
+}
+
+size_t ms_decimal_format(uint64_t value, char *dst)
+{
+    char digits[20];
+    size_t first = sizeof(digits);
+
+    do {
+        digits[--first] = (char)('0' + value % 10);
+        value /= 10;
+    } while (value > 0);
+    memcpy(dst, digits + first, sizeof(digits) - first);
+    return sizeof(digits) - first;
+}

@@ -1,0 +1,27 @@
+/*
+ * UTF-8 validation and encoding (RFC 3629).
+ */
+#ifndef METASTORE_COMMON_BASE_UTF8_H
+#define METASTORE_COMMON_BASE_UTF8_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/*
+ * Returns the length of the UTF-8 sequence at data, or 0 if it is invalid. Overlong forms,
+ * surrogates and code points above U+10FFFF are invalid (RFC 3629 section 4). len_bytes must be at
+ * least 1.
+ */
+size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes);
+
+/* Returns true if data is entirely valid UTF-8. */
+bool ms_utf8_is_valid(const uint8_t *data, size_t len_bytes);
+
+/*
+ * Encodes a code point into dst and returns its length, 1 to 4 bytes. The code point must be at
+ * most U+10FFFF and must not be a surrogate.
+ */
+size_t ms_utf8_encode(uint32_t point, uint8_t *dst);
+
+#endif

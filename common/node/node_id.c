@@ -1,0 +1,51 @@
+#include "common/node/node_id.h"
+
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/decimal.h"
+#include "common/node/version.h"
+
+#define HEX_DIGITS_MAX 16
+
+node_id ms_node_id_max(uint32_t cluster_version)
+{
+    /* Release 0.2.0 rejects higher ids in its commands, so it could not remove such a member. */
+    return cluster_version >= MS_CLUSTER_VERSION_3 ? MS_NODE_ID_MAX : INT64_MAX;
+}
+
+static bool has_hex_letter(node_id id)
+{
+    while (id != 0 && id % 16 < 10) {
+        id /= 16;
+    }
+    return id != 0;
+}
+
+node_id ms_node_id_generate(uint32_t cluster_version)
+{
+    node_id id;
+
+    do {
+        randombytes_buf(&id, sizeof(id));
+    } while (id > ms_node_id_max(cluster_version) || !has_hex_letter(id));
+    return id;
+}
+
+bool ms_node_id_parse(const char *text, node_id *out)
+{
+    const char *hex = strncmp(text, "0x", 2) == 0 ? text + 2 : text;
+    node_id id = 0;
+
+    /* A number that is too long to be decimal is also too long to be hexadecimal. */
+    if (!ms_decimal_parse(text, strlen(text), &id) && strlen(hex) <= HEX_DIGITS_MAX &&
+        hex[strspn(hex, "0123456789abcdefABCDEF")] == '\0') {
+        id = strtoull(hex, NULL, 16);
+    }
+    if (id == 0 || id > MS_NODE_ID_MAX) {
+        return false;
+    }
+    *out = id;
+    return true;
+}

@@ -1,0 +1,31 @@
+/*
+ * Member ids: their range, their text forms, and how the cluster chooses one for a new member.
+ */
+#ifndef METASTORE_COMMON_NODE_NODE_ID_H
+#define METASTORE_COMMON_NODE_NODE_ID_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/types.h"
+
+/* The highest member id. The Raft core reserves the two numbers above it. */
+#define MS_NODE_ID_MAX (UINT64_MAX - 2)
+
+/* Returns the highest id that every member of a cluster with this cluster version accepts. */
+node_id ms_node_id_max(uint32_t cluster_version);
+
+/*
+ * Returns a random id of at most ms_node_id_max(cluster_version). Its hexadecimal form contains a
+ * letter, so ms_node_id_parse() accepts both forms of the id without a prefix.
+ */
+node_id ms_node_id_generate(uint32_t cluster_version);
+
+/*
+ * Parses an id. It is decimal if it has only decimal digits. Otherwise it is hexadecimal, as
+ * etcdctl prints it, and may start with "0x". Returns false, leaving *out unchanged, unless the id
+ * is between 1 and MS_NODE_ID_MAX.
+ */
+bool ms_node_id_parse(const char *text, node_id *out);
+
+#endif

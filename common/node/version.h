@@ -1,0 +1,34 @@
+/*
+ * The version of this build, and the cluster versions that it supports.
+ *
+ * The cluster version is part of the replicated state. It determines which commands may enter the
+ * log and what they do. It is raised once every member supports a later version, and is never
+ * lowered. deploy/docs/upgrading.md lists the versions and states the compatibility policy.
+ */
+#ifndef METASTORE_COMMON_NODE_VERSION_H
+#define METASTORE_COMMON_NODE_VERSION_H
+
+#include <stdint.h>
+
+#include "common/base/err.h"
+
+/* The initial cluster version, which a cluster keeps until its version is first raised. */
+#define MS_CLUSTER_VERSION_1 1u
+/* Released in 0.2.0. The commands of this version and their results must not change. */
+#define MS_CLUSTER_VERSION_2 2u
+/* Not released yet. Adds zones, leader priorities, standbys and separated RocksDB values. */
+#define MS_CLUSTER_VERSION_3 3u
+
+/*
+ * Returns the highest cluster version that this build supports. It is a function rather than a
+ * constant, so that upgrade tests can simulate an older build by replacing one object file.
+ */
+uint32_t ms_version_cluster_max(void);
+
+/*
+ * Returns MS_OK if this build supports the cluster version `version`, and MS_EVERSION otherwise.
+ * The error message begins with `subject`, which should name the data that requires the version.
+ */
+int ms_version_check_cluster(uint64_t version, const char *subject, struct ms_err *err);
+
+#endif

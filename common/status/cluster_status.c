@@ -1,0 +1,360 @@
+#include "common/status/cluster_status.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "common/base/clock.h"
+#include "common/node/version.h"
+
+/*
+ * The functions below accept enum values that are out of range, because a faulty raftd can write
+ * any value to the status page.
+ */
+
+static const char *raft_state_name(uint32_t role)
+{
+    switch ((enum ms_raft_role)role) {
+    case MS_RAFT_NONE:
+        return "starting";
+    case MS_RAFT_FOLLOWER:
+        return "follower";
+    case MS_RAFT_PRE_CANDIDATE:
+        return "pre-candidate";
+    case MS_RAFT_CANDIDATE:
+        return "candidate";
+    case MS_RAFT_LEADER:
+        return "leader";
+    }
+    return "unknown";
+}
+
+static const char *reachability_name(uint32_t reachability)
+{
+    switch ((enum ms_reachability)reachability) {
+    case MS_REACHABLE:
+        return "reachable";
+    case MS_UNREACHABLE:
+        return "unreachable";
+    case MS_REACHABLE_ONE_WAY:
+        return "one_way";
+    case MS_REACHABLE_UNCONFIRMED:
+        return "unconfirmed";
+    case MS_REACHABILITY_UNKNOWN:
+        break;
+    }
+    return "unknown";
+}
+
+/* Returns the reason why the Raft log cannot be written, or "" if it is writable. */
+static const char *disk_problem(const struct ms_raft_status *raft)
+{
+    if (raft->log_stalled != 0) {
+        return "stalled";
+    }
+    return raft->log_full != 0 ? "full" : "";
+}
+
+/* Copies the printable ASCII characters at the start of `text` to the arena. */
+static bool copy_text(struct v3_arena *arena, const char *text, size_t max_bytes,
+                      struct v3_span *out)
+{
+    size_t len_bytes = 0;
+    uint8_t *copy;
+
+    while (len_bytes < max_bytes && text[len_bytes] >= ' ' && text[len_bytes] <= '~') {
+        len_bytes++;
+    }
+    copy = v3_arena_alloc(arena, len_bytes + 1);
+    if (copy != NULL) {
+        *out = (struct v3_span){.data = memcpy(copy, text, len_bytes), .len_bytes = len_bytes};
+    }
+    return copy != NULL;
+}
+
+static struct v3_member_report *build_report(const struct ms_member_health *health,
+                                             struct v3_arena *arena)
+{
+    static const struct {
+        uint32_t mask;
+        const char *name;
+    } problems[] = {
+#define ROW(enumerator, bit, name, description) {MS_PROBLEM_##enumerator, name},
+        MS_PROBLEM_LIST(ROW)
+#undef ROW
+    };
+    const size_t count = sizeof(problems) / sizeof(problems[0]);
+    struct v3_member_report *out = v3_arena_alloc(arena, sizeof(*out));
+    struct v3_span *names = v3_arena_alloc(arena, count * sizeof(*names));
+    const uint32_t trip_count = MIN(health->report.round_trip_count, MS_ROUND_TRIPS_MAX);
+    struct v3_round_trip *trips = v3_arena_alloc(arena, (trip_count + 1) * sizeof(*trips));
+
+    if (out == NULL || names == NULL || trips == NULL ||
+        !copy_text(arena, health->report.version, sizeof(health->report.version), &out->version)) {
+        return NULL;
+    }
+    out->applied = health->report.applied;
+    out->lag = health->lag;
+    out->size_bytes = health->report.size_bytes;
+    out->round_trips.items = trips;
+    out->round_trips.count = trip_count;
+    for (uint32_t i = 0; i < trip_count; i++) {
+        trips[i] = (struct v3_round_trip){.to = health->report.round_trips[i].to,
+                                          .time_us = health->report.round_trips[i].time_us};
+    }
+    out->problems.items = names;
+    for (size_t i = 0; i < count; i++) {
+        if ((health->report.problems & problems[i].mask) != 0) {
+            names[out->problems.count++] = v3_text(problems[i].name);
+        }
+    }
+    return out;
+}
+
+/*
+ * Returns the member's placement (zone and leader priority). Before cluster version 3, the
+ * membership does not store placements, so the member's health report is used instead.
+ */
+static const struct ms_placement *placement_of(const struct ms_raft_status *raft,
+                                               const struct ms_status_member *member)
+{
+    return raft->cluster_version >= MS_CLUSTER_VERSION_3 || member->placement.is_set != 0
+               ? &member->placement
+               : &member->health.report.placement;
+}
+
+static bool build_placement(const struct ms_raft_status *raft,
+                            const struct ms_status_member *member, struct v3_arena *arena,
+                            struct v3_member_status *out)
+{
+    const struct ms_placement *placement = placement_of(raft, member);
+
+    out->placement = v3_arena_alloc(arena, sizeof(*out->placement));
+    if (out->placement == NULL) {
+        return false;
+    }
+    *out->placement = (struct v3_placement){.leader_priority = ms_placement_priority(placement),
+                                            .leader_backoff_seconds = member->leader_backoff_s};
+    return copy_text(arena, placement->zone, sizeof(placement->zone), &out->placement->zone);
+}
+
+static bool build_member(const struct ms_node_status *node, const struct ms_status_member *member,
+                         bool is_current, struct v3_arena *arena, struct v3_member_status *out)
+{
+    const struct ms_member_health *health = &member->health;
+    const struct ms_instant heard = {.ns = health->heard_ns};
+    char name[MS_MEMBER_NAME_BYTES];
+
+    out->id = member->id;
+    out->is_learner = member->role == MS_MEMBER_LEARNER;
+    out->reachability =
+        v3_text(reachability_name(is_current ? health->reachability : MS_REACHABILITY_UNKNOWN));
+    out->has_been_heard = heard.ns != 0;
+    if (heard.ns != 0 && (member->id != node->id || !is_current)) {
+        out->last_heard_ms = ms_clock_elapsed_ms(heard, node->now);
+    }
+    if (is_current && health->has_report != 0) {
+        out->is_leader = node->raft.leader != 0 ? member->id == node->raft.leader
+                                                : health->report.is_leader != 0;
+        out->report = build_report(health, arena);
+        if (out->report == NULL) {
+            return false;
+        }
+    } else {
+        out->is_leader = is_current && member->id == node->raft.leader;
+    }
+    ms_status_member_name(member, name);
+    return build_placement(&node->raft, member, arena, out) &&
+           copy_text(arena, name, sizeof(name), &out->name) &&
+           copy_text(arena, member->peer_url, sizeof(member->peer_url), &out->peer_url);
+}
+
+static bool build_health(const struct ms_cluster_health *health, struct v3_arena *arena,
+                         struct v3_cluster_health *out)
+{
+    *out = (struct v3_cluster_health){.state = v3_text(ms_cluster_state_name(health->state)),
+                                      .voters = health->voters,
+                                      .voters_healthy = health->voters_healthy,
+                                      .members_unreachable = health->members_unreachable,
+                                      .failure_tolerance = health->failure_tolerance};
+    out->reasons.count = health->reason_count;
+    out->reasons.items = v3_arena_alloc(arena, (health->reason_count + 1) * sizeof(struct v3_span));
+    if (out->reasons.items == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < health->reason_count; i++) {
+        if (!copy_text(arena, health->reasons[i], MS_HEALTH_REASON_BYTES, &out->reasons.items[i])) {
+            return false;
+        }
+    }
+    return copy_text(arena, health->summary, sizeof(health->summary), &out->summary);
+}
+
+static bool build_zones(const struct ms_cluster_health *health, struct v3_arena *arena,
+                        struct v3_cluster_health *out)
+{
+    out->zones.count = health->zone_count;
+    out->zones.items = v3_arena_alloc(arena, (health->zone_count + 1) * sizeof(*out->zones.items));
+    if (out->zones.items == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < health->zone_count; i++) {
+        const struct ms_zone_health *zone = &health->zones[i];
+
+        out->zones.items[i] = (struct v3_zone_health){.members = zone->members,
+                                                      .voters = zone->voters,
+                                                      .voters_healthy = zone->voters_healthy,
+                                                      .survives_loss = zone->survives_loss};
+        if (!copy_text(arena, zone->name, MS_ZONE_BYTES, &out->zones.items[i].name)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/*
+ * Writes a note for the operator if leadership transfers to the member are delayed because it
+ * failed repeatedly as the leader, or if it is a voter without a zone in a cluster that uses zones.
+ * Returns false if neither applies.
+ */
+static bool describe_placement(const struct ms_status_member *member, bool has_zones,
+                               char dst[static MS_HEALTH_REASON_BYTES])
+{
+    if (member->leader_backoff_s > 0) {
+        (void)snprintf(
+            dst, MS_HEALTH_REASON_BYTES,
+            "member %" PRIu64
+            " failed repeatedly as the leader, and must stay healthy for %u s more to lead again",
+            member->id, member->leader_backoff_s);
+        return true;
+    }
+    (void)snprintf(dst, MS_HEALTH_REASON_BYTES,
+                   "member %" PRIu64 " has no zone, and is assumed to survive the loss of any zone",
+                   member->id);
+    return has_zones && member->role != MS_MEMBER_LEARNER && member->placement.zone[0] == '\0';
+}
+
+static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *arena,
+                        struct v3_cluster_health *out)
+{
+    struct v3_span *notes = v3_arena_alloc(arena, (raft->member_count + 1) * sizeof(*notes));
+    bool is_pending = false;
+    char note[MS_HEALTH_REASON_BYTES];
+
+    if (notes == NULL) {
+        return false;
+    }
+    out->notes.items = notes;
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        const struct ms_status_member *member = &raft->members[i];
+
+        is_pending |= !ms_placement_equal(placement_of(raft, member), &member->placement);
+        if (describe_placement(member, out->zones.count > 0, note) &&
+            !copy_text(arena, note, sizeof(note), &notes[out->notes.count++])) {
+            return false;
+        }
+    }
+    if (is_pending) {
+        notes[out->notes.count++] = V3_TEXT(
+            "zones and leader priorities are not in effect yet, because they require cluster version 3");
+    }
+    return true;
+}
+
+static void build_node(const struct ms_node_status *node, struct v3_node_status *out)
+{
+    const struct ms_raft_status *raft = &node->raft;
+
+    *out = (struct v3_node_status){
+        .id = node->id,
+        .state = v3_text(raft_state_name(raft->role)),
+        .leader = raft->leader,
+        .term = raft->term,
+        .first_index = node->first_index,
+        .last_index = node->last_index,
+        .commit = raft->commit,
+        .applied = node->applied,
+        .snapshot_index = node->snapshot_index,
+        .revision = node->revision,
+        .storage = v3_text(node->storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory"),
+        .disk = v3_text(disk_problem(raft)),
+        .quorum = v3_text(raft->quorum_stalled != 0 ? "stalled" : ""),
+        .outage = v3_text(node->outage != MS_OUTAGE_NONE ? ms_outage_name(node->outage) : ""),
+        .cluster_version = raft->cluster_version,
+        .max_cluster_version = raft->max_cluster_version,
+        .auth_enabled = node->is_auth_enabled,
+    };
+}
+
+/* Returns false if out of memory. */
+static bool build_backup(const struct ms_node_status *node, struct v3_arena *arena,
+                         struct v3_node_status *out)
+{
+    if (node->backup_interval_s == 0) {
+        return true;
+    }
+    out->backup = v3_arena_alloc(arena, sizeof(*out->backup));
+    if (out->backup == NULL) {
+        return false;
+    }
+    *out->backup = (struct v3_backup_status){.interval_seconds = node->backup_interval_s,
+                                             .last_success_seconds = node->backup_time_s,
+                                             .last_size_bytes = node->backup_size_bytes,
+                                             .failures = node->backup_failures};
+    return true;
+}
+
+/* Returns false if out of memory. */
+static bool build_standby(const struct ms_node_status *node, struct v3_arena *arena,
+                          struct v3_node_status *out)
+{
+    if (!node->is_standby) {
+        return true;
+    }
+    out->standby = v3_arena_alloc(arena, sizeof(*out->standby));
+    if (out->standby == NULL) {
+        return false;
+    }
+    *out->standby = (struct v3_standby_status){.source_cluster_id = node->standby_source_id,
+                                               .source_revision = node->standby_revision,
+                                               .lag_revisions = node->standby_lag_revisions,
+                                               .lag_seconds = node->standby_lag_s,
+                                               .inconsistent = node->is_standby_inconsistent,
+                                               .diverged = node->has_standby_diverged};
+    return true;
+}
+
+int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *arena,
+                            struct v3_cluster_status_response *out)
+{
+    const uint32_t count = node->raft.member_count;
+    struct ms_cluster_health health;
+
+    ms_cluster_health_assess(node, &health);
+    *out = (struct v3_cluster_status_response){
+        .health = v3_arena_alloc(arena, sizeof(*out->health)),
+        .node = v3_arena_alloc(arena, sizeof(*out->node)),
+        .members = {.items = v3_arena_alloc(arena, (count + 1) * sizeof(*out->members.items)),
+                    .count = count}};
+    if (out->health == NULL || out->node == NULL || out->members.items == NULL ||
+        !build_health(&health, arena, out->health) || !build_zones(&health, arena, out->health) ||
+        !build_notes(&node->raft, arena, out->health)) {
+        return MS_ENOMEM;
+    }
+    build_node(node, out->node);
+    if (!build_backup(node, arena, out->node) || !build_standby(node, arena, out->node)) {
+        return MS_ENOMEM;
+    }
+    if (!health.is_current && node->raft.role != MS_RAFT_NONE) {
+        /* raftd's status page is out of date, so the role and leader in it may be wrong. */
+        out->node->state = V3_TEXT("unknown");
+        out->node->leader = 0;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (!build_member(node, &node->raft.members[i], health.is_current, arena,
+                          &out->members.items[i])) {
+            return MS_ENOMEM;
+        }
+    }
+    return MS_OK;
+}
