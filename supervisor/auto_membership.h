@@ -1,6 +1,6 @@
 /*
  * The supervisor's part of --auto-membership and --resize-cluster. The lookup helper talks to the
- * peers and decides what to do (raftd/auto_join.h). The supervisor changes the data directory.
+ * peers and decides what to do (raftd/join/auto_join.h). The supervisor changes the data directory.
  */
 #ifndef METASTORE_SUPERVISOR_AUTO_MEMBERSHIP_H
 #define METASTORE_SUPERVISOR_AUTO_MEMBERSHIP_H

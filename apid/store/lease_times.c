@@ -1,6 +1,6 @@
 /*
- * Asks the leader for the remaining time of a lease (raftd/lease_relay.h). A query or its response
- * can be lost anywhere on the way, so pending queries are repeated.
+ * Asks the leader for the remaining time of a lease (raftd/node/lease_relay.h). A query or its
+ * response can be lost anywhere on the way, so pending queries are repeated.
  */
 #include "apid/store/private.h"
 

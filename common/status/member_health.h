@@ -1,6 +1,6 @@
 /*
  * What one member knows about the health of another member, or about its own. raftd collects this
- * information (raftd/member_reports.h) and publishes it on the status page.
+ * information (raftd/reports/members.h) and publishes it on the status page.
  */
 #ifndef METASTORE_COMMON_STATUS_MEMBER_HEALTH_H
 #define METASTORE_COMMON_STATUS_MEMBER_HEALTH_H

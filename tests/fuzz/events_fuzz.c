@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "raftd/leader_change.h"
+#include "raftd/leader/change.h"
 #include "supervisor/admin/events.h"
 #include "supervisor/events/history.h"
 

@@ -1,6 +1,6 @@
 /*
  * Leader priorities. A third of the runs give the nodes random priorities, and run raftd's policy
- * (raftd/leader_policy.h) on every node.
+ * (raftd/leader/policy.h) on every node.
  *
  * The simulation has no health reports. A node sees the true state of the others, except that it
  * sometimes takes a failed node for healthy while faults are injected, as with an outdated report.

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "raftd/core/raft.h"
-#include "raftd/leader_policy.h"
+#include "raftd/leader/policy.h"
 #include "tests/seed.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/journal.h"

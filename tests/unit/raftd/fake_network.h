@@ -10,7 +10,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "raftd/node.h"
+#include "raftd/node/node.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 #define FIXTURE_MESSAGES_MAX 4096

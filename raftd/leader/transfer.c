@@ -1,0 +1,257 @@
+/*
+ * Chooses the member that should become leader (the transferee), and repeats the request to
+ * campaign until the leadership transfer finishes or times out.
+ */
+#include "raftd/leader/transfer.h"
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
+/*
+ * Number of times that the leader asks the same member to take over leadership before it tries
+ * another member.
+ */
+#define TRANSFEREE_ATTEMPTS_MAX 2u
+
+/*
+ * Minimum pause between two leadership transfers that are caused by a full disk, measured in
+ * election timeouts.
+ */
+#define FULL_PAUSE_TIMEOUTS 10u
+
+bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id)
+{
+    for (size_t i = 0; i < transfer->diverged_count; i++) {
+        if (transfer->diverged[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_better(const struct leader_transfer *transfer,
+                      const struct raft_progress_status *member,
+                      const struct raft_progress_status *best)
+{
+    const uint32_t rank = leader_policy_rank(transfer->policy, member);
+    const uint32_t best_rank = leader_policy_rank(transfer->policy, best);
+
+    if (rank != best_rank) {
+        return rank > best_rank;
+    }
+    return member->match != best->match ? member->match > best->match
+                                        : member->recent_active && !best->recent_active;
+}
+
+/*
+ * Returns the best connected voter, or 0 if there is none. The voter given in last_choice is
+ * returned only if no other voter qualifies.
+ */
+static node_id find_transferee(const struct leader_transfer *transfer,
+                               const struct raft_status *status, node_id last_choice)
+{
+    const struct raft_progress_status *best = NULL;
+
+    for (size_t i = 0; i < status->progress_count; i++) {
+        const struct raft_progress_status *member = &status->progress[i];
+
+        if (member->id == transfer->config->id || member->is_learner ||
+            leader_transfer_has_diverged(transfer, member->id) ||
+            !peers_network_is_connected(transfer->network, member->id)) {
+            continue;
+        }
+        if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
+            disk_pressure_peer_level(transfer->disk, member->id) >=
+                transfer->disk->log->space_level) {
+            continue; /* This member is no better off for disk space than the leader. */
+        }
+        if (best == NULL || best->id == last_choice ||
+            (member->id != last_choice && is_better(transfer, member, best))) {
+            best = member;
+        }
+    }
+    return best != NULL ? best->id : 0;
+}
+
+static const char *reason_text(enum leader_transfer_reason reason)
+{
+    switch (reason) {
+    case LEADER_TRANSFER_NONE:
+        break;
+    case LEADER_TRANSFER_SHUTTING_DOWN:
+        return "this node is shutting down";
+    case LEADER_TRANSFER_REMOVED:
+        return "this node is no longer a voter";
+    case LEADER_TRANSFER_DISK_STALLED:
+        return "a log write has been pending for an election timeout";
+    case LEADER_TRANSFER_DISK_FULL:
+        return "this node is out of disk space";
+    case LEADER_TRANSFER_DIVERGED:
+        return "the state of this node has diverged";
+    }
+    return "none";
+}
+
+static void begin_transfer(struct leader_transfer *transfer, enum leader_transfer_reason reason,
+                           struct ms_instant now)
+{
+    if (transfer->reason != LEADER_TRANSFER_NONE) {
+        return;
+    }
+    transfer->reason = reason;
+    transfer->since = now;
+    transfer->transferee = 0;
+    transfer->attempts = 0;
+}
+
+static void end_transfer(struct leader_transfer *transfer)
+{
+    transfer->reason = LEADER_TRANSFER_NONE;
+    transfer->transferee = 0;
+}
+
+bool leader_transfer_is_possible(const struct leader_transfer *transfer)
+{
+    return transfer->basic->state == RAFT_STATE_LEADER && !transfer->basic->sole_voter;
+}
+
+/* Asks the best available transferee to campaign. */
+static void request_transfer(struct leader_transfer *transfer, struct raft *raft,
+                             struct ms_instant now)
+{
+    const bool exhausted = transfer->attempts >= TRANSFEREE_ATTEMPTS_MAX;
+    struct raft_status status;
+    node_id to;
+    int rc;
+
+    raft_status(raft, &status);
+    to = find_transferee(transfer, &status, exhausted ? transfer->transferee : 0);
+    if (to == 0) {
+        return;
+    }
+    if (to == status.basic.lead_transferee) {
+        rc = raft_repeat_transfer(raft);
+    } else {
+        rc = raft_transfer_leader(raft, to);
+    }
+    if (rc != MS_OK) {
+        return; /* The transfer request failed. The next tick tries again. */
+    }
+    transfer->attempts = to == transfer->transferee && !exhausted ? transfer->attempts + 1 : 1;
+    transfer->transferee = to;
+    transfer->requested_at = now;
+    ms_log(transfer->reason == LEADER_TRANSFER_DISK_STALLED ? MS_LOG_WARN : MS_LOG_INFO,
+           "transferring leadership", MS_F_U64("to", to), MS_F_U64("term", status.basic.term),
+           MS_F_STR("reason", reason_text(transfer->reason)));
+}
+
+static void advance_transfer(struct leader_transfer *transfer, struct raft *raft,
+                             struct ms_instant now)
+{
+    const uint64_t timeout_ms = transfer->config->election_timeout_ms / 2;
+    /*
+     * Time that the transferee is given to become leader before the transfer request is repeated.
+     */
+    const uint64_t retry_ms = transfer->config->heartbeat_interval_ms / 2;
+
+    if (!leader_transfer_is_possible(transfer)) {
+        return;
+    }
+    if (ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
+        if (transfer->reason == LEADER_TRANSFER_DISK_FULL) {
+            /*
+             * Give up the transfer but remain the leader, because a leader with a full disk can
+             * still serve reads.
+             */
+            end_transfer(transfer);
+            return;
+        }
+        ms_log(MS_LOG_WARN, "stepping down as leader", MS_F_U64("term", transfer->basic->term),
+               MS_F_STR("reason", reason_text(transfer->reason)));
+        raft_step_down(raft);
+    } else if (transfer->transferee == 0 ||
+               ms_clock_elapsed_ms(transfer->requested_at, now) >= retry_ms) {
+        request_transfer(transfer, raft, now);
+    }
+}
+
+bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raft *raft,
+                                    struct ms_instant now)
+{
+    if (transfer->removal_term == transfer->basic->term) {
+        /*
+         * Try only one transfer per term. A leader that is being removed waits for its transfer to
+         * end, so repeated attempts would delay the removal forever if no member can take over.
+         */
+        return transfer->basic->lead_transferee != 0;
+    }
+    transfer->removal_term = transfer->basic->term;
+    begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
+    advance_transfer(transfer, raft, now);
+    return transfer->transferee != 0;
+}
+
+void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
+                                    struct ms_instant now)
+{
+    end_transfer(transfer);
+    begin_transfer(transfer, LEADER_TRANSFER_SHUTTING_DOWN, now);
+    advance_transfer(transfer, raft, now);
+}
+
+bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now)
+{
+    const uint64_t pause_ms = FULL_PAUSE_TIMEOUTS * transfer->config->election_timeout_ms;
+
+    return transfer->disk->log->space_level && transfer->reason != LEADER_TRANSFER_DISK_FULL &&
+           transfer->full_since.ns != 0 &&
+           ms_clock_elapsed_ms(transfer->full_since, now) < pause_ms;
+}
+
+/*
+ * Returns true if the leader should transfer leadership because its full disk blocks all writes.
+ * Attempts are rate limited, so that leadership does not rotate constantly when every disk is full.
+ */
+static bool should_transfer_for_full_disk(struct leader_transfer *transfer, struct ms_instant now)
+{
+    if (!transfer->disk->log->space_level || leader_transfer_stays_full(transfer, now)) {
+        return false;
+    }
+    if (transfer->reason != LEADER_TRANSFER_DISK_FULL) {
+        transfer->full_since = now;
+    }
+    return true;
+}
+
+void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, bool disk_stalled,
+                          struct ms_instant now)
+{
+    const bool leads = transfer->basic->state == RAFT_STATE_LEADER;
+
+    if (leads && !transfer->basic->is_voter) {
+        begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
+    } else if (leads && disk_stalled) {
+        begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
+    } else if (leads && transfer->is_quarantined) {
+        /*
+         * Give up leadership, because this node's key-value state has diverged. The node is still
+         * allowed to campaign: if it is the only reachable voter with the complete log, no other
+         * node can win an election.
+         */
+        begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
+    } else if (leads && should_transfer_for_full_disk(transfer, now)) {
+        begin_transfer(transfer, LEADER_TRANSFER_DISK_FULL, now);
+    } else if (transfer->reason != LEADER_TRANSFER_SHUTTING_DOWN) {
+        end_transfer(transfer);
+    }
+    if (transfer->reason != LEADER_TRANSFER_NONE) {
+        advance_transfer(transfer, raft, now);
+    } else if (transfer->basic->lead_transferee != 0) {
+        /*
+         * This transfer was started elsewhere, by an administrator or because another voter has a
+         * higher leader priority. Keep its target, and resend MsgTimeoutNow to it. If memory is
+         * exhausted, the next tick tries again.
+         */
+        (void)raft_repeat_transfer(raft);
+    }
+}

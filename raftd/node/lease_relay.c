@@ -1,0 +1,91 @@
+/*
+ * The PEERS_CONTROL_LEASE_QUERY and PEERS_CONTROL_LEASE_TIME messages both consist of five
+ * little-endian numbers. The numbers need no validation, because any value is allowed.
+ *
+ *   offset  size  field of struct ms_lease_time
+ *     0      8    request.client_id
+ *     8      8    request.seq
+ *    16      8    lease
+ *    24      8    renewal_index
+ *    32      8    remaining_ms (0 in a query)
+ */
+#include "raftd/node/lease_relay.h"
+
+#include <string.h>
+
+#include "common/base/le.h"
+#include "raftd/node/private.h"
+
+static void send_to_peer(struct raftd_node *node, node_id to, enum peers_control kind,
+                         const struct ms_lease_time *time)
+{
+    uint8_t data[LEASE_RELAY_BYTES];
+
+    ms_le_put_u64(data, time->request.client_id);
+    ms_le_put_u64(data + 8, time->request.seq);
+    ms_le_put_u64(data + 16, time->lease);
+    ms_le_put_u64(data + 24, time->renewal_index);
+    ms_le_put_u64(data + 32, time->remaining_ms);
+    (void)peers_network_send_control(&node->options.network, to, kind, data, sizeof(data));
+}
+
+static void send_to_storaged(struct raftd_node *node, const struct ms_lease_time *time)
+{
+    if (node->basic.state == RAFT_STATE_LEADER && node->apply.have_state) {
+        (void)ms_link_send(&node->apply.link, MS_IPC_LEASE_MEASURE, time);
+    }
+}
+
+static void send_to_apid(struct raftd_node *node, const struct ms_lease_time *time)
+{
+    for (size_t i = 0; i < MS_API_WORKERS_MAX; i++) {
+        struct ms_link *link = &node->api.slots[i].link;
+
+        if (ms_link_is_open(link) && link->info.peer_incarnation_id == time->request.client_id) {
+            (void)ms_link_send(link, MS_IPC_LEASE_TIME, time);
+        }
+    }
+}
+
+void lease_relay_handle_ipc(struct raftd_node *node, const struct ms_ipc_message *message)
+{
+    const node_id self = node->config.id;
+    struct ms_lease_time time;
+
+    memcpy(&time, message->body, sizeof(time));
+    if (node->phase != NODE_RUNNING) {
+        return;
+    }
+    if (message->type == MS_IPC_LEASE_ASK && node->basic.lead == self) {
+        time.origin = self;
+        send_to_storaged(node, &time);
+    } else if (message->type == MS_IPC_LEASE_ASK && node->basic.lead != 0) {
+        send_to_peer(node, node->basic.lead, PEERS_CONTROL_LEASE_QUERY, &time);
+    } else if (message->type == MS_IPC_LEASE_MEASURED && time.origin == self) {
+        send_to_apid(node, &time);
+    } else if (message->type == MS_IPC_LEASE_MEASURED) {
+        send_to_peer(node, time.origin, PEERS_CONTROL_LEASE_TIME, &time);
+    }
+}
+
+int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers_control kind,
+                               const uint8_t *data, size_t len_bytes)
+{
+    struct ms_lease_time time;
+
+    if (len_bytes != LEASE_RELAY_BYTES) {
+        return MS_EPROTO;
+    }
+    time = (struct ms_lease_time){
+        .request = {.client_id = ms_le_get_u64(data), .seq = ms_le_get_u64(data + 8)},
+        .origin = from,
+        .lease = ms_le_get_u64(data + 16),
+        .renewal_index = ms_le_get_u64(data + 24),
+        .remaining_ms = ms_le_get_u64(data + 32)};
+    if (kind == PEERS_CONTROL_LEASE_QUERY) {
+        send_to_storaged(node, &time);
+    } else {
+        send_to_apid(node, &time);
+    }
+    return MS_OK;
+}

@@ -1,0 +1,28 @@
+/*
+ * Lease relay: lets a follower ask the leader for the remaining time of a lease. Only the leader's
+ * timers decide when leases expire.
+ *
+ *   apid -> raftd -> leader's raftd -> leader's storaged, and back along the same path
+ *
+ * The relay keeps no state. It drops a message that it cannot pass on, and apid asks again.
+ */
+#ifndef METASTORE_RAFTD_NODE_LEASE_RELAY_H
+#define METASTORE_RAFTD_NODE_LEASE_RELAY_H
+
+#include "common/ipc/link.h"
+#include "raftd/node/node.h"
+
+/* Size of an encoded PEERS_CONTROL_LEASE_QUERY or PEERS_CONTROL_LEASE_TIME message. */
+#define LEASE_RELAY_BYTES 40
+
+/* Handles LEASE_ASK from an apid or LEASE_MEASURED from storaged. */
+void lease_relay_handle_ipc(struct raftd_node *node, const struct ms_ipc_message *message);
+
+/*
+ * Handles a peer's query for the remaining time of a lease, or the response to such a query.
+ * Returns MS_EPROTO if the message has the wrong size.
+ */
+int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers_control kind,
+                               const uint8_t *data, size_t len_bytes);
+
+#endif

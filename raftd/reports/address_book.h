@@ -1,0 +1,92 @@
+/*
+ * Address book: tracks the peer URLs and client URLs that members advertise. It combines these URLs
+ * with the membership to produce the list of members that the peer transport connects to.
+ *
+ * The membership alone is not enough, for three reasons:
+ *
+ *   - A lagging or new member must respond to a leader that is not yet in its membership.
+ *   - A member might no longer use the URL that the membership records.
+ *   - Client URLs are known only to the member itself.
+ */
+#ifndef METASTORE_RAFTD_REPORTS_ADDRESS_BOOK_H
+#define METASTORE_RAFTD_REPORTS_ADDRESS_BOOK_H
+
+#include "raftd/member/admission.h"
+#include "raftd/reports/status_writer.h"
+
+/* The peer URL, client URLs and name that a member advertised for itself. */
+struct member_address {
+    node_id id; /* 0 if the slot is unused. */
+    /*
+     * Log index of the member's cluster configuration at the time that the member sent this
+     * address.
+     */
+    raft_index conf_index;
+    char url[MS_PEER_URL_BYTES];
+    char client_urls[MS_CLIENT_URLS_BYTES];
+    char name[MS_MEMBER_NAME_BYTES];
+};
+
+struct address_book {
+    const struct peers_network *network;
+    /* Provides this node's id and URL, and the list of cluster members. */
+    const struct admission *admission;
+    char client_urls[MS_CLIENT_URLS_BYTES]; /* This node's client URLs. */
+    char name[MS_MEMBER_NAME_BYTES];        /* This node's name, or empty. */
+    struct member_address addresses[MS_STATUS_MEMBERS_MAX];
+    /* Time at which this node next tells the other members about changed peer URLs (gossip). */
+    struct ms_instant gossip_at;
+};
+
+/* Initializes an empty address book. network and admission must outlive it. */
+void address_book_init(struct address_book *book, const struct ms_config *config,
+                       const struct peers_network *network, const struct admission *admission);
+
+/*
+ * Updates the address book after the membership or an address has changed. Drops the addresses of
+ * former members, tells the peer transport which members to connect to, and passes the advertised
+ * client URLs to the status page. conf_index is the log index of this node's cluster configuration.
+ */
+void address_book_update(struct address_book *book, raft_index conf_index,
+                         struct status_writer *status_writer);
+
+/* Returns the client URLs that a member advertised, or "" if they are unknown. */
+const char *address_book_client_urls(struct address_book *book, node_id id);
+
+/*
+ * Sends this node's peer URL, its client URLs and the log index of its cluster configuration to a
+ * newly connected peer.
+ */
+void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index);
+
+/*
+ * Records the addresses that a peer advertised. Returns MS_EPROTO if the message is malformed, or
+ * MS_EDROPPED if the address book is full.
+ */
+int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
+                                size_t len_bytes);
+
+/*
+ * Tells the other members about any member that has moved to a new peer URL. Sends at most once per
+ * election timeout. Call this function on every tick.
+ */
+void address_book_send_gossip(struct address_book *book, struct ms_instant now);
+
+/*
+ * Handles address gossip, in which a peer reports the address of another member, and records that
+ * address. Returns MS_EPROTO if the message is malformed. Returns MS_EDROPPED if the reported
+ * member is already connected or the address book is full.
+ */
+int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
+
+/* Returns the name that a member advertised, or "". */
+const char *address_book_name(struct address_book *book, node_id id);
+
+/*
+ * Handles a PEERS_CONTROL_NAME message. Returns MS_EPROTO if it is malformed, or MS_EDROPPED if the
+ * address book is full.
+ */
+int address_book_handle_name(struct address_book *book, node_id from, const uint8_t *data,
+                             size_t len_bytes);
+
+#endif

@@ -1,0 +1,153 @@
+/*
+ * Tests zones and leader priorities on a cluster of nodes, with real health reports and elections.
+ */
+#include "raftd/leader/policy.h"
+#include "tests/unit/raftd/node/cluster_fixture.h"
+
+#define TIMEOUT 10u
+#define STABLE  (LEADER_POLICY_STABLE_TIMEOUTS * TIMEOUT)
+
+static struct cluster *cluster;
+
+static void tear_down(void)
+{
+    cluster_destroy(cluster);
+}
+
+TestSuite(node_placement, .fini = tear_down);
+
+/* The fixture keeps only the newest health report to each peer, and does not deliver it. */
+static void deliver_report(node_id from, node_id to)
+{
+    struct fake_control *report = &cluster->worlds[from]->network.reports[to];
+    const struct peers_events *events = &cluster->events[to];
+
+    if (report->len_bytes > 0 && cluster_is_open(cluster, from, to)) {
+        events->control_message(events->ctx, from, report->kind, report->data, report->len_bytes);
+    }
+    report->len_bytes = 0;
+}
+
+/* Advances the time. Every open connection is active, as the transport's pings would make it. */
+static void pass(unsigned ticks)
+{
+    for (; ticks > 0; ticks--) {
+        for (node_id from = 1; from <= cluster->size; from++) {
+            for (node_id to = 1; to <= cluster->size; to++) {
+                const bool is_open = cluster_is_open(cluster, from, to);
+
+                cluster->worlds[from]->network.activity[to] = (struct peers_activity){
+                    .is_incoming_active = is_open, .is_outgoing_active = is_open};
+                deliver_report(from, to);
+            }
+        }
+        cluster_tick(cluster, 1);
+    }
+}
+
+/* Starts a node for each letter in `zones`, and waits until the priorities have taken effect. */
+static void start(const char *zones, const uint64_t *priorities)
+{
+    cluster = cluster_allocate(strlen(zones));
+    for (node_id id = 1; id <= cluster->size; id++) {
+        struct world *world = cluster_add_world(cluster, id);
+
+        world->config.zone[0] = zones[id - 1];
+        world->config.leader_priority = priorities[id - 1];
+        cluster_start_node(cluster, id);
+    }
+    pass(3 * STABLE);
+}
+
+/* Returns the number of ticks until a node leads, or `limit` if it does not lead by then. */
+static unsigned ticks_until_leader(node_id id, unsigned limit)
+{
+    unsigned ticks = 0;
+
+    for (; ticks < limit && cluster_leader(cluster) != id; ticks++) {
+        pass(1);
+    }
+    return ticks;
+}
+
+Test(node_placement, preferred_member_leads_and_the_transport_knows_the_zones)
+{
+    raft_term term;
+
+    start("aab", (const uint64_t[]){1, 50, 100});
+    cr_assert_eq(cluster_leader(cluster), 3);
+    term = cluster_status(cluster, 3).term;
+    cr_assert_eq(term, 3, "leadership must move once, and not by way of member 2");
+    pass(4 * STABLE);
+    cr_assert_eq(cluster_status(cluster, 3).term, term);
+    cr_assert_str_eq(cluster_status(cluster, 1).members[2].placement.zone, "b");
+    cr_assert_not(cluster->worlds[1]->network.is_remote[2]);
+    cr_assert(cluster->worlds[1]->network.is_remote[3]);
+}
+
+Test(node_placement, election_prefers_the_next_priority_and_the_flapping_member_waits_longer)
+{
+    start("abc", (const uint64_t[]){1, 50, 100});
+    for (unsigned wait = STABLE; wait <= 4 * STABLE; wait *= 2) {
+        unsigned ticks;
+
+        cluster_isolate(cluster, 3, true);
+        cr_assert_lt(ticks_until_leader(2, 2 * TIMEOUT), 2 * TIMEOUT);
+        pass(3 * TIMEOUT);
+        cr_assert_eq(cluster_status(cluster, 1).members[2].leader_backoff_s > 0, wait > STABLE);
+        cluster_isolate(cluster, 3, false);
+        ticks = ticks_until_leader(3, 2 * wait);
+        cr_assert(ticks >= wait - 1 && ticks < wait + 2 * TIMEOUT, "%u ticks, not %u", ticks, wait);
+        pass(TIMEOUT);
+    }
+}
+
+Test(node_placement, member_that_reaches_no_quorum_is_not_given_leadership)
+{
+    start("aabbc", (const uint64_t[]){50, 1, 1, 1, 100});
+    cluster_isolate(cluster, 5, true);
+    pass(STABLE);
+    cr_assert_eq(cluster_leader(cluster), 1);
+    cluster->blocked[1][5] = cluster->blocked[5][1] = false;
+    for (unsigned i = 0; i < 3 * STABLE; i++) {
+        pass(1);
+        cr_assert_eq(cluster_leader(cluster), 1);
+    }
+}
+
+Test(node_placement, only_up_to_date_member_leads_despite_priority_0_and_then_hands_over)
+{
+    start("abc", (const uint64_t[]){100, 1, 0});
+    cluster_isolate(cluster, 2, true);
+    (void)cluster_propose(cluster, 1);
+    pass(2);
+    cluster_isolate(cluster, 2, false);
+    cluster_isolate(cluster, 1, true);
+    cr_assert_lt(ticks_until_leader(3, 4 * TIMEOUT), 4 * TIMEOUT);
+    cr_assert_lt(ticks_until_leader(2, TIMEOUT), TIMEOUT);
+}
+
+Test(node_placement, requested_transfer_lasts_one_stability_period_every_time)
+{
+    start("abc", (const uint64_t[]){100, 1, 0});
+    cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_TRANSFER, 3), MS_MEMBER_NOT_READY);
+    for (int i = 0; i < 3; i++) {
+        unsigned ticks;
+
+        cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_TRANSFER, 0), MS_MEMBER_OK);
+        cr_assert_eq(cluster_leader(cluster), 2);
+        ticks = ticks_until_leader(1, 2 * STABLE);
+        cr_assert(ticks >= STABLE - 2 && ticks < STABLE + TIMEOUT, "%u ticks", ticks);
+        pass(TIMEOUT);
+    }
+}
+
+Test(node_placement, leader_that_shuts_down_chooses_the_highest_priority)
+{
+    start("abc", (const uint64_t[]){100, 1, 2});
+    raftd_node_drain(cluster->worlds[1]->node);
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    cr_assert_leq(ticks_until_leader(3, TIMEOUT), 1);
+    pass(3 * STABLE);
+    cr_assert_eq(cluster_leader(cluster), 3, "a member that is stopping must not lead again");
+}
