@@ -1,14 +1,10 @@
-/*
- * Adapts Raft to slow networks. Limits the log entries in flight to each member, and treats a
- * member as alive while a large message from it is still arriving.
- */
-#include "raftd/node/private.h"
+#include "raftd/node/flow.h"
 
-void raftd_node_limit_in_flight(struct raftd_node *node, node_id peer)
+void raftd_flow_limit_in_flight(struct raftd_flow *flow, node_id peer)
 {
-    const struct peers_network *network = &node->options.network;
+    const struct peers_network *network = &flow->env->options.network;
 
-    raft_limit_inflight(node->raft, peer, network->in_flight_limit(network->peers, peer));
+    raft_limit_inflight(flow->env->raft, peer, network->in_flight_limit(network->peers, peer));
 }
 
 /*
@@ -18,14 +14,14 @@ void raftd_node_limit_in_flight(struct raftd_node *node, node_id peer)
  * A follower does this only for its leader, and only while the leader's health report says that it
  * still leads. Otherwise data that a former leader is still sending would delay the next election.
  */
-static void record_contact(struct raftd_node *node, node_id peer)
+static void record_contact(struct raftd_flow *flow, node_id peer)
 {
-    health_record_contact(&node->health, peer, node->now);
-    if (node->basic.state == RAFT_STATE_LEADER ||
-        (peer == node->basic.lead && member_reports_is_leader(&node->reports, peer) &&
-         health_excuse_silence(&node->health))) {
+    health_record_contact(flow->health, peer, flow->env->now);
+    if (flow->env->basic.state == RAFT_STATE_LEADER ||
+        (peer == flow->env->basic.lead && member_reports_is_leader(flow->reports, peer) &&
+         health_excuse_silence(flow->health))) {
         /* If the core is out of memory, the next tick tries again. */
-        (void)raft_report_contact(node->raft, peer);
+        (void)raft_report_contact(flow->env->raft, peer);
     }
 }
 
@@ -36,42 +32,43 @@ static void record_contact(struct raftd_node *node, node_id peer)
  * A backlog on two ticks in a row marks the link as saturated for the next election timeout. That
  * is long enough for a proposal to reach the leader and come back.
  */
-static void publish_saturation(struct raftd_node *node, bool has_backlog)
+static void publish_saturation(struct raftd_flow *flow, bool has_backlog)
 {
-    if (has_backlog && node->had_leader_backlog) {
-        node->saturated_ticks = node->election_ticks;
-    } else if (node->saturated_ticks > 0) {
-        node->saturated_ticks--;
+    if (has_backlog && flow->had_leader_backlog) {
+        flow->saturated_ticks = flow->env->election_ticks;
+    } else if (flow->saturated_ticks > 0) {
+        flow->saturated_ticks--;
     }
-    node->had_leader_backlog = has_backlog;
-    ms_status_set(&node->options.page->raftd.is_leader_link_saturated, node->saturated_ticks > 0);
+    flow->had_leader_backlog = has_backlog;
+    ms_status_set(&flow->env->options.page->raftd.is_leader_link_saturated,
+                  flow->saturated_ticks > 0);
 }
 
-void raftd_node_observe_transfers(struct raftd_node *node)
+void raftd_flow_observe_transfers(struct raftd_flow *flow)
 {
-    const struct peers_network *network = &node->options.network;
-    const struct ms_conf_state *conf = &node->admission.conf;
+    const struct peers_network *network = &flow->env->options.network;
+    const struct ms_conf_state *conf = flow->conf;
     bool has_leader_backlog = false;
 
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct ms_conf_member *member = &conf->members[i];
         struct peers_transit transit;
 
-        if (member->id == node->config.id) {
+        if (member->id == flow->env->config.id) {
             continue;
         }
         transit = network->poll_transit(network->peers, member->id);
-        raftd_node_limit_in_flight(node, member->id);
+        raftd_flow_limit_in_flight(flow, member->id);
         if (transit.is_receiving) {
-            record_contact(node, member->id);
+            record_contact(flow, member->id);
         }
-        if (member->id == node->basic.lead) {
+        if (member->id == flow->env->basic.lead) {
             has_leader_backlog = transit.has_outgoing_backlog || transit.has_incoming_backlog;
         }
-        if (node->basic.state == RAFT_STATE_LEADER && transit.has_outgoing_backlog &&
+        if (flow->env->basic.state == RAFT_STATE_LEADER && transit.has_outgoing_backlog &&
             (member->flags & MS_CONF_LEARNER) == 0) {
-            health_excuse_commit_delay(&node->health);
+            health_excuse_commit_delay(flow->health);
         }
     }
-    publish_saturation(node, has_leader_backlog);
+    publish_saturation(flow, has_leader_backlog);
 }

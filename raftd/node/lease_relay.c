@@ -14,9 +14,8 @@
 #include <string.h>
 
 #include "common/base/le.h"
-#include "raftd/node/private.h"
 
-static void send_to_peer(struct raftd_node *node, node_id to, enum peers_control kind,
+static void send_to_peer(const struct lease_relay *relay, node_id to, enum peers_control kind,
                          const struct ms_lease_time *time)
 {
     uint8_t data[LEASE_RELAY_BYTES];
@@ -26,20 +25,20 @@ static void send_to_peer(struct raftd_node *node, node_id to, enum peers_control
     ms_le_put_u64(data + 16, time->lease);
     ms_le_put_u64(data + 24, time->renewal_index);
     ms_le_put_u64(data + 32, time->remaining_ms);
-    (void)peers_network_send_control(&node->options.network, to, kind, data, sizeof(data));
+    (void)peers_network_send_control(&relay->env->options.network, to, kind, data, sizeof(data));
 }
 
-static void send_to_storaged(struct raftd_node *node, const struct ms_lease_time *time)
+static void send_to_storaged(const struct lease_relay *relay, const struct ms_lease_time *time)
 {
-    if (node->basic.state == RAFT_STATE_LEADER && node->apply.have_state) {
-        (void)ms_link_send(&node->apply.link, MS_IPC_LEASE_MEASURE, time);
+    if (relay->env->basic.state == RAFT_STATE_LEADER && relay->apply->have_state) {
+        (void)ms_link_send(&relay->apply->link, MS_IPC_LEASE_MEASURE, time);
     }
 }
 
-static void send_to_apid(struct raftd_node *node, const struct ms_lease_time *time)
+static void send_to_apid(const struct lease_relay *relay, const struct ms_lease_time *time)
 {
     for (size_t i = 0; i < MS_API_WORKERS_MAX; i++) {
-        struct ms_link *link = &node->api.slots[i].link;
+        struct ms_link *link = &relay->api->slots[i].link;
 
         if (ms_link_is_open(link) && link->info.peer_incarnation_id == time->request.client_id) {
             (void)ms_link_send(link, MS_IPC_LEASE_TIME, time);
@@ -47,29 +46,29 @@ static void send_to_apid(struct raftd_node *node, const struct ms_lease_time *ti
     }
 }
 
-void lease_relay_handle_ipc(struct raftd_node *node, const struct ms_ipc_message *message)
+void lease_relay_handle_ipc(const struct lease_relay *relay, const struct ms_ipc_message *message)
 {
-    const node_id self = node->config.id;
+    const node_id self = relay->env->config.id;
     struct ms_lease_time time;
 
     memcpy(&time, message->body, sizeof(time));
-    if (node->phase != NODE_RUNNING) {
+    if (!raftd_has_core(relay->env)) {
         return;
     }
-    if (message->type == MS_IPC_LEASE_ASK && node->basic.lead == self) {
+    if (message->type == MS_IPC_LEASE_ASK && relay->env->basic.lead == self) {
         time.origin = self;
-        send_to_storaged(node, &time);
-    } else if (message->type == MS_IPC_LEASE_ASK && node->basic.lead != 0) {
-        send_to_peer(node, node->basic.lead, PEERS_CONTROL_LEASE_QUERY, &time);
+        send_to_storaged(relay, &time);
+    } else if (message->type == MS_IPC_LEASE_ASK && relay->env->basic.lead != 0) {
+        send_to_peer(relay, relay->env->basic.lead, PEERS_CONTROL_LEASE_QUERY, &time);
     } else if (message->type == MS_IPC_LEASE_MEASURED && time.origin == self) {
-        send_to_apid(node, &time);
+        send_to_apid(relay, &time);
     } else if (message->type == MS_IPC_LEASE_MEASURED) {
-        send_to_peer(node, time.origin, PEERS_CONTROL_LEASE_TIME, &time);
+        send_to_peer(relay, time.origin, PEERS_CONTROL_LEASE_TIME, &time);
     }
 }
 
-int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers_control kind,
-                               const uint8_t *data, size_t len_bytes)
+int lease_relay_handle_control(const struct lease_relay *relay, node_id from,
+                               enum peers_control kind, const uint8_t *data, size_t len_bytes)
 {
     struct ms_lease_time time;
 
@@ -83,9 +82,9 @@ int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers
         .renewal_index = ms_le_get_u64(data + 24),
         .remaining_ms = ms_le_get_u64(data + 32)};
     if (kind == PEERS_CONTROL_LEASE_QUERY) {
-        send_to_storaged(node, &time);
+        send_to_storaged(relay, &time);
     } else {
-        send_to_apid(node, &time);
+        send_to_apid(relay, &time);
     }
     return MS_OK;
 }

@@ -10,19 +10,28 @@
 #define METASTORE_RAFTD_NODE_LEASE_RELAY_H
 
 #include "common/ipc/link.h"
-#include "raftd/node/node.h"
+#include "raftd/api/client.h"
+#include "raftd/node/env.h"
+#include "raftd/storage/apply_client.h"
 
 /* Size of an encoded PEERS_CONTROL_LEASE_QUERY or PEERS_CONTROL_LEASE_TIME message. */
 #define LEASE_RELAY_BYTES 40
 
+/* The pointers are borrowed. */
+struct lease_relay {
+    const struct raftd_env *env;
+    struct apply_client *apply;
+    struct api_clients *api;
+};
+
 /* Handles LEASE_ASK from an apid or LEASE_MEASURED from storaged. */
-void lease_relay_handle_ipc(struct raftd_node *node, const struct ms_ipc_message *message);
+void lease_relay_handle_ipc(const struct lease_relay *relay, const struct ms_ipc_message *message);
 
 /*
  * Handles a peer's query for the remaining time of a lease, or the response to such a query.
  * Returns MS_EPROTO if the message has the wrong size.
  */
-int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers_control kind,
-                               const uint8_t *data, size_t len_bytes);
+int lease_relay_handle_control(const struct lease_relay *relay, node_id from,
+                               enum peers_control kind, const uint8_t *data, size_t len_bytes);
 
 #endif

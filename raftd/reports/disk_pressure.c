@@ -115,6 +115,12 @@ enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *di
                                : (enum ms_log_space_level)disk->log->space_level;
 }
 
+bool disk_pressure_is_out_of_reach(const struct disk_pressure *disk, raft_index index)
+{
+    return disk_pressure_local_level(disk) == MS_LOG_SPACE_FULL &&
+           index > log_client_stable_index(disk->log);
+}
+
 /*
  * Returns true if the other voters can form a quorum without this follower. Only connected voters
  * with enough disk space count.

@@ -96,6 +96,13 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
  */
 enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *disk);
 
+/*
+ * Returns true if this node cannot apply the log up to `index`, because its disk is too full to
+ * store the missing entries. Reads that need `index` are then rejected, so that the client can try
+ * another node.
+ */
+bool disk_pressure_is_out_of_reach(const struct disk_pressure *disk, raft_index index);
+
 /* Returns true if any peer has reported that it is out of disk space. */
 bool disk_pressure_has_full_peer(const struct disk_pressure *disk);
 

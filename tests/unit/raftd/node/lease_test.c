@@ -185,7 +185,7 @@ Test(node_lease, follower_honors_guarantee_in_later_term)
     cluster_tick(cluster, 5);
     request_vote_from_node_2(cluster);
     cr_assert(has_lease(cluster, 1));
-    cr_assert_eq(cluster->worlds[2]->node->basic.vote, 0);
+    cr_assert_eq(cluster->worlds[2]->node->env.basic.vote, 0);
     cluster_tick(cluster, 60);
     cr_assert_neq(cluster_await_leader(cluster), 1);
     cluster_destroy(cluster);
@@ -204,7 +204,7 @@ Test(node_lease, follower_gives_no_guarantee_after_voting)
     cluster_settle(cluster);
     cluster->events[2].message(cluster->events[2].ctx, &heartbeat);
     request_vote_from_node_2(cluster);
-    cr_assert_eq(second->node->basic.vote, 3);
+    cr_assert_eq(second->node->env.basic.vote, 3);
     cr_assert_eq(second->network.messages[0].type, RAFT_MSG_HEARTBEAT_RESP);
     cr_assert_eq(second->network.messages[0].lease_guarantee_ms, 0);
     cluster_destroy(cluster);

@@ -17,7 +17,7 @@ static struct raft_progress_status progress_of(struct cluster *cluster, node_id 
 {
     struct raft_status status;
 
-    raft_status(cluster->worlds[1]->node->raft, &status);
+    raft_status(cluster->worlds[1]->node->env.raft, &status);
     for (size_t i = 0; i < status.progress_count; i++) {
         if (status.progress[i].id == peer) {
             return status.progress[i];
@@ -109,9 +109,9 @@ Test(node_peers, bytes_from_the_leader_replace_heartbeats_but_confirm_no_read)
     cr_assert_eq(cluster_leader(cluster), 1);
     for (node_id id = 1; id <= 3; id++) {
         cr_assert_eq(cluster_status(cluster, id).term, term);
-        cr_assert_eq(cluster->worlds[id]->node->basic.lead, 1);
+        cr_assert_eq(cluster->worlds[id]->node->env.basic.lead, 1);
     }
-    cr_assert_eq(leader->reads.count, 1, "the read must still be waiting");
+    cr_assert_eq(leader->requests.reads.count, 1, "the read must still be waiting");
     cluster_destroy(cluster);
 }
 
@@ -122,7 +122,7 @@ Test(node_peers, bytes_from_a_follower_keep_the_quorum_active)
     cluster->worlds[1]->network.transit[2].is_receiving = true;
     cluster->blocked[2][1] = cluster->blocked[3][1] = true;
     cluster_tick(cluster, 50);
-    cr_assert_eq(cluster->worlds[1]->node->basic.state, RAFT_STATE_LEADER);
+    cr_assert_eq(cluster->worlds[1]->node->env.basic.state, RAFT_STATE_LEADER);
     cluster_destroy(cluster);
 }
 
@@ -136,7 +136,7 @@ Test(node_peers, leader_that_hears_nobody_is_replaced_although_its_bytes_arrive)
         cluster_tick(cluster, 1);
         deliver_reports_of_1(cluster);
     }
-    cr_assert_gt(cluster->worlds[2]->node->basic.lead, 1);
+    cr_assert_gt(cluster->worlds[2]->node->env.basic.lead, 1);
     cluster_destroy(cluster);
 }
 
@@ -190,7 +190,7 @@ static struct raft_basic_status core_of(struct cluster *cluster, node_id id)
 {
     struct raft_basic_status basic;
 
-    raft_basic_status(cluster->worlds[id]->node->raft, &basic);
+    raft_basic_status(cluster->worlds[id]->node->env.raft, &basic);
     return basic;
 }
 

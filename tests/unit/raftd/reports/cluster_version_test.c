@@ -122,7 +122,7 @@ Test(cluster_version, unknown_membership_change_stops_the_node)
 
     cr_assert_eq(raft_conf_change_decode(&entry, &change), MS_OK);
     first->data[(const uint8_t *)change.context - first->data] = MEMBER_CONTEXT_FORMAT + 1;
-    cr_assert_eq(raftd_node_change_conf(world->node, &entry, &record), MS_EVERSION);
+    cr_assert_eq(raftd_members_change_conf(&world->node->members, &entry, &record), MS_EVERSION);
     cr_assert_eq(world_run(world), MS_EVERSION);
     world_destroy(world);
 }

@@ -90,7 +90,7 @@ Test(health, initial_member_is_ready_only_after_data_ids_are_registered)
     cluster_tick(cluster, 1);
     cr_assert_leq(cluster_status(cluster, 3).catch_up_index, cluster->worlds[3]->store.applied);
     for (size_t i = 0; i < 3; i++) {
-        cr_assert_neq(cluster->worlds[3]->node->membership.conf.members[i].data_id, 0);
+        cr_assert_neq(cluster->worlds[3]->node->members.membership.conf.members[i].data_id, 0);
     }
     cluster_destroy(cluster);
 }
@@ -125,7 +125,7 @@ Test(health, read_index_of_a_later_term_cannot_be_applied_already)
     const struct peers_events *events = &cluster->events[2];
     const struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .from = 3, .to = 2, .term = status.term + 1};
-    const raft_index applied = node->apply.applied;
+    const raft_index applied = node->storage.apply.applied;
 
     cr_assert(health_check_read_index(&node->health, applied, applied));
     cluster_isolate(cluster, 2, true);
@@ -141,7 +141,7 @@ Test(health, leader_with_lower_commit_index_is_not_followed)
     struct cluster *cluster = with_learner();
     const struct ms_raft_status status = cluster_status(cluster, 2);
     const struct peers_events *events = &cluster->events[2];
-    const struct read_queue *reads = &cluster->worlds[2]->node->reads;
+    const struct read_queue *reads = &cluster->worlds[2]->node->requests.reads;
     const struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .from = 3, .to = 2, .term = status.term};
     struct raft_message response = heartbeat;
@@ -173,13 +173,13 @@ Test(health, peer_is_active_while_messages_arrive)
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
-    cr_assert(health_peer_is_active(&node->health, 2, node->now));
-    cr_assert_not(health_peer_is_active(&node->health, 4, node->now),
+    cr_assert(health_peer_is_active(&node->health, 2, node->env.now));
+    cr_assert_not(health_peer_is_active(&node->health, 4, node->env.now),
                   "an unknown peer must not be active");
     for (unsigned i = 0; i < 11; i++) { /* Tick only node 1, for longer than an election timeout. */
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
     }
     cr_assert(cluster->worlds[1]->network.connected[2], "the connection must still be open");
-    cr_assert_not(health_peer_is_active(&node->health, 2, node->now));
+    cr_assert_not(health_peer_is_active(&node->health, 2, node->env.now));
     cluster_destroy(cluster);
 }

@@ -14,7 +14,7 @@ static void tear_down(void)
     cluster_destroy(cluster);
 }
 
-TestSuite(node_placement, .fini = tear_down);
+TestSuite(leader_priorities, .fini = tear_down);
 
 /* The fixture keeps only the newest health report to each peer, and does not deliver it. */
 static void deliver_report(node_id from, node_id to)
@@ -70,7 +70,7 @@ static unsigned ticks_until_leader(node_id id, unsigned limit)
     return ticks;
 }
 
-Test(node_placement, preferred_member_leads_and_the_transport_knows_the_zones)
+Test(leader_priorities, preferred_member_leads_and_the_transport_knows_the_zones)
 {
     raft_term term;
 
@@ -85,7 +85,7 @@ Test(node_placement, preferred_member_leads_and_the_transport_knows_the_zones)
     cr_assert(cluster->worlds[1]->network.is_remote[3]);
 }
 
-Test(node_placement, election_prefers_the_next_priority_and_the_flapping_member_waits_longer)
+Test(leader_priorities, election_prefers_the_next_priority_and_the_flapping_member_waits_longer)
 {
     start("abc", (const uint64_t[]){1, 50, 100});
     for (unsigned wait = STABLE; wait <= 4 * STABLE; wait *= 2) {
@@ -102,7 +102,7 @@ Test(node_placement, election_prefers_the_next_priority_and_the_flapping_member_
     }
 }
 
-Test(node_placement, member_that_reaches_no_quorum_is_not_given_leadership)
+Test(leader_priorities, member_that_reaches_no_quorum_is_not_given_leadership)
 {
     start("aabbc", (const uint64_t[]){50, 1, 1, 1, 100});
     cluster_isolate(cluster, 5, true);
@@ -115,7 +115,7 @@ Test(node_placement, member_that_reaches_no_quorum_is_not_given_leadership)
     }
 }
 
-Test(node_placement, only_up_to_date_member_leads_despite_priority_0_and_then_hands_over)
+Test(leader_priorities, only_up_to_date_member_leads_despite_priority_0_and_then_hands_over)
 {
     start("abc", (const uint64_t[]){100, 1, 0});
     cluster_isolate(cluster, 2, true);
@@ -127,7 +127,7 @@ Test(node_placement, only_up_to_date_member_leads_despite_priority_0_and_then_ha
     cr_assert_lt(ticks_until_leader(2, TIMEOUT), TIMEOUT);
 }
 
-Test(node_placement, requested_transfer_lasts_one_stability_period_every_time)
+Test(leader_priorities, requested_transfer_lasts_one_stability_period_every_time)
 {
     start("abc", (const uint64_t[]){100, 1, 0});
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_TRANSFER, 3), MS_MEMBER_NOT_READY);
@@ -142,7 +142,7 @@ Test(node_placement, requested_transfer_lasts_one_stability_period_every_time)
     }
 }
 
-Test(node_placement, leader_that_shuts_down_chooses_the_highest_priority)
+Test(leader_priorities, leader_that_shuts_down_chooses_the_highest_priority)
 {
     start("abc", (const uint64_t[]){100, 1, 2});
     raftd_node_drain(cluster->worlds[1]->node);

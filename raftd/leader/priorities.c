@@ -1,0 +1,181 @@
+#include "raftd/leader/priorities.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "common/node/event.h"
+#include "common/node/version.h"
+
+void leader_priorities_init(struct leader_priorities *priorities, uint64_t election_ticks)
+{
+    priorities->election_ticks = election_ticks;
+    leader_policy_init(&priorities->policy, (uint32_t)election_ticks);
+    leader_priorities_reload(priorities, priorities->config);
+}
+
+void leader_priorities_reload(struct leader_priorities *priorities, const struct ms_config *config)
+{
+    priorities->placement = ms_placement_of(config->zone, config->leader_priority);
+}
+
+static uint32_t priority_of(const struct leader_priorities *priorities, node_id id)
+{
+    const struct ms_conf_member *member = membership_find(priorities->conf, id);
+
+    return member != NULL ? ms_placement_priority(&member->placement) : MS_LEADER_PRIORITY_DEFAULT;
+}
+
+static bool can_lead(const struct leader_priorities *priorities, node_id id, struct ms_instant now)
+{
+    const struct ms_member_report *report = member_reports_of(priorities->reports, id, now);
+
+    if (report == NULL || report->problems != 0 || report->is_unelectable != 0 ||
+        leader_transfer_has_diverged(priorities->transfer, id)) {
+        return false;
+    }
+    /*
+     * On the leader, also require a recent message from the voter. This check detects a failed
+     * follower before its health report expires.
+     */
+    return id == priorities->config->id || priorities->basic->state != RAFT_STATE_LEADER ||
+           health_peer_is_active(priorities->health, id, now);
+}
+
+static uint32_t backoff_s(const struct leader_priorities *priorities, node_id id)
+{
+    const uint64_t ticks = leader_policy_backoff_ticks(&priorities->policy, id);
+
+    return (uint32_t)((ticks * priorities->config->heartbeat_interval_ms + 999) / 1000);
+}
+
+static void record_failure(const struct leader_priorities *priorities, node_id id)
+{
+    const struct ms_node_event event = {.kind = MS_EVENT_ELECTION,
+                                        .severity = MS_EVENT_WARNING,
+                                        .cause = "priority_backoff",
+                                        .member = id,
+                                        .term = priorities->basic->term};
+
+    ms_metrics_add(priorities->metrics, MS_METRIC_PRIORITY_BACKOFFS, 1);
+    if (backoff_s(priorities, id) > 0) {
+        ms_event_record(&event,
+                        "member %" PRIu64 " has repeatedly lost leadership or failed to take it "
+                        "over; it must stay healthy for %u s before leadership returns to it",
+                        id, backoff_s(priorities, id));
+    }
+}
+
+static void observe(struct leader_priorities *priorities, const struct raft_status *status,
+                    struct ms_instant now)
+{
+    const struct ms_conf_state *conf = priorities->conf;
+    struct leader_policy_voter voters[MS_STATUS_MEMBERS_MAX];
+    struct leader_policy_inputs inputs = {
+        .status = status,
+        .voters = voters,
+        .is_leader_by_request = priorities->election_events->cause == LEADER_CAUSE_OPERATOR};
+    node_id failed;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct ms_conf_member *member = &conf->members[i];
+
+        if ((member->flags & MS_CONF_VOTER) != 0) {
+            voters[inputs.voter_count++] =
+                (struct leader_policy_voter){.id = member->id,
+                                             .priority = ms_placement_priority(&member->placement),
+                                             .is_healthy = can_lead(priorities, member->id, now)};
+        }
+    }
+    failed = leader_policy_tick(&priorities->policy, &inputs);
+    if (failed != 0) {
+        record_failure(priorities, failed);
+    }
+}
+
+static void transfer_if_due(struct leader_priorities *priorities, struct raft *raft,
+                            const struct raft_status *status)
+{
+    const node_id to = leader_policy_choose(&priorities->policy, status);
+
+    /* If the core cannot start the transfer, the next tick tries again. */
+    if (to == 0 || priorities->transfer->reason != LEADER_TRANSFER_NONE ||
+        raft_transfer_leader(raft, to) != MS_OK) {
+        return;
+    }
+    leader_policy_transfer_started(&priorities->policy, to);
+    ms_metrics_add(priorities->metrics, MS_METRIC_PRIORITY_TRANSFERS, 1);
+    ms_log(MS_LOG_INFO, "transferring leadership", MS_F_U64("to", to),
+           MS_F_U64("term", status->basic.term),
+           MS_F_STR("reason", "the other member has a higher leader priority"));
+}
+
+/*
+ * Tells the transport which peers are remote. A peer is remote if both it and this node have a
+ * zone, and the two zones differ.
+ */
+static void mark_remote_peers(const struct leader_priorities *priorities)
+{
+    const struct peers_network *network = priorities->network;
+    const struct ms_conf_state *conf = priorities->conf;
+    const struct ms_conf_member *self = membership_find(conf, priorities->config->id);
+    const char *own = self != NULL ? self->placement.zone : "";
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const char *zone = conf->members[i].placement.zone;
+
+        if (&conf->members[i] != self) {
+            network->set_remote(network->peers, conf->members[i].id,
+                                own[0] != '\0' && zone[0] != '\0' && strcmp(own, zone) != 0);
+        }
+    }
+}
+
+static void publish(struct leader_priorities *priorities)
+{
+    struct ms_raft_status *status = status_writer_edit_members(priorities->status_writer);
+
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const node_id id = status->members[i].id;
+        const bool is_preferred =
+            priority_of(priorities, id) > priority_of(priorities, priorities->policy.leader);
+
+        status->members[i].leader_backoff_s = is_preferred ? backoff_s(priorities, id) : 0;
+    }
+    ms_metrics_set(priorities->metrics, MS_METRIC_LEADER_PRIORITY,
+                   priority_of(priorities, priorities->config->id));
+}
+
+/*
+ * Logs once that --zone and --leader-priority have no effect yet. The warning waits until the node
+ * has caught up, because the node may see an old cluster version before then.
+ */
+static void log_if_not_in_effect(struct leader_priorities *priorities)
+{
+    const struct ms_member_report *own = &priorities->reports->own;
+
+    if (!priorities->has_logged_placement && priorities->version->current < MS_CLUSTER_VERSION_3 &&
+        own->problems == 0 && !ms_placement_is_default(&priorities->placement) &&
+        priorities->policy.lead_ticks > priorities->election_ticks) {
+        priorities->has_logged_placement = true;
+        ms_log(MS_LOG_WARN,
+               "--zone and --leader-priority are not in effect yet, because they require cluster "
+               "version 3; upgrade all members and remove --max-cluster-version",
+               MS_F_U64("cluster_version", priorities->version->current));
+    }
+}
+
+void leader_priorities_tick(struct leader_priorities *priorities, struct raft *raft,
+                            struct ms_instant now)
+{
+    struct raft_status status;
+
+    raft_status(raft, &status);
+    observe(priorities, &status, now);
+    raft_set_campaign_window(raft,
+                             leader_policy_campaign_window(&priorities->policy, &status.basic));
+    transfer_if_due(priorities, raft, &status);
+    mark_remote_peers(priorities);
+    publish(priorities);
+    log_if_not_in_effect(priorities);
+}

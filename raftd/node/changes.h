@@ -1,0 +1,45 @@
+/*
+ * Connects the requests for membership changes to the node. The member service
+ * (raftd/member/service.h) handles them, and reaches the Raft core, the peers and the requesters
+ * only through the callbacks of this module.
+ */
+#ifndef METASTORE_RAFTD_NODE_CHANGES_H
+#define METASTORE_RAFTD_NODE_CHANGES_H
+
+#include "raftd/api/client.h"
+#include "raftd/leader/election.h"
+#include "raftd/leader/transfer.h"
+#include "raftd/node/env.h"
+#include "raftd/reports/address_book.h"
+#include "raftd/reports/cluster_version.h"
+#include "raftd/reports/health.h"
+#include "raftd/reports/members.h"
+
+/* Set the pointers in the first group, which are borrowed, and zero the rest. */
+struct raftd_changes {
+    struct raftd_env *env;
+    const struct membership *membership;
+    const struct admission *admission;
+    const struct election *election;
+    const struct leader_policy *policy;
+    const struct health *health;
+    const struct member_reports *reports;
+    const struct cluster_version *version;
+    struct address_book *addresses;
+    struct leader_transfer *transfer;
+    struct api_clients *api;
+
+    struct member_service *service;
+};
+
+/* Creates changes->service, which the caller must destroy. Returns MS_OK or MS_ENOMEM. */
+int raftd_changes_create_service(struct raftd_changes *changes);
+
+/*
+ * Responds to a request for automatic membership, as in peers_events.auto_respond. Returns true if
+ * the request was passed to the member service, which may then have work to do.
+ */
+bool raftd_changes_respond_auto(struct raftd_changes *changes, const struct peer_connection *sender,
+                                const struct auto_request *request, struct auto_response *out);
+
+#endif

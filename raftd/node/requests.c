@@ -1,0 +1,307 @@
+#include "raftd/node/requests.h"
+
+#include <string.h>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/kv/command.h"
+#include "raftd/api/proposals_rejected.h"
+
+void raftd_requests_init(struct raftd_requests *requests)
+{
+    const struct raftd_node_options *options = &requests->env->options;
+
+    api_clients_init(&requests->api);
+    proposals_init(&requests->proposals, &options->alloc);
+    read_queue_init(&requests->reads, options->incarnation_id);
+    requests->reads.on_admin_response = options->on_read_index_response;
+    requests->reads.ctx = options->ctx;
+}
+
+void raftd_requests_fini(struct raftd_requests *requests)
+{
+    api_clients_fini(&requests->api);
+    proposals_fini(&requests->proposals);
+}
+
+void raftd_requests_drain(struct raftd_requests *requests)
+{
+    requests->draining = true;
+}
+
+/*
+ * Proposes a command that metastore generated itself and that no client is waiting for. Dropping
+ * such a command is safe, because its sender repeats the command for as long as it is needed.
+ */
+static void propose_internal(struct raftd_requests *requests, const uint8_t *command,
+                             size_t len_bytes)
+{
+    struct raft_entry entry = {.type = RAFT_ENTRY_NORMAL, .len_bytes = len_bytes};
+    uint8_t *bytes = NULL;
+
+    if (!raftd_has_core(requests->env) ||
+        !disk_pressure_has_space(requests->disk, command, len_bytes) ||
+        raft_buffer_create(&requests->env->options.alloc, len_bytes, &entry.owner, &bytes) !=
+            MS_OK) {
+        return;
+    }
+    memcpy(bytes, command, len_bytes);
+    entry.data = bytes;
+    (void)raft_propose(requests->env->raft, &entry, 1);
+    raft_buffer_release(entry.owner);
+}
+
+int raftd_requests_handle_internal(struct raftd_requests *requests,
+                                   const struct ms_ipc_message *message)
+{
+    struct ms_internal_proposal proposal;
+    const uint8_t *command;
+    int rc;
+
+    if (message->payload_bytes < MS_COMMAND_HEADER_BYTES) {
+        return MS_EPROTO;
+    }
+    command = proposals_stage(&requests->proposals, message->payload, message->payload_bytes);
+    if (command == NULL) {
+        return MS_OK; /* Out of memory, so drop the command. storaged sends it again later. */
+    }
+    rc = cluster_version_check_command(requests->version, command, message->payload_bytes,
+                                       requests->env->now);
+    memcpy(&proposal, message->body, sizeof(proposal));
+    /*
+     * A member whose state has diverged must not propose lease expirations or history compactions,
+     * because they would be based on the wrong state.
+     */
+    if (rc == MS_OK &&
+        (proposal.from_any_member != 0 ||
+         ((requests->env->basic.state == RAFT_STATE_LEADER || proposal.may_forward != 0) &&
+          !requests->transfer->is_quarantined))) {
+        propose_internal(requests, command, message->payload_bytes);
+    }
+    return rc == MS_ECORRUPT ? MS_EPROTO : MS_OK;
+}
+
+void raftd_requests_raise_version(struct raftd_requests *requests)
+{
+    struct ms_command command = {.kind = MS_COMMAND_CLUSTER_VERSION};
+    uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.cluster_version)];
+
+    command.cluster_version = cluster_version_run(requests->version, requests->env->now);
+    if (command.cluster_version != 0 && requests->env->basic.state == RAFT_STATE_LEADER) {
+        ms_command_encode(&command, bytes);
+        propose_internal(requests, bytes, sizeof(bytes));
+    }
+}
+
+/*
+ * Adds an apid's command to the next batch of proposals. If the command is rejected, returns false
+ * and sets *reason.
+ */
+static bool add_to_batch(struct raftd_requests *requests, struct api_client_ref from,
+                         const struct ms_propose *propose, const struct ms_ipc_message *message,
+                         enum ms_reject_reason *reason)
+{
+    const uint8_t *command =
+        proposals_stage(&requests->proposals, message->payload, message->payload_bytes);
+    int rc;
+
+    if (command == NULL) {
+        *reason = MS_REJECTED_BUSY;
+        return false;
+    }
+    rc = cluster_version_check_command(requests->version, command, message->payload_bytes,
+                                       requests->env->now);
+    if (rc == MS_OK) {
+        proposals_add(&requests->proposals, from, propose, message->payload_bytes);
+        return true;
+    }
+    if (rc == MS_ECORRUPT) {
+        ms_log(MS_LOG_ERROR, "rejected a malformed command from apid",
+               MS_F_U64("instance", from.instance), MS_F_U64("bytes", message->payload_bytes));
+    } else if (rc == MS_EAGAIN && requests->repropose_at.ns == 0) {
+        requests->repropose_at =
+            ms_clock_add_ms(requests->env->now, requests->env->config.heartbeat_interval_ms);
+    }
+    *reason = rc == MS_EAGAIN ? MS_REJECTED_RETRY_LATER : MS_REJECTED_VERSION;
+    return false;
+}
+
+int raftd_requests_handle_propose(struct raftd_requests *requests, struct api_client_ref from,
+                                  const struct ms_ipc_message *message)
+{
+    struct ms_propose propose;
+    enum ms_reject_reason reason;
+
+    memcpy(&propose, message->body, sizeof(propose));
+    if (message->payload_bytes < MS_COMMAND_HEADER_BYTES) {
+        return MS_EPROTO;
+    }
+    if (!disk_pressure_has_space(requests->disk, message->payload, message->payload_bytes)) {
+        reason = MS_REJECTED_NO_SPACE;
+    } else if (message->payload_bytes > requests->storage->entry_bytes_max) {
+        reason = MS_REJECTED_TOO_LARGE;
+    } else if (disk_pressure_write_stalled(requests->disk, message->payload,
+                                           message->payload_bytes)) {
+        reason = MS_REJECTED_RETRY_LATER;
+        requests->has_deferred_proposals = true;
+    } else if (add_to_batch(requests, from, &propose, message, &reason)) {
+        return MS_OK;
+    }
+    proposals_reject_one(from, propose.id, reason, &requests->api);
+    if (reason != MS_REJECTED_RETRY_LATER) {
+        ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED, 1);
+    }
+    return MS_OK;
+}
+
+void raftd_requests_submit(struct raftd_requests *requests)
+{
+    size_t count = requests->proposals.count;
+    int rc = proposals_submit(&requests->proposals, requests->env->raft);
+
+    if (rc == MS_OK) {
+        ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS, count);
+        requests->proposals_at_risk = requests->proposals_at_risk || count > 0;
+    } else if (rc == MS_ENOMEM) {
+        count = proposals_reject(&requests->proposals, requests->env->now, true, MS_REJECTED_BUSY,
+                                 &requests->api);
+        ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED, count);
+    } else if (rc != MS_EAGAIN) {
+        (void)raftd_fail(requests->env, rc, "failed to propose entries: %s", ms_status_text(rc));
+    }
+    rc = read_queue_submit(&requests->reads, requests->env->raft, requests->env->now);
+    if (rc != MS_OK) {
+        (void)raftd_fail(requests->env, rc, "failed to request a read index: %s",
+                         ms_status_text(rc));
+    }
+}
+
+void raftd_requests_reject(struct raftd_requests *requests, bool all, enum ms_reject_reason reason)
+{
+    size_t rejected =
+        proposals_reject(&requests->proposals, requests->env->now, all, reason, &requests->api);
+
+    ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED, rejected);
+    read_queue_reject(&requests->reads, requests->env->now, all, &requests->api);
+}
+
+/* ---- lost proposals ---- */
+
+void raftd_requests_send_lost(struct raftd_requests *requests)
+{
+    requests->proposals_at_risk = false;
+    requests->repropose_at.ns = 0;
+    api_clients_proposals_lost(&requests->api, requests->env->basic.term);
+}
+
+void raftd_requests_schedule_lost(struct raftd_requests *requests)
+{
+    if (requests->proposals_at_risk && requests->repropose_at.ns == 0) {
+        requests->repropose_at =
+            ms_clock_add_ms(requests->env->now, requests->env->config.heartbeat_interval_ms);
+    }
+}
+
+void raftd_requests_tick(struct raftd_requests *requests)
+{
+    if (requests->repropose_at.ns != 0 && requests->env->now.ns >= requests->repropose_at.ns) {
+        raftd_requests_send_lost(requests);
+    }
+}
+
+void raftd_requests_resume_deferred(struct raftd_requests *requests)
+{
+    if (requests->has_deferred_proposals && !requests->storage->log.write_stalled) {
+        requests->has_deferred_proposals = false;
+        api_clients_proposals_lost(&requests->api, requests->env->basic.term);
+    }
+}
+
+/* ---- forwarded proposals ---- */
+
+bool raftd_requests_accepts_forwarded(const struct raftd_requests *requests,
+                                      const struct raft_slice *entries)
+{
+    for (size_t i = 0; i < entries->count; i++) {
+        const struct raft_entry *entry = &entries->entries[i];
+
+        if (entry->type != RAFT_ENTRY_NORMAL ||
+            entry->len_bytes > requests->storage->entry_bytes_max ||
+            !disk_pressure_has_space(requests->disk, entry->data, entry->len_bytes) ||
+            disk_pressure_write_stalled(requests->disk, entry->data, entry->len_bytes)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void reject_proposals(struct raftd_requests *requests, node_id to,
+                             const struct raft_slice *entries, enum ms_reject_reason reason)
+{
+    struct proposals_rejected rejected = {.reason = reason};
+    uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
+    size_t at = 0;
+
+    while (proposals_rejected_fill(&rejected, entries, &at)) {
+        (void)peers_network_send_control(&requests->env->options.network, to,
+                                         PEERS_CONTROL_PROPOSALS_REJECTED, bytes,
+                                         proposals_rejected_encode(&rejected, bytes));
+    }
+}
+
+/* Returns the reason for rejecting one of the proposals that a peer forwarded to this node. */
+static enum ms_reject_reason rejection_reason(const struct raftd_requests *requests,
+                                              const struct raft_entry *entry)
+{
+    const bool stays_full = leader_transfer_stays_full(requests->transfer, requests->env->now) ||
+                            requests->disk->quorum_level != MS_LOG_SPACE_OK;
+
+    if (entry->len_bytes > requests->storage->entry_bytes_max) {
+        return MS_REJECTED_TOO_LARGE;
+    }
+    return stays_full && !disk_pressure_has_space(requests->disk, entry->data, entry->len_bytes)
+               ? MS_REJECTED_NO_SPACE
+               : MS_REJECTED_RETRY_LATER;
+}
+
+void raftd_requests_reject_forwarded(struct raftd_requests *requests,
+                                     const struct raft_message *message)
+{
+    bool again = false;
+    size_t at = 0;
+
+    while (at < message->entries.count) {
+        struct raft_slice run = {.entries = &message->entries.entries[at], .count = 1};
+        const enum ms_reject_reason reason = rejection_reason(requests, run.entries);
+
+        while (at + run.count < message->entries.count &&
+               rejection_reason(requests, &run.entries[run.count]) == reason) {
+            run.count++;
+        }
+        reject_proposals(requests, message->from, &run, reason);
+        again = again || reason == MS_REJECTED_RETRY_LATER;
+        at += run.count;
+    }
+    if (again) {
+        (void)peers_network_send_control(&requests->env->options.network, message->from,
+                                         PEERS_CONTROL_PROPOSALS_LOST, NULL, 0);
+    }
+}
+
+int raftd_requests_handle_rejections(struct raftd_requests *requests, const uint8_t *data,
+                                     size_t len_bytes)
+{
+    struct proposals_rejected rejected;
+
+    if (proposals_rejected_decode(data, len_bytes, &rejected) != MS_OK) {
+        return MS_EPROTO;
+    }
+    for (size_t i = 0; i < rejected.count; i++) {
+        api_clients_reject(&requests->api, rejected.ids[i], rejected.reason);
+    }
+    if (rejected.reason != MS_REJECTED_RETRY_LATER) {
+        ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED,
+                       rejected.count);
+    }
+    return MS_OK;
+}
