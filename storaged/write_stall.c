@@ -1,20 +1,10 @@
-/*
- * Write stalls: decides whether writes are accepted, stalled (delayed) or rejected.
- *
- * Writes stall while snapshots, flushes or compactions have fallen too far behind.
- *
- * A full disk normally causes writes to be rejected. If clients have been overwriting or deleting
- * data, writes stall instead, because compaction is likely to free space soon. This stall lasts at
- * most half the request timeout, so that clients get an error rather than a timeout.
- */
+#include "storaged/write_stall.h"
+
 #include <stdio.h>
 
 #include "common/base/log.h"
-#include "common/config/memory_budget.h"
 #include "common/node/event.h"
 #include "storaged/apply/history_size.h"
-#include "storaged/apply/lease_table.h"
-#include "storaged/node_private.h"
 
 /*
  * Decides whether writes wait or are rejected when the disk is full. The measure is the number of
@@ -49,10 +39,10 @@ static void record_stall(struct write_stall *state, bool stalls, bool is_full,
 }
 
 /* Returns the log message that explains why the engine is full. */
-static const char *engine_full_message(const struct store_node *node,
+static const char *engine_full_message(const struct write_stall *state,
                                        const struct engine_stats *stats)
 {
-    if (node->parts.state_dir->ops->durable) {
+    if (engine_is_on_disk(applier_engine(state->options.applier))) {
         return "rejecting puts: not enough disk space for the state";
     }
     return stats->used_bytes > stats->limit_bytes
@@ -60,21 +50,21 @@ static const char *engine_full_message(const struct store_node *node,
                : "rejecting puts: the memory directory is out of space";
 }
 
-/* Tells the apid workers to reject or accept puts, and logs each transition. */
-static void set_engine_rejects(struct store_node *node, const struct engine_stats *stats,
+/* Records whether puts are rejected because the engine is full, and logs each transition. */
+static void set_engine_rejects(struct write_stall *state, const struct engine_stats *stats,
                                bool rejects)
 {
-    if (rejects == node->api.memory_full) {
+    if (rejects == state->engine_rejects) {
         return;
     }
-    node->api.memory_full = rejects;
+    state->engine_rejects = rejects;
     if (rejects) {
-        ms_log(MS_LOG_ERROR, engine_full_message(node, stats),
+        ms_log(MS_LOG_ERROR, engine_full_message(state, stats),
                MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
-        ms_event_record(&out_of_space, "%s", engine_full_message(node, stats));
+        ms_event_record(&out_of_space, "%s", engine_full_message(state, stats));
     } else {
-        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable
+        ms_log_plain(MS_LOG_INFO, engine_is_on_disk(applier_engine(state->options.applier))
                                       ? "accepting puts again: disk space is available"
                                       : "accepting puts again: memory is available");
         ms_event_record(&space_available, "accepting puts again: the state has space");
@@ -82,35 +72,23 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
 }
 
 /*
- * Tells the apid workers to reject new leases while this node holds as many leases as its memory
- * budget allows. The state machine cannot enforce this limit, because the limit can differ between
- * nodes and all nodes must apply an entry in the same way.
- */
-static void update_lease_rejects(struct store_node *node)
-{
-    const uint64_t leases = lease_table_count(apply_leases(node->parts.apply));
-
-    node->api.leases_full = leases >= ms_memory_budget_of(node->options.config).leases;
-}
-
-/*
  * Records whether writes are rejected because the Raft log has no disk space. Updates the metric,
  * and logs each transition for the operator. The log thread notifies raftd separately.
  */
-static void set_log_rejects(struct store_node *node, bool rejects)
+static void set_log_rejects(struct write_stall *state, bool rejects)
 {
-    if (node->options.metrics != NULL) {
-        ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
+    if (state->options.metrics != NULL) {
+        ms_metrics_set(state->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
-    if (rejects && !node->write_stall.log_rejects) {
+    if (rejects && !state->log_rejects) {
         ms_log_err(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log",
-                   &node->write_stall.log_full_reason);
+                   &state->log_full_reason);
         ms_event_record(&out_of_space, "rejecting writes: not enough disk space for the log");
-    } else if (!rejects && node->write_stall.log_rejects) {
+    } else if (!rejects && state->log_rejects) {
         ms_log_plain(MS_LOG_INFO, "accepting writes again: disk space is available for the log");
         ms_event_record(&space_available, "accepting writes again: the log has disk space");
     }
-    node->write_stall.log_rejects = rejects;
+    state->log_rejects = rejects;
 }
 
 /*
@@ -118,54 +96,54 @@ static void set_log_rejects(struct store_node *node, bool rejects)
  * false if they should be rejected. The decision is also made in advance, while is_full is false,
  * because the disk can fill up between two calls.
  */
-static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
+static bool should_wait_for_space(struct write_stall *state, bool is_full, struct ms_instant now)
 {
-    const uint64_t replaced = history_size_replaced_bytes(applier_history_size(node->applier));
-    struct write_stall *state = &node->write_stall;
+    const uint64_t replaced =
+        history_size_replaced_bytes(applier_history_size(state->options.applier));
 
     if (!is_full) {
         state->last_had_space_at = now;
         return replaced - state->replaced_at_rejection >= REPLACED_BYTES_MIN;
     }
     if (state->stall.waits_for_space && ms_clock_elapsed_ms(state->last_had_space_at, now) <
-                                            node->options.config->request_timeout_ms / 2) {
+                                            state->options.config->request_timeout_ms / 2) {
         return true;
     }
     state->replaced_at_rejection = replaced;
     return false;
 }
 
-void write_stall_update(struct store_node *node, struct ms_instant now)
+void write_stall_update(struct write_stall *state, struct ms_instant now)
 {
-    const bool on_disk = engine_is_on_disk(node->parts.engine);
-    struct write_stall *state = &node->write_stall;
+    const struct engine *engine = applier_engine(state->options.applier);
+    const bool on_disk = engine_is_on_disk(engine);
     struct log_thread_write_stall stall;
     struct engine_stats stats;
     bool is_full;
 
-    engine_stats(node->parts.engine, &stats);
+    engine_stats(engine, &stats);
     state->engine_full = stats.memory_full;
     is_full = state->log_full || (on_disk && state->engine_full);
-    stall.waits_for_space = should_wait_for_space(node, is_full, now);
-    stall.stalls =
-        is_full ? stall.waits_for_space : checkpointer_needs_write_stall(node->checkpointer, now);
+    stall.waits_for_space = should_wait_for_space(state, is_full, now);
+    stall.stalls = is_full ? stall.waits_for_space
+                           : checkpointer_needs_write_stall(state->options.checkpointer, now);
     if (stall.stalls != state->stall.stalls ||
         stall.waits_for_space != state->stall.waits_for_space) {
-        if (stall.stalls && !state->stall.stalls && node->options.metrics != NULL) {
-            ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
+        if (stall.stalls && !state->stall.stalls && state->options.metrics != NULL) {
+            ms_metrics_add(state->options.metrics, MS_METRIC_WRITE_STALLS, 1);
         }
         if (stall.stalls != state->stall.stalls) {
             record_stall(state, stall.stalls, is_full, now);
         }
         state->stall = stall;
-        log_thread_set_write_stall(node->log, stall);
+        log_thread_set_write_stall(state->options.log, stall);
     }
-    set_engine_rejects(node, &stats, state->engine_full && !(on_disk && stall.waits_for_space));
-    update_lease_rejects(node);
-    set_log_rejects(node, state->log_full && !stall.waits_for_space);
+    set_engine_rejects(state, &stats, state->engine_full && !(on_disk && stall.waits_for_space));
+    set_log_rejects(state, state->log_full && !stall.waits_for_space);
 }
 
-uint64_t store_node_tick_ms(const struct store_node *node)
+void write_stall_set_log_full(struct write_stall *state, bool is_full, const struct ms_err *reason)
 {
-    return node->write_stall.stall.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
+    state->log_full = is_full;
+    state->log_full_reason = *reason;
 }

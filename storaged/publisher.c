@@ -1,7 +1,5 @@
-/*
- * Publishes the state of the store, the Raft log and their file systems, on the status page and in
- * the metrics.
- */
+#include "storaged/publisher.h"
+
 #include <sys/statvfs.h>
 
 #include "common/auth/state.h"
@@ -9,8 +7,6 @@
 #include "common/kv/standby.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/disk/node_dirs.h"
-#include "storaged/node_private.h"
-#include "storaged/rocks/setup.h"
 
 static void publish_standby(struct ms_storaged_status *status, const struct ms_standby *standby)
 {
@@ -30,38 +26,39 @@ static void publish_standby(struct ms_storaged_status *status, const struct ms_s
     ms_status_set(&status->is_standby, is_active);
 }
 
-void node_metrics_publish_store(struct store_node *node)
+void publisher_publish_store(const struct publisher *publisher)
 {
-    const struct ms_store_meta *meta = applier_meta(node->applier);
-    struct ms_storaged_status *status = &node->options.page->storaged;
-    struct ms_metrics *metrics = node->options.metrics;
+    const struct ms_store_meta *meta = applier_meta(publisher->options.applier);
+    struct apply *apply = applier_state_machine(publisher->options.applier);
+    struct ms_storaged_status *status = publisher->options.status;
+    struct ms_metrics *metrics = publisher->options.metrics;
     struct engine_stats stats;
 
-    publish_standby(status, apply_standby(node->parts.apply));
-    ms_status_set(&status->is_auth_enabled, apply_auth(node->parts.apply)->is_enabled);
-    ms_status_set(&status->is_full, node->api.memory_full);
-    ms_status_set(&status->alarms, node->api.alarms);
+    publish_standby(status, apply_standby(apply));
+    ms_status_set(&status->is_auth_enabled, apply_auth(apply)->is_enabled);
+    ms_status_set(&status->is_full, publisher->options.api->memory_full);
+    ms_status_set(&status->alarms, publisher->options.api->alarms);
     ms_status_set(&status->compact_revision, meta->compact_revision);
     ms_status_set(&status->revision, meta->revision);
     /* This release store comes last, so that a reader of `applied` finds the rest up to date. */
     ms_status_set(&status->applied, meta->applied);
-    engine_stats(node->parts.engine, &stats);
+    engine_stats(applier_engine(publisher->options.applier), &stats);
     if (metrics == NULL) {
         return;
     }
     ms_metrics_set(metrics, MS_METRIC_STORE_KEYS, meta->keys);
-    ms_metrics_set(metrics, MS_METRIC_LEASES, lease_table_count(apply_leases(node->parts.apply)));
+    ms_metrics_set(metrics, MS_METRIC_LEASES, lease_table_count(apply_leases(apply)));
     ms_metrics_set(metrics, MS_METRIC_STORE_BYTES, stats.used_bytes);
     ms_metrics_set(metrics, MS_METRIC_STORE_LIMIT_BYTES, stats.limit_bytes);
-    ms_metrics_set(metrics, MS_METRIC_RING_RESULT, api_links_backlog_bytes(&node->api));
+    ms_metrics_set(metrics, MS_METRIC_RING_RESULT, api_links_backlog_bytes(publisher->options.api));
 }
 
-void node_metrics_publish_log(struct store_node *node)
+void publisher_publish_log(const struct publisher *publisher)
 {
-    struct ms_storaged_status *status = &node->options.page->storaged;
+    struct ms_storaged_status *status = publisher->options.status;
     struct log_state state;
 
-    log_store_state(node->parts.store, &state);
+    log_store_state(publisher->options.store, &state);
     ms_status_set(&status->log_first_index, state.first_index);
     ms_status_set(&status->log_last_index, state.last_index);
     ms_status_set(&status->snapshot_index, state.snapshot_index);
@@ -79,12 +76,12 @@ static void publish_space(struct ms_metrics *metrics, const char *path, enum ms_
     }
 }
 
-void node_metrics_publish_periodic(struct store_node *node)
+void publisher_publish_periodic(struct publisher *publisher)
 {
-    const struct ms_config *config = node->options.config;
+    const struct ms_config *config = publisher->options.config;
     const char *log_dir =
         config->raft_log == MS_RAFT_LOG_ROCKSDB ? NODE_DIR_ROCKS_LOG : NODE_DIR_WAL;
-    struct ms_metrics *metrics = node->options.metrics;
+    struct ms_metrics *metrics = publisher->options.metrics;
     struct ms_err err = {.status = MS_OK};
     char path[MS_CONFIG_PATH_BYTES];
 
@@ -92,7 +89,8 @@ void node_metrics_publish_periodic(struct store_node *node)
         return;
     }
     if (config->storage == MS_STORAGE_ROCKSDB) {
-        rocks_setup_update_metrics(node->parts.engine, &node->rocks_published, metrics);
+        rocks_setup_update_metrics(applier_engine(publisher->options.applier),
+                                   &publisher->rocks_published, metrics);
     }
     publish_space(metrics, config->node_dir, MS_METRIC_DATA_FREE_BYTES, MS_METRIC_DATA_SIZE_BYTES);
     /* With --wal-dir, the log directory is a symbolic link to another file system. */
