@@ -11,8 +11,8 @@
 #include "common/base/exit_codes.h"
 #include "common/base/log.h"
 #include "common/os/shm.h"
-#include "storaged/node.h"
-#include "storaged/rocks/setup.h"
+#include "storaged/node/node.h"
+#include "storaged/recovery/rocks_setup.h"
 
 struct process {
     struct ms_worker *worker; /* borrowed */

@@ -15,7 +15,8 @@
 #define APID_BYTES (12 * MIB)
 
 /*
- * Space that the memory engine's file needs in addition to its data; see storaged/memory/space.h.
+ * Space that the memory engine's file needs in addition to its data; see
+ * storaged/engine/memory/space.h.
  */
 #define ENGINE_RESERVE_BYTES (16 * MIB)
 

@@ -2,8 +2,9 @@
  * The directories that hold the memory engine's files.
  *
  * A node has two such state directories: one in --memory-dir, and a fallback in its data directory.
- * storaged uses one of them at a time (storaged/memory/state_dir.h). A sandbox can grant access
- * only to a directory that already exists, so both directories exist for as long as the node runs.
+ * storaged uses one of them at a time (storaged/engine/memory/state_dir.h). A sandbox can grant
+ * access only to a directory that already exists, so both directories exist for as long as the node
+ * runs.
  *
  * LMDB's lock files are kept in a subdirectory. apid must write to them, because they contain the
  * table of readers, but must not be able to write to the data files.

@@ -14,8 +14,8 @@
 #include "storaged/log/commit_hint.h"
 #include "storaged/offline/check_private.h"
 #include "storaged/recovery/corrupt_log.h"
-#include "storaged/recovery/quarantine.h"
 #include "storaged/recovery/replay_log.h"
+#include "storaged/repair/quarantine.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
 

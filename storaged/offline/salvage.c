@@ -9,10 +9,10 @@
 #include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/commit_hint.h"
+#include "storaged/log/wal/wal.h"
 #include "storaged/offline/check_private.h"
 #include "storaged/offline/extract.h"
-#include "storaged/recovery/quarantine.h"
-#include "storaged/wal/wal.h"
+#include "storaged/repair/quarantine.h"
 
 /* The first guess for the largest entry. */
 #define ENTRY_BYTES_GUESS (UINT64_C(2) << 20)

@@ -12,10 +12,10 @@
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
-#include "storaged/memory/engine.h"
-#include "storaged/memory/shutdown_checkpoint.h"
+#include "storaged/engine/memory/engine.h"
+#include "storaged/engine/memory/shutdown_checkpoint.h"
 #if MS_ROCKSDB
-#include "storaged/rocks/engine.h"
+#include "storaged/engine/rocks/engine.h"
 #endif
 
 /* The space that the memory engine gets beyond the size of a checkpoint. */

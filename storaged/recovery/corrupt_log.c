@@ -15,8 +15,8 @@
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
-#include "storaged/rocks/setup.h"
-#include "storaged/wal/wal.h"
+#include "storaged/log/wal/wal.h"
+#include "storaged/recovery/rocks_setup.h"
 
 const char *corrupt_log_store_name(const struct ms_config *config)
 {

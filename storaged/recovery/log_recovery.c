@@ -14,10 +14,10 @@
 #include "common/os/dir.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/log/wal/prealloc.h"
+#include "storaged/log/wal/wal.h"
 #include "storaged/recovery/corrupt_log.h"
-#include "storaged/rocks/setup.h"
-#include "storaged/wal/prealloc.h"
-#include "storaged/wal/wal.h"
+#include "storaged/recovery/rocks_setup.h"
 
 /* The uncertain term if there was no mark, so that even the member's term is unknown. */
 #define ANY_TERM UINT64_MAX

@@ -4,8 +4,8 @@
  *
  * A policy divides disk space between the Raft log, the state and the MVCC history. The memory
  * engine's policy is in snapshot_policy.h, and that of an on-disk engine is in flush_policy.h. The
- * policies perform no I/O and read no clock. storaged/disk_budget.h measures their input, and the
- * checkpointer acts on their decisions.
+ * policies perform no I/O and read no clock. storaged/space/disk_budget.h measures their input, and
+ * the checkpointer acts on their decisions.
  */
 #ifndef METASTORE_STORAGED_SPACE_POLICY_H
 #define METASTORE_STORAGED_SPACE_POLICY_H

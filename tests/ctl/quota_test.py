@@ -6,7 +6,7 @@ import unittest
 from fixture import ApiCase, b64, until
 
 QUOTA = 65536
-EMPTY_BYTES, LEASE_BYTES = 4096, 64  # See storaged/quota.c.
+EMPTY_BYTES, LEASE_BYTES = 4096, 64  # See storaged/space/quota.c.
 VALUE = b64("x" * 8000)
 EXCEEDED = "etcdserver: mvcc: database space exceeded"
 UNLIMITED = 2**63 - 1

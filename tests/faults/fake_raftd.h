@@ -16,7 +16,7 @@
 #include "common/ipc/link.h"
 #include "common/status/metrics.h"
 #include "common/status/status_page.h"
-#include "storaged/node.h"
+#include "storaged/node/node.h"
 #include "tests/faults/store_script.h"
 
 struct fake_raftd {

@@ -15,7 +15,7 @@
 #include "common/node/conf_state.h"
 #include "common/node/files.h"
 #include "storaged/log/commit_hint.h"
-#include "storaged/recovery/placeholder.h"
+#include "storaged/repair/placeholder.h"
 
 #define DATA_ID      7
 #define HINT_BYTES   24

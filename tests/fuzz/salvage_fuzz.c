@@ -13,9 +13,9 @@
 
 #include "common/base/le.h"
 #include "storaged/log/mark.h"
-#include "storaged/rocks/log.h"
-#include "storaged/wal/format.h"
-#include "storaged/wal/wal.h"
+#include "storaged/log/rocks/log.h"
+#include "storaged/log/wal/format.h"
+#include "storaged/log/wal/wal.h"
 
 #define FILE_BYTES (8 * WAL_BLOCK_BYTES)
 

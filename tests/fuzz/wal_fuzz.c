@@ -7,9 +7,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "storaged/wal/format.h"
-#include "storaged/wal/index.h"
-#include "storaged/wal/scan.h"
+#include "storaged/log/wal/format.h"
+#include "storaged/log/wal/index.h"
+#include "storaged/log/wal/scan.h"
 
 #define FILE_BYTES (16 * WAL_BLOCK_BYTES)
 

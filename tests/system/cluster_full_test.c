@@ -7,7 +7,7 @@
 #include <sys/mount.h>
 #include <sys/random.h>
 
-#include "storaged/wal/prealloc.h"
+#include "storaged/log/wal/prealloc.h"
 #include "tests/system/members_fixture.h"
 
 MEMBERS_SUITE(cluster_full);

@@ -7,7 +7,7 @@
 
 #include "common/ipc/ring.h"
 #include "storaged/log/thread.h"
-#include "storaged/wal/wal.h"
+#include "storaged/log/wal/wal.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/link_fixture.h"
 #include "tests/unit/storaged/store_fixture.h"

@@ -3,7 +3,7 @@
  */
 #include <errno.h>
 
-#include "storaged/rocks/log.h"
+#include "storaged/log/rocks/log.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 static struct site site;

@@ -10,10 +10,10 @@
 #include <sys/stat.h>
 
 #include "storaged/disk/node_dirs.h"
+#include "storaged/log/wal/wal.h"
 #include "storaged/offline/check.h"
 #include "storaged/offline/restore.h"
 #include "storaged/snapshot/files.h"
-#include "storaged/wal/wal.h"
 #include "tests/engine_hash.h"
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/engine_kinds.h"

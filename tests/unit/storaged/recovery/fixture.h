@@ -5,7 +5,7 @@
 #ifndef METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 
-#include "storaged/memory/state_dir.h"
+#include "storaged/engine/memory/state_dir.h"
 #include "storaged/recovery/rebuild.h"
 #include "tests/unit/storaged/engine_fixture.h"
 

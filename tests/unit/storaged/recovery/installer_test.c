@@ -7,7 +7,7 @@
 #include <sys/resource.h>
 
 #include "common/base/log.h"
-#include "storaged/memory/state_dir.h"
+#include "storaged/engine/memory/state_dir.h"
 #include "storaged/recovery/installer.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/engine_fixture.h"

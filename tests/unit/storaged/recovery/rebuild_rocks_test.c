@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "storaged/rocks/state_dir.h"
+#include "storaged/engine/rocks/state_dir.h"
 #include "tests/unit/storaged/engine_kinds.h"
 #include "tests/unit/storaged/recovery/fixture.h"
 

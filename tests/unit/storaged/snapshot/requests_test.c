@@ -4,9 +4,9 @@
 #include <signal.h>
 #include <sys/resource.h>
 
+#include "storaged/log/wal/prealloc.h"
 #include "storaged/snapshot/verify.h"
-#include "storaged/wal/prealloc.h"
-#include "tests/unit/storaged/node_fixture.h"
+#include "tests/unit/storaged/node/fixture.h"
 
 #define WAIT_TIMEOUT_MS 20000
 

@@ -1,0 +1,539 @@
+/*
+ * The RocksDB engine's operations for opening, batches, flushing and statistics.
+ */
+#include "storaged/engine/rocks/engine.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storaged/disk/dir.h"
+#include "storaged/engine/rocks/private.h"
+#include "storaged/rocks/torn_write_repair.h"
+
+/*
+ * A write batch or a flush starts only if at least reserve_bytes / RESERVE_SHARE bytes of disk
+ * space are free. reserve_bytes is the engine's disk space reserve.
+ */
+#define RESERVE_SHARE 4
+
+/*
+ * Free disk space is measured on every tick. A disk can fill up between two ticks, so free space is
+ * also measured each time the engine has written reserve_bytes / MEASURE_SHARE bytes.
+ */
+#define MEASURE_SHARE 16
+
+/* The key cache gets 1/KEY_CACHE_SHARE of the configured cache size. */
+#define KEY_CACHE_SHARE 8
+
+static const struct rocks_cf cfs[ROCKS_LAYOUT_CF_COUNT] = {
+    [ROCKS_LAYOUT_VALUES] = {.name = ROCKS_DEFAULT_CF, .filtered = true},
+    [ROCKS_LAYOUT_META] = {.name = "meta"},
+    [ROCKS_LAYOUT_VERSIONS] = {.name = "versions",
+                               .filtered = true,
+                               .suffix_bytes = ROCKS_LAYOUT_REV_BYTES},
+    [ROCKS_LAYOUT_HISTORY] = {.name = "history"},
+    [ROCKS_LAYOUT_RECORDS] = {.name = "records"},
+};
+
+/* ---- opening ------------------------------------------------------------------------------- */
+
+/*
+ * Returns true if there is enough disk space for a flush. A flush that runs out of space makes
+ * RocksDB reject all writes until the database is reopened. Skipping a flush is safe, because the
+ * data is still in the Raft log.
+ */
+static bool has_space_to_flush(const struct rocks_engine *engine)
+{
+    return engine->free_bytes >= engine->reserve_bytes / RESERVE_SHARE;
+}
+
+static bool may_flush_on_close(struct rocks_engine *engine)
+{
+    return rocks_free_bytes(engine->db, &engine->free_bytes, NULL) == MS_OK &&
+           has_space_to_flush(engine) && !disk_dir_is_read_only(rocks_directory(engine->db));
+}
+
+static void rocks_engine_close(struct engine *base)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    assert(engine->snapshots == 0);
+    rocks_manual_compaction_cancel(engine->db);
+    ms_work_thread_fini(&engine->flusher);
+    if (engine->db != NULL && may_flush_on_close(engine)) {
+        /* Flush before closing, to shorten the log replay at the next startup. */
+        rocks_flush(engine->db, ROCKS_LAYOUT_META);
+    }
+    rocks_engine_drop_iterators(engine);
+    rocks_change_map_fini(&engine->batch_index);
+    rocks_count_index_fini(&engine->counts);
+    rocks_key_cache_fini(&engine->key_cache);
+    rocks_batch_destroy(engine->batch);
+    rocks_close(engine->db);
+    free(engine->install);
+    free(engine);
+}
+
+static const struct engine_ops rocks_engine_ops;
+
+/* Returns the part of the configured cache size that is used for the key cache. */
+static size_t key_cache_bytes(const struct rocks_tuning *tuning)
+{
+    return tuning->cache_bytes / KEY_CACHE_SHARE;
+}
+
+static struct rocks_tuning block_cache_tuning(const struct rocks_tuning *tuning)
+{
+    struct rocks_tuning blocks = *tuning;
+
+    blocks.cache_bytes -= key_cache_bytes(tuning);
+    return blocks;
+}
+
+static int open_database(const struct rocks_engine_options *options, bool must_exist,
+                         struct rocks_engine **out, struct ms_err *err)
+{
+    const struct rocks_options database = {
+        .directory = options->directory,
+        .must_exist = must_exist,
+        .read_only = options->read_only,
+        .overlay_dir = must_exist ? options->overlay_dir : NULL,
+        .cfs = cfs,
+        .cf_count = ROCKS_LAYOUT_CF_COUNT,
+        .durability = ROCKS_ATOMIC_FLUSHES,
+        .tuning = block_cache_tuning(&options->tuning),
+    };
+    struct rocks_engine *engine = calloc(1, sizeof(*engine));
+    int rc;
+
+    if (engine == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the RocksDB engine");
+    }
+    engine->base.ops = &rocks_engine_ops;
+    engine->reserve_bytes = options->reserve_bytes;
+    engine->in_overlay = database.overlay_dir != NULL;
+    engine->batch_bytes_max = options->batch_bytes_max;
+    engine->flush_entries = options->flush_entries;
+    engine->flush_ns = options->flush_seconds * UINT64_C(1000000000);
+    rc = rocks_open(&database, &engine->db, err);
+    if (rc == MS_OK) {
+        rc = rocks_batch_create(engine->db, &engine->batch, err);
+    }
+    if (rc == MS_OK &&
+        (rocks_change_map_init(&engine->batch_index) != MS_OK ||
+         rocks_key_cache_init(&engine->key_cache, key_cache_bytes(&options->tuning)) != MS_OK)) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the RocksDB engine");
+    }
+    if (rc == MS_OK) {
+        rc = ms_work_thread_init(&engine->flusher, rocks_engine_run_flush, engine, err);
+    }
+    if (rc != MS_OK) {
+        rocks_engine_close(&engine->base);
+        return rc;
+    }
+    *out = engine;
+    return MS_OK;
+}
+
+/*
+ * Makes the engine accept only changes after the current revision. To do so, sets engine->last to
+ * the highest possible sub-revision of the current revision.
+ */
+static void set_last(struct rocks_engine *engine)
+{
+    engine->last = (struct engine_rev){.revision = engine->meta.meta.revision, .sub = UINT32_MAX};
+}
+
+static int finish_open(struct rocks_engine *engine, struct engine **out, struct ms_err *err)
+{
+    int rc = rocks_engine_measure(engine, err);
+
+    if (rc == MS_OK) {
+        rc = rocks_engine_check_version(engine, err);
+    }
+    if (rc == MS_OK) {
+        rc = rocks_engine_reset_counts(engine, err);
+    }
+    if (rc != MS_OK) {
+        rocks_engine_close(&engine->base);
+        return rc;
+    }
+    set_last(engine);
+    *out = &engine->base;
+    return MS_OK;
+}
+
+void rocks_engine_defaults(const char *directory, struct rocks_engine_options *out)
+{
+    *out = (struct rocks_engine_options){
+        .directory = directory,
+        .tuning = {.cache_bytes = ROCKS_ENGINE_CACHE_BYTES,
+                   .write_buffer_bytes = ROCKS_ENGINE_WRITE_BUFFER_BYTES,
+                   .background_jobs = ROCKS_ENGINE_JOBS,
+                   .bloom_bits = ROCKS_ENGINE_BLOOM_BITS,
+                   .compression = ROCKS_LZ4},
+        .reserve_bytes = ROCKS_ENGINE_RESERVE_BYTES,
+        .flush_entries = ROCKS_ENGINE_FLUSH_ENTRIES,
+        .flush_seconds = ROCKS_ENGINE_FLUSH_SECONDS,
+        .batch_bytes_max = UINT64_MAX,
+    };
+}
+
+static int write_empty_store(struct rocks_engine *engine, struct ms_err *err)
+{
+    engine->meta = (struct rocks_layout_meta){.meta = {.revision = 1}, .complete = true};
+    return rocks_engine_write_batch(engine, err);
+}
+
+int rocks_engine_create(const struct rocks_engine_options *options, struct engine **out,
+                        struct ms_err *err)
+{
+    struct rocks_engine *engine;
+    int rc = open_database(options, false, &engine, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
+    if (rc == MS_OK) {
+        rc = ms_err_set(err, MS_EEXIST, 0, "%s: a store already exists", options->directory);
+    } else if (rc == MS_ENOENT) {
+        rc = write_empty_store(engine, err);
+    }
+    if (rc != MS_OK) {
+        rocks_engine_close(&engine->base);
+        return rc;
+    }
+    return finish_open(engine, out, err);
+}
+
+int rocks_engine_open(const struct rocks_engine_options *options, struct engine **out,
+                      struct ms_err *err)
+{
+    struct rocks_engine *engine;
+    int rc = open_database(options, true, &engine, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
+    if (rc == MS_ENOENT && engine->in_overlay) {
+        /*
+         * The database holds no store, because it was never flushed. It cannot be recreated on this
+         * read-only disk, so create an empty store in RocksDB's in-memory write buffers.
+         */
+        rc = write_empty_store(engine, err);
+    } else if (rc == MS_ENOENT || (rc == MS_OK && !engine->meta.complete)) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
+    } else if (rc == MS_OK && !options->read_only) {
+        rc = rocks_engine_resolve_parts(engine, err);
+    } else if (rc == MS_OK && engine->meta.is_publishing) {
+        rc = ms_err_set(err, MS_EUNAVAILABLE, 0,
+                        "%s: a large write was interrupted; the next startup will finish it",
+                        options->directory);
+    }
+    if (rc != MS_OK) {
+        rocks_engine_close(&engine->base);
+        return rc;
+    }
+    return finish_open(engine, out, err);
+}
+
+int rocks_engine_peek(const struct rocks_engine_options *options, raft_index *out,
+                      struct ms_err *err)
+{
+    struct rocks_engine_options reading = *options;
+    struct rocks_engine *engine;
+    bool was_torn = false;
+    int rc;
+
+    reading.read_only = true;
+    rc = open_database(&reading, true, &engine, err);
+    if (rc == MS_EUNAVAILABLE) {
+        rc = rocks_torn_write_repair(options->directory, ROCKS_TORN_WRITE_MULTIPLE, &was_torn, err);
+        rc = rc == MS_OK ? open_database(&reading, true, &engine, err) : rc;
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
+    *out = engine->meta.meta.applied;
+    if (rc == MS_OK && !engine->meta.complete) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
+    }
+    rocks_engine_close(&engine->base);
+    return rc;
+}
+
+int rocks_engine_retune(struct engine *base, const struct rocks_tuning *tuning, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    struct rocks_tuning blocks = block_cache_tuning(tuning);
+
+    assert(base->ops == &rocks_engine_ops);
+    rocks_key_cache_resize(&engine->key_cache, key_cache_bytes(tuning));
+    return engine->in_overlay ? MS_OK : rocks_retune(engine->db, &blocks, err);
+}
+
+void rocks_engine_library_stats(const struct engine *base, struct rocks_stats *out)
+{
+    assert(base->ops == &rocks_engine_ops);
+    rocks_stats(((const struct rocks_engine *)base)->db, out);
+}
+
+void rocks_engine_key_cache(const struct engine *base, struct rocks_engine_key_cache *out)
+{
+    const struct rocks_key_cache *cache = &((const struct rocks_engine *)base)->key_cache;
+
+    assert(base->ops == &rocks_engine_ops);
+    *out = (struct rocks_engine_key_cache){
+        .hits = cache->hits, .misses = cache->misses, .bytes = cache->map.bytes};
+}
+
+uint64_t rocks_engine_flushes(const struct engine *base)
+{
+    assert(base->ops == &rocks_engine_ops);
+    return ((const struct rocks_engine *)base)->flushes;
+}
+
+bool rocks_engine_is_converting(const struct engine *base)
+{
+    const struct rocks_engine *engine = (const struct rocks_engine *)base;
+
+    assert(base->ops == &rocks_engine_ops);
+    return rocks_engine_separates(engine) && engine->conversion.stage != ROCKS_CONVERSION_DONE;
+}
+
+/* ---- batches ------------------------------------------------------------------------------- */
+
+static void rocks_engine_meta(const struct engine *base, struct ms_store_meta *out)
+{
+    *out = ((const struct rocks_engine *)base)->meta.meta;
+}
+
+static int rocks_engine_begin(struct engine *base, const struct engine_batch_size *batch_size,
+                              struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    assert(!engine->in_batch && engine->install == NULL);
+    engine->unmeasured_bytes += batch_size->bytes;
+    if (engine->unmeasured_bytes > engine->reserve_bytes / MEASURE_SHARE ||
+        engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE + batch_size->bytes) {
+        /* Measure the free disk space again, because it may have changed. */
+        int rc = rocks_engine_measure(engine, err);
+
+        if (rc == MS_OK && !engine->in_overlay &&
+            engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE + batch_size->bytes) {
+            rc = ms_err_set(err, MS_ENOSPC, 0, "%s: not enough disk space (%llu bytes free)",
+                            rocks_directory(engine->db), (unsigned long long)engine->free_bytes);
+        }
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    engine->in_batch = true;
+    engine->is_staged = rocks_engine_needs_staging(engine, batch_size);
+    return MS_OK;
+}
+
+static int rocks_engine_record_put(struct engine *base, const uint8_t *name, size_t name_bytes,
+                                   const uint8_t *value, size_t value_bytes, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    const struct rocks_slice slice = {value, value_bytes};
+
+    (void)err;
+    assert(engine->in_batch);
+    assert(name_bytes > 0 && name_bytes <= ENGINE_RECORD_NAME_MAX);
+    rocks_batch_put(engine->batch, ROCKS_LAYOUT_RECORDS, name, name_bytes, &slice, 1);
+    engine->version_changed |= name[0] == ENGINE_RECORD_CLUSTER_VERSION;
+    return MS_OK;
+}
+
+static int rocks_engine_record_remove(struct engine *base, const uint8_t *name, size_t name_bytes,
+                                      struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    assert(engine->in_batch);
+    rocks_batch_remove(engine->batch, ROCKS_LAYOUT_RECORDS, name, name_bytes);
+    return engine->is_staged ? rocks_engine_stage(engine, err) : MS_OK;
+}
+
+static int rocks_engine_set_conf(struct engine *base, const uint8_t *conf, size_t len_bytes,
+                                 struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    const struct rocks_slice slice = {conf, len_bytes};
+
+    (void)err;
+    assert(engine->in_batch);
+    assert(len_bytes <= MS_CONF_STATE_BYTES_MAX);
+    rocks_batch_put(engine->batch, ROCKS_LAYOUT_META, (const uint8_t *)ROCKS_LAYOUT_CONF_KEY,
+                    strlen(ROCKS_LAYOUT_CONF_KEY), &slice, 1);
+    return MS_OK;
+}
+
+static int rocks_engine_commit(struct engine *base, const struct ms_store_meta *meta,
+                               struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    const struct ms_store_meta committed = engine->meta.meta;
+    int rc;
+
+    assert(engine->in_batch);
+    engine->meta.meta = *meta;
+    rc = engine->is_staged ? rocks_engine_commit_staged(engine, err)
+                           : rocks_engine_write_batch(engine, err);
+    if (rc == MS_OK) {
+        rocks_key_cache_take_all(&engine->key_cache, &engine->batch_index);
+        engine->found.key_bytes = 0;
+        set_last(engine);
+        engine->in_batch = false;
+    } else {
+        engine->meta.meta = committed;
+    }
+    if (rc == MS_OK && engine->version_changed) {
+        engine->version_changed = false;
+        rc = rocks_engine_check_version(engine, err);
+    }
+    return rc;
+}
+
+static int rocks_engine_conf(struct engine *base, uint8_t *dst, size_t *len_bytes,
+                             struct ms_err *err)
+{
+    return rocks_engine_load_conf(((struct rocks_engine *)base)->db, NULL, dst, len_bytes, err);
+}
+
+static int rocks_engine_records(struct engine *base, const struct engine_record_range *range,
+                                engine_record_visitor *visit, void *ctx, struct ms_err *err)
+{
+    return rocks_engine_walk_records(((struct rocks_engine *)base)->db, NULL, range, visit, ctx,
+                                     err);
+}
+
+/* ---- housekeeping -------------------------------------------------------------------------- */
+
+static void rocks_engine_stats(const struct engine *base, struct engine_stats *out)
+{
+    const struct rocks_engine *engine = (const struct rocks_engine *)base;
+    uint64_t wanted_bytes = engine->reserve_bytes + engine->scratch_bytes;
+    bool full = rocks_engine_is_full(engine);
+
+    *out = (struct engine_stats){
+        .used_bytes = engine->used_bytes,
+        .file_bytes = engine->used_bytes,
+        .limit_bytes = engine->used_bytes + (full ? 0 : (engine->free_bytes - wanted_bytes) / 2),
+        .reserve_bytes = engine->reserve_bytes,
+        .scratch_bytes = engine->scratch_bytes,
+        .commits = engine->commits,
+        .compacted_to = rocks_engine_is_vacuumed(engine) ? engine->meta.meta.compact_revision
+                                                         : engine->meta.compacted_to,
+        .durable_applied = engine->durable_applied,
+        .manual_compaction_running = engine->compacting,
+        .has_failed = engine->has_failed,
+        .has_maintenance = rocks_engine_has_maintenance(engine),
+        .memory_full = full,
+    };
+}
+
+static int rocks_engine_flush(struct engine *base, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    (void)err;
+    if (has_space_to_flush(engine)) {
+        rocks_engine_start_flush(engine);
+    }
+    return MS_OK;
+}
+
+static bool rocks_engine_manual_compaction(struct engine *base, uint64_t dead_bytes)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    uint64_t live_bytes = engine->used_bytes > dead_bytes ? engine->used_bytes - dead_bytes : 0;
+
+    if (engine->compacting || engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE +
+                                                       rocks_engine_rewritten_bytes(live_bytes)) {
+        return false;
+    }
+    return rocks_engine_start_compaction(engine, NULL);
+}
+
+/*
+ * Starts a flush if too many applied log entries are unflushed, or if they have been unflushed for
+ * too long.
+ */
+static int consider_flush(struct rocks_engine *engine, struct ms_err *err)
+{
+    struct ms_instant now = ms_clock_now();
+    raft_index applied = engine->meta.meta.applied;
+
+    if (applied <= engine->durable_applied) {
+        engine->dirty_since = (struct ms_instant){0};
+        return MS_OK;
+    }
+    if (engine->dirty_since.ns == 0) {
+        engine->dirty_since = now;
+    }
+    if (applied - engine->durable_applied >= engine->flush_entries ||
+        ms_clock_elapsed_ns(engine->dirty_since, now) >= engine->flush_ns) {
+        engine->dirty_since = now;
+        return rocks_engine_flush(&engine->base, err);
+    }
+    return MS_OK;
+}
+
+static int rocks_engine_tick(struct engine *base, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    int rc;
+
+    assert(!engine->in_batch);
+    /* Destroy the cached iterators, because they may keep RocksDB from deleting obsolete files. */
+    rocks_engine_drop_iterators(engine);
+    rc = rocks_engine_measure(engine, err);
+    if (rc == MS_OK) {
+        rc = consider_flush(engine, err);
+    }
+    if (rc == MS_OK) {
+        rocks_engine_tick_counts(engine);
+        rc = rocks_engine_tick_conversion(engine, err);
+    }
+    return rc;
+}
+
+static const struct engine_ops rocks_engine_ops = {
+    .name = "rocksdb",
+    .close = rocks_engine_close,
+    .meta = rocks_engine_meta,
+    .conf = rocks_engine_conf,
+    .begin = rocks_engine_begin,
+    .find = rocks_engine_find,
+    .find_without_value = rocks_engine_find_without_value,
+    .change = rocks_engine_change,
+    .record_put = rocks_engine_record_put,
+    .record_remove = rocks_engine_record_remove,
+    .set_conf = rocks_engine_set_conf,
+    .commit = rocks_engine_commit,
+    .get = rocks_engine_get,
+    .range = rocks_engine_range,
+    .needs_ipc_reads = true,
+    .records = rocks_engine_records,
+    .history = rocks_engine_history,
+    .compact_step = rocks_engine_compact_step,
+    .stats = rocks_engine_stats,
+    .tick = rocks_engine_tick,
+    .flush = rocks_engine_flush,
+    .manual_compact = rocks_engine_manual_compaction,
+    .snapshot_begin = rocks_engine_snapshot_begin,
+    .snapshot_info = rocks_engine_snapshot_info,
+    .snapshot_records = rocks_engine_snapshot_records,
+    .snapshot_export = rocks_engine_snapshot_export,
+    .snapshot_end = rocks_engine_snapshot_end,
+    .install_begin = rocks_engine_install_begin,
+    .install_finish = rocks_engine_install_finish,
+};

@@ -1,0 +1,295 @@
+/*
+ * Range scans of the RocksDB engine.
+ */
+#include <string.h>
+
+#include "storaged/engine/rocks/private.h"
+
+/*
+ * To reach the next key, a range scan first moves the iterator over the current key's older
+ * versions one by one. After this many versions, the scan uses a seek instead.
+ */
+#define STEPS_MAX 8
+
+/*
+ * Sets *end to an upper bound that consists only of 0xff bytes. Every encoded key sorts below this
+ * bound, because every encoded key contains the terminator 00 01.
+ */
+static void set_no_end(struct rocks_layout_key *end)
+{
+    end->prefix_bytes = sizeof(end->data);
+    memset(end->data, UINT8_MAX, sizeof(end->data));
+}
+
+/* Sets *end to the exclusive upper bound of the range. */
+static void set_end(const struct ms_scan *range, struct rocks_layout_key *end)
+{
+    if (range->to == NULL) {
+        set_no_end(end);
+    } else if (range->to_bytes <= MS_KEY_BYTES_MAX) {
+        rocks_layout_set_key(end, range->to, range->to_bytes);
+    } else {
+        /*
+         * The range end is longer than any valid key, so truncate it to MS_KEY_BYTES_MAX bytes.
+         * Then place the upper bound just after the truncated value. A key equal to that value must
+         * be included, because it sorts before the original range end.
+         */
+        rocks_layout_set_key(end, range->to, MS_KEY_BYTES_MAX);
+        rocks_layout_skip_key(end);
+    }
+}
+
+static bool has_prefix(const struct rocks_layout_key *prefix, const struct rocks_iter *iter)
+{
+    size_t bytes = 0;
+    const uint8_t *key = rocks_iter_key(iter, &bytes);
+
+    return bytes >= prefix->prefix_bytes && memcmp(key, prefix->data, prefix->prefix_bytes) == 0;
+}
+
+/* Moves the iterator to the newest version of the first key in the range. */
+static bool walk_start(struct rocks_engine *engine, struct rocks_iter *iter,
+                       const struct ms_scan *range, const struct rocks_layout_key *prefix)
+{
+    struct rocks_layout_key *seek_key = &engine->seek_key;
+    size_t bytes = 0;
+    const uint8_t *key;
+    bool valid;
+
+    seek_key->prefix_bytes = 0;
+    if (range->from != NULL && range->from_bytes > 0) {
+        rocks_layout_set_key(seek_key, range->from, range->from_bytes);
+        if (range->after) {
+            rocks_layout_skip_key(seek_key);
+        }
+    }
+    valid = rocks_iter_seek(iter, seek_key->data, seek_key->prefix_bytes);
+    if (valid && prefix->prefix_bytes > 0) {
+        key = rocks_iter_key(iter, &bytes);
+        if (rocks_layout_compare(key, bytes, prefix->data, prefix->prefix_bytes) < 0) {
+            valid = rocks_iter_seek(iter, prefix->data, prefix->prefix_bytes);
+        }
+    }
+    return valid;
+}
+
+/*
+ * Moves the iterator from the newest version of a key to the version that was current at
+ * `revision`, and stores the key in engine->seek_key. Returns MS_ENOENT if the key did not exist
+ * yet. In that case the iterator has already moved past the key.
+ */
+static int walk_to_revision(struct rocks_engine *engine, struct rocks_iter *iter, uint64_t revision,
+                            struct rocks_version *out, struct ms_err *err)
+{
+    struct rocks_layout_key *seek_key = &engine->seek_key;
+    size_t bytes = 0;
+    const uint8_t *key = rocks_iter_key(iter, &bytes);
+    int rc = rocks_engine_version(engine, iter, out, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (bytes > sizeof(seek_key->data)) {
+        return rocks_engine_corrupt(engine, "a version of a key", err);
+    }
+    seek_key->prefix_bytes = bytes - ROCKS_LAYOUT_REV_BYTES;
+    memcpy(seek_key->data, key, seek_key->prefix_bytes);
+    return out->rev.revision <= revision ? MS_OK
+                                         : rocks_engine_seek(engine, iter, revision, out, err);
+}
+
+/*
+ * Moves the iterator past the remaining versions of the key in engine->seek_key, to the newest
+ * version of the next key.
+ */
+static bool walk_next(struct rocks_engine *engine, struct rocks_iter *iter)
+{
+    struct rocks_layout_key *seek_key = &engine->seek_key;
+
+    for (int step = 0; step < STEPS_MAX; step++) {
+        size_t bytes = 0;
+        const uint8_t *key;
+
+        if (!rocks_iter_next(iter)) {
+            return false;
+        }
+        key = rocks_iter_key(iter, &bytes);
+        if (bytes < seek_key->prefix_bytes ||
+            memcmp(key, seek_key->data, seek_key->prefix_bytes) != 0) {
+            return true;
+        }
+    }
+    rocks_layout_skip_key(seek_key);
+    return rocks_iter_seek(iter, seek_key->data, seek_key->prefix_bytes);
+}
+
+static int check_range(const struct rocks_engine *engine, const struct ms_scan *range,
+                       struct ms_err *err)
+{
+    if ((range->from != NULL && range->from_bytes > MS_KEY_BYTES_MAX) ||
+        (range->prefix != NULL && range->prefix_bytes > MS_KEY_BYTES_MAX)) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "the range start is longer than the maximum key length");
+    }
+    return rocks_engine_check_revision(engine, range->revision, err);
+}
+
+/*
+ * Decodes the user key from the iterator's current RocksDB key, which is in engine->seek_key, and
+ * stores the result in engine->found_key.
+ */
+static int split_key(struct rocks_engine *engine, size_t *key_bytes, struct ms_err *err)
+{
+    const struct rocks_layout_key *seek_key = &engine->seek_key;
+    uint8_t *dst = engine->found_key;
+
+    return rocks_layout_split(seek_key->data, rocks_layout_bytes(seek_key), dst, key_bytes) == MS_OK
+               ? MS_OK
+               : rocks_engine_corrupt(engine, "a key", err);
+}
+
+/* A scan in progress. */
+struct walk {
+    struct rocks_engine *engine;
+    const struct ms_scan *range;
+    bool (*visit)(void *ctx, const struct ms_kv *kv);
+    void *ctx;
+    size_t key_bytes; /* Length of the current key, which is in engine->found_key. */
+    /*
+     * True once the scan may skip whole buckets of the count index instead of visiting their keys.
+     * `bucket` is then the position of the scan's current bucket.
+     */
+    bool may_skip;
+    size_t bucket;
+};
+
+/*
+ * If the scan has just entered a new bucket of the count index, skips as many whole buckets as
+ * possible and adds their key counts to *skipped_keys. A bucket can be skipped if it lies within
+ * the range and its count is valid at the scan's revision. Returns the first bucket that must be
+ * scanned, or NULL if no bucket was skipped.
+ */
+static const struct rocks_count_bucket *skip_buckets(struct walk *walk)
+{
+    const struct rocks_engine *engine = walk->engine;
+    const struct rocks_count_index *counts = &engine->counts;
+    const struct ms_scan *range = walk->range;
+    const uint64_t revision = range->revision != 0 ? range->revision : engine->meta.meta.revision;
+    size_t first;
+
+    if (!walk->may_skip ||
+        !rocks_count_index_is_past(counts, walk->bucket, engine->found_key, walk->key_bytes)) {
+        return NULL;
+    }
+    first = rocks_count_index_find(counts, engine->found_key, walk->key_bytes);
+    for (walk->bucket = first;
+         walk->bucket + 1 < counts->count && counts->buckets[walk->bucket]->since <= revision &&
+         (range->to == NULL ||
+          rocks_count_index_is_past(counts, walk->bucket, range->to, range->to_bytes));
+         walk->bucket++) {
+        *range->skipped_keys += counts->buckets[walk->bucket]->keys;
+    }
+    return walk->bucket > first ? counts->buckets[walk->bucket] : NULL;
+}
+
+/*
+ * Passes the current key to the visitor. `kv` is NULL if the key does not exist at the revision of
+ * the scan. Returns MS_EAGAIN if the visitor ends the scan.
+ */
+static int visit_key(struct walk *walk, struct ms_kv *kv, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    const struct ms_scan *range = walk->range;
+
+    if (kv == NULL) {
+        const struct ms_kv deleted = {.key = engine->found_key, .key_bytes = walk->key_bytes};
+
+        return !range->include_deleted || walk->visit(walk->ctx, &deleted) ? MS_OK : MS_EAGAIN;
+    }
+    kv->key = engine->found_key;
+    kv->key_bytes = walk->key_bytes;
+    if (range->keys_only) {
+        kv->value_bytes = 0;
+    } else if (!range->without_values) {
+        const int rc = rocks_engine_load_value(engine, kv, true, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    if (!walk->may_skip && range->skipped_keys != NULL && range->prefix == NULL) {
+        walk->may_skip = true;
+        walk->bucket = rocks_count_index_find(&engine->counts, kv->key, kv->key_bytes);
+    }
+    return walk->visit(walk->ctx, kv) ? MS_OK : MS_EAGAIN;
+}
+
+static int walk_range(struct walk *walk, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    const struct ms_scan *range = walk->range;
+    const uint64_t revision = range->revision == 0 ? UINT64_MAX : range->revision;
+    struct rocks_iter *iter = engine->range_iter;
+    struct rocks_version version;
+    /* Encoded prefix of the keys to visit. An empty prefix matches every key. */
+    struct rocks_layout_key prefix;
+    bool valid;
+
+    rocks_layout_escape_key(&prefix, range->prefix,
+                            range->prefix == NULL ? 0 : range->prefix_bytes);
+    for (valid = walk_start(engine, iter, range, &prefix); valid;) {
+        const struct rocks_count_bucket *resume;
+        bool has_version;
+        int rc;
+
+        if (prefix.prefix_bytes > 0 && !has_prefix(&prefix, iter)) {
+            return MS_OK;
+        }
+        rc = walk_to_revision(engine, iter, revision, &version, err);
+        if (rc != MS_OK && rc != MS_ENOENT) {
+            return rc;
+        }
+        has_version = rc == MS_OK;
+        rc = split_key(engine, &walk->key_bytes, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        resume = skip_buckets(walk);
+        if (resume != NULL) {
+            rocks_layout_set_key(&engine->seek_key, resume->start, resume->start_bytes);
+            valid = rocks_iter_seek(iter, engine->seek_key.data, engine->seek_key.prefix_bytes);
+            continue;
+        }
+        rc = visit_key(walk, has_version && !version.rev.tombstone ? &version.kv : NULL, err);
+        if (rc != MS_OK) {
+            return rc == MS_EAGAIN ? MS_OK : rc;
+        }
+        valid = has_version ? walk_next(engine, iter) : rocks_iter_valid(iter);
+    }
+    return rocks_iter_status(iter, err);
+}
+
+int rocks_engine_range(struct engine *base, const struct ms_scan *range,
+                       bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
+                       struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_VERSIONS};
+    struct walk walk = {.engine = engine, .range = range, .visit = visit, .ctx = ctx};
+    int rc = check_range(engine, range, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    set_end(range, &engine->range_end);
+    options.end = (struct rocks_slice){engine->range_end.data, engine->range_end.prefix_bytes};
+    if (engine->range_iter == NULL) {
+        engine->range_iter = rocks_iter_create(engine->db, &options);
+    } else {
+        rocks_iter_set_end(engine->range_iter, options.end);
+    }
+    if (engine->range_iter == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
+    }
+    return walk_range(&walk, err);
+}

@@ -1,0 +1,113 @@
+/*
+ * Opens the newest database in the RocksDB state directory, and creates new databases.
+ */
+#include "storaged/engine/rocks/state_dir.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "storaged/disk/dir.h"
+#include "storaged/engine/state_epochs.h"
+
+struct rocks_state_dir {
+    struct state_dir base;
+    struct rocks_engine_options engine;
+    char overlay_dir[PATH_MAX]; /* the text that engine.overlay_dir points to */
+};
+
+static void rocks_state_dir_close(struct state_dir *base, bool stopped)
+{
+    /*
+     * The `stopped` argument (true in a graceful shutdown) is ignored, because the database files
+     * are always kept for the next startup.
+     */
+    (void)stopped;
+    (void)close(base->dir_fd);
+    free(base);
+}
+
+static int rocks_state_dir_create(const struct state_dir *base, const char *path,
+                                  struct engine **out, struct ms_err *err)
+{
+    struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
+
+    options.directory = path;
+    return rocks_engine_create(&options, out, err);
+}
+
+static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out,
+                                         const char **invalid_reason, struct ms_err *err)
+{
+    struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
+    raft_index applied = base->min_applied;
+    uint64_t newest = 0;
+    int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
+
+    *out = NULL;
+    *invalid_reason = "no previous state exists";
+    if (rc != MS_OK || newest == 0) {
+        return rc;
+    }
+    state_dir_use(base, newest);
+    options.directory = base->in_use.path;
+    /*
+     * A corrupt MANIFEST can look like an intact one from before the last flushes. Opening the
+     * database for writing would delete the files of those flushes, so first find out whether the
+     * log can replace them.
+     */
+    if (base->min_applied > 0 && options.overlay_dir == NULL) {
+        rc = rocks_engine_peek(&options, &applied, err);
+    }
+    if (rc == MS_OK && applied < base->min_applied) {
+        *invalid_reason = "the state is older than the log's last snapshot";
+        return MS_OK;
+    }
+    if (rc == MS_OK) {
+        rc = rocks_engine_open(&options, out, err);
+    }
+    base->is_incomplete = rc == MS_ENOENT;
+    *invalid_reason = base->is_incomplete ? "the previous state is incomplete" : NULL;
+    return base->is_incomplete ? MS_OK : rc;
+}
+
+static const struct state_dir_ops rocks_state_dir_ops = {
+    .close = rocks_state_dir_close,
+    .open_existing = rocks_state_dir_open_existing,
+    .create = rocks_state_dir_create,
+    .durable = true,
+};
+
+int rocks_state_dir_open(const char *directory, const struct rocks_engine_options *engine,
+                         struct state_dir **out, struct ms_err *err)
+{
+    struct rocks_state_dir *dir = calloc(1, sizeof(*dir));
+    int len;
+    int rc = MS_OK;
+
+    if (dir == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the state directory");
+    }
+    dir->base.ops = &rocks_state_dir_ops;
+    dir->engine = *engine;
+    if (engine->overlay_dir != NULL) {
+        (void)snprintf(dir->overlay_dir, sizeof(dir->overlay_dir), "%s", engine->overlay_dir);
+        dir->engine.overlay_dir = dir->overlay_dir;
+    }
+    len = snprintf(dir->base.directory, sizeof(dir->base.directory), "%s", directory);
+    if (len < 0 || (size_t)len >= sizeof(dir->base.directory)) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", directory);
+        goto out;
+    }
+    rc = disk_dir_open(directory, &dir->base.dir_fd, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    *out = &dir->base;
+    dir = NULL;
+
+out:
+    free(dir);
+    return rc;
+}

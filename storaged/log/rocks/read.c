@@ -1,0 +1,394 @@
+/*
+ * The read side of the RocksDB log store. Each read uses a single iterator, so its result is
+ * consistent.
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/be.h"
+#include "storaged/log/rocks/private.h"
+
+/*
+ * A consistent view of the log. It consists of an iterator, and of the log's state record, which
+ * was read through the same iterator.
+ */
+struct view {
+    struct rocks_iter *iter;
+    struct rocks_log_shared_view *shared; /* The read view that `iter` uses, or NULL. */
+    struct rocks_log_extent extent;
+};
+
+/* ---- records ------------------------------------------------------------------------------- */
+
+void rocks_log_put_key(uint8_t dst[ROCKS_LOG_KEY_BYTES], uint8_t kind, raft_index index)
+{
+    dst[0] = kind;
+    ms_be_put_u64(dst + 1, index);
+}
+
+bool rocks_log_get_key(const uint8_t *key, size_t key_bytes, uint8_t kind, raft_index *index)
+{
+    if (key_bytes != ROCKS_LOG_KEY_BYTES || key[0] != kind) {
+        return false;
+    }
+    *index = ms_be_get_u64(key + 1);
+    return true;
+}
+
+bool rocks_log_decode_entry(raft_index index, struct rocks_slice value, struct log_entry *out)
+{
+    const uint8_t *data = value.data;
+
+    if (index == 0 || value.bytes < ROCKS_LOG_ENTRY_HEADER_BYTES ||
+        value.bytes - ROCKS_LOG_ENTRY_HEADER_BYTES > UINT32_MAX) {
+        return false;
+    }
+    *out = (struct log_entry){
+        .term = ms_le_get_u64(data),
+        .index = index,
+        .type = ms_le_get_u32(data + 8),
+        .data = data + ROCKS_LOG_ENTRY_HEADER_BYTES,
+        .data_bytes = (uint32_t)(value.bytes - ROCKS_LOG_ENTRY_HEADER_BYTES),
+    };
+    return true;
+}
+
+void rocks_log_encode(const struct rocks_log_extent *extent, uint8_t dst[ROCKS_LOG_STATE_BYTES])
+{
+    const struct log_state *state = &extent->state;
+    const uint64_t numbers[] = {
+        state->hard_state.term, state->hard_state.vote, state->hard_state.commit,
+        state->first_index,     state->last_index,      state->last_term,
+        state->compacted_term,  state->snapshot_index,  state->snapshot_term,
+        extent->highest_conf,
+    };
+
+    ms_le_put_u32(dst, ROCKS_LOG_STATE_FORMAT);
+    ms_le_put_u32(dst + 4, 0);
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        ms_le_put_u64(dst + 8 + 8 * i, numbers[i]);
+    }
+}
+
+int rocks_log_decode(const uint8_t *src, size_t bytes, struct rocks_log_extent *out)
+{
+    struct log_state *state = &out->state;
+
+    if (bytes != ROCKS_LOG_STATE_BYTES || ms_le_get_u32(src) != ROCKS_LOG_STATE_FORMAT) {
+        return MS_ECORRUPT;
+    }
+    *out = (struct rocks_log_extent){0};
+    state->hard_state.term = ms_le_get_u64(src + 8);
+    state->hard_state.vote = ms_le_get_u64(src + 16);
+    state->hard_state.commit = ms_le_get_u64(src + 24);
+    state->first_index = ms_le_get_u64(src + 32);
+    state->last_index = ms_le_get_u64(src + 40);
+    state->last_term = ms_le_get_u64(src + 48);
+    state->compacted_term = ms_le_get_u64(src + 56);
+    state->snapshot_index = ms_le_get_u64(src + 64);
+    state->snapshot_term = ms_le_get_u64(src + 72);
+    out->highest_conf = ms_le_get_u64(src + 80);
+    return state->first_index == 0 || state->last_index + 1 < state->first_index ? MS_ECORRUPT
+                                                                                 : MS_OK;
+}
+
+/* ---- reading ------------------------------------------------------------------------------- */
+
+void rocks_log_release_view(struct rocks_log *log, struct rocks_log_shared_view *shared)
+{
+    if (shared != NULL && atomic_fetch_sub(&shared->references, 1) == 1) {
+        rocks_view_release(log->db, shared->view);
+        free(shared);
+    }
+}
+
+static void view_close(struct rocks_log *log, struct view *view)
+{
+    rocks_iter_destroy(view->iter);
+    rocks_log_release_view(log, view->shared);
+}
+
+/*
+ * Creates an iterator that sees no truncation that rocks_log_state() does not report yet. The lock
+ * keeps a truncation from starting before the iterator exists.
+ */
+static void view_create_iterator(struct rocks_log *log, struct view *view)
+{
+    struct rocks_iter_options options = {.cf = ROCKS_LOG_CF};
+
+    (void)pthread_mutex_lock(&log->lock);
+    view->shared = log->before_truncation;
+    if (view->shared != NULL) {
+        (void)atomic_fetch_add(&view->shared->references, 1);
+        options.view = view->shared->view;
+    }
+    view->iter = rocks_iter_create(log->db, &options);
+    (void)pthread_mutex_unlock(&log->lock);
+}
+
+static int view_open(struct rocks_log *log, struct view *view, struct ms_err *err)
+{
+    static const uint8_t name = ROCKS_LOG_KEY_STATE;
+    size_t bytes = 0;
+    int rc;
+
+    view_create_iterator(log, view);
+    if (view->iter == NULL) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to read the log");
+    } else if (rocks_iter_seek(view->iter, &name, sizeof(name))) {
+        const uint8_t *value = rocks_iter_value(view->iter, &bytes);
+
+        rc = rocks_log_decode(value, bytes, &view->extent);
+        if (rc != MS_OK) {
+            (void)ms_err_set(err, rc, 0, "%s: the log's state record is invalid",
+                             rocks_directory(log->db));
+        }
+    } else {
+        rc = rocks_iter_status(view->iter, err);
+        view->extent =
+            (struct rocks_log_extent){.state = {.first_index = 1}}; /* The log is new and empty. */
+    }
+    if (rc != MS_OK) {
+        view_close(log, view);
+    }
+    return rc;
+}
+
+/*
+ * Decodes the log entry at the iterator's position. Returns MS_ECORRUPT if that entry does not have
+ * the given index.
+ */
+static int view_decode_entry(const struct rocks_log *log, const struct view *view, bool valid,
+                             raft_index index, struct log_entry *out, struct ms_err *err)
+{
+    raft_index found = 0;
+    const uint8_t *data;
+    size_t bytes = 0;
+    int rc;
+
+    if (!valid) {
+        rc = rocks_iter_status(view->iter, err);
+        return rc != MS_OK ? rc
+                           : ms_err_set(err, MS_ECORRUPT, 0, "%s: entry %" PRIu64 " is missing",
+                                        rocks_directory(log->db), index);
+    }
+    data = rocks_iter_key(view->iter, &bytes);
+    if (!rocks_log_get_key(data, bytes, ROCKS_LOG_KEY_ENTRY, &found) || found != index) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s: entry %" PRIu64 " is missing",
+                          rocks_directory(log->db), index);
+    }
+    data = rocks_iter_value(view->iter, &bytes);
+    if (!rocks_log_decode_entry(index, (struct rocks_slice){data, bytes}, out)) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "%s: entry %" PRIu64 " has an invalid size (%zu bytes)",
+                          rocks_directory(log->db), index, bytes);
+    }
+    return MS_OK;
+}
+
+static int view_seek_entry(const struct rocks_log *log, const struct view *view, raft_index index,
+                           struct log_entry *out, struct ms_err *err)
+{
+    uint8_t key[ROCKS_LOG_KEY_BYTES];
+
+    rocks_log_put_key(key, ROCKS_LOG_KEY_ENTRY, index);
+    return view_decode_entry(log, view, rocks_iter_seek(view->iter, key, sizeof(key)), index, out,
+                             err);
+}
+
+static int check_low(const struct log_state *state, raft_index index, raft_index lowest,
+                     struct ms_err *err)
+{
+    return index < lowest
+               ? ms_err_set(err, MS_ECOMPACTED, 0,
+                            "entry %" PRIu64 " is compacted (the first log index is %" PRIu64 ")",
+                            index, state->first_index)
+               : MS_OK;
+}
+
+static int check_high(const struct log_state *state, raft_index index, struct ms_err *err)
+{
+    return index > state->last_index
+               ? ms_err_set(err, MS_EUNAVAILABLE, 0,
+                            "entry %" PRIu64 " is beyond the last log index %" PRIu64, index,
+                            state->last_index)
+               : MS_OK;
+}
+
+/* Looks up the Raft term of the entry at `index`, in the given consistent view of the log. */
+static int view_term(const struct rocks_log *log, const struct view *view, raft_index index,
+                     raft_term *out, struct ms_err *err)
+{
+    const struct log_state *state = &view->extent.state;
+    struct log_entry entry;
+    int rc = check_low(state, index, state->first_index - 1, err);
+
+    if (rc == MS_OK) {
+        rc = check_high(state, index, err);
+    }
+    if (rc == MS_OK && index + 1 == state->first_index) {
+        *out = state->compacted_term;
+        return MS_OK;
+    }
+    if (rc == MS_OK) {
+        rc = view_seek_entry(log, view, index, &entry, err);
+    }
+    if (rc == MS_OK) {
+        *out = entry.term;
+    }
+    return rc;
+}
+
+int rocks_log_load(struct rocks_log *log, struct rocks_log_extent *out, struct ms_err *err)
+{
+    const struct log_state *state;
+    struct log_entry entry;
+    struct view view;
+    int rc = view_open(log, &view, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    state = &view.extent.state;
+    if (state->first_index <= state->last_index) {
+        rc = view_seek_entry(log, &view, state->first_index, &entry, err);
+        if (rc == MS_OK) {
+            rc = view_seek_entry(log, &view, state->last_index, &entry, err);
+        }
+        if (rc == MS_OK && entry.term != state->last_term) {
+            rc = ms_err_set(err, MS_ECORRUPT, 0,
+                            "%s: entry %" PRIu64 " has term %" PRIu64 " instead of %" PRIu64,
+                            rocks_directory(log->db), state->last_index, entry.term,
+                            state->last_term);
+        }
+    }
+    if (rc == MS_OK) {
+        *out = view.extent;
+    }
+    view_close(log, &view);
+    return rc;
+}
+
+int rocks_log_term(struct log_store *store, raft_index index, raft_term *out, struct ms_err *err)
+{
+    struct rocks_log *log = (struct rocks_log *)store;
+    struct view view;
+    int rc = view_open(log, &view, err);
+
+    if (rc == MS_OK) {
+        rc = view_term(log, &view, index, out, err);
+        view_close(log, &view);
+    }
+    return rc;
+}
+
+int rocks_log_entries(struct log_store *store, const struct log_store_range *range,
+                      log_store_visit visit, void *ctx, struct ms_err *err)
+{
+    struct rocks_log *log = (struct rocks_log *)store;
+    struct log_entry entry;
+    struct view view;
+    uint64_t bytes = 0;
+    int rc = view_open(log, &view, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = check_low(&view.extent.state, range->low, view.extent.state.first_index, err);
+    if (rc == MS_OK && range->high > 0) {
+        rc = check_high(&view.extent.state, range->high - 1, err);
+    }
+    for (raft_index index = range->low; rc == MS_OK && index < range->high; index++) {
+        rc = index == range->low
+                 ? view_seek_entry(log, &view, index, &entry, err)
+                 : view_decode_entry(log, &view, rocks_iter_next(view.iter), index, &entry, err);
+        if (rc != MS_OK) {
+            break;
+        }
+        bytes += entry.data_bytes;
+        if ((index > range->low && bytes > range->max_bytes) || !visit(ctx, &entry)) {
+            break;
+        }
+    }
+    view_close(log, &view);
+    return rc;
+}
+
+int rocks_log_conf(struct log_store *store, raft_index index, uint8_t *dst, size_t dst_bytes,
+                   size_t *conf_bytes, raft_index *conf_index, struct ms_err *err)
+{
+    struct rocks_log *log = (struct rocks_log *)store;
+    uint8_t key[ROCKS_LOG_KEY_BYTES];
+    struct view view;
+    raft_index best = 0;
+    bool valid;
+    int rc = view_open(log, &view, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    /*
+     * A linear scan is sufficient, because configurations are rare and log compaction removes old
+     * ones.
+     */
+    rocks_log_put_key(key, ROCKS_LOG_KEY_CONF, view.extent.state.first_index - 1);
+    rc = MS_ENOENT;
+    for (valid = rocks_iter_seek(view.iter, key, sizeof(key)); valid;
+         valid = rocks_iter_next(view.iter)) {
+        size_t bytes = 0;
+        const uint8_t *found = rocks_iter_key(view.iter, &bytes);
+
+        if (!rocks_log_get_key(found, bytes, ROCKS_LOG_KEY_CONF, &best) || best > index) {
+            break;
+        }
+        found = rocks_iter_value(view.iter, &bytes);
+        rc = bytes <= dst_bytes
+                 ? MS_OK
+                 : ms_err_set(err, MS_ERANGE, 0,
+                              "cluster configuration is too large for the buffer (%zu bytes)",
+                              bytes);
+        if (rc == MS_OK) {
+            memcpy(dst, found, bytes);
+            *conf_bytes = bytes;
+            *conf_index = best;
+        }
+    }
+    if (!valid && rocks_iter_status(view.iter, err) != MS_OK) {
+        rc = rocks_iter_status(view.iter, err);
+    }
+    view_close(log, &view);
+    return rc;
+}
+
+void rocks_log_state(struct log_store *store, struct log_state *out)
+{
+    struct rocks_log *log = (struct rocks_log *)store;
+
+    (void)pthread_mutex_lock(&log->lock);
+    *out = log->durable.state;
+    (void)pthread_mutex_unlock(&log->lock);
+}
+
+/*
+ * Estimates disk usage by assuming that all entries have the same size. RocksDB cannot report the
+ * size of a key range for data in memtables.
+ */
+uint64_t rocks_log_disk_bytes(struct log_store *store, raft_index index)
+{
+    struct rocks_log *log = (struct rocks_log *)store;
+    struct rocks_stats stats;
+    struct log_state state;
+    double share;
+
+    rocks_log_state(store, &state);
+    if (index < state.first_index) {
+        index = state.first_index - 1;
+    }
+    if (index >= state.last_index) {
+        return 0; /* The log is empty or has no entries after `index`. */
+    }
+    rocks_stats(log->db, &stats);
+    share = (double)(state.last_index - index) / (double)(state.last_index - state.first_index + 1);
+    return (uint64_t)((double)(stats.file_bytes + stats.write_buffer_bytes) * share);
+}

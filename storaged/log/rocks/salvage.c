@@ -1,0 +1,281 @@
+/*
+ * Reads what is left of a corrupt RocksDB log store.
+ *
+ * RocksDB reads the SST files. This module parses the write-ahead log files itself, because RocksDB
+ * either stops at the first corrupt record, or skips it without saying where. A write in those
+ * files is a write batch (db/write_batch.cc in RocksDB):
+ *
+ *   offset size
+ *        0    8  sequence number of the first change
+ *        8    4  number of changes
+ *       12    .  changes: 1 byte type, varint column family, key, and for some types a value
+ *
+ * Keys and values are preceded by their length, as a varint.
+ */
+#include <errno.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "storaged/disk/io.h"
+#include "storaged/log/rocks/log.h"
+#include "storaged/log/rocks/private.h"
+#include "storaged/rocks/torn_write_repair.h"
+
+#define BATCH_HEADER_BYTES 12
+
+/* The kinds of change that the log store writes. */
+enum change_type {
+    CHANGE_DELETE = 0x4,
+    CHANGE_PUT = 0x5,
+    CHANGE_DELETE_RANGE = 0xe,
+};
+
+struct salvage_reader {
+    const char *directory;
+    struct log_salvage *salvage; /* NULL while only `first_index` is determined. */
+    raft_index first_index;      /* First log index, according to the newest state record. */
+    uint64_t next_sequence;      /* Sequence number of the next change, or 0 if unknown. */
+    const char *file;            /* Name of the write-ahead log file that is being read. */
+};
+
+static void report_gap(const struct salvage_reader *reader, const char *text)
+{
+    struct ms_err cause;
+
+    if (reader->salvage != NULL) {
+        (void)ms_err_set(&cause, MS_ECORRUPT, 0, "%s/%s: %s", reader->directory, reader->file,
+                         text);
+        log_salvage_gap(reader->salvage, &cause);
+    }
+}
+
+/* Passes on one record of the log store. Returns MS_ECORRUPT if the record is malformed. */
+static int pass_record(struct salvage_reader *reader, struct rocks_slice key,
+                       struct rocks_slice value, struct ms_err *err)
+{
+    struct rocks_log_extent extent;
+    struct log_entry entry;
+    raft_index index = 0;
+
+    if (rocks_log_get_key(key.data, key.bytes, ROCKS_LOG_KEY_ENTRY, &index) &&
+        rocks_log_decode_entry(index, value, &entry)) {
+        return reader->salvage != NULL ? log_salvage_entry(reader->salvage, &entry, err) : MS_OK;
+    }
+    if (rocks_log_get_key(key.data, key.bytes, ROCKS_LOG_KEY_CONF, &index)) {
+        return reader->salvage != NULL
+                   ? log_salvage_conf(reader->salvage, index, value.data, value.bytes, err)
+                   : MS_OK;
+    }
+    if (key.bytes != 1 || rocks_log_decode(value.data, value.bytes, &extent) != MS_OK) {
+        return MS_ECORRUPT;
+    }
+    reader->first_index = MAX(reader->first_index, extent.state.first_index);
+    if (reader->salvage != NULL) {
+        log_salvage_position(reader->salvage, log_state_end(&extent.state));
+        log_salvage_hard_state(reader->salvage, &extent.state.hard_state);
+    }
+    return MS_OK;
+}
+
+/* ---- the write-ahead log ---- */
+
+static bool take_varint(struct rocks_slice *input, uint32_t *out)
+{
+    const uint8_t *bytes = input->data;
+
+    *out = 0;
+    for (size_t i = 0; i < input->bytes && i < 5; i++) {
+        *out |= (uint32_t)(bytes[i] & 0x7f) << (7 * i);
+        if ((bytes[i] & 0x80) == 0) {
+            *input = (struct rocks_slice){bytes + i + 1, input->bytes - i - 1};
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool take_string(struct rocks_slice *input, struct rocks_slice *out)
+{
+    uint32_t bytes;
+
+    if (!take_varint(input, &bytes) || bytes > input->bytes) {
+        return false;
+    }
+    *out = (struct rocks_slice){input->data, bytes};
+    *input = (struct rocks_slice){(const uint8_t *)input->data + bytes, input->bytes - bytes};
+    return true;
+}
+
+/* Passes on the puts of a write batch. Each deletion is implied by the puts that follow it. */
+static int pass_changes(struct salvage_reader *reader, struct rocks_slice input, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    while (rc == MS_OK && input.bytes > 0) {
+        struct rocks_slice value = {0};
+        struct rocks_slice key;
+        uint32_t type;
+        uint32_t cf;
+
+        if (!take_varint(&input, &type) ||
+            (type != CHANGE_PUT && type != CHANGE_DELETE && type != CHANGE_DELETE_RANGE) ||
+            !take_varint(&input, &cf) || !take_string(&input, &key) ||
+            (type != CHANGE_DELETE && !take_string(&input, &value))) {
+            return MS_ECORRUPT;
+        }
+        if (type == CHANGE_PUT) {
+            rc = pass_record(reader, key, value, err);
+        }
+    }
+    return rc;
+}
+
+static int on_write(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
+{
+    struct salvage_reader *reader = ctx;
+    uint64_t sequence;
+    int rc;
+
+    if (len_bytes < BATCH_HEADER_BYTES) {
+        report_gap(reader, "corrupt or incomplete record");
+        return MS_OK;
+    }
+    sequence = ms_le_get_u64(data);
+    if (sequence < reader->next_sequence) {
+        return MS_OK; /* The SST files already hold this batch. */
+    }
+    if (reader->next_sequence != 0 && sequence > reader->next_sequence) {
+        report_gap(reader, "earlier records are missing");
+    }
+    reader->next_sequence = sequence + ms_le_get_u32(data + 8);
+    rc = pass_changes(
+        reader, (struct rocks_slice){data + BATCH_HEADER_BYTES, len_bytes - BATCH_HEADER_BYTES},
+        err);
+    if (rc == MS_ECORRUPT) {
+        report_gap(reader, "malformed write batch");
+        return MS_OK;
+    }
+    return rc;
+}
+
+static int on_file(void *ctx, const char *name, const struct disk_content *content,
+                   struct ms_err *err)
+{
+    struct salvage_reader *reader = ctx;
+
+    reader->file = name;
+    if (content->has_unreadable && content->len_bytes == 0) {
+        report_gap(reader, "input/output error");
+    }
+    return rocks_wal_read_writes(content->data, content->len_bytes, on_write, reader, err);
+}
+
+/* ---- SST files ---- */
+
+/*
+ * Passes on the records of one kind with an index in [low, high]. After an unreadable block, seeks
+ * to each following index until a read succeeds.
+ */
+static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, uint8_t kind,
+                      raft_index low, raft_index high, struct ms_err *err)
+{
+    struct ms_err cause = {.status = MS_OK};
+    int rc = MS_OK;
+
+    while (rc == MS_OK && low <= high) {
+        uint8_t first[ROCKS_LOG_KEY_BYTES];
+
+        rocks_log_put_key(first, kind, low);
+        for (bool valid = rocks_iter_seek(iter, first, sizeof(first)); rc == MS_OK && valid;
+             valid = rocks_iter_next(iter)) {
+            struct rocks_slice value;
+            struct rocks_slice key;
+
+            key.data = rocks_iter_key(iter, &key.bytes);
+            value.data = rocks_iter_value(iter, &value.bytes);
+            if (!rocks_log_get_key(key.data, key.bytes, kind, &low) || low > high) {
+                return MS_OK;
+            }
+            rc = pass_record(reader, key, value, err);
+        }
+        if (rc != MS_OK || rocks_iter_status(iter, &cause) == MS_OK) {
+            break;
+        }
+        log_salvage_gap(reader->salvage, &cause);
+        low++;
+    }
+    return rc;
+}
+
+/* Passes on the log as of the last flush. */
+static int pass_tables(struct salvage_reader *reader, struct rocks *db, struct ms_err *err)
+{
+    static const uint8_t name = ROCKS_LOG_KEY_STATE;
+    const struct rocks_key key = {.cf = ROCKS_LOG_CF, .data = &name, .bytes = sizeof(name)};
+    const struct rocks_iter_options options = {.cf = ROCKS_LOG_CF, .bulk = true};
+    struct rocks_log_extent extent = {.state.first_index = 1};
+    struct log_state *state = &extent.state;
+    struct ms_err cause = {.status = MS_OK};
+    struct rocks_value value;
+    struct rocks_iter *iter;
+    int rc = rocks_get(db, NULL, &key, &value, &cause);
+
+    if (rc == MS_OK) {
+        rc = rocks_log_decode(value.data, value.bytes, &extent);
+        rocks_value_release(db, &value);
+    }
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        log_salvage_gap(reader->salvage, &cause);
+        return MS_OK;
+    }
+    iter = rocks_iter_create(db, &options);
+    if (iter == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to read the log");
+    }
+    log_salvage_position(
+        reader->salvage,
+        (struct ms_log_position){.term = state->compacted_term, .index = state->first_index - 1});
+    /* Entries that were compacted since the flush may read as outdated (rocks_drop_files()). */
+    rc = pass_range(reader, iter, ROCKS_LOG_KEY_ENTRY, MAX(state->first_index, reader->first_index),
+                    state->last_index, err);
+    log_salvage_position(reader->salvage, log_state_end(state));
+    log_salvage_hard_state(reader->salvage, &state->hard_state);
+    if (rc == MS_OK) {
+        rc = pass_range(reader, iter, ROCKS_LOG_KEY_CONF, state->first_index, extent.highest_conf,
+                        err);
+    }
+    rocks_iter_destroy(iter);
+    reader->next_sequence = rocks_last_sequence(db) + 1;
+    return rc;
+}
+
+int rocks_log_salvage_read(const char *directory, struct log_salvage *salvage, struct ms_err *err)
+{
+    struct salvage_reader reader = {.directory = directory};
+    struct ms_err cause = {.status = MS_OK};
+    struct rocks *db = NULL;
+    int rc;
+
+    if (access(directory, F_OK) != 0 && errno == ENOENT) {
+        (void)ms_err_set(&cause, MS_ECORRUPT, 0, "%s is missing", directory);
+        log_salvage_gap(salvage, &cause);
+        return MS_OK;
+    }
+    rc = rocks_wal_read_files(directory, on_file, &reader, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    reader.salvage = salvage;
+    reader.next_sequence = 0;
+    rc = rocks_log_open_tables(directory, &db, &cause);
+    if (rc == MS_OK) {
+        rc = pass_tables(&reader, db, err);
+        rocks_close(db);
+    } else if (rc == MS_ENOMEM || rc == MS_ENOSPC || (rc == MS_EIO && cause.sys_errno != EIO)) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
+    } else {
+        log_salvage_gap(salvage, &cause);
+        rc = MS_OK;
+    }
+    return rc == MS_OK ? rocks_wal_read_files(directory, on_file, &reader, err) : rc;
+}

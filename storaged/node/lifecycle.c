@@ -1,0 +1,367 @@
+/*
+ * Startup and shutdown of the store node: creates its modules and connects them.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+
+#include "common/base/log.h"
+#include "common/config/memory_budget.h"
+#include "common/os/file.h"
+#include "storaged/node/engine_info.h"
+#include "storaged/node/events.h"
+#include "storaged/node/private.h"
+
+/*
+ * Time limit for writing the shutdown checkpoint. The supervisor kills a worker that takes much
+ * longer to stop.
+ */
+#define SHUTDOWN_CHECKPOINT_MS 7000
+
+static void report_api(void *ctx, const struct ms_link_info *peer, const char *text)
+{
+    struct store_node *node = ctx;
+
+    node->options.report_peer(node->options.ctx, peer, text);
+}
+
+static bool next_result(void *ctx, uint64_t client_id, uint64_t from_seq, struct apply_result *out)
+{
+    const struct store_node *node = ctx;
+    struct ms_err err = {.status = MS_OK};
+    int rc = apply_next_result(node->parts.apply, client_id, from_seq, out, &err);
+
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        ms_log_err(MS_LOG_WARN, "cannot resend a stored result to apid", &err);
+    }
+    return rc == MS_OK;
+}
+
+static size_t read_leases(void *ctx, const struct ms_lease_read *read, struct ms_lease_info *info,
+                          uint8_t *dst, size_t capacity_bytes)
+{
+    const struct store_node *node = ctx;
+    struct ms_err err = {.status = MS_OK};
+    size_t used = 0;
+    int rc = lease_expiry_read(node->leases, read, info, dst, capacity_bytes, &used, &err);
+
+    if (rc != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot read the keys of a lease", &err);
+        info->status = rc;
+    }
+    return rc == MS_OK ? used : 0;
+}
+
+static bool measure_lease(void *ctx, struct ms_lease_time *time)
+{
+    const struct store_node *node = ctx;
+
+    return !node->parts.quarantine.is_active && lease_expiry_measure(node->leases, time);
+}
+
+static bool claim_snapshot(void *ctx, raft_index index, raft_term term)
+{
+    return received_files_claim(ctx, index, term);
+}
+
+/* ---- startup and shutdown ---- */
+
+static int create_parts(struct store_node *node, struct ms_err *err)
+{
+    struct applier_options applier = {
+        .epoll_fd = node->epoll_fd,
+        .engine = node->parts.engine,
+        .apply = node->parts.apply,
+        .store = node->parts.store,
+        .api = &node->api,
+        .measure_lease = measure_lease,
+        .measure_ctx = node,
+        .self = node->options.config->id,
+        .node_dir = node->options.config->node_dir,
+        .data_id = node->options.data_id,
+        .has_other_voter = !engine_info_is_only_voter(node->parts.engine, node->options.config->id),
+        .status = &node->options.page->storaged,
+        .metrics = node->options.metrics,
+    };
+    const struct log_thread_options log = {.store = node->parts.store,
+                                           .mark = &node->parts.mark,
+                                           .self = node->options.config->id,
+                                           .status = &node->options.page->storaged,
+                                           .metrics = node->options.metrics,
+                                           .claim = claim_snapshot,
+                                           .ctx = node->parts.received,
+                                           .node_dir = node->options.config->node_dir};
+    const struct installer_options installer = {.state_dir = node->parts.state_dir,
+                                                .files = node->parts.files,
+                                                .received = node->parts.received};
+    struct checkpointer_options checkpointer = {
+        .config = node->options.config,
+        .page = node->options.page,
+        .files = node->parts.files,
+        .engine = node->parts.engine,
+        .store = node->parts.store,
+        .requests = &node->snapshot_requests,
+        .metrics = node->options.metrics,
+    };
+    struct lease_expiry_options leases = {
+        .config = node->options.config,
+        .page = node->options.page,
+        .apply_times = node->options.apply_times,
+        .engine = node->parts.engine,
+        .apply = node->parts.apply,
+    };
+    int rc = snapshot_outgoing_create(node->parts.files, &node->out, err);
+
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, snapshot_outgoing_fd(node->out), NODE_EVENT_REVERIFY,
+                               err);
+    }
+    if (rc == MS_OK) {
+        rc = snapshot_incoming_create(node->parts.received, &node->in, err);
+    }
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, snapshot_incoming_fd(node->in), NODE_EVENT_RECEIVED,
+                               err);
+    }
+    if (rc == MS_OK) {
+        rc = installer_create(&installer, &node->installer, err);
+    }
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, installer_fd(node->installer), NODE_EVENT_INSTALLED,
+                               err);
+    }
+    if (rc == MS_OK) {
+        rc = log_thread_start(&log, &node->log, err);
+    }
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, log_thread_fd(node->log), NODE_EVENT_LOG, err);
+    }
+    if (rc == MS_OK) {
+        applier.out = node->out;
+        applier.in = node->in;
+        rc = applier_create(&applier, &node->applier, err);
+    }
+    if (rc == MS_OK) {
+        leases.applier = node->applier;
+        rc = lease_expiry_create(&leases, &node->leases, err);
+    }
+    if (rc == MS_OK) {
+        checkpointer.applier = node->applier;
+        checkpointer.out = node->out;
+        checkpointer.log = node->log;
+        rc = checkpointer_create(&checkpointer, &node->checkpointer, err);
+    }
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, checkpointer_fd(node->checkpointer),
+                               NODE_EVENT_SNAPSHOT, err);
+    }
+    return rc;
+}
+
+/* Initializes the modules that own no resources and only connect those of create_parts(). */
+static void connect_parts(struct store_node *node)
+{
+    const struct store_node_options *options = &node->options;
+    const struct backup_router_options backups = {.epoll_fd = node->epoll_fd,
+                                                  .applier = node->applier,
+                                                  .files = node->parts.files,
+                                                  .requests = &node->snapshot_requests,
+                                                  .backups = &node->api.backups,
+                                                  .supervisor = options->snapshot_events};
+
+    backup_router_init(&node->backups, &backups);
+    raftd_links_init(&node->links, node->applier, node->log);
+    node->install.options = (struct install_options){.installer = node->installer,
+                                                     .applier = node->applier,
+                                                     .checkpointer = node->checkpointer,
+                                                     .links = &node->links,
+                                                     .store = node->parts.store,
+                                                     .report_peer = options->report_peer,
+                                                     .ctx = options->ctx};
+    node->quota.options = (struct quota_options){
+        .config = options->config, .page = options->page, .applier = node->applier};
+    node->write_stall.options = (struct write_stall_options){.config = options->config,
+                                                             .applier = node->applier,
+                                                             .checkpointer = node->checkpointer,
+                                                             .log = node->log,
+                                                             .metrics = options->metrics};
+    node->publisher.options = (struct publisher_options){.config = options->config,
+                                                         .applier = node->applier,
+                                                         .api = &node->api,
+                                                         .store = node->parts.store,
+                                                         .status = &options->page->storaged,
+                                                         .metrics = options->metrics};
+}
+
+static int create_check_and_repair(struct store_node *node, struct ms_err *err)
+{
+    const struct checker_options checker = {.config = node->options.config,
+                                            .page = node->options.page,
+                                            .applier = node->applier,
+                                            .quarantine = &node->parts.quarantine,
+                                            .metrics = node->options.metrics};
+    struct repair_options repair = {.config = node->options.config,
+                                    .applier = node->applier,
+                                    .quarantine = &node->parts.quarantine,
+                                    .store = node->parts.store,
+                                    .files = node->parts.files,
+                                    .received = node->parts.received,
+                                    .in = node->in,
+                                    .has_lost_entries =
+                                        node->parts.mark.record.loss.end.index != 0};
+    int rc = checker_create(&checker, &node->checker, err);
+
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, checker_fd(node->checker), NODE_EVENT_HASHED, err);
+    }
+    if (rc == MS_OK) {
+        repair.checker = node->checker;
+        rc = repair_create(&repair, &node->repair, err);
+    }
+    if (rc == MS_OK) {
+        rc = node_events_watch(node->epoll_fd, repair_fd(node->repair), NODE_EVENT_STATE_KEPT, err);
+    }
+    return rc;
+}
+
+int store_node_create(const struct store_node_options *options, struct store_node **out,
+                      struct ms_err *err)
+{
+    struct recovery_options recovery = {
+        .config = options->config,
+        .previous_end = options->previous_end,
+        .data_was_used = options->data_was_used,
+        .data_id = options->data_id,
+        .is_stopped = options->is_stopped,
+        .ctx = options->ctx,
+    };
+    struct ms_raft_status status;
+    struct store_node *node = calloc(1, sizeof(*node));
+    int rc;
+
+    if (node == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory creating the store node");
+    }
+    node->options = *options;
+    node->exit_status = MS_EXIT_INTERNAL;
+    node->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    api_links_init(&node->api, node->epoll_fd);
+    node->api.report = report_api;
+    node->api.next_result = next_result;
+    node->api.reads.lease_read = read_leases;
+    node->api.reads.ctx = node;
+    node->api.reads.result_bytes_max = ms_memory_budget_of(node->options.config).read_result_bytes;
+    node->api.ctx = node;
+    if (node->epoll_fd < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot create an epoll instance");
+        goto out;
+    }
+    /*
+     * Recovery must replay every entry that the previous storaged may have applied. If the status
+     * page is unreadable, recovery uses only the commit index stored in the Raft log.
+     */
+    if (ms_status_page_read(options->page, false, &status) == MS_OK) {
+        recovery.applying = status.applying;
+    }
+    rc = recovery_open(&recovery, &node->parts, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    node->api.engine_info = engine_info_of(&node->parts, node->options.config->id);
+    node->api.reads.engine = engine_info_read_engine(node->parts.engine);
+    rc = create_parts(node, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    connect_parts(node);
+    rc = create_check_and_repair(node, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    node_enforce_restrictions(node);
+    if (node->parts.has_unread_snapshot) {
+        snapshot_outgoing_scrub(node->out);
+    }
+    publisher_publish_store(&node->publisher);
+    publisher_publish_log(&node->publisher);
+    node_update_write_limits(node, ms_clock_now());
+    publisher_publish_periodic(&node->publisher);
+    *out = node;
+    node = NULL;
+
+out:
+    store_node_destroy(node);
+    return rc;
+}
+
+enum ms_exit store_node_exit(const struct store_node *node)
+{
+    return node->exit_status;
+}
+
+int store_node_fd(const struct store_node *node)
+{
+    return node->epoll_fd;
+}
+
+/*
+ * Closes all components and frees the node. If `stopped` is true (a graceful shutdown), the memory
+ * engine's file is removed. checkpoint_ms is the time limit for writing a shutdown checkpoint, or 0
+ * to skip the checkpoint.
+ */
+static void close_node(struct store_node *node, bool stopped, uint64_t checkpoint_ms)
+{
+    checker_destroy(node->checker);
+    repair_destroy(node->repair);
+    checkpointer_destroy(node->checkpointer);
+    log_thread_stop(node->log);
+    if (node->is_log_corrupt) {
+        log_mark_set_flag(&node->parts.mark, LOG_MARK_CORRUPT, true);
+    }
+    installer_destroy(node->installer);
+    install_fini(&node->install);
+    lease_expiry_destroy(node->leases);
+    applier_destroy(node->applier);
+    snapshot_incoming_destroy(node->in);
+    snapshot_outgoing_destroy(node->out);
+    api_links_fini(&node->api);
+    raftd_links_fini(&node->links);
+    if (checkpoint_ms > 0) {
+        recovery_write_checkpoint(&node->parts, checkpoint_ms);
+    }
+    recovery_close(&node->parts, stopped);
+    ms_file_close(node->epoll_fd);
+    free(node);
+}
+
+void store_node_destroy(struct store_node *node)
+{
+    if (node == NULL) {
+        return;
+    }
+    if (node->abandons_engine_files) {
+        /*
+         * Spend at most half of the liveness deadline on writing the shutdown checkpoint, so that
+         * the supervisor does not consider storaged hung.
+         */
+        close_node(node, true, node->options.config->liveness_deadline_ms / 2);
+    } else {
+        close_node(node, false, 0);
+    }
+}
+
+void store_node_stop(struct store_node *node)
+{
+    struct ms_err err = {.status = MS_OK};
+    enum applier_status status;
+
+    /* raftd and the apids have already exited, so no new messages can arrive. */
+    log_thread_stop(node->log);
+    node->log = NULL;
+    applier_drain(node->applier);
+    do {
+        status = applier_run(node->applier, &err);
+    } while (status == APPLIER_MORE);
+    /* Skip the shutdown checkpoint if the engine has failed. */
+    close_node(node, true, status == APPLIER_ENGINE_FAILED ? 0 : SHUTDOWN_CHECKPOINT_MS);
+}

@@ -1,0 +1,473 @@
+#include "storaged/space/checkpointer.h"
+
+#include <stdlib.h>
+
+#include "common/base/log.h"
+#include "storaged/repair/placeholder.h"
+#include "storaged/space/disk_budget.h"
+#include "storaged/space/history_compactor.h"
+
+struct checkpointer {
+    struct checkpointer_options options;
+    struct snapshot_job *job;
+    struct space_checkpoints done;
+    /* true if the newest snapshot was just written and needs no verification */
+    bool newest_is_fresh;
+    /* total bytes applied (applier_bytes()) when the snapshot in progress was started */
+    uint64_t bytes_at_start;
+    struct disk_budget budget;
+    struct ms_instant not_before; /* earliest time to retry a failed snapshot */
+    struct history_compactor history;
+    struct ms_err corruption; /* see checkpointer_take_corruption(); status is MS_OK if none */
+    bool paused;              /* true while a received snapshot is being installed */
+};
+
+/*
+ * Reports to the log thread that the state is durable up to `index`, and requests log compaction.
+ */
+static void request_log_compaction(struct checkpointer *checkpointer, raft_index index,
+                                   raft_term term)
+{
+    raft_index sending_index =
+        snapshot_outgoing_lowest_index(checkpointer->options.out, checkpointer->options.store);
+    struct log_thread_snapshot_done request = {.snapshot_index = index, .snapshot_term = term};
+    const struct space_limits limits = disk_budget_limits(&checkpointer->budget);
+    const bool all = limits.compacts_fully;
+
+    request.compact_index =
+        all ? index
+            : disk_budget_log_compact_index(&checkpointer->budget, index, limits.catch_up_bytes);
+    /*
+     * Do not compact the log beyond a snapshot that is still being sent to a follower. That
+     * follower will need the entries after the snapshot.
+     */
+    if (sending_index != 0 && sending_index < request.compact_index && !all) {
+        request.compact_index = sending_index;
+    }
+    if (request.compact_index > checkpointer->done.requested_compact_index) {
+        checkpointer->done.requested_compact_index = request.compact_index;
+    }
+    placeholder_save_summary(checkpointer->options.config, checkpointer->options.engine);
+    log_thread_snapshot_done(checkpointer->options.log, &request);
+}
+
+/*
+ * Asks the log thread to record the newest snapshot in the Raft log store, and to compact the log
+ * up to that snapshot.
+ */
+static void compact_log_to_newest(struct checkpointer *checkpointer)
+{
+    request_log_compaction(checkpointer, checkpointer->done.newest.index,
+                           checkpointer->done.newest.term);
+}
+
+/* Finds the newest snapshot and checks whether the log is contiguous with it. */
+static void refresh_newest(struct checkpointer *checkpointer)
+{
+    struct log_state state;
+
+    log_store_state(checkpointer->options.store, &state);
+    if (snapshot_files_get(checkpointer->options.files, 0, &checkpointer->done.newest) != MS_OK) {
+        checkpointer->done.newest = (struct snapshot_file){0};
+    }
+    checkpointer->done.snapshot_missing = checkpointer->done.newest.index + 1 < state.first_index;
+}
+
+static void init_budget(struct checkpointer *checkpointer)
+{
+    const struct disk_budget_options options = {
+        .config = checkpointer->options.config,
+        .files = checkpointer->options.files,
+        .engine = checkpointer->options.engine,
+        .applier = checkpointer->options.applier,
+        .checkpoints = &checkpointer->done,
+        .store = checkpointer->options.store,
+    };
+
+    disk_budget_init(&checkpointer->budget, &options);
+}
+
+int checkpointer_create(const struct checkpointer_options *options, struct checkpointer **out,
+                        struct ms_err *err)
+{
+    struct checkpointer *checkpointer = calloc(1, sizeof(*checkpointer));
+    struct log_state state;
+    int rc;
+
+    if (checkpointer == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory creating the checkpointer");
+    }
+    checkpointer->options = *options;
+    checkpointer->history = (struct history_compactor){.config = options->config,
+                                                       .page = options->page,
+                                                       .budget = &checkpointer->budget,
+                                                       .applier = options->applier,
+                                                       .metrics = options->metrics};
+    rc = snapshot_job_create(options->files, options->engine, &checkpointer->job, err);
+    if (rc != MS_OK) {
+        free(checkpointer);
+        return rc;
+    }
+    log_store_state(options->store, &state);
+    checkpointer->done.recorded_flush_index = state.snapshot_index;
+    refresh_newest(checkpointer);
+    init_budget(checkpointer);
+    if (checkpointer->done.newest.index > state.snapshot_index &&
+        checkpointer->done.newest.index <= state.last_index && !checkpointer->budget.is_on_disk) {
+        compact_log_to_newest(checkpointer);
+    }
+    *out = checkpointer;
+    return MS_OK;
+}
+
+void checkpointer_destroy(struct checkpointer *checkpointer)
+{
+    if (checkpointer != NULL) {
+        snapshot_job_destroy(checkpointer->job);
+        free(checkpointer);
+    }
+}
+
+int checkpointer_fd(const struct checkpointer *checkpointer)
+{
+    return snapshot_job_fd(checkpointer->job);
+}
+
+/*
+ * Handles a failed snapshot. Fails the backup requests that are waiting for a snapshot at or below
+ * index `applied`, and records whether the state is corrupt.
+ */
+static void on_failure(struct checkpointer *checkpointer, raft_index applied,
+                       const struct ms_err *err)
+{
+    if (err->status == MS_ECORRUPT) {
+        checkpointer->corruption = *err;
+    }
+    if (checkpointer->options.requests != NULL) {
+        snapshot_requests_fail(checkpointer->options.requests, applied, err);
+    }
+}
+
+/*
+ * Starts writing a snapshot in the background. If `log` is not NULL, the snapshot is used only as a
+ * backup, and it also contains the log entries that are not applied yet.
+ */
+static void start_snapshot(struct checkpointer *checkpointer, struct log_store *log,
+                           struct ms_instant now)
+{
+    struct ms_err err = {.status = MS_OK};
+
+    checkpointer->bytes_at_start = applier_bytes(checkpointer->options.applier);
+    if (snapshot_job_start(checkpointer->job, log, &err) != MS_OK) {
+        checkpointer->not_before = ms_clock_add_ms(now, CHECKPOINTER_RETRY_MS);
+        ms_log_err(MS_LOG_WARN, "cannot start a snapshot", &err);
+        on_failure(checkpointer, applier_meta(checkpointer->options.applier)->applied, &err);
+        return;
+    }
+    /*
+     * Report only regular snapshots to the disk budget. A snapshot that also includes log entries
+     * (log is not NULL) serves only as a backup, and never leads to log compaction.
+     */
+    if (log == NULL) {
+        disk_budget_snapshot_started(&checkpointer->budget);
+    }
+}
+
+/*
+ * Serves pending backup requests. Returns true if a request needs a new snapshot and that snapshot
+ * can be started now.
+ */
+static bool backup_needs_snapshot(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    const struct snapshot_file *newest = &checkpointer->done.newest;
+    const bool is_fresh = checkpointer->newest_is_fresh;
+
+    checkpointer->newest_is_fresh = false;
+    if (checkpointer->options.requests == NULL) {
+        return false;
+    }
+    /*
+     * Verify the snapshot before using it as a backup, unless it was just written. Otherwise
+     * corruption would go unnoticed until a restore.
+     */
+    if (!is_fresh && snapshot_requests_has_new(checkpointer->options.requests, newest->index) &&
+        !snapshot_outgoing_ensure_verified(checkpointer->options.out, newest)) {
+        return false;
+    }
+    return snapshot_requests_run(checkpointer->options.requests, checkpointer->options.files,
+                                 &checkpointer->done.newest,
+                                 applier_meta(checkpointer->options.applier)->applied, now) &&
+           !checkpointer->paused;
+}
+
+/* Proposes a compaction of the MVCC history if one is due. */
+static void run_history_compactor(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    struct engine_stats stats;
+
+    engine_stats(checkpointer->options.engine, &stats);
+    history_compactor_run(&checkpointer->history, stats.memory_full || checkpointer->done.log_full,
+                          now);
+}
+
+/*
+ * Returns true if a follower needs a new snapshot and writing that snapshot can start now. As a
+ * side effect, rejects the request for the snapshot if no suitable snapshot can be written.
+ */
+static bool follower_needs_snapshot(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    raft_index applied = applier_meta(checkpointer->options.applier)->applied;
+    raft_index min_index;
+
+    if (!snapshot_outgoing_needs_snapshot(checkpointer->options.out, &min_index)) {
+        return false;
+    }
+    if (checkpointer->paused || now.ns < checkpointer->not_before.ns || applied < min_index ||
+        applied <= checkpointer->done.newest.index) {
+        snapshot_outgoing_reject_waiting(checkpointer->options.out);
+        return false;
+    }
+    return space_physical_compaction_done(disk_budget_input(&checkpointer->budget));
+}
+
+/* Requests log compaction after an on-disk engine has flushed all entries up to index `durable`. */
+static void compact_log_to_flushed(struct checkpointer *checkpointer, raft_index durable)
+{
+    const struct ms_store_meta *meta = applier_meta(checkpointer->options.applier);
+    struct ms_err err = {.status = MS_OK};
+    raft_term term = meta->applied_term;
+
+    if (durable != meta->applied &&
+        log_store_term(checkpointer->options.store, durable, &term, &err) != MS_OK) {
+        if (err.status == MS_ECORRUPT || err.status == MS_EIO) {
+            log_thread_report_corruption(checkpointer->options.log, &err);
+        } else {
+            ms_log_err(MS_LOG_WARN, "cannot compact the log", &err);
+        }
+        return;
+    }
+    checkpointer->done.recorded_flush_index = durable;
+    request_log_compaction(checkpointer, durable, term);
+    disk_budget_flushed(&checkpointer->budget, durable);
+}
+
+/* Carries out the decisions of the on-disk engine's policy about flushes and the log. */
+static void run_flushes(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    const struct space_input *input = disk_budget_input(&checkpointer->budget);
+    const struct flush_decision decision = flush_policy_decide(input, now);
+
+    if (decision.compacts_log) {
+        compact_log_to_flushed(checkpointer, input->engine.durable_applied);
+    }
+    if (decision.flushes) {
+        struct ms_err err = {.status = MS_OK};
+
+        checkpointer->done.flush_requested_at = now;
+        if (engine_flush(checkpointer->options.engine, &err) != MS_OK) {
+            ms_log_err(MS_LOG_WARN, "cannot flush the engine", &err);
+        }
+    }
+}
+
+/*
+ * Starts or retries a manual compaction of RocksDB, which frees the disk space that compacted MVCC
+ * history still occupies.
+ */
+static void run_manual_compaction(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    const struct space_input *input = disk_budget_input(&checkpointer->budget);
+    struct flush_policy *policy = &checkpointer->budget.flushes;
+    struct engine *engine = checkpointer->options.engine;
+
+    if (flush_policy_compaction_is_due(policy, input) &&
+        engine_manual_compact(engine, flush_policy_dead_bytes(policy, input))) {
+        flush_policy_compaction_started(policy, input, now);
+    } else {
+        const uint64_t dead_bytes = flush_policy_take_retry(policy, input, now);
+
+        if (dead_bytes > 0) {
+            /* this call does nothing if the previous manual compaction is still running */
+            (void)engine_manual_compact(engine, dead_bytes);
+        }
+    }
+}
+
+/* Carries out the decision of the memory engine's policy. */
+static void run_snapshots(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    struct disk_budget *budget = &checkpointer->budget;
+
+    switch (snapshot_policy_decide(&budget->snapshots, disk_budget_input(budget))) {
+    case SNAPSHOT_POLICY_WAIT:
+        break;
+    case SNAPSHOT_POLICY_COMPACT_LOG:
+        compact_log_to_newest(checkpointer);
+        break;
+    case SNAPSHOT_POLICY_WRITE:
+        start_snapshot(checkpointer, NULL, now);
+        break;
+    }
+}
+
+void checkpointer_run(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    bool backup_requested;
+
+    if (snapshot_outgoing_needs_replacement(checkpointer->options.out)) {
+        refresh_newest(checkpointer);
+    }
+    disk_budget_update(&checkpointer->budget);
+    run_history_compactor(checkpointer, now);
+    backup_requested = backup_needs_snapshot(checkpointer, now);
+    if (snapshot_job_busy(checkpointer->job)) {
+        return;
+    }
+    if (backup_requested || follower_needs_snapshot(checkpointer, now)) {
+        start_snapshot(checkpointer, NULL, now);
+    } else if (!checkpointer->paused && checkpointer->options.requests != NULL &&
+               snapshot_requests_begin_backup(checkpointer->options.requests)) {
+        start_snapshot(checkpointer, checkpointer->options.store, now);
+    } else if (checkpointer->paused || now.ns < checkpointer->not_before.ns) {
+        return;
+    } else if (checkpointer->budget.is_on_disk) {
+        run_flushes(checkpointer, now);
+        run_manual_compaction(checkpointer, now);
+    } else {
+        run_snapshots(checkpointer, now);
+    }
+}
+
+bool checkpointer_needs_write_stall(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    /* While the checkpointer cannot free any space, nothing would end the pause. */
+    return !checkpointer->paused && now.ns >= checkpointer->not_before.ns &&
+           disk_budget_needs_write_stall(&checkpointer->budget);
+}
+
+void checkpointer_collect(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    struct ms_metrics *metrics = checkpointer->options.metrics;
+    struct snapshot_outcome outcome;
+
+    if (snapshot_job_collect(checkpointer->job, &outcome) != MS_OK) {
+        return;
+    }
+    if (outcome.status == MS_EAGAIN && checkpointer->paused) {
+        /*
+         * the snapshot job was canceled, because a snapshot received from the leader is being
+         * installed
+         */
+        return;
+    }
+    if (outcome.status != MS_OK) {
+        disk_budget_snapshot_failed(&checkpointer->budget);
+        checkpointer->not_before = ms_clock_add_ms(now, CHECKPOINTER_RETRY_MS);
+        ms_log_err(MS_LOG_WARN, "snapshot failed", &outcome.err);
+        on_failure(checkpointer, outcome.info.meta.applied, &outcome.err);
+        return;
+    }
+    if (outcome.backup_fd >= 0) {
+        snapshot_requests_complete_backup(checkpointer->options.requests, &outcome);
+        return;
+    }
+    checkpointer->done.newest = outcome.file;
+    checkpointer->done.snapshot_missing = false;
+    checkpointer->done.bytes_at_newest = checkpointer->bytes_at_start;
+    checkpointer->newest_is_fresh = true;
+    disk_budget_snapshot_written(&checkpointer->budget, &outcome.file);
+    if (metrics != NULL) {
+        ms_metrics_add(metrics, MS_METRIC_SNAPSHOTS, 1);
+        ms_metrics_observe(metrics, MS_HISTOGRAM_SNAPSHOT, outcome.duration_ns);
+    }
+    ms_log(MS_LOG_INFO, "snapshot written", MS_F_U64("index", outcome.file.index),
+           MS_F_U64("term", outcome.file.term), MS_F_U64("bytes", outcome.file.size_bytes),
+           MS_F_U64("duration_ms", outcome.duration_ns / 1000000));
+    snapshot_outgoing_on_created(checkpointer->options.out);
+    if (!checkpointer->budget.is_on_disk) {
+        compact_log_to_newest(checkpointer);
+    }
+}
+
+bool checkpointer_take_corruption(struct checkpointer *checkpointer, struct ms_err *out)
+{
+    if (checkpointer->corruption.status == MS_OK) {
+        return false;
+    }
+    *out = checkpointer->corruption;
+    checkpointer->corruption.status = MS_OK;
+    return true;
+}
+
+/* Deletes snapshots that recovery can no longer use. */
+static void remove_old_snapshots(struct checkpointer *checkpointer)
+{
+    struct ms_err err = {.status = MS_OK};
+    struct log_state state;
+
+    log_store_state(checkpointer->options.store, &state);
+    if (snapshot_files_trim(checkpointer->options.files, state.first_index,
+                            engine_is_on_disk(checkpointer->options.engine), &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot remove an old snapshot", &err);
+    }
+    if (snapshot_files_get(checkpointer->options.files, 0, &checkpointer->done.newest) != MS_OK) {
+        checkpointer->done.newest = (struct snapshot_file){0};
+    }
+}
+
+static void publish_log_state(const struct checkpointer *checkpointer,
+                              const struct log_state *state)
+{
+    struct ms_storaged_status *status = &checkpointer->options.page->storaged;
+
+    ms_status_set(&status->snapshot_index, state->snapshot_index);
+    ms_status_set(&status->log_first_index, state->first_index);
+}
+
+bool checkpointer_pause(struct checkpointer *checkpointer)
+{
+    checkpointer->paused = true;
+    snapshot_job_cancel(checkpointer->job);
+    return !snapshot_job_busy(checkpointer->job);
+}
+
+void checkpointer_switch(struct checkpointer *checkpointer, struct engine *engine,
+                         const struct snapshot_file *file)
+{
+    struct ms_err err = {.status = MS_OK};
+    struct log_state state;
+
+    checkpointer->options.engine = engine;
+    snapshot_job_switch(checkpointer->job, engine);
+    if (snapshot_files_add(checkpointer->options.files, file, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot remove an old snapshot", &err);
+    }
+    checkpointer->done.newest = *file;
+    checkpointer->done.bytes_at_newest = applier_bytes(checkpointer->options.applier);
+    checkpointer->paused = false;
+    remove_old_snapshots(checkpointer);
+    init_budget(checkpointer);
+    log_store_state(checkpointer->options.store, &state);
+    publish_log_state(checkpointer, &state);
+}
+
+void checkpointer_log_full(struct checkpointer *checkpointer, bool full)
+{
+    checkpointer->done.log_full = full;
+    checkpointer->not_before = (struct ms_instant){0};
+}
+
+void checkpointer_log_compacted(struct checkpointer *checkpointer)
+{
+    struct ms_log_compacted compacted;
+    struct log_state state;
+
+    remove_old_snapshots(checkpointer);
+    disk_budget_log_compacted(&checkpointer->budget, snapshot_job_busy(checkpointer->job));
+    log_store_state(checkpointer->options.store, &state);
+    compacted = (struct ms_log_compacted){.first_index = state.first_index,
+                                          .snapshot_index = state.snapshot_index,
+                                          .snapshot_term = state.snapshot_term};
+    applier_notify_log_compacted(checkpointer->options.applier, &compacted);
+    publish_log_state(checkpointer, &state);
+}

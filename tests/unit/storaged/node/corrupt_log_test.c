@@ -1,0 +1,333 @@
+/*
+ * Tests how storaged starts with a corrupt Raft log, and what it then tells raftd.
+ */
+#include "common/os/dir.h"
+#include "common/os/file.h"
+#include "storaged/disk/io.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/log/mark.h"
+#include "storaged/log/wal/format.h"
+#include "storaged/log/wal/wal.h"
+#include "storaged/recovery/corrupt_log.h"
+#include "tests/unit/storaged/node/fixture.h"
+
+#define ENTRIES    10
+#define MARK_BYTES (DISK_BLOCK_BYTES + LOG_MARK_RECORD_BYTES)
+
+TestSuite(node_corrupt_log, .timeout = 120);
+
+struct saved_mark {
+    uint8_t bytes[MARK_BYTES];
+};
+
+static int open_in_node(const struct node_fixture *f, const char *name, int flags)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    cr_assert_eq(node_dirs_path(&f->config, name, path, NULL), MS_OK);
+    return open(path, flags | O_CLOEXEC);
+}
+
+static void await_durable(struct node_fixture *f)
+{
+    struct ms_log_durable durable;
+
+    link_fixture_expect(&f->log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
+}
+
+/* Records a configuration with this node and `voters - 1` other voters. */
+static void record_voters(struct node_fixture *f, uint32_t voters)
+{
+    const struct ms_log_conf message = {.seq = ++f->seq, .index = 1};
+    static struct ms_conf_state conf;
+    uint8_t bytes[MS_CONF_STATE_BYTES_MAX];
+    size_t len_bytes;
+
+    for (conf.member_count = 0; conf.member_count < voters; conf.member_count++) {
+        conf.members[conf.member_count] =
+            (struct ms_conf_member){.id = conf.member_count + 1, .flags = MS_CONF_VOTER};
+    }
+    len_bytes = ms_conf_state_encoded_bytes(&conf);
+    ms_conf_state_encode(&conf, bytes);
+    cr_assert_eq(ms_link_send_payload(&f->log, MS_IPC_LOG_CONF, &message, bytes, len_bytes), MS_OK);
+    ms_link_flush(&f->log);
+    await_durable(f);
+}
+
+/* Starts a node and stores `count` entries without applying them. */
+static void begin(struct node_fixture *f, uint32_t voters, uint64_t count)
+{
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+
+    fixture_init(f);
+    fixture_connect_raftd(f, &log, &apply);
+    fixture_append(f, 1);
+    record_voters(f, voters);
+    while (f->index < count) {
+        fixture_append(f, f->index + 1);
+    }
+}
+
+static void stop(struct node_fixture *f)
+{
+    store_node_destroy(f->node);
+    f->node = NULL;
+}
+
+static struct ms_log_state start(struct node_fixture *f)
+{
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+
+    fixture_start(f, MS_END_NONE);
+    fixture_connect_raftd(f, &log, &apply);
+    return log;
+}
+
+/* Counts the files in `directory` that contain `wanted`. Optionally flips a bit there. */
+static int find_bytes(const struct node_fixture *f, const char *directory, uint8_t *wanted,
+                      size_t len_bytes, bool flips)
+{
+    const int dir_fd = open_in_node(f, directory, O_RDONLY | O_DIRECTORY);
+    struct ms_dir dir = ms_dir_open(dir_fd, ".");
+    int found = 0;
+
+    while (ms_dir_next(&dir)) {
+        struct disk_content content;
+        const uint8_t *at;
+
+        cr_assert_eq(disk_io_read_readable(dir_fd, dir.name, UINT64_MAX, &content, NULL), MS_OK);
+        at = memmem(content.data, content.len_bytes, wanted, len_bytes);
+        if (at != NULL && flips) {
+            const int fd = ms_file_open(dir_fd, dir.name, O_WRONLY);
+
+            wanted[len_bytes - 1] ^= 1;
+            cr_assert(ms_file_write_at(fd, wanted, len_bytes, at - content.data));
+            (void)close(fd);
+        }
+        found += at != NULL;
+        free(content.data);
+    }
+    (void)ms_dir_close(&dir, MS_OK, directory, NULL);
+    ms_file_close(dir_fd);
+    return found;
+}
+
+static void flip_entry(const struct node_fixture *f, raft_index index)
+{
+    uint8_t data[256];
+
+    cr_assert_eq(find_bytes(f, corrupt_log_store_name(&f->config), data,
+                            fixture_encode_put(index, data), true),
+                 1);
+}
+
+static bool has_flipped_entry(const struct node_fixture *f, const char *directory, raft_index index)
+{
+    uint8_t data[256];
+    const size_t len_bytes = fixture_encode_put(index, data);
+
+    data[len_bytes - 1] ^= 1;
+    return find_bytes(f, directory, data, len_bytes, false) > 0;
+}
+
+static bool is_kept_aside(const struct node_fixture *f, raft_index index)
+{
+    char directory[64];
+
+    (void)snprintf(directory, sizeof(directory), MS_NODE_DIR_CORRUPT_LOG "/%s-1",
+                   corrupt_log_store_name(&f->config));
+    return has_flipped_entry(f, directory, index) ||
+           (f->config.raft_log == MS_RAFT_LOG_ROCKSDB &&
+            has_flipped_entry(f, NODE_DIR_ROCKS_LOG, index));
+}
+
+static void save_mark(const struct node_fixture *f, struct saved_mark *out)
+{
+    const int fd = open_in_node(f, MS_NODE_FILE_LOG_MARK, O_RDONLY);
+
+    cr_assert_eq(ms_file_read_at(fd, out->bytes, MARK_BYTES, 0), MARK_BYTES);
+    (void)close(fd);
+}
+
+/* Undoes the later writes to the mark, as a power failure can. */
+static void restore_mark(const struct node_fixture *f, const struct saved_mark *saved)
+{
+    const int fd = open_in_node(f, MS_NODE_FILE_LOG_MARK, O_WRONLY);
+
+    cr_assert(ms_file_write_at(fd, saved->bytes, MARK_BYTES, 0));
+    (void)close(fd);
+}
+
+Test(node_corrupt_log, the_only_voter_stops_instead_of_dropping_any_entry)
+{
+    for (raft_index index = ENTRIES - 1; index <= ENTRIES; index++) {
+        struct ms_err err = {.status = MS_OK};
+        struct node_fixture f;
+
+        begin(&f, 1, ENTRIES);
+        stop(&f);
+        flip_entry(&f, index);
+        for (int attempt = 0; attempt < 2; attempt++) {
+            cr_assert_eq(fixture_try_start(&f, MS_END_NONE, &err), MS_ECORRUPT);
+            cr_assert_not_null(strstr(err.text, "restore --salvage"), "%s", err.text);
+        }
+        cr_assert(has_flipped_entry(&f, corrupt_log_store_name(&f.config), index));
+        fixture_fini(&f);
+    }
+}
+
+Test(node_corrupt_log, a_loss_is_remembered_until_the_repair_ends)
+{
+    for (raft_index index = 3; index <= ENTRIES; index += ENTRIES - 3) {
+        struct ms_log_append end = {.ends_repair = 1};
+        struct ms_log_state log;
+        struct node_fixture f;
+
+        begin(&f, 3, ENTRIES);
+        stop(&f);
+        flip_entry(&f, index);
+        for (int attempt = 0; attempt < 2; attempt++) {
+            stop(&f);
+            log = start(&f);
+            cr_assert_lt(log.last_index, index);
+            cr_assert_eq(log.loss.end.index, ENTRIES);
+            cr_assert_eq(log.loss.uncertain_term, 0);
+            cr_assert_eq(log.hard_state.term, 1);
+            cr_assert_eq(log.hard_state.vote, 1);
+            cr_assert(is_kept_aside(&f, index));
+        }
+        while (f.index < ENTRIES) {
+            fixture_append(&f, f.index + 1);
+        }
+        end.seq = ++f.seq;
+        fixture_send(&f.log, MS_IPC_LOG_APPEND, &end);
+        await_durable(&f);
+        stop(&f);
+        log = start(&f);
+        cr_assert_eq(log.last_index, ENTRIES);
+        cr_assert_not(ms_log_loss_is_pending(&log.loss));
+        fixture_fini(&f);
+    }
+}
+
+Test(node_corrupt_log, a_loss_outlasts_the_mark)
+{
+    struct saved_mark marks[2] = {{{1}}};
+    struct node_fixture f;
+
+    begin(&f, 3, 1);
+    save_mark(&f, &marks[1]);
+    while (f.index < ENTRIES) {
+        fixture_append(&f, f.index + 1);
+    }
+    stop(&f);
+    flip_entry(&f, 3);
+    (void)start(&f);
+    for (size_t i = 0; i < 2; i++) {
+        stop(&f);
+        restore_mark(&f, &marks[i]);
+        cr_assert_eq(start(&f).loss.end.index, ENTRIES);
+    }
+    fixture_fini(&f);
+}
+
+Test(node_corrupt_log, a_deleted_log_keeps_its_term_and_vote)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    struct ms_log_state log;
+    struct node_fixture f;
+
+    begin(&f, 3, ENTRIES);
+    stop(&f);
+    cr_assert_eq(node_dirs_path(&f.config, corrupt_log_store_name(&f.config), path, NULL), MS_OK);
+    fixture_remove_dir(path);
+    log = start(&f);
+    cr_assert_eq(log.last_index, 0);
+    cr_assert_eq(log.loss.end.index, ENTRIES);
+    cr_assert_eq(log.hard_state.term, 1);
+    cr_assert_eq(log.hard_state.vote, 1);
+    fixture_fini(&f);
+}
+
+Test(node_corrupt_log, an_invalid_write_beyond_the_mark_leaves_uncertainty)
+{
+    for (uint32_t voters = 1; voters <= 3; voters += 2) {
+        struct saved_mark saved;
+        struct ms_log_state log;
+        struct node_fixture f;
+
+        begin(&f, voters, ENTRIES - 1);
+        save_mark(&f, &saved);
+        fixture_append(&f, ENTRIES);
+        stop(&f);
+        restore_mark(&f, &saved);
+        flip_entry(&f, ENTRIES);
+        for (int attempt = 0; attempt < 2; attempt++) {
+            stop(&f);
+            log = start(&f);
+            cr_assert_eq(log.last_index, ENTRIES - 1);
+            cr_assert_eq(log.loss.end.index, 0);
+            cr_assert_eq(log.loss.uncertain_term, 1);
+            cr_assert(is_kept_aside(&f, ENTRIES));
+        }
+        fixture_fini(&f);
+    }
+}
+
+Test(node_corrupt_log, a_corrupt_mark_alone_is_harmless)
+{
+    const struct saved_mark garbage = {{1}};
+    struct ms_log_state log;
+    struct node_fixture f;
+
+    begin(&f, 3, ENTRIES);
+    stop(&f);
+    restore_mark(&f, &garbage);
+    log = start(&f);
+    cr_assert_eq(log.last_index, ENTRIES);
+    cr_assert_not(ms_log_loss_is_pending(&log.loss));
+    fixture_fini(&f);
+}
+
+Test(node_corrupt_log, without_a_mark_the_vote_is_not_safe)
+{
+    const struct saved_mark garbage = {{1}};
+    struct ms_err err = {.status = MS_OK};
+    struct node_fixture f;
+
+    begin(&f, 3, ENTRIES);
+    stop(&f);
+    restore_mark(&f, &garbage);
+    flip_entry(&f, 3);
+    cr_assert_eq(fixture_try_start(&f, MS_END_NONE, &err), MS_ECORRUPT);
+    cr_assert_not_null(strstr(err.text, "replace this member"), "%s", err.text);
+    fixture_fini(&f);
+}
+
+#ifndef WITHOUT_WAL_TESTS
+/* After a crash of storaged, opening the WAL does not read its older segments. */
+Test(node_corrupt_log, corruption_that_only_the_replay_finds_is_repaired)
+{
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+    struct node_fixture f;
+    raft_index last;
+
+    begin(&f, 3, ENTRIES);
+    /* Each write takes at least one block, so these writes fill the first segment. */
+    last = wal_segment_bytes_for(f.config.max_request_bytes) / WAL_BLOCK_BYTES + ENTRIES;
+    while (f.index < last) {
+        fixture_append(&f, f.index + 1);
+    }
+    stop(&f);
+    flip_entry(&f, 3);
+    fixture_start(&f, MS_END_CRASHED);
+    fixture_connect_raftd(&f, &log, &apply);
+    cr_assert_lt(log.last_index, 3);
+    cr_assert_eq(log.loss.end.index, last);
+    cr_assert(is_kept_aside(&f, 3));
+    fixture_fini(&f);
+}
+#endif

@@ -1,0 +1,258 @@
+/*
+ * Tests what a node does if it finds its state corrupt, either while taking a snapshot or at
+ * startup.
+ */
+#include <fcntl.h>
+
+#include "common/node/conf_state.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/engine/version_record.h"
+#include "storaged/node/private.h"
+#include "storaged/snapshot/writer.h"
+#include "tests/unit/storaged/node/fixture.h"
+
+enum {
+    KEYS = 9
+};
+
+enum flaw {
+    FLAW_KEY_COUNT,
+    FLAW_LEASE,
+    FLAW_SESSION,
+    FLAW_KINDS,
+};
+
+static struct node_fixture f;
+
+static void begin_change(struct ms_store_meta *meta)
+{
+    const struct engine_batch_size size = {.operations = 2};
+
+    engine_meta(f.node->parts.engine, meta);
+    cr_assert_eq(engine_begin(f.node->parts.engine, &size, NULL), MS_OK);
+}
+
+/* Starts a member of a cluster with version 2, and applies KEYS puts. */
+static void start(uint32_t voters)
+{
+    struct ms_conf_state conf = {
+        .member_count = voters,
+        .members = {{.id = 1, .flags = MS_CONF_VOTER}, {.id = 2, .flags = MS_CONF_VOTER}}};
+    static uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
+    struct ms_apply_state apply;
+    struct ms_store_meta meta;
+    struct ms_log_state log;
+
+    fixture_init(&f);
+    ms_conf_state_encode(&conf, encoded);
+    fixture_connect_raftd(&f, &log, &apply);
+    for (uint64_t i = 1; i <= KEYS; i++) {
+        fixture_append(&f, i);
+        fixture_send_apply(&f, f.index, i);
+        fixture_run_until_idle(&f);
+    }
+    /*
+     * The commit index is saved as part of a log write. Append one more entry to save a commit
+     * index that covers the previous entries.
+     */
+    fixture_append(&f, KEYS + 1);
+    begin_change(&meta);
+    cr_assert_eq(
+        engine_set_conf(f.node->parts.engine, encoded, ms_conf_state_encoded_bytes(&conf), NULL),
+        MS_OK);
+    cr_assert_eq(version_record_store(f.node->parts.engine, MS_CLUSTER_VERSION_2, NULL), MS_OK);
+    cr_assert_eq(engine_commit(f.node->parts.engine, &meta, NULL), MS_OK);
+    fixture_restart(&f, MS_END_KILLED);
+}
+
+static void corrupt_state(enum flaw flaw)
+{
+    const uint8_t name[] = {flaw == FLAW_LEASE ? ENGINE_RECORD_LEASE : ENGINE_RECORD_SESSION};
+    struct ms_store_meta meta;
+
+    begin_change(&meta);
+    if (flaw == FLAW_KEY_COUNT) {
+        meta.keys++;
+    } else {
+        cr_assert_eq(engine_record_put(f.node->parts.engine, name, 1, name, 1, NULL), MS_OK);
+    }
+    cr_assert_eq(engine_commit(f.node->parts.engine, &meta, NULL), MS_OK);
+}
+
+static uint64_t key_count(void)
+{
+    return applier_meta(f.node->applier)->keys;
+}
+
+static void wait_for_event(void)
+{
+    struct pollfd ready = {.fd = store_node_fd(f.node), .events = POLLIN};
+
+    cr_assert_eq(poll(&ready, 1, 60000), 1);
+}
+
+static void wait_for_log_compaction(void)
+{
+    struct log_state log;
+
+    for (log_store_state(f.node->parts.store, &log); log.first_index == 1;
+         log_store_state(f.node->parts.store, &log)) {
+        wait_for_event();
+        fixture_run_until_idle(&f);
+    }
+}
+
+/* Requests a backup, and returns the node's status once the request has ended. */
+static int back_up(bool with_log)
+{
+    const struct ms_control_take_snapshot request = {.request = 1, .with_log = with_log};
+    const unsigned finished = f.taken + f.failed;
+    struct ms_err err;
+    int rc;
+
+    store_node_take_snapshot(f.node, &request);
+    for (;;) {
+        rc = store_node_run(f.node, ms_clock_now(), &err);
+        if (rc != MS_EAGAIN && (rc != MS_OK || f.taken + f.failed > finished)) {
+            return rc;
+        }
+        if (rc == MS_OK) {
+            wait_for_event();
+        }
+    }
+}
+
+Test(node_loadable, corrupt_state_is_replaced_instead_of_published)
+{
+    /* Opening RocksDB is slow, so only some of the cases run on disk. */
+    for (int i = 0; i < 2 * FLAW_KINDS; i += FIXTURE_ON_DISK ? 3 : 1) {
+        struct snapshot_file file;
+
+        start(2);
+        corrupt_state((enum flaw)(i / 2));
+        cr_assert_eq(back_up(i % 2 != 0), MS_ECORRUPT, "case %d", i);
+        cr_assert_eq(f.taken, 0);
+        cr_assert_eq(f.failed, 1);
+        cr_assert_eq(snapshot_files_get(f.node->parts.files, 0, &file), MS_ENOENT);
+        cr_assert_eq(store_node_exit(f.node), MS_EXIT_INTERNAL);
+        fixture_restart(&f, MS_END_CRASHED);
+        cr_assert_not(f.node->parts.quarantine.is_active, "the log is complete");
+        cr_assert_eq(key_count(), KEYS);
+        fixture_fini(&f);
+    }
+}
+
+#ifdef TESTS_ON_DISK
+
+Test(node_loadable, sole_voter_keeps_running_after_a_failed_backup)
+{
+    start(1);
+    log_thread_snapshot_done(f.node->log, &(struct log_thread_snapshot_done){.snapshot_index = 1,
+                                                                             .snapshot_term = 1,
+                                                                             .compact_index = 1});
+    wait_for_log_compaction();
+    corrupt_state(FLAW_LEASE);
+    cr_assert_eq(back_up(false), MS_OK);
+    cr_assert_eq(f.failed, 1);
+    cr_assert_not(f.node->parts.quarantine.is_active);
+    fixture_fini(&f);
+}
+
+#else
+
+Test(node_loadable, corrupt_state_is_not_reused)
+{
+    start(1);
+    corrupt_state(FLAW_LEASE);
+    fixture_restart(&f, MS_END_KILLED);
+    cr_assert_not(f.node->parts.quarantine.is_active);
+    cr_assert_eq(key_count(), KEYS);
+    fixture_fini(&f);
+}
+
+static int write_to_fd(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
+{
+    (void)err;
+    cr_assert_eq(write(*(int *)ctx, data, len_bytes), (ssize_t)len_bytes);
+    return MS_OK;
+}
+
+/* Builds the path of the snapshot at index KEYS in one of the node's directories. */
+static const char *snapshot_path(const char *dir)
+{
+    static char path[2 * MS_CONFIG_PATH_BYTES];
+    char name[SNAPSHOT_NAME_BYTES];
+
+    snapshot_files_name(&(struct snapshot_file){.index = KEYS, .term = 1}, name);
+    (void)snprintf(path, sizeof(path), "%s/%s/%s", f.config.node_dir, dir, name);
+    return path;
+}
+
+/* Compacts the member's log, and then corrupts both its state and its only snapshot. */
+static void write_corrupt_snapshot(enum flaw flaw)
+{
+    struct engine *engine = f.node->parts.engine;
+    struct engine_snapshot *snapshot;
+    uint64_t content_bytes;
+    int fd;
+
+    cr_assert_eq(back_up(false), MS_OK);
+    wait_for_log_compaction();
+    corrupt_state(flaw);
+    fd = open(snapshot_path(NODE_DIR_SNAPSHOTS), O_WRONLY | O_TRUNC | O_CLOEXEC);
+    cr_assert_eq(engine_snapshot_begin(engine, &snapshot, NULL), MS_OK);
+    cr_assert_eq(snapshot_writer_dump(engine, snapshot, &(struct snapshot_output){write_to_fd, &fd},
+                                      &content_bytes, NULL),
+                 MS_OK);
+    engine_snapshot_end(engine, snapshot);
+    ms_file_close(fd);
+}
+
+Test(node_loadable, unloadable_snapshot_starts_a_repair_and_is_kept)
+{
+    for (int flaw = 0; flaw < FLAW_KINDS; flaw++) {
+        start(2);
+        write_corrupt_snapshot((enum flaw)flaw);
+        /*
+         * The first pass finds the corruption and quarantines the state. The second pass restarts
+         * storaged while the state is still quarantined.
+         */
+        for (int pass = 0; pass < 2; pass++) {
+            fixture_restart(&f, pass == 0 ? MS_END_CRASHED : MS_END_KILLED);
+            cr_assert(f.node->parts.quarantine.has_placeholder);
+            cr_assert_eq(f.node->api.halt, MS_OUTAGE_CORRUPT);
+            cr_assert_eq(applier_meta(f.node->applier)->applied, KEYS);
+        }
+        for (fixture_run_until_idle(&f); !f.node->parts.quarantine.is_state_kept;
+             fixture_run_until_idle(&f)) {
+            wait_for_event();
+        }
+        cr_assert_eq(access(snapshot_path(NODE_DIR_DIVERGED), F_OK), 0);
+        fixture_fini(&f);
+    }
+}
+
+Test(node_loadable, placeholder_is_not_served_after_the_quarantine_file_is_deleted)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    for (int is_stopped = 0; is_stopped < 2; is_stopped++) {
+        start(2);
+        write_corrupt_snapshot(FLAW_LEASE);
+        fixture_restart(&f, MS_END_CRASHED);
+        if (is_stopped) {
+            store_node_stop(f.node);
+        } else {
+            store_node_destroy(f.node);
+        }
+        cr_assert_eq(node_dirs_path(&f.config, NODE_FILE_QUARANTINE, path, NULL), MS_OK);
+        cr_assert_eq(unlink(path), 0);
+        fixture_start(&f, is_stopped ? MS_END_NONE : MS_END_KILLED);
+        cr_assert(f.node->parts.quarantine.is_active);
+        fixture_fini(&f);
+    }
+}
+
+#endif
