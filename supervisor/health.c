@@ -55,7 +55,7 @@ void health_on_pong(const struct supervisor *s, struct worker *worker, uint64_t 
     publish_hung(s, worker->role);
 }
 
-static bool is_pinged(const struct worker *worker)
+bool health_is_pinged(const struct worker *worker)
 {
     return worker->state == WORKER_RUNNING || worker->state == WORKER_DRAINING;
 }
@@ -186,14 +186,9 @@ void health_check(struct supervisor *s)
             }
             continue;
         }
-        if (!is_pinged(worker)) {
+        if (!health_is_pinged(worker)) {
             continue;
         }
-        /*
-         * Read the worker's control messages first. libuv runs timers before it polls sockets, so
-         * an unread PONG may be waiting.
-         */
-        control_messages_receive(s, worker);
         if (was_suspended) {
             liveness_restart(&worker->liveness, now);
         }
@@ -207,7 +202,7 @@ void health_check(struct supervisor *s)
                    MS_F_STR("worker", worker->name), MS_F_I64("pid", worker->pid),
                    MS_F_U64("unresponsive_ms", unresponsive_ms));
             worker_replace(worker, KILL_HUNG);
-        } else if (is_pinged(worker) && liveness_ping_due(&worker->liveness)) {
+        } else if (liveness_ping_due(&worker->liveness)) {
             ping.seq = liveness_sent(&worker->liveness, now);
             worker_send(worker, MS_CONTROL_PING, &ping, NULL);
         }
@@ -221,7 +216,7 @@ bool health_is_good(const struct supervisor *s)
     for (size_t i = 0; i < s->workers.count; i++) {
         const struct worker *worker = &s->workers.workers[i];
 
-        if (is_pinged(worker) &&
+        if (health_is_pinged(worker) &&
             liveness_unresponsive_ms(&worker->liveness, now) >= s->config.liveness_deadline_ms) {
             return false;
         }

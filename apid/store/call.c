@@ -3,6 +3,7 @@
  * membership changes and backups.
  */
 #include <assert.h>
+#include <stdlib.h>
 
 #include "apid/store/private.h"
 
@@ -79,7 +80,10 @@ void call_reject_halted(const struct store_call *call)
 void store_cancel(struct store_call *call)
 {
     if (call->recheck != NULL) {
-        recheck_cancel(call);
+        store_cancel(&call->recheck->barrier.call);
+        free(call->recheck);
+        call->store = NULL;
+        call->recheck = NULL;
         return;
     }
     if (call->kind->cancel != NULL) {

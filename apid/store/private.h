@@ -184,7 +184,7 @@ struct store_call_kind {
     bool counts_failures;
 };
 
-/* The operations of a kind of call that recheck.c needs. */
+/* The operations of a kind of call that recheck_begin() needs. */
 struct recheck_kind {
     /* Returns true if apid's auth state permits the call. Otherwise fills in *denial. */
     bool (*is_permitted)(struct store *store, const struct store_call *call,
@@ -193,12 +193,16 @@ struct recheck_kind {
     void (*audit)(const struct store_call *call, const struct store_result *result);
 };
 
+/* A call that waits for a read barrier before it is authorized again. */
+struct recheck {
+    struct store_read_request barrier;
+    struct store_call *call;
+    const struct recheck_kind *kind;
+};
+
 /* Brings the auth state up to date, and then starts or fails a call that has just been denied. */
 void recheck_begin(struct store *store, struct store_call *call, const struct recheck_kind *kind,
                    bool serializable);
-
-/* Implements store_cancel() for a call that waits in recheck_begin(). */
-void recheck_cancel(struct store_call *call);
 
 /*
  * Accepts a new store call and registers its deadline. The caller must then queue the store call.

@@ -16,6 +16,23 @@
 #define LEFT_WIDTH       34 /* column at which descriptions start in metastorectl's help */
 #define NODE_HELP_INDENT 7  /* column at which descriptions start in metastore's help */
 
+const struct ctl_command *ctl_command_named(const struct ctl_command *commands, const char *name)
+{
+    for (const struct ctl_command *command = commands; command->syntax.name != NULL; command++) {
+        if (strcmp(command->syntax.name, name) == 0) {
+            return command;
+        }
+    }
+    return NULL;
+}
+
+const struct ctl_command *ctl_command_sibling(const struct ctl_command *command)
+{
+    const char *next = command[1].syntax.name;
+
+    return next != NULL && strcmp(next, command->syntax.name) == 0 ? command + 1 : NULL;
+}
+
 int ctl_manual_end(void)
 {
     if (fflush(stdout) != 0 || ferror(stdout)) {
@@ -36,11 +53,12 @@ static const char *group_of(const struct ctl_command *command)
                                                            : "Offline commands";
 }
 
-const char *ctl_manual_heading(const struct ctl_command *command)
+const char *ctl_manual_heading(const struct ctl_command *commands,
+                               const struct ctl_command *command)
 {
     const char *group = group_of(command);
 
-    return command == ctl_commands || strcmp(group, group_of(command - 1)) != 0 ? group : NULL;
+    return command == commands || strcmp(group, group_of(command - 1)) != 0 ? group : NULL;
 }
 
 const struct option_row *ctl_manual_option(option_set options, enum option_id id)
@@ -114,12 +132,11 @@ static void print_options(option_set options)
     }
 }
 
-static void print_overview(void)
+static void print_overview(const struct ctl_command *commands)
 {
     (void)puts("usage: metastorectl [OPTIONS] COMMAND");
-    for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
-         command++) {
-        const char *heading = ctl_manual_heading(command);
+    for (const struct ctl_command *command = commands; command->syntax.name != NULL; command++) {
+        const char *heading = ctl_manual_heading(commands, command);
         struct paragraph paragraph = {.indent = LEFT_WIDTH};
 
         if (heading != NULL) {
@@ -156,10 +173,10 @@ static void print_command(const struct ctl_command *first)
     print_options(options);
 }
 
-int ctl_help(const struct ctl_command *command)
+int ctl_help(const struct ctl_command *commands, const struct ctl_command *command)
 {
     if (command == NULL) {
-        print_overview();
+        print_overview(commands);
     } else {
         print_command(command);
     }

@@ -60,9 +60,9 @@ static void print_options(option_set options)
     }
 }
 
-static void print_command(const struct ctl_command *command)
+static void print_command(const struct ctl_command *commands, const struct ctl_command *command)
 {
-    const char *heading = ctl_manual_heading(command);
+    const char *heading = ctl_manual_heading(commands, command);
 
     if (heading != NULL) {
         print(".SS ", heading, "\n");
@@ -77,9 +77,8 @@ static void print_command(const struct ctl_command *command)
     (void)puts(".RE");
 }
 
-int ctl_manual(const struct arguments *arguments)
+int ctl_manual(const struct ctl_command *commands)
 {
-    (void)arguments;
     (void)puts(".TH METASTORECTL 1 \"\" \"metastore " MS_VERSION
                "\"\n.nh\n.ad l\n.SH NAME\nmetastorectl \\- command-line client for "
                "metastore\n.SH SYNOPSIS\n.B metastorectl\n.RI [ OPTIONS \"] \" COMMAND\n.SH "
@@ -88,9 +87,8 @@ int ctl_manual(const struct arguments *arguments)
                "in the\nworking directory, or else to the installed service. If an endpoint "
                "fails, data\ncommands try the next endpoint, but they never apply a write "
                "twice.\n.SH COMMANDS");
-    for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
-         command++) {
-        print_command(command);
+    for (const struct ctl_command *command = commands; command->syntax.name != NULL; command++) {
+        print_command(commands, command);
     }
     (void)puts(".SH OPTIONS\nCommand-line options override the environment variables shown in "
                "brackets.");
@@ -103,11 +101,11 @@ int ctl_manual(const struct arguments *arguments)
     return ctl_manual_end();
 }
 
-int ctl_node_manual(const struct arguments *arguments)
+int ctl_node_manual(const struct ctl_command *commands)
 {
     const struct ms_option *option;
 
-    (void)arguments;
+    (void)commands;
     (void)puts(".TH METASTORE 1 \"\" \"metastore " MS_VERSION "\"\n.nh\n.ad l\n"
                ".SH NAME\nmetastore \\- replicated key-value store for metadata\n"
                ".SH SYNOPSIS\n.B metastore\n.RI [ OPTIONS ]\n"

@@ -1,7 +1,5 @@
 #include "supervisor/ctl/table.h"
 
-#include <string.h>
-
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/backup/commands.h"
@@ -268,30 +266,12 @@ const struct ctl_command ctl_commands[] = {
     {{"completion", "bash", 0, 0, "completion bash", .options = 0},
      "print the bash completion for both programs",
      "  source <(metastorectl completion bash)\n",
-     .run = ctl_completion},
+     .print = ctl_completion},
     {{"manual", "metastore", 0, 0, "manual metastore", .options = 0},
      "print the metastore man page",
-     .run = ctl_node_manual},
+     .print = ctl_node_manual},
     {{"manual", "metastorectl", 0, 0, "manual metastorectl", .options = 0},
      "print the metastorectl man page",
-     .run = ctl_manual},
+     .print = ctl_manual},
     {.syntax.name = NULL},
 };
-
-const struct ctl_command *ctl_command_named(const char *name)
-{
-    for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
-         command++) {
-        if (strcmp(command->syntax.name, name) == 0) {
-            return command;
-        }
-    }
-    return NULL;
-}
-
-const struct ctl_command *ctl_command_sibling(const struct ctl_command *command)
-{
-    const char *next = command[1].syntax.name;
-
-    return next != NULL && strcmp(next, command->syntax.name) == 0 ? command + 1 : NULL;
-}

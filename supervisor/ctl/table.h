@@ -21,18 +21,11 @@ struct ctl_command {
      * both handlers, local_uses_endpoints() selects one.
      */
     int (*run)(const struct arguments *arguments);
+    /* Handler that prints a document about the whole table, or NULL. Returns the exit status. */
+    int (*print)(const struct ctl_command *commands);
 };
 
 /* All commands, in the order shown in the help. The last row has a NULL name. */
 extern const struct ctl_command ctl_commands[];
-
-/* Returns the first row with the given name, or NULL. */
-const struct ctl_command *ctl_command_named(const char *name);
-
-/*
- * Returns the command table row after `command` if that row has the same command name. Returns NULL
- * otherwise.
- */
-const struct ctl_command *ctl_command_sibling(const struct ctl_command *command);
 
 #endif
