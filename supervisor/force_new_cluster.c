@@ -167,10 +167,9 @@ static int build(const struct supervisor *s, struct ms_err *err)
 
     ms_log_plain(MS_LOG_WARN, "forcing a new cluster with this node as its only member");
     if (request != NULL && (size_t)len < sizeof(work_dir) && mkdir(work_dir, 0700) == 0) {
-        backup_fd = openat(s->datadir.dir_fd, BUILDING_NAME "/backup",
-                           O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        backup_fd = ms_file_open_temporary(work_dir);
     }
-    if (backup_fd < 0 || unlinkat(s->datadir.dir_fd, BUILDING_NAME "/backup", 0) != 0) {
+    if (backup_fd < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", work_dir);
     } else {
         rc = copy_data(s, request, backup_fd, work_dir, err);

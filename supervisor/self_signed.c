@@ -14,10 +14,9 @@
 #include "common/config/listen_urls.h"
 #include "common/os/file.h"
 
-#define DIR_NAME       "fixtures"
-#define CERT_NAME      "cert.pem"
-#define KEY_NAME       "key.pem"
-#define TEMPORARY_NAME "new.tmp"
+#define DIR_NAME  "fixtures"
+#define CERT_NAME "cert.pem"
+#define KEY_NAME  "key.pem"
 
 /* A running node does not renew its certificate, so the certificate lasts ten years. */
 #define VALID_DAYS 3650
@@ -172,19 +171,8 @@ static bool replace_file(int dir_fd, const char *name, BIO *pem)
 {
     char *data = NULL;
     const long len_bytes = BIO_get_mem_data(pem, &data);
-    int fd = -1;
-    int saved;
-    bool ok;
 
-    if (remove_file(dir_fd, TEMPORARY_NAME)) {
-        fd = openat(dir_fd, TEMPORARY_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    }
-    ok = fd >= 0 && ms_file_write_at(fd, data, (size_t)len_bytes, 0) && fsync(fd) == 0 &&
-         renameat(dir_fd, TEMPORARY_NAME, dir_fd, name) == 0 && fsync(dir_fd) == 0;
-    saved = errno;
-    ms_file_close(fd);
-    errno = saved;
-    return ok;
+    return ms_file_replace(dir_fd, name, data, (size_t)len_bytes);
 }
 
 /*

@@ -17,7 +17,6 @@
 #include "common/os/work_thread.h"
 #include "common/status/token_page.h"
 
-#define NEW_NAME        MS_NODE_FILE_TOKENS ".new"
 #define CHECKSUM_BYTES  8
 #define RECORDS_BYTES   (MS_TOKEN_SLOTS * MS_TOKEN_RECORD_BYTES)
 #define STOP_TIMEOUT_MS 1000
@@ -57,21 +56,6 @@ static void load(struct token_file *file)
     file->saved_changes = atomic_load(&file->page->changes);
 }
 
-/* Returns false, with errno set, on failure. */
-static bool replace(const struct token_file *file, size_t len_bytes)
-{
-    bool is_replaced;
-    int fd;
-
-    (void)unlinkat(file->dir_fd, NEW_NAME, 0); /* If it remains, the next call reports that. */
-    fd = openat(file->dir_fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    is_replaced = fd >= 0 && ms_file_write_at(fd, file->contents, len_bytes, 0) &&
-                  fdatasync(fd) == 0 &&
-                  renameat(file->dir_fd, NEW_NAME, file->dir_fd, MS_NODE_FILE_TOKENS) == 0;
-    ms_file_close(fd);
-    return is_replaced;
-}
-
 static void save(void *ctx)
 {
     struct token_file *file = ctx;
@@ -83,7 +67,8 @@ static void save(void *ctx)
     struct ms_err err;
 
     ms_le_put_u64(file->contents, XXH3_64bits(records, records_bytes));
-    if (replace(file, CHECKSUM_BYTES + records_bytes)) {
+    if (ms_file_replace(file->dir_fd, MS_NODE_FILE_TOKENS, file->contents,
+                        CHECKSUM_BYTES + records_bytes)) {
         file->saved_changes = changes;
         file->is_failing = false;
     } else if (!file->is_failing) {

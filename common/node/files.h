@@ -22,9 +22,6 @@
 #define MS_NODE_FILE_EVENTS     "events"       /* the event history; not part of the state */
 #define MS_NODE_FILE_TOKENS     "token-expiry" /* the extended expiry times of tokens */
 
-/* The beginning of the names of temporary files that a restore creates in the new directory. */
-#define MS_NODE_SCRATCH_PREFIX "scratch-"
-
 /*
  * The directory in which etcd keeps a member's data. In a data directory of metastore, it is either
  * the node's directory (supervisor/datadir/layout.h), or a file that keeps etcd from starting.

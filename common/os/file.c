@@ -2,7 +2,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -101,4 +105,54 @@ bool ms_file_write_at(int fd, const void *data, size_t len_bytes, off_t offset)
         done += (size_t)n;
     }
     return true;
+}
+
+static void close_keeping_errno(int fd)
+{
+    const int error = errno;
+
+    ms_file_close(fd);
+    errno = error;
+}
+
+bool ms_file_replace(int dir_fd, const char *name, const void *data, size_t len_bytes)
+{
+    char temporary[NAME_MAX + 1];
+    bool is_replaced;
+    int fd;
+
+    (void)snprintf(temporary, sizeof(temporary), "%.*s.new", (int)strcspn(name, "."), name);
+    /* A file that is already there may be a link, or have other permissions. */
+    if (unlinkat(dir_fd, temporary, 0) != 0 && errno != ENOENT) {
+        return false;
+    }
+    fd = openat(dir_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    is_replaced = fd >= 0 && ms_file_write_at(fd, data, len_bytes, 0) && fsync(fd) == 0 &&
+                  renameat(dir_fd, temporary, dir_fd, name) == 0 && fsync(dir_fd) == 0;
+    close_keeping_errno(fd);
+    return is_replaced;
+}
+
+int ms_file_open_temporary(const char *directory)
+{
+    char path[PATH_MAX];
+    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+
+    if (fd >= 0) {
+        return fd;
+    }
+    (void)snprintf(path, sizeof(path), "%s/" MS_FILE_SCRATCH_PREFIX "XXXXXX", directory);
+    fd = mkostemp(path, O_CLOEXEC);
+    if (fd >= 0 && unlink(path) != 0) {
+        close_keeping_errno(fd);
+        return -1;
+    }
+    return fd;
+}
+
+const char *ms_file_temporary_dir(void)
+{
+    const char *directory = getenv("TMPDIR");
+
+    return directory != NULL && directory[0] != '\0' ? directory : "/var/tmp";
 }

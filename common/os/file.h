@@ -42,4 +42,24 @@ ssize_t ms_file_read(int fd, void *dst, size_t len_bytes);
  */
 bool ms_file_write_at(int fd, const void *data, size_t len_bytes, off_t offset);
 
+/*
+ * Atomically and durably replaces the file `name` in the directory dir_fd with one that holds
+ * `data` and has mode 0600. The data first goes to a file with the extension ".new" instead of the
+ * one that `name` has, and a crash can leave that file behind. Returns false with errno set on
+ * failure, after which `name` has either its old or its new content.
+ */
+bool ms_file_replace(int dir_fd, const char *name, const void *data, size_t len_bytes);
+
+/* The beginning of the names of temporary files and directories. */
+#define MS_FILE_SCRATCH_PREFIX "scratch-"
+
+/*
+ * Creates a file in `directory` that disappears when it is closed. Returns the descriptor, or -1
+ * with errno set. Without O_TMPFILE, a crash can leave an empty file with MS_FILE_SCRATCH_PREFIX.
+ */
+int ms_file_open_temporary(const char *directory);
+
+/* Returns $TMPDIR, or else /var/tmp, which unlike /tmp is normally on a disk. */
+const char *ms_file_temporary_dir(void);
+
 #endif

@@ -183,18 +183,10 @@ void sorter_destroy(struct sorter *sorter)
 static int open_file(struct sorter *sorter, struct ms_err *err)
 {
     const char *directory = sorter->options.directory;
-    char path[PATH_MAX];
 
-    sorter->fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-    if (sorter->fd >= 0) {
-        return MS_OK;
-    }
-    /* Some file systems do not support O_TMPFILE. */
-    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_SCRATCH_PREFIX "XXXXXX", directory);
-    sorter->fd = mkostemp(path, O_CLOEXEC);
-    return sorter->fd >= 0 && unlink(path) == 0
-               ? MS_OK
-               : DISK_IO_ERROR(err, "cannot create a temporary file in %s", directory);
+    sorter->fd = ms_file_open_temporary(directory);
+    return sorter->fd >= 0 ? MS_OK
+                           : DISK_IO_ERROR(err, "cannot create a temporary file in %s", directory);
 }
 
 /* Fails unless the disk has `bytes` free beyond options.keep_free_bytes. */

@@ -37,7 +37,7 @@ int saved_state_locate(const struct ms_config *config, const char *name, struct 
 int saved_state_make_scratch(const char *scratch_dir, char path[static MS_CONFIG_PATH_BYTES],
                              struct ms_err *err)
 {
-    if (snprintf(path, MS_CONFIG_PATH_BYTES, "%s/" MS_NODE_SCRATCH_PREFIX "XXXXXX", scratch_dir) >=
+    if (snprintf(path, MS_CONFIG_PATH_BYTES, "%s/" MS_FILE_SCRATCH_PREFIX "XXXXXX", scratch_dir) >=
         MS_CONFIG_PATH_BYTES) {
         return ms_err_set(err, MS_EINVAL, 0, "path %s is too long", scratch_dir);
     }

@@ -24,7 +24,6 @@
 
 #define CHECKSUM_OFFSET 24
 #define FILE_BYTES      32
-#define TEMPORARY_NAME  NODE_FILE_QUARANTINE ".tmp"
 
 enum {
     FLAG_STATE_KEPT = 1,
@@ -89,7 +88,6 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
 {
     uint8_t bytes[FILE_BYTES];
     int dir_fd;
-    int fd;
     int rc = open_node_dir(config, &dir_fd, err);
 
     if (rc != MS_OK) {
@@ -100,14 +98,11 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
     ms_le_put_u64(bytes + 8, quarantine->index);
     ms_le_put_u64(bytes + 16, quarantine->term);
     ms_le_put_u64(bytes + CHECKSUM_OFFSET, XXH3_64bits(bytes, CHECKSUM_OFFSET));
-    fd =
-        openat(dir_fd, TEMPORARY_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0 || !ms_file_write_at(fd, bytes, sizeof(bytes), 0) || fsync(fd) != 0 ||
-        renameat(dir_fd, TEMPORARY_NAME, dir_fd, NODE_FILE_QUARANTINE) != 0) {
+    if (!ms_file_replace(dir_fd, NODE_FILE_QUARANTINE, bytes, sizeof(bytes))) {
         rc = DISK_IO_ERROR(err, "cannot write %s/" NODE_FILE_QUARANTINE, config->node_dir);
     }
-    ms_file_close(fd);
-    return sync_and_close(config, dir_fd, rc, err);
+    ms_file_close(dir_fd);
+    return rc;
 }
 
 int quarantine_end(const struct ms_config *config, struct quarantine *quarantine,

@@ -20,7 +20,6 @@
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/wal_dir.h"
 
-#define TEMPORARY_NAME  REMOVAL_FILE_NAME ".new"
 #define DISCARDING_NAME "discarding"
 #define TEXT_BYTES      24
 #define ENTRY_BYTES     (MS_CONFIG_PATH_BYTES + 64)
@@ -64,20 +63,12 @@ int removal_write(const struct datadir *datadir, const struct ms_config *config,
                   uint64_t cluster_id, struct ms_err *err)
 {
     char text[TEXT_BYTES];
-    int rc = remove_entry(config, TEMPORARY_NAME, err);
-    int fd;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    fd = openat(datadir->dir_fd, TEMPORARY_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || !ms_file_write_at(fd, text, ms_decimal_format(cluster_id, text), 0) ||
-        fsync(fd) != 0 ||
-        renameat(datadir->dir_fd, TEMPORARY_NAME, datadir->dir_fd, REMOVAL_FILE_NAME) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot write %s/" REMOVAL_FILE_NAME, config->node_dir);
-    }
-    ms_file_close(fd);
-    return rc == MS_OK ? datadir_sync(config->node_dir, err) : rc;
+    return ms_file_replace(datadir->dir_fd, REMOVAL_FILE_NAME, text,
+                           ms_decimal_format(cluster_id, text))
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot write %s/" REMOVAL_FILE_NAME,
+                            config->node_dir);
 }
 
 int removal_clear(const struct ms_config *config, struct ms_err *err)

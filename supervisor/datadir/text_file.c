@@ -1,6 +1,3 @@
-/*
- * Replaces a text file through the temporary file NAME.new.
- */
 #include "supervisor/datadir/text_file.h"
 
 #include <errno.h>
@@ -13,37 +10,26 @@
 #include "common/base/log.h"
 #include "common/os/file.h"
 #include "common/os/file_copy.h"
-#include "supervisor/datadir/datadir.h"
-
-static int replace(const char *dir, const char *name, const char *suffix, const char *text,
-                   struct ms_err *err)
-{
-    char path[PATH_MAX];
-    char temporary[PATH_MAX];
-    int rc = MS_OK;
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "%s/%s%s", dir, name, suffix);
-    (void)snprintf(temporary, sizeof(temporary), "%s/%s.new", dir, name);
-    fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0 || !ms_file_write_at(fd, text, strlen(text), 0) || fsync(fd) != 0 ||
-        rename(temporary, path) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot write %s", path);
-    }
-    ms_file_close(fd);
-    return rc == MS_OK ? datadir_sync(dir, err) : rc;
-}
 
 int text_file_write(const char *dir, const char *name, const char *text, struct ms_err *err)
 {
-    return replace(dir, name, "", text, err);
+    const int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int rc = dir_fd >= 0 && ms_file_replace(dir_fd, name, text, strlen(text))
+                       ? MS_OK
+                       : ms_err_set(err, MS_EIO, errno, "cannot write %s/%s", dir, name);
+
+    ms_file_close(dir_fd);
+    return rc;
 }
 
 int text_file_write_copy(const char *dir, const char *name, char *text, uint64_t seed,
                          struct ms_err *err)
 {
+    char copy_name[NAME_MAX + 1];
+
+    (void)snprintf(copy_name, sizeof(copy_name), "%s" MS_FILE_COPY_SUFFIX, name);
     ms_file_copy_seal(text, seed);
-    return replace(dir, name, MS_FILE_COPY_SUFFIX, text, err);
+    return text_file_write(dir, copy_name, text, err);
 }
 
 void text_file_keep_corrupt(const char *dir, const char *name, const struct ms_err *corruption)

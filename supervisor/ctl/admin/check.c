@@ -35,9 +35,6 @@
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
-/* Directory for temporary files if TMPDIR is not set. Unlike /tmp, it is normally on a disk. */
-#define SCRATCH_DIR "/var/tmp"
-
 struct check {
     bool json;
     bool corrupt;
@@ -256,12 +253,11 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
  */
 static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 {
-    const char *scratch_dir = getenv("TMPDIR");
     int rc;
 
     (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
     (void)snprintf(check->request.scratch_dir, sizeof(check->request.scratch_dir), "%s",
-                   scratch_dir != NULL && scratch_dir[0] != '\0' ? scratch_dir : SCRATCH_DIR);
+                   ms_file_temporary_dir());
     rc = run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, -1, err);
     if (rc != MS_OK) {
         return rc;

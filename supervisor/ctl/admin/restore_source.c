@@ -22,15 +22,8 @@
 /* Creates a temporary file in dir. The file is unlinked, so it disappears when it is closed. */
 static int open_scratch(const char *dir, int *out, struct ms_err *err)
 {
-    char path[PATH_MAX];
-
-    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_SCRATCH_PREFIX "XXXXXX", dir);
-    *out = mkostemp(path, O_CLOEXEC);
-    if (*out < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", dir);
-    }
-    (void)unlink(path);
-    return MS_OK;
+    *out = ms_file_open_temporary(dir);
+    return *out >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", dir);
 }
 
 /* Infers a directory's options from its files. Returns false if it has no files of storaged. */

@@ -46,7 +46,7 @@ static bool is_restored_file(const char *name)
             }
         }
     }
-    return strncmp(name, MS_NODE_SCRATCH_PREFIX, strlen(MS_NODE_SCRATCH_PREFIX)) == 0;
+    return strncmp(name, MS_FILE_SCRATCH_PREFIX, strlen(MS_FILE_SCRATCH_PREFIX)) == 0;
 }
 
 /* Returns true if the directory entry `name` is not data, and may stay where it is. */

@@ -161,20 +161,15 @@ static int copy(int from, int to, off_t *size_bytes, off_t limit_bytes, struct m
 /* Copies the in-memory file *fd to a temporary file on disk, and sets *fd to that file. */
 static int move_to_disk(int *fd, struct ms_err *err)
 {
-    const char *variable = getenv("TMPDIR");
-    const char *dir = variable != NULL && variable[0] != '\0' ? variable : "/var/tmp";
-    char path[PATH_MAX];
+    const char *dir = ms_file_temporary_dir();
+    const int disk_fd = ms_file_open_temporary(dir);
     off_t size_bytes = 0;
-    int disk_fd;
     int rc;
 
-    (void)snprintf(path, sizeof(path), "%s/.import-XXXXXX", dir);
-    disk_fd = mkostemp(path, O_CLOEXEC);
     if (disk_fd < 0) {
         return ms_err_set(err, MS_EIO, errno,
                           "cannot create a temporary copy of the input in %s (set TMPDIR)", dir);
     }
-    (void)unlink(path);
     rc = copy(*fd, disk_fd, &size_bytes, INT64_MAX, err);
     (void)close(*fd);
     *fd = disk_fd;

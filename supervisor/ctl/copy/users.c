@@ -18,16 +18,12 @@
 
 static int open_temporary_file(int *fd, struct ms_err *err)
 {
-    const char *directory = getenv("TMPDIR");
-    char path[PATH_MAX];
+    const char *directory = ms_file_temporary_dir();
 
-    directory = directory != NULL && directory[0] != '\0' ? directory : "/var/tmp";
-    (void)snprintf(path, sizeof(path), "%s/metastore-import-XXXXXX", directory);
-    *fd = mkostemp(path, O_CLOEXEC);
-    return *fd >= 0 && unlink(path) == 0
-               ? MS_OK
-               : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s (set TMPDIR)",
-                            directory);
+    *fd = ms_file_open_temporary(directory);
+    return *fd >= 0 ? MS_OK
+                    : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s (set TMPDIR)",
+                                 directory);
 }
 
 static void on_helper_progress(void *ctx, const struct ms_offline_response *event)

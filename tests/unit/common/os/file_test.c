@@ -122,3 +122,33 @@ Test(file, sequential_read_collects_a_pipe_until_its_end)
     cr_assert_eq(memcmp(data, "abcd", 4), 0);
     (void)close(fds[0]);
 }
+
+Test(file, replace_never_writes_through_a_leftover_link)
+{
+    char dir[] = "/tmp/metastore-file-XXXXXX";
+    const int dir_fd = open(mkdtemp(dir), O_RDONLY | O_DIRECTORY);
+    char text[8] = "";
+    struct stat st;
+    int fd;
+
+    cr_assert(ms_file_replace(dir_fd, "a.copy", "old text", 8));
+    cr_assert_eq(symlinkat("victim", dir_fd, "a.new"), 0);
+    cr_assert(ms_file_replace(dir_fd, "a.copy", "new", 3));
+    fd = ms_file_open(dir_fd, "a.copy", O_RDONLY | O_NOFOLLOW);
+    cr_assert_eq(ms_file_read(fd, text, sizeof(text)), 3);
+    cr_assert_str_eq(text, "new");
+    cr_assert(fstat(fd, &st) == 0 && (st.st_mode & 0777) == 0600);
+    cr_assert_eq(unlinkat(dir_fd, "a.copy", 0), 0);
+    cr_assert_eq(rmdir(dir), 0, "another file was created");
+}
+
+Test(file, temporary_file_has_no_name)
+{
+    char dir[] = "/tmp/metastore-file-XXXXXX";
+    const int fd = ms_file_open_temporary(mkdtemp(dir));
+
+    cr_assert(ms_file_write_at(fd, "x", 1, 0));
+    cr_assert_eq(rmdir(dir), 0);
+    cr_assert_eq(ms_file_open_temporary(dir), -1);
+    cr_assert_eq(errno, ENOENT);
+}
