@@ -3,7 +3,7 @@
  *
  * A token contains its first expiry time, and use extends it. apid records each extension here.
  * raftd exchanges the page with the other members (raftd/reports/token_gossip.h), and the
- * supervisor saves it (supervisor/token_file.h). An expiry time only ever rises, so copies can be
+ * supervisor saves it (supervisor/node/token_file.h). An expiry time only ever rises, so copies can be
  * merged in any order and any number of times. If an extension is lost, its client must log in
  * again.
  *

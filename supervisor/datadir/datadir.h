@@ -21,9 +21,9 @@
  * once the node has applied entries. The id is 0 while a node has not found its id yet. A corrupt
  * or missing file is restored from its copy (identity.h).
  *
- * members_file.h, removal.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe
- * further files of the supervisor. Everything else in the directory belongs to storaged. This
- * module never deletes files.
+ * members_file.h, removal.h, supervisor/start/force_new_cluster.h and
+ * supervisor/listen/self_signed.h describe further files of the supervisor. Everything else in the
+ * directory belongs to storaged. This module never deletes files.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_DATADIR_H
 #define METASTORE_SUPERVISOR_DATADIR_DATADIR_H

@@ -1,0 +1,45 @@
+/*
+ * Listening sockets for the API and for peers. The supervisor owns these sockets, so new
+ * connections wait in the backlog while a worker restarts.
+ */
+#ifndef METASTORE_SUPERVISOR_LISTEN_LISTENERS_H
+#define METASTORE_SUPERVISOR_LISTEN_LISTENERS_H
+
+#include "common/base/err.h"
+#include "common/config/config.h"
+#include "common/ipc/control.h"
+#include "supervisor/listen/listener_set.h"
+
+struct listeners {
+    struct listener_set api;
+    /* Sockets for connections from other members. Empty if the node runs without a peer port. */
+    struct listener_set peer;
+    struct listener_set metrics; /* Sockets for --listen-metrics. Empty if the option is not set. */
+    bool is_activated;           /* True if systemd passed any of the sockets. */
+};
+
+/*
+ * Opens the API, peer and metrics sockets for a configuration.
+ *
+ * Sockets passed by systemd (LISTEN_FDS) are used first. Those named "peer" serve peers, those
+ * named "metrics" serve metrics, and the others serve the API. A listen URL is bound unless systemd
+ * has passed a socket for its address. The URL's scheme then applies to that socket.
+ *
+ * Without listen URLs and sockets from systemd, the API address comes from --listen and --port, and
+ * the peer address from the node's own peer URL. A node that is the only entry in --cluster might
+ * never need that peer port. If the port is in use, such a node logs a warning and runs without a
+ * peer socket. For any other address that is in use, this function waits up to a second.
+ */
+int listeners_open(const struct ms_config *config, struct listeners *out, struct ms_err *err);
+
+/*
+ * Sends a worker the listening sockets for its role. They are sent over the worker's control
+ * socket. Returns the errors of ms_control_send().
+ */
+int listeners_send(const struct listeners *listeners, enum ms_role role, int control_fd,
+                   struct ms_err *err);
+
+/* Closes all sockets. */
+void listeners_close(struct listeners *listeners);
+
+#endif

@@ -1,0 +1,211 @@
+#include "supervisor/start/member_id.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/log.h"
+#include "common/config/initial_cluster.h"
+#include "common/node/identity_file.h"
+#include "common/os/dir.h"
+#include "supervisor/datadir/members_file.h"
+#include "supervisor/worker/helper.h"
+
+/* Replaces the listed members with this node alone, and gives the node the id `id`. */
+static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *err)
+{
+    struct ms_config_member self = {.id = id};
+    const int rc = ms_config_own_urls(config, self.peer_urls);
+
+    memset(config->members, 0, sizeof(config->members));
+    config->id = id;
+    return rc == MS_OK && ms_config_add_member(config, &self) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
+}
+
+/*
+ * Fails if a subdirectory of node_dir holds a node's data. Otherwise the node would start with an
+ * empty store in node_dir, and that data would appear to be lost.
+ */
+static int check_unused(const char *node_dir, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, node_dir);
+    int rc = MS_OK;
+
+    if (dir.error == ENOENT) {
+        return MS_OK;
+    }
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        char identity[NAME_MAX + sizeof("/" MS_IDENTITY_FILE_NAME)];
+        char subdirectory[PATH_MAX];
+
+        (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, dir.name);
+        (void)snprintf(subdirectory, sizeof(subdirectory), "%s/%s", node_dir, dir.name);
+        if (dir.name[strspn(dir.name, "0123456789")] != '\0') {
+            continue;
+        }
+        rc = datadir_check_not_being_restored(subdirectory, err);
+        if (rc == MS_OK && faccessat(dir.fd, identity, F_OK, 0) == 0) {
+            rc = ms_err_set(err, MS_EINVAL, 0,
+                            "data dir %s holds a node's data in its subdirectory %s; use %s/%s as "
+                            "the data directory, or choose an empty directory",
+                            node_dir, dir.name, node_dir, dir.name);
+        }
+    }
+    return ms_dir_close(&dir, rc, node_dir, err);
+}
+
+static int load_new(struct ms_config *config, struct ms_err *err)
+{
+    int rc = check_unused(config->top_dir, err);
+
+    if (rc == MS_OK) {
+        rc = ms_initial_cluster_discover(config, err);
+    }
+    if (rc == MS_OK) {
+        rc = ms_initial_cluster_resolve(config, err);
+    }
+    if (rc == MS_OK && config->join && !config->auto_membership &&
+        ms_config_cluster_size(config) == 1) {
+        rc = ms_err_set(err, MS_EUSAGE, 0,
+                        "option --initial-cluster must also list the existing members of the "
+                        "cluster that this node joins");
+    }
+    return rc == MS_OK ? keep_only_self(config, 0, err) : rc;
+}
+
+/*
+ * Loads the configuration for a data directory that has no members file, because it was created
+ * with --id and --cluster. The membership is in its Raft log.
+ */
+static int load_without_file(struct ms_config *config, const struct datadir_info *info,
+                             struct ms_err *err)
+{
+    int rc;
+
+    if (!info->was_used) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "data dir %s was created with --id and --cluster, and the node still "
+                          "needs those options because it has not applied any log entries; start "
+                          "it with those options, or use a new, empty data directory",
+                          config->node_dir);
+    }
+    config->join = 0;
+    if (config->advertise_peer_urls[0] != '\0') {
+        return keep_only_self(config, info->id, err);
+    }
+    rc = ms_initial_cluster_resolve(config, err);
+    return rc == MS_OK ? keep_only_self(config, info->id, err) : rc;
+}
+
+/* Returns true if --initial-cluster lists exactly these peer URLs for this node. */
+static bool is_listed(const struct ms_config *config, const char *urls)
+{
+    struct ms_config listed = *config;
+    char listed_urls[MS_PEER_URL_BYTES];
+    struct ms_err ignored;
+
+    return ms_initial_cluster_resolve(&listed, &ignored) == MS_OK &&
+           ms_config_own_urls(&listed, listed_urls) == MS_OK && strcmp(listed_urls, urls) == 0;
+}
+
+/*
+ * Fails if the members file gives this node a Unix-domain peer URL that is not also in the options.
+ * A compromised storaged could write such a URL into the file. The node would then create a socket
+ * file at that path, and allow raftd to connect to Unix-domain sockets.
+ */
+static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
+{
+    char urls[MS_PEER_URL_BYTES];
+    struct ms_peer_url url;
+
+    if (config->advertise_peer_urls[0] != '\0' || ms_config_own_urls(config, urls) != MS_OK) {
+        return MS_OK;
+    }
+    for (const char *rest = urls; ms_peer_urls_next(&rest, &url);) {
+        if (url.path[0] != '\0' && !is_listed(config, urls)) {
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "%s/members names a Unix-domain socket that is not in the options; "
+                              "set --advertise-peer-urls to this node's peer URLs",
+                              config->node_dir);
+        }
+    }
+    return MS_OK;
+}
+
+int member_id_load(struct ms_config *config, struct ms_err *err)
+{
+    struct datadir_info info = {.id = 0};
+    int rc;
+
+    if (!config->finds_id) {
+        return MS_OK;
+    }
+    rc = datadir_check_not_being_restored(config->node_dir, err);
+    if (rc == MS_OK && access(config->node_dir, F_OK) == 0) {
+        rc = datadir_peek(config->node_dir, &info, err);
+    }
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        return rc;
+    }
+    if (info.id == 0) {
+        return load_new(config, err);
+    }
+    rc = members_file_read(config, err);
+    if (rc == MS_ENOENT) {
+        return load_without_file(config, &info, err);
+    }
+    config->id = info.id;
+    return rc == MS_OK ? check_stored_urls(config, err) : rc;
+}
+
+static int ask_cluster(const struct start_context *start, int peer_bundle_fd, struct ms_err *err)
+{
+    struct ms_offline_request *request = calloc(1, sizeof(*request));
+    struct ms_offline_response done;
+    int rc;
+
+    if (request == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    ms_log_plain(MS_LOG_INFO, "asking the cluster for this node's member id");
+    request->work = MS_OFFLINE_FIND_ID;
+    request->config = *start->config;
+    rc = helper_run(start->program_fd, request, peer_bundle_fd, &done, err);
+    free(request);
+    if (rc == MS_OK) {
+        start->config->id = done.member_id;
+        start->config->join_index = done.index;
+        memcpy(start->config->members, done.members, sizeof(start->config->members));
+    }
+    return rc;
+}
+
+int member_id_find(const struct start_context *start, int peer_bundle_fd, struct ms_err *err)
+{
+    int rc;
+
+    if (start->config->id != 0 || start->config->auto_membership) {
+        return MS_OK;
+    }
+    rc = ms_initial_cluster_resolve(start->config, err);
+    if (rc == MS_OK && start->config->join) {
+        rc = ask_cluster(start, peer_bundle_fd, err);
+    }
+    return rc == MS_OK ? member_id_record(start, err) : rc;
+}
+
+int member_id_record(const struct start_context *start, struct ms_err *err)
+{
+    /* The id is written last. Without the id, the next start treats the directory as new. */
+    int rc = members_file_write(start->config, err);
+
+    if (rc == MS_OK) {
+        rc = members_file_read(start->config, err); /* This validates what the helper reported. */
+    }
+    return rc == MS_OK ? datadir_write_id(start->datadir, start->config, err) : rc;
+}
