@@ -1,10 +1,9 @@
 /*
- * Tests for running out of space. On a full disk, writes get 507, reads continue and no data is
- * lost. At the memory limit, puts get 507 and deletes continue. No worker may crash.
+ * Tests for running out of disk space. Writes get 507, reads continue and no data is lost. No
+ * worker may crash.
  */
 #include <errno.h>
 #include <limits.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/mount.h>
@@ -17,7 +16,7 @@
 
 #include "common/base/clock.h"
 #include "tests/support/disk.h"
-#include "tests/system/fixture.h"
+#include "tests/system/space_fixture.h"
 #include "tests/timeouts.h"
 
 SYSTEM_SUITE(disk_full);
@@ -28,11 +27,8 @@ SYSTEM_SUITE(disk_full);
 SYSTEM_SUITE(disk_full_by_default);
 
 enum {
-    VALUE_BYTES = 100000,
-    DISK_BYTES = 100 * 1024 * 1024,
     ROCKSDB_DISK_BYTES = 200 * 1024 * 1024,
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
-    LARGE_DISK_BYTES = 1024 * 1024 * 1024,
     /*
      * Upper bound on the disk usage of a nearly empty store, as documented in
      * deploy/docs/storage.md.
@@ -41,88 +37,8 @@ enum {
     LARGE_VALUE_BYTES = 1024 * 1024,
     THREADS_MAX = 32,
     DELETED_VALUES = 1000,
-    EMPTY_MEGABYTES = 4,
-    TRIES_MAX = 20000
+    EMPTY_MEGABYTES = 4
 };
-
-#define MEMORY_LIMIT      UINT64_C(33554432)
-#define MEMORY_LIMIT_TEXT "33554432"
-
-/*
- * A long request timeout. Writes can stall for a long time on a busy machine, because disk space is
- * reclaimed by low-priority threads.
- */
-#define LONG_REQUEST_TIMEOUT "60000"
-
-static char value[VALUE_BYTES + 1];
-
-/* Fills value with random characters, which compress poorly. */
-static void make_value(void)
-{
-    uint64_t state = 1;
-
-    for (size_t i = 0; i < VALUE_BYTES; i++) {
-        value[i] = (char)check_random_between(&state, '!', '~');
-    }
-}
-
-/* Writes distinct keys until a write is rejected. Returns the number of accepted writes. */
-static int fill(void)
-{
-    for (int i = 0; i < TRIES_MAX; i++) {
-        char key[32];
-        int status;
-
-        (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        status = http_put(client, key, value, &response);
-        if (status != 204) {
-            cr_assert_eq(status, 507, "write %d: %d %s%s", i, status, response.body,
-                         response.error);
-            assert_error_body(507);
-            return i;
-        }
-    }
-    cr_assert_fail("the store was not full after %d writes", TRIES_MAX);
-    return 0;
-}
-
-static void assert_filled(int count)
-{
-    for (int i = 0; i < count; i++) {
-        char key[32];
-
-        (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_get(client, key, &response), 200);
-        cr_assert_eq(response.body_bytes, VALUE_BYTES);
-    }
-}
-
-static void assert_no_worker_down(void)
-{
-    struct admin_worker workers[ADMIN_WORKERS_MAX];
-    size_t count = admin_workers(&node, workers, ADMIN_WORKERS_MAX);
-
-    for (size_t i = 0; i < count; i++) {
-        cr_assert_eq(workers[i].restarts, 0, "%s was replaced", workers[i].name);
-    }
-}
-
-/*
- * Mounts a tmpfs of the given size on the data directory, in a private mount namespace. Returns
- * false if that is not permitted.
- */
-static bool mount_disk(int bytes)
-{
-    char options[64];
-
-    if (geteuid() != 0 || unshare(CLONE_NEWNS) != 0 ||
-        mount("none", "/", NULL, (unsigned long)MS_REC | MS_PRIVATE, NULL) != 0) {
-        return false;
-    }
-    cr_assert_eq(mkdir(node.data_dir, 0700), 0);
-    (void)snprintf(options, sizeof(options), "size=%d", bytes);
-    return mount("none", node.data_dir, "tmpfs", 0, options) == 0;
-}
 
 static bool on_rocksdb(void)
 {
@@ -168,20 +84,6 @@ static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
            fwrite(block, 1, sizeof(block), file) == sizeof(block) && fflush(file) == 0) {
     }
     (void)fclose(file); /* fclose() is expected to fail, because the disk is full. */
-}
-
-/* Asserts that writes are accepted again once the node has noticed the free space. */
-static void assert_writable_again(void)
-{
-    for (int tries = 0; tries < 600; tries++) {
-        if (http_put(client, "/again", "yes", &response) == 204) {
-            return;
-        }
-        ASSERT_STATUS(response.status, 507);
-        /* Poll, because the node sends no notification when it accepts writes again. */
-        (void)usleep(50000);
-    }
-    cr_assert_fail("writes are still rejected although space is available");
 }
 
 Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
@@ -533,139 +435,6 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
         cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 1);
         cr_assert_gt(files_size(node.log_path), 0, "the node exited without logging an error");
     }
-    node_finish(&node);
-}
-
-Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeout = 200)
-{
-    int accepted;
-
-    make_value();
-    node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, "--history", "10", NULL);
-    accepted = fill();
-    cr_assert_gt(accepted, 50);
-    /* The engine is allowed to exceed the memory limit by at most a quarter of the limit. */
-    cr_assert_lt((uint64_t)accepted * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
-                 accepted);
-    assert_filled(accepted);
-    ASSERT_STATUS(http_get(client, "/livez", &response), 200);
-    assert_no_worker_down();
-    cr_assert(node_log_has(
-        &node, "error storaged msg=\"rejecting puts: the memory limit has been reached"));
-
-    /* Deleting keys frees memory once the history of those keys has been compacted. */
-    for (int i = 0; i < accepted; i++) {
-        char key[32];
-
-        (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_delete(client, key, &response), 204);
-    }
-    assert_writable_again();
-    cr_assert(
-        node_log_has(&node, "info storaged msg=\"accepting puts again: memory is available\""));
-    assert_no_worker_down();
-    node_finish(&node);
-}
-
-/*
- * If storaged dies while the store is at its memory limit, the rebuilt state must still fit in
- * memory.
- */
-Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
-{
-    int accepted;
-
-    make_value();
-    node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, NULL);
-    accepted = fill();
-    (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
-    assert_filled(accepted);
-    ASSERT_STATUS(http_delete(client, "/fill/00000", &response), 204);
-    (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGABRT));
-    ASSERT_STATUS(http_get(client, "/fill/00001", &response), 200);
-    ASSERT_STATUS(http_get(client, "/fill/00000", &response), 404);
-    node_power_cut(&node);
-    node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, NULL);
-    http_client_destroy(client);
-    client = http_client_create(node.url);
-    ASSERT_STATUS(http_get(client, "/fill/00001", &response), 200);
-    node_finish(&node);
-}
-
-/* Writes many small keys under /fill/ until the store is full. Returns the number of keys. */
-static int fill_with_small_keys(void)
-{
-    enum {
-        KEYS_PER_REQUEST = 500
-    };
-
-    for (int keys = 0;; keys += KEYS_PER_REQUEST) {
-        size_t used = 0;
-
-        for (int i = 0; i < KEYS_PER_REQUEST; i++) {
-            used += (size_t)snprintf(value + used, sizeof(value) - used, "%c\"%090d\":\"v\"",
-                                     i == 0 ? '{' : ',', keys + i);
-        }
-        (void)snprintf(value + used, sizeof(value) - used, "}");
-        if (http_send(
-                client,
-                &(struct http_request){
-                    .method = "PATCH", .path = "/fill/", .body = value, .body_bytes = used + 1},
-                &response) != 200) {
-            assert_error_body(507);
-            return keys;
-        }
-    }
-}
-
-/*
- * Deleting many keys temporarily needs more space than the keys occupy. Here neither memory nor the
- * disk has that much, so the delete waits. The test then enlarges the disk. The node must move its
- * state to the disk and apply the delete.
- */
-Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_to_disk)
-{
-    static const char request[] = "DELETE /fill/?prefix=true HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    char path[FILES_PATH_BYTES];
-    char options[64];
-    int fd;
-
-    if (!mount_disk(DISK_BYTES)) {
-        cr_skip("needs root and mount namespaces");
-    }
-    /*
-     * The store can exceed its limit by 4 MiB before its usage is measured again. The last write
-     * then reserves up to 25 MiB, which must fit. The delete reserves at least 37 MiB, which must
-     * not.
-     */
-    cr_assert_eq(mount("none", node.memory_dir, "tmpfs", 0, "size=30m"), 0);
-    node_start(&node, "--memory-limit", "8M", "--request-timeout", LONG_REQUEST_TIMEOUT, NULL);
-    /*
-     * Write so many keys that storaged applies the delete in several steps, with pauses between
-     * them. Pausing must not hide the out-of-space error.
-     */
-    cr_assert_gt(fill_with_small_keys(), 20000);
-    fd = http_raw_connect(node.port);
-    cr_assert(http_raw_send(fd, request, sizeof(request) - 1));
-    while (!node_log_has(&node, "cannot apply the next log entry until space is freed")) {
-        (void)usleep(5000);
-    }
-    assert_no_worker_down();
-
-    (void)snprintf(options, sizeof(options), "size=%d", LARGE_DISK_BYTES);
-    cr_assert_eq(mount("none", node.data_dir, NULL, MS_REMOUNT, options), 0);
-    while (http_put(client, "/again", "yes", &response) != 204) {
-        cr_assert(response.status >= 503, "%d %s", response.status, response.body);
-        (void)usleep(5000);
-    }
-    (void)close(fd);
-    files_path(path, sizeof(path), "/fill/%090d", 0);
-    ASSERT_STATUS(http_get(client, path, &response), 404);
-    files_path(path, sizeof(path), "%s/memory", node.node_dir);
-    cr_assert_eq(access(path, F_OK), 0);
-    node_stop(&node);
-    cr_assert_neq(access(path, F_OK), 0);
-    cr_assert_eq(umount(node.memory_dir), 0);
     node_finish(&node);
 }
 
