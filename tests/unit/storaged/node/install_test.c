@@ -37,8 +37,14 @@ static void read_session(struct node_fixture *f, uint64_t session, struct shippe
         const struct ms_snap_read read = {
             .session = session, .offset = offset, .len_bytes = CHUNK_BYTES};
         struct ms_snap_data data;
+        struct ms_ipc_message next;
 
         fixture_send(&f->apply, MS_IPC_SNAP_READ, &read);
+        /* The log thread reports the compaction that follows a snapshot at any time. */
+        fixture_await(f, &f->apply, &next);
+        if (next.type == MS_IPC_LOG_COMPACTED) {
+            ms_link_release(&f->apply);
+        }
         fixture_expect_payload(f, &f->apply, MS_IPC_SNAP_DATA, &data, sizeof(data), &payload);
         cr_assert_eq(data.status, MS_OK);
         cr_assert_eq(data.offset, offset);
