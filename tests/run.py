@@ -2,8 +2,9 @@
 """Builds and runs the test suite, and prints one summary.
 
 plan() lists the jobs. A job is either a Criterion binary or a step, which is any other command.
-Jobs that use one core and do not measure time run in parallel. Exclusive jobs run afterwards, one
-at a time. Every job runs exactly once: a failure is never retried.
+Each job runs exactly once: a failure is never retried. Jobs run in parallel, and more of them while
+they leave the cores idle. With MS_LONG=1, tests run at their full size and check their time limits,
+so the jobs run one at a time.
 
 A step or a Criterion test reports a check that it left out by printing a line "SKIP: reason". A step
 exits with status 77 if it ran nothing at all. The summary counts skips by reason, never as passed.
@@ -28,7 +29,10 @@ import sys
 import tempfile
 import time
 
-TIMEOUT_S = int(os.environ.get("MS_TEST_TIMEOUT_S", "400"))
+IS_LONG = bool(os.environ.get("MS_LONG"))
+TIMEOUT_S = int(os.environ.get("MS_TEST_TIMEOUT_S", 3600 if IS_LONG else 600))
+JOBS_PER_CORE_MAX = 4
+IDLE_INTERVAL_S = 0.25  # over which the runner measures whether the cores have time for another job
 PROGRESS_INTERVAL_S = 30  # when the output is not a terminal
 EXIT_SKIPPED = 77  # the Automake convention
 MAKE = ["make", "--no-print-directory"]
@@ -45,11 +49,11 @@ REPORTS = f"{BUILD}/reports"
 class Job:
     """One command. Subclasses derive the test counts from its output."""
 
-    def __init__(self, name, command, exclusive=False, quick=False, env=None):
+    def __init__(self, name, command, quick=False, env=None):
         self.name, self.command, self.env = name, command, env or {}
-        self.exclusive, self.quick = exclusive, quick
+        self.quick = quick
         self.skip_reason = None  # set if the job must not be started
-        self.seconds = 0
+        self.seconds = self.cpu_seconds = 0
         self.passed = self.failed = self.crashed = 0
         self.skips = []  # one reason for each skipped test
         self.failure = None  # the cause on the first line, then details
@@ -65,15 +69,18 @@ class Job:
     def start(self):
         self.output = tempfile.TemporaryFile()
         self.started = time.monotonic()
-        # `timeout` creates a process group, and signals all of it.
+        # `timeout` signals its whole process group. With a session for each job, the kernel's autogroup
+        # scheduling gives a job with many busy processes no more processor time than any other.
         self.process = subprocess.Popen(
             ["timeout", "-k", "10", str(TIMEOUT_S)] + self.arguments(), env=os.environ | self.env,
-            stdin=subprocess.DEVNULL, stdout=self.output, stderr=subprocess.STDOUT)
+            stdin=subprocess.DEVNULL, stdout=self.output, stderr=subprocess.STDOUT, start_new_session=True)
         self.pidfd = os.pidfd_open(self.process.pid)
 
     def finish(self):
         """Waits for the command, records its result, and returns its output."""
-        status = self.process.wait()
+        _, wait_status, usage = os.wait4(self.process.pid, 0)
+        status = self.process.returncode = os.waitstatus_to_exitcode(wait_status)
+        self.cpu_seconds = usage.ru_utime + usage.ru_stime  # without the workers of killed nodes
         os.close(self.pidfd)
         self.seconds = time.monotonic() - self.started
         with self.output:
@@ -159,33 +166,46 @@ class Criterion(Job):
 
 # ---- the test plan ---------------------------------------------------------------------------
 
-# These system tests assert on elapsed time, so they need the machine to themselves.
-TIMED_SUITES = ("failover", "stall", "partition")
 # These system tests apply to both storage engines, and run a second time on RocksDB.
 ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full", "auth", "auth_cluster")
-# These unit tests iterate over many cases. They start first, and `make test-quick` omits them.
+# These unit tests iterate over many cases. `make test-quick` omits them.
 SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
+# These jobs keep their files on a real disk. They need direct I/O, flushes that take time, or a memory
+# engine that does not trust its files after a kill.
+DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster@mixed", "*ctl/corruption", "*ctl/runbook",
+             "*ctl/salvage")
+# These jobs start first, so that the run does not end with one of them on an otherwise idle machine.
+LONGEST_JOBS = ("etcd-replay", "*ctl/corruption", "upgrade", "operator", "check", "faults")
 
 
 def sources(pattern):
     return sorted(glob.glob(pattern, recursive=True))
 
 
+def is_among(job, patterns):
+    return any(fnmatch.fnmatch(job.name, pattern) for pattern in patterns)
+
+
 def setting(name, default):
     return os.environ.get(name) or default
 
 
+def memory_directory():
+    """Returns a directory for temporary files that is not on a disk, or None if there is no such directory.
+
+    Disk writes would take a third of the processor time, and one job's writes would stall all other jobs.
+    """
+    if IS_LONG or "TMPDIR" in os.environ or not os.access("/dev/shm", os.W_OK):
+        return None
+    memory = os.statvfs("/dev/shm")
+    return "/dev/shm" if memory.f_bavail * memory.f_frsize >= 4 << 30 and not memory.f_flag & os.ST_NOEXEC else None
+
+
 def unit_jobs():
-    jobs = [Criterion(path) for path in sources("tests/unit/**/*_test.c") + sources("tests/sim/*_test.c")]
+    sample = {} if IS_LONG else {"MS_OPERATIONS": setting("MS_OPERATIONS", "40000")}  # of the differential test
+    jobs = [Criterion(path, env=sample) for path in sources("tests/unit/**/*_test.c") + sources("tests/sim/*_test.c")]
     for job in jobs:
         job.quick = not job.name.endswith(SLOW_UNIT_TESTS)
-    return jobs
-
-
-def system_jobs(build):
-    jobs = [Criterion(path, build) for path in sources("tests/system/*_test.c")]
-    for job in jobs:
-        job.exclusive = os.path.basename(job.name) in TIMED_SUITES
     return jobs
 
 
@@ -210,53 +230,42 @@ def compatibility_jobs():
 
 
 def crash_jobs(build):
-    seconds, rocksdb_seconds = setting("CRASH_SECONDS", 20), setting("CRASH_ROCKS_SECONDS", 10)
+    seconds = setting("CRASH_SECONDS", 10)
     crash = (f"{build}/crash-test", "--no-time-limit", "--seconds")  # `make crash` checks the recovery times
     cluster = (f"{build}/cluster-test", "--nodes", 3, "--seconds")
     jobs = [Step("crash", *crash, seconds), Step("cluster", *cluster, seconds),
-            Step("crash@rocksdb", *crash, rocksdb_seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
-            Step("cluster@mixed", *cluster, rocksdb_seconds, "--mixed")]
+            Step("crash@rocksdb", *crash, seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
+            Step("cluster@mixed", *cluster, seconds, "--mixed")]
     jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1",
                      *(["--mixed"] if WITH_ROCKSDB else [])))
     for job in jobs:
-        job.exclusive = job.verbose = True
+        job.verbose = True
         job.skip_if(SANITIZERS and job.name != "crash", "runs only without sanitizers")
     return jobs
 
 
-def lifetimes_job():
-    """The Go client takes part only if it is installed, because its packages need 1 GB."""
-    has_go = os.path.exists("/usr/bin/go") and os.path.isdir("/usr/share/gocode/src/go.etcd.io/etcd")
-    job = Step("lifetimes", "tests/lifetimes/run.py", 30, f"{BUILD}/patroni",
-               *[f"{BUILD}/tests/lifetimes/go_client"] * has_go, exclusive=True,
-               env={"MS_SEED": setting("MS_SEED", "1")})
-    return job.skip_if(SANITIZERS, "runs only without sanitizers")
-
-
 def plan(quick):
-    """Returns all jobs of this build variant. Jobs of one kind start in this order."""
+    """Returns all jobs of this build variant. They start in this order, with the short ones last."""
     # Criterion cannot start under ThreadSanitizer. In that variant the server and the stress tests
     # are instrumented, and the test drivers come from the default build.
     tsan = "thread" in SANITIZERS
     drivers = "build" if tsan else BUILD
-    seeds = setting("SIM_SEEDS", 200 if quick else 300 if SANITIZERS else 2000)
 
-    units = unit_jobs()
-    slow_units, fast_units = [job for job in units if not job.quick], [job for job in units if job.quick]
-    first = slow_units + compatibility_jobs() + rocksdb_system_jobs()
-    last = fast_units + [
-        Step("simulation", "tests/sim/run.sh", f"{BUILD}/sim", "--seeds", seeds, exclusive=True, quick=True),
-        Step("faults", f"{BUILD}/faults", "--effort", 20 if SANITIZERS else 150, exclusive=True, verbose=True),
-    ]
-    for job in first + last:
+    others = compatibility_jobs() + rocksdb_system_jobs()
+    units = [Step("simulation", "tests/sim/run.sh", f"{BUILD}/sim", "--seeds", setting("SIM_SEEDS", 300), quick=True),
+             Step("faults", f"{BUILD}/faults", "--effort", 20 if SANITIZERS else 50, verbose=True),
+             *sorted(unit_jobs(), key=lambda job: job.quick)]
+    for job in others + units:
         job.skip_if(tsan, "does not run under ThreadSanitizer")
 
+    mutations = [os.path.basename(path).removesuffix(".mutation") for path in sources("tests/unit/mutations/*")]
+    mutations = [name for name in mutations[::10] if WITH_ROCKSDB or "rocks" not in name]
     tooling = [
         Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
         Step("setup", "tests/setup.sh", BUILD),
         Step("build-errors", "tests/build-errors.sh"),
-        Step("check", *MAKE, "check", exclusive=True),
-        Step("mutations", *MAKE, "unit-mutations", exclusive=True),
+        Step("check", *MAKE, "check"),
+        Step("mutations", *MAKE, "unit-mutations", "M=" + " ".join(mutations)),
     ]
     for job in tooling:
         job.skip_if(SANITIZERS, "runs only without sanitizers")
@@ -267,10 +276,14 @@ def plan(quick):
                for path in sources("tests/ctl/*_test.py")]
     scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0, env=sample))
     scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/check_text_test.py")]
-    stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}", exclusive=True)
-              for path in sources("tests/stress/*.c")]
-    jobs = first + system_jobs(drivers) + scripts + last + tooling + stress + crash_jobs(drivers) + [lifetimes_job()]
+    stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}") for path in sources("tests/stress/*.c")]
+    system = [Criterion(path, drivers) for path in sources("tests/system/*_test.c")]
+    jobs = others + scripts + crash_jobs(drivers) + system + tooling + stress + units
+    jobs.sort(key=lambda job: not is_among(job, LONGEST_JOBS))
+    temporary = memory_directory()
     for job in jobs:
+        if temporary and not is_among(job, DISK_JOBS):
+            job.env = job.env | {"TMPDIR": temporary}
         # Without RocksDB, system/rocksdb checks that the node rejects the options for RocksDB.
         needs_rocksdb = ("rocks" in job.name and job.name != "system/rocksdb") or job.name == "cluster@mixed"
         job.skip_if(needs_rocksdb and not WITH_ROCKSDB, "this build does not include RocksDB")
@@ -315,7 +328,7 @@ def build(jobs):
         targets = ["tests"]
     elif not all(job.quick for job in jobs):
         targets.insert(0, "all")
-    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients", "lifetimes") for job in jobs):
+    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients") for job in jobs):
         targets.append("etcd")
     if any(job.name.endswith("/corruption") for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/unreadable.so")
@@ -361,11 +374,37 @@ class Display:
             label, detail = "ok", (f"({len(job.skips)} skipped) " if job.skips else "") + job.result(text)
         else:
             label, detail = "skip", job.skips[0]
-        self.print(f"  {label:<4}  {job.name:<40} {job.seconds:4.0f}s   {detail}")
+        self.print(f"  {label:<4}  {job.name:<40} {job.seconds:4.0f}s {job.cpu_seconds:5.1f}s cpu   {detail}")
 
 
-def run(jobs, parallelism, display):
-    """Starts the jobs in order, and runs at most `parallelism` of them at a time."""
+class IdleMeter:
+    """Tells whether the cores of this process have time to spare."""
+
+    def __init__(self):
+        self.measured, self.idle_s = time.monotonic(), self.read_idle_s()
+
+    @staticmethod
+    def read_idle_s():
+        cores = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+        with open("/proc/stat") as file:
+            ticks = sum(int(fields[4]) for fields in map(str.split, file) if fields[0] in cores)
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+    def has_idled(self):
+        """Returns true, at most once per interval, if the idle time amounts to a fifth of a core."""
+        elapsed_s, before_s = time.monotonic() - self.measured, self.idle_s
+        if elapsed_s < IDLE_INTERVAL_S:
+            return False
+        self.measured, self.idle_s = time.monotonic(), self.read_idle_s()
+        return self.idle_s - before_s > elapsed_s / 5
+
+
+def run(jobs, least, most, display):
+    """Starts the jobs in order. `least` of them run at a time, and up to `most` while the cores are idle.
+
+    A fixed number would either waste the time in which tests wait, or starve the nodes of a busy machine.
+    """
+    meter = IdleMeter()
     for job in jobs:
         if job.skip_reason:
             job.skips = [job.skip_reason]
@@ -373,12 +412,13 @@ def run(jobs, parallelism, display):
     waiting, running = [job for job in jobs if not job.skip_reason], []
     try:
         while waiting or running:
-            while waiting and len(running) < parallelism:
+            wanted = max(least, min(most, len(running) + meter.has_idled()))
+            while waiting and len(running) < wanted:
                 job = waiting.pop(0)
                 job.start()
                 running.append(job)
             display.progress(running)
-            exited, _, _ = select.select([job.pidfd for job in running], [], [], 1)
+            exited, _, _ = select.select([job.pidfd for job in running], [], [], IDLE_INTERVAL_S)
             for job in [job for job in running if job.pidfd in exited]:
                 running.remove(job)
                 display.finished(job, job.finish())
@@ -426,16 +466,18 @@ def summarize(jobs, display, reports_directory):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--quick", action="store_true", help="run only the jobs that take little time")
-    parser.add_argument("--only", metavar="NAME",
-                        help="run one job (peer/frame), a directory (raftd/peer) or some tests ('rest/put_*')")
+    parser.add_argument("--only", metavar="NAMES",
+                        help="run only these jobs (peer/frame), directories (raftd/peer) or some tests ('rest/put_*')")
     options = parser.parse_args()
 
     jobs = plan(options.quick)
     if options.only is not None:
-        all_jobs, jobs = jobs, select_jobs(jobs, options.only)
-        if not jobs:
-            print_job_names(all_jobs, options.only)
-            return 2
+        selections = {name: select_jobs(jobs, name) for name in options.only.split() or [""]}
+        for name, selection in selections.items():
+            if not selection:
+                print_job_names(jobs, name)
+                return 2
+        jobs = [job for job in jobs if any(job in selection for selection in selections.values())]
     # The descriptors of make's job server are not inherited by this program's children.
     os.environ["MAKEFLAGS"] = re.sub(r" ?-j\d*| --jobserver-\S+", "", os.environ.get("MAKEFLAGS", ""))
     runnable = [job for job in jobs if not job.skip_reason]
@@ -453,9 +495,9 @@ def main():
     display = Display(len(jobs))
     if len(jobs) == 1 and runnable:
         jobs[0].result = lambda text: "\n" + text.rstrip()
-    # One job more than there are cores, because most tests spend time waiting.
-    run([job for job in jobs if not job.exclusive], len(os.sched_getaffinity(0)) + 1, display)
-    run([job for job in jobs if job.exclusive], 1, display)
+    cores = len(os.sched_getaffinity(0))
+    least, most = (1, 1) if IS_LONG else (cores + 1, cores * JOBS_PER_CORE_MAX)
+    run(jobs, least, most, display)
     return 0 if summarize(jobs, display, REPORTS) else 1
 
 

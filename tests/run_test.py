@@ -44,7 +44,7 @@ class Runner(unittest.TestCase):
         """Runs the job, and checks the result and that the output contains the expected texts."""
         with contextlib.redirect_stdout(io.StringIO()) as output:
             display = run.Display(1)
-            run.run([job], 1, display)
+            run.run([job], 1, 1, display)
             self.assertEqual(run.summarize([job], display, self.reports), succeeds, output.getvalue())
         for text in expected:
             self.assertIn(text, output.getvalue())

@@ -12,7 +12,7 @@ replayer=$here/replay.py
 known=$here/../data/etcd/known-differences
 ports=$here/free_ports.py
 engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
-groups="lease kv txn watch compaction maintenance cluster malformed probe lock-election auth"
+groups="watch kv txn lease compaction maintenance cluster malformed probe lock-election auth"
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
@@ -23,7 +23,8 @@ replay() (
     read -r port peer < <("$ports" 2)
     # The recorded etcd allowed all origins, which metastore does not do by default.
     "$build/metastore" --data-dir "$here/data" --memory-dir "$here" --port "$port" --storage "$storage" \
-        --watch-progress-notify-interval 1s --cors '*' --cluster "http://127.0.0.1:$peer" 2>"$here/log" &
+        --watch-progress-notify-interval 1s --cors '*' --request-timeout 20s --liveness-deadline 20s \
+        --cluster "http://127.0.0.1:$peer" 2>"$here/log" &
     node=$!
     trap 'kill "$node" 2>/dev/null; wait "$node"' EXIT
     for _ in $(seq 600); do
@@ -36,21 +37,14 @@ replay() (
     sed -n 's/^FAIL \([^ ]*\) .*/\1/p' "$here/out"
 ) >"$work/$1-$2.differ"
 
-# Replays the given groups on every engine, and waits for them. They run in parallel, because they
-# mostly wait for watch events.
-replay_groups() {
-    for storage in $engines; do
-        for group in "$@"; do
-            replay "$storage" "$group" &
-        done
-    done
-    wait
-}
-
-# The lease group sends several requests within a TTL of two seconds. It runs by itself, because the
-# load of the other groups could delay those requests until the lease has expired.
-replay_groups lease
-replay_groups ${groups#lease }
+# The watch group waits for longer than all other groups take one after another.
+for storage in $engines; do
+    replay "$storage" watch &
+    for group in ${groups#watch }; do
+        replay "$storage" "$group"
+    done &
+done
+wait
 
 status=0
 for storage in $engines; do

@@ -30,7 +30,14 @@ def reserve(port):
     return True
 
 
-candidates = list(range(61000, 65536))
-random.shuffle(candidates)
-free = filter(reserve, candidates)
-print(*[next(free) for _ in range(int(sys.argv[1]))])
+def free_ports(count):
+    ports = []
+    while len(ports) < count:
+        port = random.SystemRandom().randrange(61000, 65536)
+        if reserve(port):
+            ports.append(port)
+    return ports
+
+
+if __name__ == "__main__":
+    print(*free_ports(int(sys.argv[1])))

@@ -10,7 +10,8 @@
  * the memory engine, reads must continue while storaged is suspended.
  *
  * Then each worker is killed several times on its own, to measure how long writes are unavailable.
- * These times depend on the machine. With --no-time-limit, they are only printed.
+ * These times depend on the machine. With --no-time-limit, they are only printed, and the node
+ * gets timeouts that suit a busy machine.
  *
  * At the end, every key must have its last acknowledged value, and its version must show that no
  * write was applied twice. The check is repeated after a power failure.
@@ -513,7 +514,8 @@ static bool run(unsigned seconds, uint64_t seed, bool has_time_limit)
     bool good;
 
     node_init(&node);
-    node_start(&node, "--liveness-deadline", LIVENESS_DEADLINE_MS, "--snapshot-count", "5000",
+    node_start(&node, "--liveness-deadline", has_time_limit ? LIVENESS_DEADLINE_MS : "2s",
+               "--request-timeout", has_time_limit ? "5s" : "25s", "--snapshot-count", "5000",
                "--history", "2000", "--history-retention", "0", "--log-level", "warn", NULL);
     if (has_time_limit && node_is_sanitized()) {
         has_time_limit = false;

@@ -9,7 +9,7 @@ import struct
 import subprocess
 import tempfile
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, ApiCase, Process, b64, free_ports, suspend, until
+from fixture import FAILED, TIMEOUT_S, ApiCase, Process, b64, free_ports, suspend, until
 
 ROOT, ALICE = "root:root-secret", "alice:alice-secret"
 DROPPED = "metastore_audit_dropped_lines_total"
@@ -50,9 +50,6 @@ class Audit(ApiCase):
         self.execute("curl", "-sS", "--noproxy", "*", "--http2-prior-knowledge", "-Hcontent-type: application/grpc",
                      "--data-binary", "@-", *options, f"{self.node.url}/etcdserverpb.{method}",
                      stdin=struct.pack(">BI", 0, len(message)) + message)
-
-    def worker(self, name):
-        return next(w["pid"] for w in self.status()["workers"] if w["name"] == name)
 
     def test_each_change_has_a_line(self):
         self.start()
@@ -205,7 +202,7 @@ class Audit(ApiCase):
         self.start("--request-timeout=1m")
         self.send("PUT", "/first", "v")
         self.take(1)
-        suspend(self.worker("raftd"))
+        suspend(self.worker(self.node, "raftd"))
         self.grpc("KV/Put", b"\n\x01k", "-Hgrpc-timeout: 1m")
         self.expect("grpc Put key=k unknown error=timed out")
 
@@ -215,7 +212,7 @@ class Audit(ApiCase):
         self.expect("rest Put key=/gone unknown error=canceled")
 
         # The client has reset the connection before apid accepts it.
-        apid = self.worker("apid")
+        apid = self.worker(self.node, "apid")
         suspend(apid)
         connection = self.connect()
         connection.request("POST", "/v3/kv/txn", json.dumps({"success": [put("a")], "failure": [put("b")]}),
@@ -229,7 +226,7 @@ class Audit(ApiCase):
 
         os.kill(apid, signal.SIGKILL)
         self.assertEqual(self.take(1)[0]["operation"], "WorkerDied")
-        os.kill(self.worker("raftd"), signal.SIGCONT)
+        os.kill(self.worker(self.node, "raftd"), signal.SIGCONT)
         self.send("PUT", "/last", "v")
         self.expect("rest Put key=/last ok")
 
@@ -297,9 +294,8 @@ class Exposure(ApiCase):
             listener.bind(("0.0.0.0", 0))
             listener.listen()
             self.node = self.enterContext(Process(
-                ("sh", "-c", 'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&0 </dev/null', "sh", NODE, f"--data-dir={self.dir}",
-                 f"--memory-dir={self.dir}", "--memory-limit=512M", f"--cluster=http://127.0.0.1:{self.peer_port}",
-                 f"--liveness-deadline={LIVENESS_DEADLINE}"),
+                ("sh", "-c", 'LISTEN_PID=$$ LISTEN_FDS=1 exec "$@" 3<&0 </dev/null', "sh",
+                 *self.node_command(f"--data-dir={self.dir}", f"--cluster=http://127.0.0.1:{self.peer_port}")),
                 stdin=listener, stdout=subprocess.PIPE, stderr=self.log, env=self.env))
             self.node.url, self.node.socket = f"127.0.0.1:{listener.getsockname()[1]}", f"{self.dir}/1/admin.sock"
         self.addCleanup(self.kill, self.node)

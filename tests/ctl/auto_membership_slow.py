@@ -1,4 +1,4 @@
-"""Failures and rare paths of --auto-membership. `make test-membership` runs these tests."""
+"""Failures and rare paths of --auto-membership. `make test-slow` runs these tests."""
 import os
 import pathlib
 import random

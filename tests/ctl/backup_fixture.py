@@ -32,12 +32,6 @@ class BackupCase(ApiCase):
         for number in range(count):
             self.send("PUT", f"/{number}", random.randbytes(75_000))
 
-    def restart(self):
-        old = self.node
-        self.kill(old)
-        self.node = self.start_server(*old.args)
-        self.node.url, self.node.socket = old.url, old.socket
-
     def wait_for_new_backup(self):
         known = set(self.files())
         until(lambda: {name for name in self.files() if name.endswith(".backup")} - known)

@@ -1,9 +1,9 @@
-"""Tests of remote, encrypted and scheduled backups. backup_faults.py has the slow ones."""
+"""Tests of remote, encrypted and scheduled backups. backup_slow.py has the slow ones."""
 import os
 import time
 
 from backup_fixture import FAILURES, LAST_SUCCESS, BackupCase
-from fixture import CTL, DEAD_URL, FAILED, NODE, UNAVAILABLE, USAGE, until
+from fixture import CTL, DEAD_URL, FAILED, NODE, UNAVAILABLE, USAGE, free_ports, until
 
 
 class Command(BackupCase):
@@ -56,8 +56,8 @@ class Command(BackupCase):
         self.path("key").chmod(0o644)
         self.ctl("backup", "file", key, status=FAILED)
         self.assertIn("chmod 600", self.stderr)
-        self.execute(NODE, "--backup-dir=backups", key, f"--port={self.node.url.split(':')[1]}",
-                     "--listen=127.0.0.2", "--cluster=http://127.0.0.2:" + self.node.args[3].split(":")[-1],
+        port, peer_port = free_ports(2)
+        self.execute(NODE, "--backup-dir=backups", key, f"--port={port}", f"--cluster=http://127.0.0.1:{peer_port}",
                      status=FAILED)
         self.assertIn("chmod 600", self.stderr)
 
@@ -73,7 +73,7 @@ class Schedule(BackupCase):
         (first,), taken_at = self.files(), self.metric(LAST_SUCCESS)
         self.assertAlmostEqual(taken_at, time.time(), delta=60)
         self.assertEqual(self.metric("metastore_backup_interval_seconds"), 3600)
-        self.restart()
+        self.node = self.restart(self.node)
         until(lambda: self.metric(LAST_SUCCESS) == taken_at)
         self.assertEqual(self.metric("metastore_backup_last_size_bytes"), (self.backups / first).stat().st_size)
         self.assertEqual(self.json("status")[0]["node"]["backup"]["last_success_seconds"], taken_at)

@@ -1,7 +1,7 @@
 """Tries each certificate of certificate_cases.py as a client's, a server's and a peer's.
 
 If MS_TEST_ETCD_DIR names a directory with etcd 3.5, the column with etcd's results is checked too. Both programs get
-the same command lines.
+the same command lines. Without that variable or MS_LONG, only a quarter of the rows are tried, which MS_SEED chooses.
 """
 import concurrent.futures
 import contextlib
@@ -21,6 +21,8 @@ from pki import joined
 
 ETCD_DIR = os.environ.get("MS_TEST_ETCD_DIR")
 ROWS = [row for rows in TOPICS.values() for row in rows]
+if not ETCD_DIR and not os.environ.get("MS_LONG"):
+    ROWS = ROWS[int(os.environ.get("MS_SEED", 0)) % 4::4]
 PLAIN = Row("a certificate without anything special", [leaf()])
 
 
@@ -48,7 +50,7 @@ class Trial(contextlib.ExitStack):
         env = {"SSL_CERT_FILE": "ca", "METASTORE_MEMORY_DIR": str(self.dir), "METASTORE_MEMORY_LIMIT": "512M"}
         with open(self.dir / f"{name}.log", "wb") as log:
             process = self.enter_context(subprocess.Popen(args, cwd=self.dir, env=os.environ | env, stdout=log,
-                                                          stderr=log, start_new_session=True))
+                                                          stderr=log, process_group=0))
         process.output = (self.dir / f"{name}.log").read_text
         self.callback(lambda: process.poll() is None and os.killpg(process.pid, signal.SIGKILL))
         return process
@@ -152,7 +154,7 @@ class Table(unittest.TestCase):
         ports = iter(free_ports(2 * len(ROWS)))
         for row in ROWS:
             row.ports = next(ports), next(ports)
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
             yield from [(row, role, pool.submit(run, row, role))
                         for row in ROWS for role in ("client", "server", "peer") if role[0] in row.roles]
 

@@ -5,7 +5,7 @@ import re
 import signal
 import unittest
 
-from fixture import DEAD_URL, FAILED, NODE, USAGE, ApiCase, free_ports, suspend, until
+from fixture import DEAD_URL, FAILED, USAGE, ApiCase, free_ports, suspend, until
 from proxy import grpc_error, proxy
 
 ROOT, ALICE = "--user=root:root-secret", "--user=alice:alice-secret"
@@ -19,16 +19,11 @@ class Cluster(ApiCase):
 
     def wait_for(self, node, state, *options):
         """Returns the node's status once the cluster is in the given state."""
-        seen = []
-        until(lambda: seen.append(self.view(node, *options)) or seen[-1]["health"]["state"] == state)
-        return seen[-1]
+        return until(lambda: (view := self.view(node, *options))["health"]["state"] == state and view)
 
     def gauges(self, node):
         self.node = node
         return [self.metric("metastore_cluster_" + name) for name in GAUGES]
-
-    def worker(self, node, name):
-        return next(w["pid"] for w in self.json("-S", node.socket, "status")[0]["workers"] if w["name"] == name)
 
     def member_ids(self, *options):
         return [member["id"] for member in self.json("member", "list", *options)[0]]
@@ -92,10 +87,8 @@ class Cluster(ApiCase):
         self.assertEqual(self.json(*remote, "member", "update", "9", url), [{"ok": True}])
         until(lambda: self.view(self.node)["health"]["reasons"] == ["member 9 is unreachable"])
         peers = [f"node{m['id']}={m['peer_url']}" for m in self.view(self.node)["members"]]
-        learner = self.start_server(NODE, "--name=node9", "--node-dir=nine", "--join", f"--port={port}",
-                                    f"--memory-dir={self.dir}", "--initial-cluster=" + ",".join(peers),
-                                    "--heartbeat-interval=20", timeout)
-        learner.url = f"127.0.0.1:{port}"
+        learner = self.start_node(port, "nine", "--name=node9", "--node-dir=nine", "--join",
+                                  "--initial-cluster=" + ",".join(peers), timeout)
         self.assertEqual(self.wait_for(learner, "healthy")["members"][2]["role"], "learner")
         self.assertEqual(self.ctl("-e", learner.url, "member", "promote", "9"), "promoted\n")
         self.assertEqual(self.ctl(*remote, "member", "remove", "9"), "removed\n")

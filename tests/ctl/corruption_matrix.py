@@ -84,12 +84,12 @@ class Cluster(Case):
         engine, log = self.backend.split("+")
         for machine in machines:
             os.makedirs(f"{machine.dir}/memory", exist_ok=True)
-            machine.process = self.spawn(
-                NODE, f"--name={machine.name}", f"--port={machine.port}", f"--data-dir={machine.dir}/data",
+            machine.process = self.spawn(*self.node_command(
+                f"--name={machine.name}", f"--port={machine.port}", f"--data-dir={machine.dir}/data",
                 "--initial-cluster=" + ",".join(f"{each.name}={each.peer}" for each in self.machines),
                 f"--memory-dir={machine.dir}/memory", "--memory-limit=64M", f"--storage={engine}", f"--raft-log={log}",
                 "--max-request-bytes=64K", "--heartbeat-interval=40", f"--election-timeout={ELECTION_TIMEOUT_S * 1000:.0f}",
-                "--request-timeout=1s", "--snapshot-catch-up-entries=0", *options, **env)
+                "--request-timeout=1s", "--snapshot-catch-up-entries=0", *options), **env)
             self.addCleanup(self.kill, machine.process)
 
     def stop(self, machines, how):
@@ -100,7 +100,7 @@ class Cluster(Case):
             self.kill(machine.process)
 
     def status(self, machine):
-        return self.json("-S", f"{machine.dir}/data/admin.sock", "status")[0]["node"]
+        return self.local_status(f"{machine.dir}/data/admin.sock")["node"]
 
     def copy(self, source, target):
         self.execute("sh", "-c", 'rm -rf "$1" && cp -a --sparse=always "$0" "$1"', source, target)
@@ -127,12 +127,11 @@ class Scenario(Cluster):
         def find_leader():
             return next((each for each in self.machines if self.status(each)["state"] == "leader"), None)
 
-        leaders = []
-        until(lambda: all(each.is_ready() for each in self.machines) and (leaders.append(find_leader()) or leaders[-1]))
+        leader = until(lambda: all(each.is_ready() for each in self.machines) and find_leader())
         for number in range(count):
-            self.put(leaders[-1], f"{prefix}/{number % 50}", f"{prefix}-{number}-" * (1 if number % 10 else 200))
+            self.put(leader, f"{prefix}/{number % 50}", f"{prefix}-{number}-" * (1 if number % 10 else 200))
         until(lambda: all(each.call("kv/range", key=b64("a")) for each in self.machines))
-        return leaders[-1]
+        return leader
 
     def fill_segment(self):
         """Writes 4 MiB to the log, in transactions that change nothing, so that the state stays small."""

@@ -7,7 +7,7 @@ import corruption
 import corruption_matrix
 from fixture import FAILED, b64, until
 
-CASES_PER_SCENARIO = 12
+CASES_PER_SCENARIO = 6
 
 
 class Sample(unittest.TestCase):

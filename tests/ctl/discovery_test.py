@@ -64,7 +64,7 @@ class Discovery(Case):
         return [NODE, "etcd", f"--name=n{number}", "--discovery-srv=example.test", f"--listen-client-urls={url}",
                 f"--advertise-client-urls={url}", f"--listen-peer-urls={scheme}://127.0.0.{number}:2380",
                 f"--initial-advertise-peer-urls={scheme}://{host or f'n{number}.example.test'}:2380",
-                "--heartbeat-interval=20", "--election-timeout=200", *flags]
+                "--heartbeat-interval=20", "--election-timeout=500", *flags]
 
     def wait_for_write(self, number):
         until(lambda: self.spawn(NODE, "metastorectl", f"-e127.0.0.{number}:2379", "put", "/k", "v").status() == 0)
@@ -76,7 +76,7 @@ class Discovery(Case):
         self.start_server(*self.etcd(2, host="127.0.0.2"))
         self.start_server(NODE, "--name=n3", "--node-dir=n3", "--discovery-srv=example.test", "--listen=127.0.0.3",
                           "--port=2379", "--advertise-peer-urls=http://n3.example.test:2380", "--peer-allow-plaintext",
-                          "--cluster-token=etcd-cluster", "--heartbeat-interval=20", "--election-timeout=200")
+                          "--cluster-token=etcd-cluster", "--heartbeat-interval=20", "--election-timeout=500")
         for number in 1, 2, 3:
             self.wait_for_write(number)
         self.publish("etcd-server", 1, 2, 3, 4)

@@ -36,7 +36,7 @@ class Endpoints(Case):
         self.assertEqual(self.raw("list"), "k")
 
         self.kill(nodes[1])
-        until(lambda: not self.json("-S", nodes[2].socket, "status")[0]["node"]["leader"])
+        until(lambda: not self.local_status(nodes[2])["node"]["leader"])
         self.ctl("put", "k", "3", "--timeout=1", status=UNAVAILABLE)
         self.assertIn("no leader", self.stderr)
         self.assertEqual(self.raw("get", "k", "--local"), "2")

@@ -88,7 +88,7 @@ class EtcdCommand(Case):
         until(lambda: url in self.post("127.0.0.2", "cluster/member/list", {}))
         member, = json.loads(self.post("127.0.0.2", "cluster/member/list", {}))["members"]
         self.assertEqual((member["name"], member["peerURLs"]), ("control-1", [peer]))
-        workers = self.json("-S", "etcd/admin.sock", "status")[0]["workers"]
+        workers = self.local_status("etcd/admin.sock")["workers"]
         self.assertEqual({pathlib.Path(f"/proc/{worker['pid']}/comm").read_text().strip() for worker in workers},
                          {"apid", "raftd", "storaged"})
 

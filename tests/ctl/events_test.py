@@ -34,13 +34,6 @@ class EventsCase(ApiCase):
               self.json("events", directory, *args)[0]["events"][:len(events)] == events)
         return events
 
-    def worker(self, node, name):
-        def running():
-            return [worker["pid"] for worker in self.json("-S", node.socket, "status")[0]["workers"]
-                    if worker["name"] == name and worker["state"] == "running"]
-        until(running)
-        return running()[0]
-
     def kill_worker(self, node, name, number=signal.SIGKILL):
         pid = self.worker(node, name)
         os.kill(pid, number)
@@ -55,11 +48,6 @@ class EventsCase(ApiCase):
         finally:
             os.kill(pid, signal.SIGCONT)
 
-    def restart(self, node):
-        again = self.start_server(*node.args)
-        again.url, again.socket = node.url, node.socket
-        return again
-
 
 class Elections(EventsCase):
     def start(self, *options):
@@ -72,7 +60,7 @@ class Elections(EventsCase):
 
         def agree():
             leaders.clear()
-            states = [self.json("-S", node.socket, "status")[0]["node"] for node in self.nodes]
+            states = [self.local_status(node)["node"] for node in self.nodes]
             leaders.update(state["leader"] for state in states)
             return len(leaders) == 1 and 0 not in leaders and len({state["term"] for state in states}) == 1
         until(agree)
@@ -155,7 +143,6 @@ class Elections(EventsCase):
         self.ctl("-S", leader.socket, "member", "remove", "4")
         self.wait_for(followers[0], cause="removed")
         self.wait_until_saved(followers[0], "--kind=membership")
-        self.kill(followers[0])
         follower = self.restart(followers[0])
         self.ctl("put", "/a", "2", f"--endpoints={follower.url}")
         self.assertEqual([(event["cause"], event["member"]) for event in self.events(follower, "--kind=membership")],
@@ -163,7 +150,7 @@ class Elections(EventsCase):
 
         self.nodes[self.nodes.index(followers[0])] = follower
         old, leader, followers = self.leader()
-        until(lambda: self.json("-S", leader.socket, "status")[0]["health"]["state"] == "healthy")
+        until(lambda: self.local_status(leader)["health"]["state"] == "healthy")
         self.ctl("-S", leader.socket, "member", "remove", str(old))
         self.expect(followers, "transfer_removal", old)
 
@@ -183,6 +170,9 @@ class OneNode(EventsCase):
             self.kill_worker(self.node, "raftd")
         self.assertEqual([event["count"] for event in self.find(self.node, cause="killed")], [1, 1, 1, 1, 4])
         self.assertRegex(self.admin("events"), r"raftd .* signal 9 \(SIGKILL\) \(4 similar events until 2")
+
+    def test_a_hung_worker(self):
+        self.node = self.restart(self.node, "--liveness-deadline=2s")
         suspend(self.worker(self.node, "apid"))
         self.wait_for(self.node, cause="hung", worker="apid")
 
@@ -194,7 +184,6 @@ class OneNode(EventsCase):
         # The events of a slow disk are left out, because later ones are merged into them.
         kinds = "--kind=node,election,cluster_version,alarm"
         before = self.wait_until_saved(self.node, kinds)
-        self.kill(self.node)
         self.node = self.restart(self.node)
         self.kill_worker(self.node, "storaged", signal.SIGSEGV)
         self.ctl("put", "/a", "1")

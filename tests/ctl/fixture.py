@@ -8,6 +8,7 @@ import json
 import os
 import pty
 import re
+import runpy
 import select
 import shutil
 import signal
@@ -20,7 +21,7 @@ import unittest
 
 CTL, NODE = os.environ["MS_CTL"], os.environ["MS_BINARY"]
 TIMEOUT_S = 60
-LIVENESS_DEADLINE = "20s" if os.environ.get("SAN") else "2s"  # a sanitizer slows the workers down
+LIVENESS_DEADLINE = "20s"  # a busy machine or a sanitizer slows the workers down
 FAILED, USAGE, NOT_FOUND, CONDITION, UNAVAILABLE, UNKNOWN, COMPACTED, LOST = range(1, 9)
 # Options that together cover both engines and both log stores.
 STORAGES = [[]] + [["--storage=rocksdb", "--raft-log=rocksdb"]] * (os.environ.get("ROCKSDB") != "0")
@@ -29,15 +30,18 @@ DEAD_URL = "http://127.0.0.1:1"
 # A shell's background job ignores SIGINT. Its children would inherit that, and miss a signal that arrives early.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
+free_ports = runpy.run_path(os.path.join(os.path.dirname(__file__), "../conformance/free_ports.py"))["free_ports"]
 needs_etcd = unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd is not installed")
 
 
 def until(condition, what="a condition", pause_s=0.01):
-    """Polls until the condition is true. Use it only when there is no event to wait for."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(pause_s)
+    """Polls until the condition is true, and returns its value. Use it only when there is no event to wait for."""
+    began = time.monotonic()
+    while not (result := condition()):
+        waited_s = time.monotonic() - began
+        assert waited_s < TIMEOUT_S, f"timed out waiting for {what}"
+        time.sleep(max(pause_s, min(waited_s / 4, 0.1)))  # back off, because many conditions start a process
+    return result
 
 
 def suspend(pid):
@@ -54,11 +58,6 @@ def suspend(pid):
 
     os.kill(pid, signal.SIGSTOP)
     until(lambda: not any(map(is_running, os.listdir(f"/proc/{pid}/task"))))
-
-
-def free_ports(count):
-    program = os.path.join(os.path.dirname(__file__), "..", "conformance", "free_ports.py")
-    return [int(port) for port in subprocess.check_output([program, str(count)]).split()]
 
 
 def isolate():
@@ -80,6 +79,17 @@ def as_export(pairs):
 
 
 class Process(subprocess.Popen):
+    children = ()  # a pidfd for each child that the process had when it was killed
+
+    def send_signal(self, number):
+        if number == signal.SIGKILL and self.poll() is None and not self.children:
+            self.children = []
+            with open(f"/proc/{self.pid}/task/{self.pid}/children") as file:
+                for pid in file.read().split():
+                    with contextlib.suppress(OSError):  # it has just exited
+                        self.children.append(open(os.pidfd_open(int(pid)), "rb", 0))
+        super().send_signal(number)
+
     def line(self):
         """Returns the next line of output, or "" when all processes have closed the output."""
         assert select.select([self.stdout], [], [], TIMEOUT_S)[0], f"{self.args} printed no output in time"
@@ -119,9 +129,32 @@ class Case(unittest.TestCase):
         return server
 
     def kill(self, server):
-        """Kills a server, and waits until its workers have closed the standard output that they share."""
+        """Kills a server, and waits until its workers have exited and so released its ports."""
         server.kill()
         server.stdout.read()
+        while server.children:
+            with server.children.pop() as child:
+                poller = select.poll()
+                poller.register(child)
+                assert poller.poll(TIMEOUT_S * 1000), "a worker outlived its supervisor"
+
+    def node_command(self, *options):
+        """Returns the command line of a node that is small, elects quickly, and tolerates a busy machine."""
+        return (NODE, f"--memory-dir={self.dir}", "--memory-limit=512M", "--heartbeat-interval=20",
+                "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}", *options)
+
+    def start_node(self, port, directory, *options):
+        """Starts a node whose admin socket will be in `directory`."""
+        node = self.start_server(*self.node_command(f"--port={port}", *options))
+        node.url, node.socket = f"127.0.0.1:{port}", f"{directory}/admin.sock"
+        return node
+
+    def restart(self, node, *options):
+        """Kills a node unless it has exited, and starts it again. Options override the earlier ones."""
+        self.kill(node)
+        again = self.start_server(*node.args, *options)
+        again.url, again.socket = node.url, node.socket
+        return again
 
     def start_cluster(self, size, *options, each=None):
         """Starts a cluster, and makes it the default endpoint of later commands.
@@ -130,22 +163,29 @@ class Case(unittest.TestCase):
         """
         ports, directory = free_ports(2 * size), tempfile.mkdtemp(dir=self.dir)
         peers = ",".join(f"http://127.0.0.1:{port}" for port in ports[size:])
-        nodes = []
-        for number, port in enumerate(ports[:size], 1):
-            node = self.start_server(NODE, f"--id={number}", f"--port={port}", f"--cluster={peers}",
-                                     f"--data-dir={directory}", f"--memory-dir={directory}", "--memory-limit=512M",
-                                     "--heartbeat-interval=20", "--election-timeout=200",
-                                     f"--liveness-deadline={LIVENESS_DEADLINE}", *options,
-                                     *(each[number - 1] if each else []))
-            node.url, node.socket = f"127.0.0.1:{port}", f"{directory}/{number}/admin.sock"
-            nodes.append(node)
+        nodes = [self.start_node(port, f"{directory}/{number}", f"--id={number}", f"--cluster={peers}",
+                                 f"--data-dir={directory}", f"--memory-dir={directory}", *options,
+                                 *(each[number - 1] if each else [])) for number, port in enumerate(ports[:size], 1)]
         self.env["METASTORE_ENDPOINTS"] = ",".join(node.url for node in nodes)
         return nodes
 
+    def local_status(self, node):
+        """Returns the status of a node, which is a process, its directory or the path of its admin socket."""
+        path = os.path.join(self.dir, getattr(node, "socket", node))
+        with socket.socket(socket.AF_UNIX) as admin, admin.makefile("rb") as response:
+            admin.settimeout(TIMEOUT_S)
+            admin.connect(f"{path}/admin.sock" if os.path.isdir(path) else path)
+            admin.sendall(b"status --json\n")
+            return json.loads(response.readline())
+
+    def worker(self, node, name):
+        """Waits until a worker of the node is running, and returns its pid."""
+        return until(lambda: next((worker["pid"] for worker in self.local_status(node)["workers"]
+                                   if worker["name"] == name and worker["state"] == "running"), None), name)
+
     def wait_for_cluster_version(self, version, *admin_sockets):
         """Waits until the node at each admin socket reports a cluster version of at least `version`."""
-        until(lambda: all(self.json("-S", path, "status")[0]["node"]["cluster_version"] >= version
-                          for path in admin_sockets))
+        until(lambda: all(self.local_status(path)["node"]["cluster_version"] >= version for path in admin_sockets))
 
     def start_etcd(self, *options, scheme="http"):
         url, peer = (f"{scheme}://127.0.0.1:{port}" for scheme, port in zip([scheme, "http"], free_ports(2)))
@@ -157,9 +197,9 @@ class Case(unittest.TestCase):
 
     def freeze(self, node):
         """Suspends a node, so that it accepts connections but never responds."""
-        workers = self.json("-S", node.socket, "status")[0]["workers"]
+        apid = self.worker(node, "apid")
         suspend(node.pid)
-        suspend(next(worker["pid"] for worker in workers if worker["name"] == "apid"))
+        suspend(apid)
 
     def execute(self, *args, status=0, stdin="", **env):
         """Runs a command and returns its standard output. Stores its standard error in self.stderr.
@@ -234,7 +274,7 @@ class ApiCase(Case):
         return self.ctl("-S", self.node.socket, *args, **options)
 
     def status(self):
-        return json.loads(self.admin("--json", "status"))
+        return self.local_status(self.node)
 
     def wait_until_users_are_supported(self):
         self.wait_for_cluster_version(2, self.node.socket)

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import unittest
 
-from fixture import LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, free_ports, isolate, until
+from fixture import TIMEOUT_S, Case, free_ports, isolate, until
 
 ROCKSDB = ["rocksdb"] * (os.environ.get("ROCKSDB") != "0")
 BACKENDS = [[f"--storage={engine}", f"--raft-log={log}"]
@@ -26,10 +26,9 @@ class Member:
         self.disk = pathlib.Path(tempfile.mkdtemp(dir=case.dir))
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=160m", "none", self.disk], check=True)
         case.addCleanup(subprocess.run, ["umount", "-l", self.disk], check=True)
-        self.command = [NODE, f"--id={number}", f"--port={self.port}", f"--data-dir={self.disk}", *backend,
-                        "--cluster=" + ",".join(f"http://127.0.0.1:{port}" for port in peers),
-                        f"--memory-dir={case.dir}", "--memory-limit=512M", "--heartbeat-interval=20",
-                        "--election-timeout=200", f"--liveness-deadline={LIVENESS_DEADLINE}", "--restart-intensity=0"]
+        self.command = case.node_command(f"--id={number}", f"--port={self.port}", f"--data-dir={self.disk}", *backend,
+                                         "--cluster=" + ",".join(f"http://127.0.0.1:{port}" for port in peers),
+                                         "--restart-intensity=0")
         self.socket = f"{self.disk}/{number}/admin.sock"
         self.start()
 
@@ -38,7 +37,8 @@ class Member:
 
     def stop(self, signal_number):
         self.process.send_signal(signal_number)
-        self.process.stdout.read()
+        self.process.status()
+        self.case.kill(self.process)
 
     def fill(self, left_bytes=0):
         with open(self.disk / "ballast", "ab", 0) as ballast:
@@ -61,9 +61,7 @@ class Member:
 
     def get(self, path):
         """Returns the value from the first read that the node serves."""
-        responses = []
-        until(lambda: responses.append(self.send("GET", path)) or responses[-1][0] < 500, f"a read of {path}", 0.05)
-        return responses[-1][1]
+        return until(lambda: (response := self.send("GET", path))[0] < 500 and response, f"a read of {path}", 0.05)[1]
 
 
 class FullDisk(Case):
@@ -80,8 +78,7 @@ class FullDisk(Case):
         node.start()
         self.assertEqual((node.get("/flushed"), node.get("/last")), ("1", "2"))
         self.assertEqual(node.send("PUT", "/rejected", "x")[0], 507)
-        workers = self.json("-S", node.socket, "status")[0]["workers"]
-        os.kill(next(worker["pid"] for worker in workers if worker["name"] == "storaged"), signal.SIGKILL)
+        os.kill(self.worker(node, "storaged"), signal.SIGKILL)
         self.assertEqual(node.get("/last"), "2")
         self.assertEqual(node.send("GET", "/livez")[0], 200)
 

@@ -5,7 +5,7 @@ import re
 import shlex
 import unittest
 
-from fixture import CTL, NODE, Case, free_ports, needs_etcd
+from fixture import CTL, Case, free_ports, needs_etcd
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/authentication.md"
 # The guide is tested up to this heading.
@@ -22,9 +22,9 @@ print(client.get("/app/greeting")[0].decode())
 
 @needs_etcd
 class Guide(Case):
-    def start_node(self, *options):
-        node = self.start_server(NODE, f"--port={self.port}", f"--cluster=http://127.0.0.1:{self.peer_port}",
-                                 f"--memory-dir={self.dir}", "--memory-limit=512M", *options)
+    def start_metastore(self, *options):
+        node = self.start_server(*self.node_command(f"--port={self.port}",
+                                                    f"--cluster=http://127.0.0.1:{self.peer_port}", *options))
         socket, = pathlib.Path(self.dir).glob("*/1/admin.sock")
         self.wait_for_cluster_version(2, socket)
         return node
@@ -44,13 +44,13 @@ class Guide(Case):
         pathlib.Path(self.dir, "variables").touch()
         blocks = re.findall(r"```(\w+)\n(.*?)```", GUIDE.read_text(encoding="utf-8").split(END)[0], re.S)
         self.assertEqual([kind for kind, _ in blocks], ["console"] * 4 + ["sh", "console"])
-        node = self.start_node()
+        node = self.start_metastore()
         for kind, text in blocks:
             if kind == "console":
                 self.run_transcript(text)
             else:
                 self.assertEqual(node.stop(), 0)
-                node = self.start_node(*shlex.split(text)[1:])
+                node = self.start_metastore(*shlex.split(text)[1:])
         self.assertEqual(self.execute("/usr/bin/python3", "-c", PYTHON_CLIENT, str(self.port)), "hello\n")
 
 

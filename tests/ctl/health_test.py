@@ -8,7 +8,7 @@ import socket
 import threading
 import unittest
 
-from fixture import NODE, ApiCase, b64, free_ports, suspend, until
+from fixture import ApiCase, b64, free_ports, suspend, until
 
 
 class Relay:
@@ -44,24 +44,14 @@ class Relay:
 
 
 class Health(ApiCase):
-    def view(self, node):
-        return self.json("-S", node.socket, "status")[0]
-
     def tolerance(self, node):
-        return self.view(node)["health"]["failure_tolerance"]
-
-    def worker(self, node, name):
-        return next(worker for worker in self.view(node)["workers"] if worker["name"] == name)
+        return self.local_status(node)["health"]["failure_tolerance"]
 
     def start_relayed(self, number, *options):
         port, listen = self.ports[number - 1], self.ports[number + 5]
-        node = self.start_server(NODE, f"--id={number}", f"--port={port}", "--cluster=" + ",".join(self.peers),
-                                 f"--listen-peer-urls=http://127.0.0.1:{listen}", f"--memory-dir={self.dir}",
-                                 "--memory-limit=512M", "--heartbeat-interval=20", "--election-timeout=500",
-                                 f"--zone=z{number}", f"--leader-priority={100 if number == 1 else 1}",
-                                 "--data-dir=data", *options)
-        node.url, node.socket = f"127.0.0.1:{port}", f"data/{number}/admin.sock"
-        return node
+        return self.start_node(port, f"data/{number}", f"--id={number}", "--cluster=" + ",".join(self.peers),
+                               f"--listen-peer-urls=http://127.0.0.1:{listen}", f"--zone=z{number}",
+                               f"--leader-priority={100 if number == 1 else 1}", "--data-dir=data", *options)
 
     def replace_member_3_without_a_route_to(self, number):
         """Returns members 1, which leads, and 2, and a new member 3 that cannot dial member `number`."""
@@ -71,8 +61,8 @@ class Health(ApiCase):
         for relay in relays:
             self.addCleanup(relay.close)
         nodes = [self.start_relayed(number) for number in (1, 2, 3)]
-        until(lambda: all((view := self.view(node))["node"]["leader"] == 1 and view["health"]["failure_tolerance"] == 1
-                          and len(view["health"]["zones"]) == 3 for node in nodes))
+        until(lambda: all(view["node"]["leader"] == 1 and view["health"]["failure_tolerance"] == 1
+                          and len(view["health"]["zones"]) == 3 for view in map(self.local_status, nodes)))
         relays[number - 1].close()
         self.kill(nodes[2])
         os.rename(f"{self.dir}/data/3", f"{self.dir}/old")
@@ -82,23 +72,23 @@ class Health(ApiCase):
 
     def assert_no_tolerance(self, *nodes):
         for self.node in nodes:
-            health = self.view(self.node)["health"]
+            health = self.local_status(self.node)["health"]
             self.assertNotEqual(health["state"], "healthy")
             self.assertEqual((health["failure_tolerance"], self.metric("metastore_cluster_failure_tolerance")), (0, 0))
             self.assertLess(sum(zone["survives_loss"] for zone in health["zones"]), 2, health)
 
     def test_a_voter_that_cannot_reach_the_leader_does_not_count(self):
         nodes = self.replace_member_3_without_a_route_to(1)
-        until(lambda: self.view(nodes[1])["members"][2]["reachability"] == "unconfirmed")
+        until(lambda: self.local_status(nodes[1])["members"][2]["reachability"] == "unconfirmed")
         self.assert_no_tolerance(*nodes)
-        until(lambda: self.view(nodes[2])["node"].get("outage") == "no_leader")
-        self.assertEqual(self.view(nodes[2])["node"]["leader"], 1)
+        until(lambda: self.local_status(nodes[2])["node"].get("outage") == "no_leader")
+        self.assertEqual(self.local_status(nodes[2])["node"]["leader"], 1)
         self.send("GET", "/health", status=503)
 
     def test_followers_that_cannot_reach_each_other_cannot_outlast_the_leader(self):
         nodes = self.replace_member_3_without_a_route_to(2)
-        until(lambda: all(member["can_serve"] for member in self.view(nodes[0])["members"]) and
-              self.view(nodes[1])["members"][2]["reachability"] == "one_way")
+        until(lambda: all(member["can_serve"] for member in self.local_status(nodes[0])["members"]) and
+              self.local_status(nodes[1])["members"][2]["reachability"] == "one_way")
         self.assert_no_tolerance(*nodes)
 
     def open_watches(self):
@@ -120,8 +110,8 @@ class Health(ApiCase):
         nodes = self.start_cluster(3, "--liveness-deadline=10m", "--request-timeout=10m", *options)
         for name in "raftd", "storaged", "apid":
             until(lambda: all(self.tolerance(node) == 1 and self.is_ready(node) for node in nodes))
-            self.node = next(node for node in nodes if self.view(node)["node"]["state"] != "leader")
-            watches, pid = self.open_watches(), self.worker(self.node, name)["pid"]
+            self.node = next(node for node in nodes if self.local_status(node)["node"]["state"] != "leader")
+            watches, pid = self.open_watches(), self.worker(self.node, name)
             suspend(pid)
             try:
                 if name != "apid":
@@ -137,9 +127,9 @@ class Health(ApiCase):
         self.test_a_hung_worker_ends_watches_and_lowers_the_tolerance_of_an_idle_cluster("--storage=rocksdb")
 
     def test_a_hung_apid_is_killed_with_its_watches(self):
-        self.node, = self.start_cluster(1)
+        self.node, = self.start_cluster(1, "--liveness-deadline=3s")
         watches = self.open_watches()
-        suspend(self.worker(self.node, "apid")["pid"])
+        suspend(self.worker(self.node, "apid"))
         for watch in watches:
             with self.assertRaises((ConnectionError, http.client.IncompleteRead)):
                 watch.read()

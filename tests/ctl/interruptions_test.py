@@ -1,6 +1,6 @@
 """Interrupts each procedure with a signal or a full disk, and then repeats it.
 
-By default, a few points are chosen at random (MS_SEED). With MS_ALL_POINTS=1, every point is tried.
+By default, a few points are chosen at random (MS_SEED). With MS_LONG=1, every point is tried.
 """
 import os
 import pathlib
@@ -10,7 +10,7 @@ import signal
 import sys
 import tarfile
 
-from fixture import CTL, FAILED, NODE, STORAGES, Case, as_export, free_ports
+from fixture import CTL, FAILED, STORAGES, Case, as_export, free_ports
 from interrupter import FAULTS, Run
 
 SEED = int(os.environ.get("MS_SEED") or random.randrange(2**32))
@@ -30,8 +30,7 @@ class Interruptions(Case):
         self.env["METASTORE_ENDPOINTS"] = f"127.0.0.1:{self.port}"
 
     def node_args(self, directory, *options):
-        return (NODE, f"--data-dir={directory}", f"--port={self.port}", self.peers, f"--memory-dir={self.dir}",
-                "--memory-limit=512M", "--heartbeat-interval=10", "--election-timeout=100", *options)
+        return self.node_command(f"--data-dir={directory}", f"--port={self.port}", self.peers, *options)
 
     def served(self, args):
         """Starts a node, and returns its keys and its cluster id."""
@@ -65,7 +64,7 @@ class Interruptions(Case):
         count = Run(self, args, **options).points
         self.assertGreater(count, 2)
         for fault in faults:
-            for at in range(count) if os.environ.get("MS_ALL_POINTS") else self.random.sample(range(count), SAMPLE):
+            for at in range(count) if os.environ.get("MS_LONG") else self.random.sample(range(count), SAMPLE):
                 reset()
                 run = Run(self, args, fault, at, **options)
                 try:

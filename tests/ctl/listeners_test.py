@@ -15,7 +15,7 @@ import sys
 import time
 import unittest
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, Process, free_ports, suspend, until
+from fixture import FAILED, TIMEOUT_S, Case, Process, free_ports, suspend, until
 
 HEADERS, SETTINGS, PING, GOAWAY = 1, 4, 6, 7
 END_STREAM_AND_HEADERS, ENHANCE_YOUR_CALM = 5, 11
@@ -24,16 +24,14 @@ GET_LIVEZ = b"\x82\x86\x04\x06/livez\x01\x01a"  # in HPACK
 
 class ListenerCase(Case):
     def command(self, *options, directory="data"):
-        return (NODE, f"--data-dir={directory}", f"--memory-dir={self.dir}", "--memory-limit=512M",
-                "--heartbeat-interval=20", "--election-timeout=200", f"--liveness-deadline={LIVENESS_DEADLINE}",
-                *options)
+        return self.node_command(f"--data-dir={directory}", *options)
 
     def start(self, *options):
         """Starts a single node whose peer port the kernel chooses. Returns its process."""
         return self.start_server(*self.command("--listen-peer-urls=http://127.0.0.1:0", *options))
 
     def listeners(self):
-        return self.json("-S", "data/1/admin.sock", "status")[0]["listeners"]
+        return self.local_status("data/1/admin.sock")["listeners"]
 
     def connect(self, url, context=None):
         scheme, address = url.split("://")
@@ -183,8 +181,7 @@ class Clients(ListenerCase):
 
         watches = curl("/key?watch=true")
         wait_for_metric("etcd_debugging_mvcc_watcher_total 2")
-        workers = self.json("-S", "data/1/admin.sock", "status")[0]["workers"]
-        raftd = next(worker["pid"] for worker in workers if worker["name"] == "raftd")
+        raftd = self.worker("data/1", "raftd")
         suspend(raftd)
         writes = curl("/key", "-XPUT", "-dvalue")
         wait_for_metric("etcd_server_proposals_pending 2")
@@ -256,7 +253,7 @@ class Peers(ListenerCase):
                                         "--listen-client-urls=unix://client3"))
         until(lambda: re.search(r"^metastore_peer_connections_rejected_total [1-9]",
                                 self.get("unix://client1", "/metrics")[1], re.M))
-        self.assertEqual(self.json("-S", "data/3/admin.sock", "status")[0]["node"]["leader"], 0)
+        self.assertEqual(self.local_status("data/3/admin.sock")["node"]["leader"], 0)
 
 
 class Keepalive(ListenerCase):

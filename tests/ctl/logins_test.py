@@ -62,12 +62,6 @@ class Tokens(ApiCase):
 
         until(attempt, "a token that survives")
 
-    def restart(self, node):
-        self.kill(node)
-        index = self.nodes.index(node)
-        self.nodes[index] = self.start_server(*node.args)
-        self.nodes[index].url, self.nodes[index].socket = node.url, node.socket
-
     def kill_workers(self, *names):
         for worker in self.status()["workers"]:
             if worker["name"] in names:
@@ -87,7 +81,7 @@ class Tokens(ApiCase):
         def restart_without_file():
             self.kill(self.nodes[2])
             os.remove(os.path.join(os.path.dirname(third.socket), "token-expiry"))
-            self.restart(self.nodes[2])
+            self.nodes[2] = self.restart(third)
 
         until(lambda: os.path.exists(os.path.join(os.path.dirname(third.socket), "token-expiry")))
         self.expect_to_survive(restart_without_file, first, third)
@@ -103,7 +97,7 @@ class Tokens(ApiCase):
         self.start(1, "--api-workers=2")
         idle = self.call("auth/authenticate", name="root", password="root-secret")["token"]
         self.expect_to_survive(lambda: self.kill_workers("apid", "raftd"), self.node, self.node)
-        self.expect_to_survive(lambda: self.restart(self.nodes[0]), self.node, self.node)
+        self.expect_to_survive(lambda: self.nodes.append(self.restart(self.nodes.pop())), self.node, self.node)
         self.assertEqual(self.status_at(self.node, idle), 401)
 
         # Only the passing of time can show this, because every attempt would extend the token.
@@ -246,8 +240,7 @@ class Passwords(ApiCase):
         for name in names:
             self.call("auth/user/add", name=name, hashedPassword=b64(SECRET_HASH))
         self.enable()
-        self.kill(self.node)
-        self.start_server(*self.node.args, "--request-timeout=1s")
+        self.restart(self.node, "--request-timeout=1s")
         with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
             tokens = list(pool.map(lambda name: self.call("auth/authenticate", name=name, password="secret")["token"],
                                    names))

@@ -4,7 +4,7 @@ import os
 import shutil
 import unittest
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, ApiCase, free_ports, until
+from fixture import FAILED, ApiCase, free_ports, until
 
 ID_MAX = 2**64 - 3
 ROCKSDB = ("--storage=rocksdb", "--raft-log=rocksdb")
@@ -28,10 +28,8 @@ class MemberIds(ApiCase):
         self.options = ()
 
     def command(self, slot, member, listed, *options):
-        return (NODE, f"--id={member}", f"--port={self.ports[slot]}", "--data-dir=data", f"--memory-dir={self.dir}",
-                "--cluster=" + ",".join(self.peers[at] for at in listed), "--memory-limit=512M",
-                "--heartbeat-interval=20", "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}",
-                *self.options, *options)
+        return self.node_command(f"--id={member}", f"--port={self.ports[slot]}", "--data-dir=data",
+                                 "--cluster=" + ",".join(self.peers[at] for at in listed), *self.options, *options)
 
     def start(self, slot, member, listed, *options):
         node = self.start_server(*self.command(slot, member, listed, *options))

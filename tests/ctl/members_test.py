@@ -7,7 +7,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, USAGE, Case, free_ports, until
+from fixture import FAILED, TIMEOUT_S, USAGE, Case, free_ports, until
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -23,9 +23,8 @@ class Members(Case):
         return "--initial-cluster=" + ",".join(f"{name}={self.peer[name]}" for name in names)
 
     def command(self, name, *options):
-        return (NODE, f"--name={name}", f"--node-dir={name}", f"--port={self.port[name]}", f"--memory-dir={self.dir}",
-                "--heartbeat-interval=20", "--election-timeout=200", "--request-timeout=30s",
-                f"--liveness-deadline={LIVENESS_DEADLINE}", *options)
+        return self.node_command(f"--name={name}", f"--node-dir={name}", f"--port={self.port[name]}",
+                                 "--request-timeout=30s", *options)
 
     def start(self, name, *options):
         return self.start_server(*self.command(name, *options))
@@ -123,7 +122,7 @@ class Members(Case):
         self.wait_for_names("a", ["a", "", ""])
 
         node = self.start("b", *join)
-        self.assertEqual(str(self.json("-S", "b", "status")[0]["node"]["id"]), added)
+        self.assertEqual(str(self.local_status("b")["node"]["id"]), added)
         self.ctl("-S", "a", "member", "remove", "90")
         self.wait_for_names("a", "ab")
         self.kill(node)
@@ -153,7 +152,7 @@ class Members(Case):
         third = start("c")
         self.wait_for_names("a", "abc")
         self.kill(third)
-        until(lambda: all(self.json("-S", name, "status")[0]["health"]["members_unreachable"] == 1 for name in "ab"))
+        until(lambda: all(self.local_status(name)["health"]["members_unreachable"] == 1 for name in "ab"))
         for path, request in changes:
             self.assertEqual(error(path, **request), "etcdserver: unhealthy cluster")
 

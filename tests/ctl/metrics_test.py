@@ -40,7 +40,7 @@ class Metrics(ApiCase):
     def bounds(self, name, **wanted):
         return [float(labels["le"]) for labels, _ in self.series(name + "_bucket", **wanted)][:-1]
 
-    def restart(self, prefix):
+    def restart_workers(self, prefix):
         def workers():
             return {worker["pid"] for worker in self.status()["workers"] if worker["name"].startswith(prefix)}
 
@@ -77,7 +77,7 @@ class Metrics(ApiCase):
         with socket.socket(fileno=os.dup(streams[0].fileno())) as first:
             first.shutdown(socket.SHUT_RDWR)
         until(lambda: self.sum("grpc_server_handled_total", grpc_code="Canceled", **WATCH) == 1)
-        self.restart("apid")
+        self.restart_workers("apid")
         until(lambda: self.sum("grpc_server_handled_total", grpc_code="Unavailable", **WATCH) == 4)
         until(lambda: self.sum("etcd_debugging_mvcc_watcher_total") == 0)
         self.assertEqual(self.sum("grpc_server_started_total", **WATCH), 5)
@@ -99,7 +99,7 @@ class Metrics(ApiCase):
             self.assertTrue(0 < self.sum("metastore_disk_free_bytes", dir=name) < size)
         until(lambda: self.sum("process_cpu_seconds_total") > 0)
         before = self.sum("process_cpu_seconds_total")
-        self.restart("storaged")
+        self.restart_workers("storaged")
         until(lambda: self.sum("process_cpu_seconds_total") > before)
 
     def test_each_peer_has_its_own_series(self):
@@ -109,7 +109,7 @@ class Metrics(ApiCase):
         self.assertEqual(self.bounds("etcd_network_peer_round_trip_time_seconds"), [0.0001 * 2**i for i in range(16)])
         until(lambda: self.sum("etcd_network_peer_sent_bytes_total", To="2") > 100000)
         until(lambda: self.sum("etcd_network_peer_received_bytes_total", From="2") > 0)
-        self.restart("raftd")
+        self.restart_workers("raftd")
         self.assertGreater(self.sum("etcd_network_peer_sent_bytes_total", To="2"), 100000)
         self.assertGreater(self.sum("etcd_server_leader_changes_seen_total"), 0)
 

@@ -2,7 +2,7 @@
 import os
 import signal
 
-from fixture import COMPACTED, CTL, FAILED, NODE, NOT_FOUND, NodeCase, free_ports, needs_etcd, suspend, until
+from fixture import COMPACTED, CTL, FAILED, NOT_FOUND, NodeCase, free_ports, needs_etcd, suspend, until
 
 
 class Migration(NodeCase):
@@ -84,13 +84,11 @@ class Migration(NodeCase):
 
     def test_clusters_with_the_same_id_are_told_apart_and_a_stall_is_shown(self):
         peer, *ports = free_ports(3)
-        nodes = [self.start_server(NODE, f"--port={port}", f"--cluster=http://127.0.0.1:{peer}", "--memory-limit=512M",
-                                   f"--data-dir={port}", f"--memory-dir={self.dir}", "--liveness-deadline=10m")
-                 for port in ports]
-        source, target = (f"127.0.0.1:{port}" for port in ports)
+        nodes = [self.start_node(port, f"{port}/1", f"--cluster=http://127.0.0.1:{peer}", f"--data-dir={port}",
+                                 "--liveness-deadline=10m") for port in ports]
+        source, target = (node.url for node in nodes)
         self.ctl("-e", source, "put", "k", "v")
-        nodes[0].socket = f"{self.dir}/{ports[0]}/1/admin.sock"
-        apid = next(w["pid"] for w in self.json("-S", nodes[0].socket, "status")[0]["workers"] if w["name"] == "apid")
+        apid = self.worker(nodes[0], "apid")
         suspend(apid)
         try:
             migration = self.spawn("sh", "-c", 'exec "$@" 2>&1', "sh", CTL, "import", "--from", source, "--once",

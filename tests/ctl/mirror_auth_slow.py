@@ -1,4 +1,4 @@
-"""The order of keys and changes of users in a standby. `make test-mirror` runs these tests."""
+"""The order of keys and changes of users in a standby. `make test-slow` runs these tests."""
 import subprocess
 
 from fixture import CTL, FAILED, USAGE, needs_etcd, until

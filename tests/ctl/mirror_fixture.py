@@ -67,9 +67,3 @@ class MirrorCase(ApiCase):
     def post(self, node, path, **fields):
         return json.loads(self.execute("curl", "-fsS", "--noproxy", "*", f"{node.url}/v3/{path}", "-d", "@-",
                                        stdin=json.dumps(fields)))
-
-    def restart(self, node, *options):
-        """Starts a killed node again. Options override the earlier ones."""
-        again = self.start_server(*node.args, *options)
-        again.url, again.socket = node.url, node.socket
-        return again

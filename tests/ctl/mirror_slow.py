@@ -1,4 +1,4 @@
-"""Failures and rare paths of a standby. `make test-mirror` runs these tests."""
+"""Failures and rare paths of a standby. `make test-slow` runs these tests."""
 import json
 import os
 import pathlib
@@ -131,7 +131,6 @@ class Interruptions(MirrorCase):
         before = self.status()["node"]["revision"]
         self.at_source("del", "/many/", "--prefix")
         self.interrupt(4)  # after the first part of the deletion
-        self.kill(self.node)
         self.node = self.restart(self.node)
         self.assertEqual(self.raw("list", "--count"), "6000")
         self.once()
@@ -157,7 +156,6 @@ class Interruptions(MirrorCase):
         self.at_source("put", "too/large", stdin="v" * 20_000)
         self.once(status=FAILED)
         self.assertRegex(self.stderr, "too/large.*--max-request-bytes")
-        self.kill(self.node)
         self.node = self.restart(self.node, "--max-request-bytes=64K")
         self.once()
         self.assert_mirrored()
@@ -279,7 +277,6 @@ class Sources(MirrorCase):
 
         source_id = self.json("mirror", "demote", "--from", self.source.url)[0]["source_cluster_id"]
         self.ctl("mirror", "demote", "--from", self.node.url, status=USAGE)
-        self.kill(self.node)
         self.node = self.restart(self.node)
         self.once(source=wrong.url, status=CONDITION)
         self.assertRegex(self.stderr, f"standby of cluster {source_id}, but the source is .*Either --from is wrong")
@@ -319,7 +316,6 @@ class Sources(MirrorCase):
         for _ in range(2):
             self.ctl("mirror", "demote", "--from", self.source.url)
             self.at_source("mirror", "demote", "--from", self.node.url)
-            self.kill(self.node)
             self.node = self.restart(self.node)
             self.once("-e", self.source.url, source=self.node.url, status=CONDITION)
             self.assertIn("source is itself a standby", self.stderr)

@@ -1,4 +1,4 @@
-"""A standby at its limits. `make test-mirror` runs these tests, for root in a private mount namespace."""
+"""A standby at its limits. `make test-slow` runs these tests, for root in a private mount namespace."""
 import os
 import pathlib
 import shutil

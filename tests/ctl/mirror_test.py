@@ -1,4 +1,4 @@
-"""The main path of a standby. `make test-mirror` runs the slow tests in mirror*_slow.py."""
+"""The main path of a standby. `make test-slow` runs the slow tests in mirror*_slow.py."""
 from fixture import COMPACTED, CONDITION, FAILED, USAGE, b64, until
 from mirror_fixture import MirrorCase
 

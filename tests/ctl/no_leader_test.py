@@ -20,9 +20,7 @@ class NoLeader(ApiCase):
         self.ctl("put", "/key", "old")
 
     def lose_leader(self):
-        self.suspended = [worker["pid"] for node in self.others
-                          for worker in self.json("-S", node.socket, "status")[0]["workers"]
-                          if worker["name"] == "raftd"]
+        self.suspended = [self.worker(node, "raftd") for node in self.others]
         for pid in self.suspended:
             suspend(pid)
         self.addCleanup(self.resume)

@@ -166,15 +166,11 @@ class Cluster:
 
     def wait_for(self, what, attempt):
         """Returns the first result of attempt() that is true. No member may exit meanwhile."""
-        results = []
-
         def succeeds():
             for member in self.running():
                 member.require_running()
-            results.append(attempt())
-            return results[-1]
-        until(succeeds, what)
-        return results[-1]
+            return attempt()
+        return until(succeeds, what)
 
     def write(self, machine):
         """Tries one write, and returns whether it was acknowledged."""

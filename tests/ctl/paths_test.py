@@ -4,7 +4,7 @@ import os
 import shutil
 import unittest
 
-from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, free_ports
+from fixture import CTL, FAILED, USAGE, Case, free_ports
 
 
 class Paths(Case):
@@ -12,8 +12,7 @@ class Paths(Case):
         super().setUp()
         port, peer = free_ports(2)
         self.env["METASTORE_ENDPOINTS"] = f"127.0.0.1:{port}"
-        self.command = (NODE, f"--port={port}", f"--cluster=http://127.0.0.1:{peer}", f"--memory-dir={self.dir}",
-                        f"--liveness-deadline={LIVENESS_DEADLINE}")
+        self.command = self.node_command(f"--port={port}", f"--cluster=http://127.0.0.1:{peer}")
 
     def logs_in(self, directory):
         return glob.glob(f"{self.dir}/{directory}/metastore-*[0-9a-f]")

@@ -27,12 +27,9 @@ class Quota(ApiCase):
         self.assertEqual(self.call(path, login, status=429, **fields)["message"], EXCEEDED)
 
     def restart_storaged(self):
-        def pid():
-            return next(worker["pid"] for worker in self.status()["workers"] if worker["name"] == "storaged")
-
-        old = pid()
+        old = self.worker(self.node, "storaged")
         os.kill(old, signal.SIGKILL)
-        until(lambda: pid() != old)
+        until(lambda: self.worker(self.node, "storaged") != old)
 
     def fill_and_recover(self, *options):
         self.start("--api-workers=2", *options)

@@ -2,7 +2,7 @@
 import json
 import re
 
-from fixture import LIVENESS_DEADLINE, NODE, ApiCase, b64, free_ports, needs_etcd, until
+from fixture import ApiCase, b64, free_ports, needs_etcd, until
 
 
 class Replicas(ApiCase):
@@ -11,7 +11,7 @@ class Replicas(ApiCase):
     def setUp(self):
         super().setUp()
         self.voter, = self.start_cluster(1)
-        self.peers = [member["peer_url"] for member in self.json("-S", self.voter.socket, "status")[0]["members"]]
+        self.peers = [member["peer_url"] for member in self.local_status(self.voter)["members"]]
         self.ctl("put", "/old", "before")
 
     def add_replica(self, election_timeout_ms=2000):
@@ -20,12 +20,8 @@ class Replicas(ApiCase):
         self.peers.append(f"http://127.0.0.1:{peer_port}")
         number = len(self.peers)
         self.ctl("-S", self.voter.socket, "member", "add", str(number), self.peers[-1], "--learner")
-        replica = self.start_server(NODE, f"--id={number}", "--join", f"--port={port}", f"--node-dir={number}",
-                                    "--cluster=" + ",".join(self.peers), f"--memory-dir={self.dir}",
-                                    "--memory-limit=512M", "--heartbeat-interval=20",
-                                    f"--election-timeout={election_timeout_ms}",
-                                    f"--liveness-deadline={LIVENESS_DEADLINE}")
-        replica.url, replica.socket = f"127.0.0.1:{port}", f"{number}/admin.sock"
+        replica = self.start_node(port, number, f"--id={number}", "--join", f"--node-dir={number}",
+                                  "--cluster=" + ",".join(self.peers), f"--election-timeout={election_timeout_ms}")
         until(lambda: self.probe(replica, "/readyz") == "ok")
         return replica
 
@@ -79,10 +75,7 @@ class Replicas(ApiCase):
     def test_a_replica_that_has_not_joined_serves_no_local_read(self):
         port, peer_port = free_ports(2)
         peer = f"http://127.0.0.1:{peer_port}"
-        self.node = self.start_server(NODE, "--id=2", "--join", f"--port={port}", f"--cluster={self.peers[0]},{peer}",
-                                      f"--memory-dir={self.dir}", "--heartbeat-interval=20", "--election-timeout=200",
-                                      f"--liveness-deadline={LIVENESS_DEADLINE}")
-        self.node.url = f"127.0.0.1:{port}"
+        self.node = self.start_node(port, 2, "--id=2", "--join", "--node-dir=2", f"--cluster={self.peers[0]},{peer}")
         self.send("GET", "/old?consistency=serializable", status=503)
         self.call("kv/range", key=b64("/old"), serializable=True, status=503)
         self.send("GET", "/readyz/serializable_read", status=503)
@@ -93,13 +86,11 @@ class Replicas(ApiCase):
     def test_a_member_without_its_data_serves_no_local_read(self):
         old = self.start_cluster(2)[1]
         self.ctl("put", "/key", "value")
-        self.kill(old)
-        self.node = self.start_server(*old.args, "--data-dir=empty", "--cluster-token=other")
-        self.node.url = old.url
+        self.node = self.restart(old, "--data-dir=empty", "--cluster-token=other")
         self.send("GET", "/key?consistency=serializable", status=503)
 
     def test_without_the_voters(self):
-        self.node = self.add_replica(election_timeout_ms=200)
+        self.node = self.add_replica(election_timeout_ms=500)
         # apid notices that the replica has caught up only while there is a leader. A v3 call makes it check.
         until(lambda: "members" in self.execute("curl", "-sS", "--noproxy", "*", "-d", "{}",
                                                 f"{self.node.url}/v3/cluster/member/list"))

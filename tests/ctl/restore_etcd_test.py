@@ -79,8 +79,7 @@ class EtcdFiles(Case):
         before = self.files()
         self.restore(self.source / source, *options, *restore_options)
         self.assertEqual(self.files(), before)
-        self.start_server(NODE, f"--port={port}", "--data-dir=data", f"--memory-dir={self.dir}", *options,
-                          "--heartbeat-interval=20", "--election-timeout=200", "--history=0")
+        self.start_node(port, "data/1", "--data-dir=data", *options, "--history=0")
         self.url, self.token = f"http://127.0.0.1:{port}", None
 
     def post(self, path, body):

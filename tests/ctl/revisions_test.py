@@ -26,8 +26,6 @@ class Revisions(MirrorCase):
         self.once()
         self.ctl("mirror", "promote")
         promoted = self.put("/0")
-        self.kill(self.node)
-
         self.node = self.restart(self.node, "--force-new-cluster")
         recovered = self.put("/1")
         self.assertGreater(recovered, promoted)
@@ -41,7 +39,6 @@ class Revisions(MirrorCase):
     def test_an_import_from_a_recovered_cluster_stays_below_a_later_restore(self):
         self.start_pair()
         self.at_source("put", "/k", "v")
-        self.kill(self.source)
         self.source = self.restart(self.source, "--force-new-cluster")
         at_source = int(self.at_source("put", "/k", "w"))
         self.ctl("backup", "early")
@@ -129,10 +126,9 @@ class Revisions(MirrorCase):
         nodes = self.restore_members("first", "pair", 2)
         revision = self.put("/committed")
         sockets = [f"{self.dir}/pair/{number}/admin.sock" for number in (1, 2)]
-        leader = self.json("-S", sockets[0], "status")[0]["node"]["leader"] - 1
+        leader = self.local_status(sockets[0])["node"]["leader"] - 1
         self.node = nodes[leader]
-        workers = self.json("-S", sockets[1 - leader], "status")[0]["workers"]
-        suspend(next(worker["pid"] for worker in workers if worker["name"] == "storaged"))
+        suspend(self.worker(sockets[1 - leader], "storaged"))
         self.connect().request("PUT", "/uncommitted?ttl=600", os.urandom(10000))
 
         def backup_has_the_write():

@@ -15,7 +15,7 @@ import socket
 import tempfile
 import unittest
 
-from fixture import NODE, TIMEOUT_S, Case, free_ports, needs_etcd, until
+from fixture import TIMEOUT_S, Case, free_ports, needs_etcd, until
 
 ETCD_DIR = os.environ.get("MS_TEST_ETCD_DIR", "")
 ETCD, ETCDCTL, ETCDUTL = (os.path.join(ETCD_DIR, name) for name in ("etcd", "etcdctl", "etcdutl"))
@@ -102,9 +102,7 @@ class SnapshotCase(Case):
         options = (f"--data-dir={directory}", f"--storage={storage}", f"--cluster=http://127.0.0.1:{peer}")
         if snapshot:
             self.ctl("restore", snapshot, *options, *restore_options)
-        self.start_server(NODE, *options, f"--port={port}", f"--memory-dir={directory}", "--memory-limit=512M",
-                          "--heartbeat-interval=20", "--election-timeout=200", "--history=0",
-                          f"--log-file={directory}/log")
+        self.start_node(port, f"{directory}/1", *options, "--history=0", f"--log-file={directory}/log")
         client = Client(f"127.0.0.1:{port}")
         client.directory = directory
         until(lambda: self.is_ready(client))
@@ -301,7 +299,6 @@ class Downloads(SnapshotCase):
 
     def test_a_crash_of_storaged_ends_the_download_with_an_error(self):
         _, response, _ = self.begin()
-        workers = self.json("-S", f"{self.client.directory}/1/admin.sock", "status")[0]["workers"]
-        os.kill(next(worker["pid"] for worker in workers if worker["name"] == "storaged"), signal.SIGKILL)
+        os.kill(self.worker(f"{self.client.directory}/1", "storaged"), signal.SIGKILL)
         self.assertIn("error", json.loads(response.readlines()[-1]))
         self.assertRegex(self.finish(*self.begin()[1:]), "12 keys")

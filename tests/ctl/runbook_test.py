@@ -43,7 +43,7 @@ class Runbook:
         variables = {"ID": self.member_id(machine) if line.endswith("$ID") else str(machine.number),
                      "NAME": f"db{machine.number}", "DIR": f"db{machine.number}", "PEER": machine.peer,
                      "CLUSTER": ",".join(map(self.cluster_entry, self.machines)), "LIVE": self.live.url,
-                     "OPTIONS": self.options.format_map(vars(machine)) + " --heartbeat-interval=20 --election-timeout=200"}
+                     "OPTIONS": self.options.format_map(vars(machine)) + " --heartbeat-interval=20 --election-timeout=500"}
         assignments = [f"{name}={shlex.quote(value)}" for name, value in variables.items()]
         return "sh", "-euc", "\n".join([*assignments, *self.definitions, line])
 

@@ -94,7 +94,7 @@ class Salvage(Case):
             node, = self.start_with_log(1, *storage)
             self.wait_for_cluster_version(2, node.socket)
             keys = self.fill(range(KEYS))
-            last = self.json("-S", node.socket, "status")[0]["node"]["last_index"]
+            last = self.local_status(node)["node"]["last_index"]
             self.kill(node)
             remove_states(node.dir)
             flip_entry(node.dir, 10)

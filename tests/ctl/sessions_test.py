@@ -34,9 +34,6 @@ class Sessions(Case):
         until(lambda: "leader" in self.call(nodes[0], "maintenance/status"))
         return int(self.call(nodes[0], "maintenance/status").get("leader", 1)) - 1
 
-    def worker(self, node, name):
-        return next(w["pid"] for w in self.json("-S", node.socket, "status")[0]["workers"] if w["name"] == name)
-
     def suspend(self, node, name):
         pid = self.worker(node, name)
         suspend(pid)
@@ -76,7 +73,7 @@ class Sessions(Case):
         until(lambda: has_ended() or self.ctl("list", "--count", "-oraw").strip() == "2")
         suspended = [self.suspend(node, "raftd") for node in nodes[1:]]
         self.assertEqual(json.load(waiting.getresponse())["code"], 14)
-        until(lambda: self.json("-S", nodes[0].socket, "status")[0]["node"].get("outage") == "no_leader")
+        until(lambda: self.local_status(nodes[0])["node"].get("outage") == "no_leader")
         for pid in suspended:
             os.kill(pid, signal.SIGCONT)
         self.call(nodes[1], "lock/unlock", key=key)
@@ -90,7 +87,7 @@ class Sessions(Case):
         waiting = self.begin(nodes[0], "/v3/lock/lock", {"name": name, "lease": waiter})
         until(lambda: self.ctl("list", "--count", "-oraw").strip() == "2")
         suspended = [self.suspend(node, "raftd") for node in nodes[1:]]
-        until(lambda: self.json("-S", nodes[0].socket, "status")[0]["node"].get("outage") == "no_leader")
+        until(lambda: self.local_status(nodes[0])["node"].get("outage") == "no_leader")
         for pid in suspended:
             os.kill(pid, signal.SIGCONT)
         self.call(nodes[1], "lock/unlock", key=key)

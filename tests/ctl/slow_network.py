@@ -32,13 +32,13 @@ class LinkCase(Case):
             key.write(os.urandom(32).hex())
         self.options = (*options, f"--cluster-key-file={self.dir}/key" if tls else "--peer-allow-plaintext")
         self.programs = programs
-        self.nodes = {number: self.start_node(number) for number in NODES}
+        self.nodes = {number: self.start_member(number) for number in NODES}
         until(lambda: all(self.request(number, "GET", "/readyz")[0] == 200 for number in NODES))
         status = self.status(1)
         self.leader, self.term = int(status["leader"]), status["raftTerm"]
         self.followers = [number for number in NODES if number != self.leader]
 
-    def start_node(self, number):
+    def start_member(self, number):
         peers = ",".join(f"http://10.77.0.{other}:9021" for other in NODES)
         return self.start_server("nsenter", f"--net=/proc/{self.emulator.pid}/fd/{100 + number}",
                                  self.programs[number - 1], f"--id={number}", f"--listen=10.77.0.{number}",
@@ -126,9 +126,9 @@ class Plaintext(LinkCase):
         admin_socket = f"{self.dir}/{self.leader}/admin.sock"
         compacted_after = int(self.status(self.leader)["raftIndex"])
         until(lambda: self.request(self.leader, "PUT", "/small", "value")[0] == 204 and
-              self.json("-S", admin_socket, "status")[0]["node"]["first_index"] > compacted_after)
+              self.local_status(admin_socket)["node"]["first_index"] > compacted_after)
         self.set_links(SLOW)
-        self.nodes[behind] = self.start_node(behind)
+        self.nodes[behind] = self.start_member(behind)
         until(lambda: self.sent_bytes(self.leader, behind) > 100000)
         self.emulate(f"cut {other}")
         self.await_undisturbed(lambda: self.has(behind, "large", value))
@@ -142,10 +142,9 @@ class Tls(Plaintext):
 class Other(LinkCase):
     def test_hung_leader_is_replaced_during_a_transfer(self):
         self.start(SLOW)
-        workers = self.json("-S", f"{self.dir}/{self.leader}/admin.sock", "status")[0]["workers"]
+        raftd = self.worker(f"{self.dir}/{self.leader}", "raftd")
         self.in_background(self.request, self.leader, "PUT", "/large", os.urandom(LARGE_BYTES))
         until(lambda: self.sent_bytes(self.leader, self.followers[0]) > 200000)
-        raftd = next(worker["pid"] for worker in workers if worker["name"] == "raftd")
         suspend(raftd)
         self.addCleanup(os.kill, raftd, signal.SIGKILL)
         started = time.monotonic()

@@ -70,7 +70,7 @@ class Root(StartupCase):
         self.ctl("put", f"/{self.writes}", "v")
         self.assertEqual(len(self.json("list")), self.writes)
         workers = {}
-        for worker in self.json("-S", "data/admin.sock", "status")[0]["workers"]:
+        for worker in self.local_status("data/admin.sock")["workers"]:
             status = pathlib.Path(f"/proc/{worker['pid']}/status").read_text()
             workers[worker["name"]] = (int(re.search(r"Uid:\s+(\d+)", status)[1]),
                                        int(re.search(r"CapPrm:\s+(\w+)", status)[1], 16))

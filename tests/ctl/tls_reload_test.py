@@ -8,7 +8,7 @@ from ipaddress import ip_network
 
 from cryptography import x509
 
-from fixture import FAILED, NODE, TIMEOUT_S, Case, free_ports, until
+from fixture import FAILED, TIMEOUT_S, Case, free_ports, until
 from pki import CLIENT, DAY, SERVER, Certificate, authority, joined, key_usage, pem, rsa_key
 
 EXPIRED, FUTURE = (-2 * DAY, -DAY), (DAY, 2 * DAY)
@@ -25,9 +25,9 @@ class Reload(Case):
 
     def start(self, *options):
         self.port, peer_port = free_ports(2)
-        self.node = self.start_server(
-            NODE, "--id=1", f"--port={self.port}", f"--cluster=https://127.0.0.1:{peer_port}", "--data-dir=data",
-            f"--memory-dir={self.dir}", "--memory-limit=512M", "--tls-cert=server", "--tls-key=server",
+        self.node = self.start_node(
+            self.port, "data/1", "--id=1", f"--cluster=https://127.0.0.1:{peer_port}", "--data-dir=data",
+            "--tls-cert=server", "--tls-key=server",
             "--tls-client-ca=ca", "--tls-client-crl=crl", "--peer-tls-cert=peer", "--peer-tls-key=peer",
             "--peer-tls-client-cert=dialing", "--peer-tls-client-key=dialing", "--peer-tls-ca=peer-ca",
             "--peer-tls-crl=peer-crl", *options)

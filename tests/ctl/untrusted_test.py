@@ -18,8 +18,8 @@ MIB = 1 << 20
 ROOT, NOBODY = "root:root-secret", "nobody:nobody-secret"
 EVICTIONS = "metastore_http_untrusted_evictions_total"
 COSTLY_BURST, COSTLY_PER_S = 200, 20
-# On a busy machine, a flooded worker gets too little processor time for the default deadline.
-LIVENESS = [] if "FLOOD_CONNECTIONS" in os.environ else ["--liveness-deadline=20s"]
+# A flood of a given size runs on an idle machine, where the default deadline must be enough.
+LIVENESS = ["--liveness-deadline=2s"] * ("FLOOD_CONNECTIONS" in os.environ)
 
 
 def memory_bound(connections):
@@ -39,7 +39,7 @@ class Untrusted(ApiCase):
         self.call("auth/user/grant", user="app", role="app")
         self.enable()
         self.token = self.log_in(NOBODY)
-        self.apid = next(worker["pid"] for worker in self.status()["workers"] if worker["name"] == "apid")
+        self.apid = self.worker(self.node, "apid")
 
     def log_in(self, user):
         name, password = user.split(":")
@@ -88,7 +88,7 @@ class Untrusted(ApiCase):
             self.assertEqual(self.request_once("GET", ["/health", "/livez", "/readyz"][rounds % 3])[0], 200)
             rounds += 1
         self.assertTrue(self.grpc_health_is_serving())
-        self.assertIn(self.apid, [worker["pid"] for worker in self.status()["workers"]])
+        self.assertEqual(self.worker(self.node, "apid"), self.apid)
         self.assertEqual(self.request(idle, "GET", "/value", None, token), (200, value))
         self.assertIsNone(attacker.poll())
         grown_bytes = self.peak_bytes() - before_bytes
@@ -142,7 +142,7 @@ class Untrusted(ApiCase):
             with contextlib.suppress(OSError):  # The connection may have been evicted already.
                 link.sendall(attacks[name][:60000])
         until(lambda: self.metric(EVICTIONS) > evictions + 30)
-        self.assertIn(self.apid, [worker["pid"] for worker in self.status()["workers"]])
+        self.assertEqual(self.worker(self.node, "apid"), self.apid)
 
     def test_streams(self):
         self.start()
@@ -262,7 +262,7 @@ class Untrusted(ApiCase):
 
     def test_streamed_responses_are_limited_without_authentication(self):
         self.node, = self.start_cluster(1, *LIVENESS)
-        self.apid = next(worker["pid"] for worker in self.status()["workers"] if worker["name"] == "apid")
+        self.apid = self.worker(self.node, "apid")
         self.token, self.log_in = "none", lambda user: "none"
         self.survive("gzip-echo", connections=2, seconds=3, evicts=False)
         self.assertEqual(self.metric(EVICTIONS), 0)

@@ -31,7 +31,7 @@ class Upgrade(Case):
         return node
 
     def version(self):
-        return self.json("-S", SOCKET, "status")[0]["node"]["cluster_version"]
+        return self.local_status(SOCKET)["node"]["cluster_version"]
 
     def files(self):
         return {path: path.stat().st_mtime_ns for path in pathlib.Path(self.dir, "data").rglob("*")}

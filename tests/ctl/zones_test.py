@@ -6,17 +6,14 @@ from fixture import CTL, Case, until
 
 
 class Zones(Case):
-    def status(self, node):
-        return self.json("-S", node.socket, "status")[0]
-
     def placements(self, node):
-        return [(member["zone"], member["leader_priority"]) for member in self.status(node)["members"]]
+        return [(member["zone"], member["leader_priority"]) for member in self.local_status(node)["members"]]
 
     def survival(self, node):
-        return {zone["name"]: zone["survives_loss"] for zone in self.status(node)["health"]["zones"]}
+        return {zone["name"]: zone["survives_loss"] for zone in self.local_status(node)["health"]["zones"]}
 
     def leader(self, node):
-        return self.status(node)["node"]["leader"]
+        return self.local_status(node)["node"]["leader"]
 
     def test_options_take_effect_at_version_3_and_follow_reloads(self):
         settings = pathlib.Path(self.dir, "metastore.ini")
@@ -48,7 +45,7 @@ class Zones(Case):
         until(lambda: self.leader(first) == 2)
         for node in second, first:
             self.assertEqual(node.stop(), 0)
-        self.start_server(*first.args)
+        self.restart(first)
         until(lambda: self.placements(first) == [("a", 0), ("b", 1), ("b", 9)])
 
     def test_single_member_with_priority_0_leads(self):
@@ -57,6 +54,6 @@ class Zones(Case):
         until(lambda: self.survival(node) == {"a": False})
         self.assertEqual(node.stop(), 0)
         self.env.pop("METASTORE_ZONE")
-        self.start_server(*node.args)
+        self.restart(node)
         self.ctl("put", "/a", "1")
         until(lambda: self.placements(node) == [(None, 0)])

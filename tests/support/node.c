@@ -174,8 +174,8 @@ static void build_command_line(const struct node *node, const struct node_launch
     (void)snprintf(line->notify, sizeof(line->notify), "NOTIFY_SOCKET=%s", node->ready_path);
     memset(line->argv, 0, sizeof(line->argv));
     line->argv[count++] = "metastore";
-    add_args(line->argv, &count, ARGUMENTS_MAX, launch->bare ? NULL : default_args);
     if (!launch->bare) {
+        add_args(line->argv, &count, ARGUMENTS_MAX, default_args);
         add_storage(line->argv, &count);
     }
     add_args(line->argv, &count, ARGUMENTS_MAX, launch->arguments);
@@ -191,6 +191,10 @@ static void build_command_line(const struct node *node, const struct node_launch
     }
     line->environment[count++] = line->notify;
     add_args(line->environment, &count, ENVIRONMENT_MAX, launch->environment);
+    if (!launch->bare && !node_is_timed()) {
+        /* A worker on a busy machine can miss the default. An earlier entry takes precedence. */
+        line->environment[count++] = "METASTORE_LIVENESS_DEADLINE=20s";
+    }
     if (launch->socket_activation) {
         line->environment[count++] = "LISTEN_FDS=1";
         line->environment[count++] = line->listen_pid;
@@ -486,9 +490,9 @@ bool node_is_sanitized(void)
     return sanitizers != NULL && sanitizers[0] != '\0';
 }
 
-const char *node_liveness_deadline(void)
+bool node_is_timed(void)
 {
-    return node_is_sanitized() ? "20s" : "2s";
+    return getenv("MS_LONG") != NULL && !node_is_sanitized();
 }
 
 bool node_log_has(const struct node *node, const char *text)

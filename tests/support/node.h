@@ -115,10 +115,10 @@ void node_fini(struct node *node);
 bool node_is_sanitized(void);
 
 /*
- * Returns a value for --liveness-deadline in tests that load a worker heavily. This is the default
- * deadline, or ten times the default in a sanitizer build, where workers are slower.
+ * Returns true if a test may rely on the speed of the machine. That takes MS_LONG, with which tests
+ * run one at a time, and a build without sanitizers.
  */
-const char *node_liveness_deadline(void);
+bool node_is_timed(void);
 
 /* Returns true if the node's log output contains `text`. */
 bool node_log_has(const struct node *node, const char *text);

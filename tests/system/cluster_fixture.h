@@ -184,20 +184,20 @@ static inline int compare_numbers(const void *a, const void *b)
     return (*left > *right) - (*left < *right);
 }
 
-/* Sorts and prints the measured times, and returns their median. */
-static inline int print_times(const char *what, int *times_ms, size_t count)
+/* Prints a measured time. If node_is_timed(), asserts that it is below limit_ms. */
+static inline void check_time(const char *what, uint64_t time_ms, uint64_t limit_ms)
 {
-    int median;
-
-    qsort(times_ms, count, sizeof(*times_ms), compare_numbers);
-    median = times_ms[count / 2];
-    (void)printf("%s: median %d ms of", what, median);
-    for (size_t i = 0; i < count; i++) {
-        (void)printf(" %d", times_ms[i]);
-    }
-    (void)printf("\n");
+    (void)printf("%s: %llu ms\n", what, (unsigned long long)time_ms);
     (void)fflush(stdout);
-    return median;
+    cr_assert(time_ms < limit_ms || !node_is_timed(), "%s: the limit is %llu ms", what,
+              (unsigned long long)limit_ms);
+}
+
+/* Sorts the measured times, and calls check_time() for their median. */
+static inline void check_median(const char *what, int *times_ms, size_t count, uint64_t limit_ms)
+{
+    qsort(times_ms, count, sizeof(*times_ms), compare_numbers);
+    check_time(what, (uint64_t)times_ms[count / 2], limit_ms);
 }
 
 #endif

@@ -137,8 +137,7 @@ static void check_range_after_longest_key(void)
 
 Test(etcd_limits, large_reads_from_memory)
 {
-    node_start(&node, "--request-timeout", "60s", "--liveness-deadline", node_liveness_deadline(),
-               NULL);
+    node_start(&node, "--request-timeout", "60s", NULL);
     scan_many_keys();
     read_large_values();
     check_range_after_longest_key();
@@ -148,8 +147,7 @@ Test(etcd_limits, large_reads_from_memory)
 #if MS_ROCKSDB
 Test(etcd_limits, large_reads_from_rocksdb)
 {
-    node_start(&node, "--request-timeout", "60s", "--liveness-deadline", node_liveness_deadline(),
-               "--storage", "rocksdb", NULL);
+    node_start(&node, "--request-timeout", "60s", "--storage", "rocksdb", NULL);
     scan_many_keys();
     read_large_values();
     check_range_after_longest_key();

@@ -1,7 +1,7 @@
 /*
  * Measures how long clients wait when the leader or one of its workers fails.
  *
- * The measured times are printed. The asserted limits are loose enough for a busy machine.
+ * The measured times are printed. Their limits apply only with MS_LONG.
  */
 #include <signal.h>
 
@@ -15,6 +15,9 @@ enum {
 };
 
 CLUSTER_SUITE(failover);
+
+/* For the tests in which no request may fail, however long a busy machine takes for an election. */
+static const char *const long_requests[] = {"--request-timeout", "20s", NULL};
 
 /*
  * Kills one of the leader's workers. Returns the milliseconds until that node acknowledges a write
@@ -33,19 +36,6 @@ static int kill_worker(size_t leader, const char *name)
     return after_ms;
 }
 
-/* Asserts that the median recovery from a worker's death is shorter than an election timeout. */
-static void check_worker_recovery(const char *label, int times_ms[static WORKER_ROUNDS])
-{
-    const int median_ms = print_times(label, times_ms, WORKER_ROUNDS);
-
-    if (node_is_sanitized()) {
-        (void)printf("SKIP: recovery times are not checked under a sanitizer\n");
-        (void)fflush(stdout);
-        return;
-    }
-    cr_assert_lt(median_ms, ELECTION_TIMEOUT_MS);
-}
-
 static size_t count_failed(struct ms_instant since)
 {
     size_t failed = 0;
@@ -62,7 +52,7 @@ Test(failover, killing_the_leaders_raftd_causes_only_a_brief_pause)
     struct ms_instant since;
     unsigned kept = 0;
 
-    (void)cluster_begin(NULL);
+    (void)cluster_begin(long_requests);
     since = ms_clock_now();
     for (size_t i = 0; i < WORKER_ROUNDS; i++) {
         const size_t leader = cluster_state_wait_leader(&cluster);
@@ -71,7 +61,8 @@ Test(failover, killing_the_leaders_raftd_causes_only_a_brief_pause)
         kept += cluster_state_wait_leader(&cluster) == leader;
     }
     (void)printf("the node regained leadership %u times out of %d\n", kept, WORKER_ROUNDS);
-    check_worker_recovery("PUT at the leader after kill -9 of its raftd", times_ms);
+    check_median("PUT at the leader after kill -9 of its raftd", times_ms, WORKER_ROUNDS,
+                 ELECTION_TIMEOUT_MS);
     cr_assert_eq(count_failed(since), 0, "no client's request may fail");
     cluster_end();
 }
@@ -80,7 +71,9 @@ Test(failover, leader_keeps_leadership_when_storaged_is_killed)
 {
     int times_ms[WORKER_ROUNDS];
     struct ms_instant since;
-    const size_t leader = cluster_begin(NULL);
+    /* On a busy machine, a restart of storaged can take longer than the default timeout. */
+    const char *const patient[] = {"--election-timeout", "4000", NULL};
+    const size_t leader = cluster_begin(node_is_timed() ? NULL : patient);
     const uint64_t term = admin_status_number(&cluster.nodes[leader].node, "term");
 
     since = ms_clock_now();
@@ -91,7 +84,8 @@ Test(failover, leader_keeps_leadership_when_storaged_is_killed)
         cr_assert_eq(cluster_state_leader(&cluster, i), leader);
         cr_assert_eq(admin_status_number(&cluster.nodes[i].node, "term"), term);
     }
-    check_worker_recovery("PUT at the leader after kill -9 of its storaged", times_ms);
+    check_median("PUT at the leader after kill -9 of its storaged", times_ms, WORKER_ROUNDS,
+                 ELECTION_TIMEOUT_MS);
     cr_assert_eq(count_failed(since), 0, "no client's request may fail");
     cluster_end();
 }
@@ -111,8 +105,7 @@ Test(failover, others_take_over_from_a_killed_leader)
         cluster_wait_ready(&cluster, leader);
         wait_all_serve();
     }
-    cr_assert_lt(print_times("PUT at another node after kill -9 of the leader's node", times_ms,
-                             NODE_ROUNDS),
+    check_median("PUT at another node after kill -9 of the leader's node", times_ms, NODE_ROUNDS,
                  2 * ELECTION_TIMEOUT_MS);
     cluster_end();
 }
@@ -121,7 +114,7 @@ Test(failover, stopping_leader_transfers_leadership_first)
 {
     int times_ms[STOP_ROUNDS];
 
-    (void)cluster_begin(NULL);
+    (void)cluster_begin(long_requests);
     for (size_t i = 0; i < STOP_ROUNDS; i++) {
         const size_t leader = cluster_state_wait_leader(&cluster);
         const struct ms_instant since = ms_clock_now();
@@ -147,8 +140,7 @@ Test(failover, stopping_leader_transfers_leadership_first)
         cluster_wait_ready(&cluster, leader);
         wait_all_serve();
     }
-    cr_assert_lt(
-        print_times("longest gap at the other nodes while the leader stops", times_ms, STOP_ROUNDS),
-        ELECTION_TIMEOUT_MS);
+    check_median("longest gap at the other nodes while the leader stops", times_ms, STOP_ROUNDS,
+                 ELECTION_TIMEOUT_MS);
     cluster_end();
 }

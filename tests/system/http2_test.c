@@ -150,7 +150,7 @@ Test(http2, windows_that_close_and_open_again)
     static const char window_open[] = "\0\x04\0\0\xff\xff";
     int fd;
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     fd = connect_h2("", 0);
     /* Send many requests and never read their responses. */
     for (uint32_t id = 1; id < 2000; id += 2) {
@@ -169,7 +169,7 @@ Test(http2, header_expansion_is_bounded)
     static char references[16384];
     int fd;
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     for (int i = 0; i < 20; i++) {
         fd = connect_h2("", 0);
         memset(references, 0xbe, sizeof(references));
@@ -197,7 +197,7 @@ Test(http2, unread_responses_are_bounded)
     static char value[1500000];
     int fds[6];
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     memset(value, 'v', sizeof(value) - 1);
     ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
@@ -222,7 +222,7 @@ Test(http2, unfinished_bodies_are_bounded)
     static const char part[16384];
     int fd;
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     fd = connect_h2("", 0);
     for (uint32_t id = 1; id < 2000; id += 2) {
         (void)send_request(fd, put, sizeof(put) - 1, "/never", 0, id);
@@ -238,7 +238,7 @@ Test(http2, rapid_reset_is_harmless)
     int fd;
     uint32_t id = 1;
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     fd = connect_h2("", 0);
     while (id < 100000 && send_request(fd, put, sizeof(put) - 1, "/back", END_STREAM, id) &&
            send_frame(fd, RST_STREAM, 0, id, "\0\0\0\x08", 4)) {
@@ -266,7 +266,7 @@ Test(http2, flood_of_no_op_frames_gets_goaway)
                   {WINDOW_UPDATE, 0, "\0\0\0\x01", 4}};
     static char frames[5000 * 32];
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(floods) / sizeof(floods[0]); i++) {
         int fd = connect_h2("", 0);
         size_t len_bytes = 0;
@@ -339,7 +339,7 @@ Test(http2, header_expansion_on_all_streams_is_bounded)
 
     memset(header, 0xbe, sizeof(header));
     memcpy(header, start, sizeof(start));
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = connect_h2("", 0);
         for (uint32_t id = 1; id < 2000; id += 2) {
@@ -376,7 +376,7 @@ Test(http2, unread_range_responses_are_bounded)
 {
     int fd;
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     put_megabyte();
     fd = call_without_window("/v3/kv/range", "{\"key\":\"Lw==\",\"range_end\":\"MA==\"}");
     await_ping_ack(fd);
@@ -392,7 +392,7 @@ Test(http2, unread_watch_events_are_bounded)
 {
     int fds[3];
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = call_without_window("/v3/watch", "{\"create_request\":{\"key\":\"L2JpZw==\"}}");
         for (int created = 0; created < 1000; created++) {
@@ -415,7 +415,7 @@ Test(http2, many_observers_lose_their_leader)
 {
     int fds[30];
 
-    node_start(&node, "--liveness-deadline", node_liveness_deadline(), NULL);
+    node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/e/1", "leader", &response), 204);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = call_without_window("/v3/election/observe", "{\"name\":\"L2U=\"}");

@@ -50,8 +50,8 @@ static void put(char letter, char content)
 
 static void start(const char *storage)
 {
-    node_start(&node, "--storage", storage, "--request-timeout", "60s", "--liveness-deadline",
-               node_liveness_deadline(), "--max-txn-ops", "256", NULL);
+    node_start(&node, "--storage", storage, "--request-timeout", "60s", "--max-txn-ops", "256",
+               NULL);
     for (const char *letter = LETTERS; *letter != '\0'; letter++) {
         put(*letter, *letter);
     }

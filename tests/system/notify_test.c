@@ -91,7 +91,7 @@ Test(notify, watchdog_is_notified_only_while_all_workers_respond)
 
     node_spawn(&node, &(struct node_launch){
                           .environment = environment,
-                          .arguments = (const char *const[]){"--liveness-deadline", "400", NULL}});
+                          .arguments = (const char *const[]){"--liveness-deadline", "1500", NULL}});
     node_wait_ready(&node);
     began = ms_clock_now();
     for (int i = 0; i < 5; i++) {

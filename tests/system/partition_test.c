@@ -113,9 +113,8 @@ static void run(enum direction direction)
     cut(leader, direction, true);
     since = ms_clock_now();
     cluster_state_wait_follower(&cluster, leader, WAIT_TIMEOUT_MS);
-    (void)printf("the old leader stepped down after %llu ms\n",
-                 (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
-    cr_assert_leq(ms_clock_elapsed_ms(since, ms_clock_now()), STEP_DOWN_MS);
+    check_time("until the leader steps down", ms_clock_elapsed_ms(since, ms_clock_now()),
+               STEP_DOWN_MS);
     new_leader =
         cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);
     (void)printf("node %zu leads after %llu ms\n", new_leader + 1,
@@ -146,14 +145,14 @@ Test(partition, leader_that_cannot_send_steps_down)
     run(FROM_THE_LEADER);
 }
 
-static const char *const with_lease[] = {"--read-mode", "lease", NULL};
-
 /*
  * Suspends the leader's processes, as if its virtual machine were paused. When the processes
  * resume, the node still considers itself the leader.
  */
-static void suspend_leader(const char *const *arguments)
+static void suspend_leader(const char *read_mode)
 {
+    const char *const arguments[] = {"--read-mode", read_mode, "--liveness-deadline", "2s", NULL};
+
     (void)cluster_begin(arguments);
     for (int i = 0; i < SLEEPS; i++) {
         const size_t leader = cluster_state_wait_leader(&cluster);
@@ -174,10 +173,10 @@ static void suspend_leader(const char *const *arguments)
 
 Test(partition, suspended_leader_serves_no_stale_reads_after_resuming)
 {
-    suspend_leader(NULL);
+    suspend_leader("safe");
 }
 
 Test(partition, suspended_leader_loses_its_leader_lease)
 {
-    suspend_leader(with_lease);
+    suspend_leader("lease");
 }

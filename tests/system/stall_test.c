@@ -2,7 +2,8 @@
  * Tests for a leader whose disk, storaged or raftd stalls. The node must lose leadership and must
  * not serve stale reads.
  *
- * Setting MS_LONG in the environment makes the stalls last longer.
+ * Setting MS_LONG in the environment makes the stalls last longer, and limits the time that the
+ * other nodes may take to elect a leader.
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -40,11 +41,9 @@ static size_t expect_take_over(size_t old_leader, struct ms_instant since)
 {
     const size_t leader =
         cluster_state_wait_other_leader(&cluster, next_of(old_leader), old_leader, WAIT_TIMEOUT_MS);
-    const uint64_t after_ms = ms_clock_elapsed_ms(since, ms_clock_now());
 
-    (void)printf("another leader after %llu ms\n", (unsigned long long)after_ms);
-    (void)fflush(stdout);
-    cr_assert_leq(after_ms, TAKE_OVER_MS);
+    check_time("until there is another leader", ms_clock_elapsed_ms(since, ms_clock_now()),
+               TAKE_OVER_MS);
     return leader;
 }
 
@@ -185,7 +184,8 @@ static void wait_lease(struct traffic *reader, size_t leader)
 
 Test(stall, leader_serves_no_stale_reads_after_stalled_storaged_is_replaced)
 {
-    const size_t old_leader = cluster_begin(with_lease);
+    const char *const replaces[] = {"--read-mode", "lease", "--liveness-deadline", "4s", NULL};
+    const size_t old_leader = cluster_begin(node_is_timed() ? with_lease : replaces);
     struct traffic reader;
 
     start_reader(&reader, old_leader);

@@ -189,7 +189,7 @@ Test(supervise, a_stopped_worker_is_replaced_after_the_liveness_deadline)
 {
     static const char *const names[] = {"raftd", "storaged", "apid"};
 
-    node_start(&node, "--liveness-deadline", "300", NULL);
+    node_start(&node, "--liveness-deadline", "1500", NULL);
     for (size_t i = 0; i < 3; i++) {
         pid_t old_pid = admin_kill_worker(&node, names[i], SIGSTOP);
 

@@ -1,4 +1,4 @@
-"""Tests backups under faults, for `make test-backup`. The tests that mount a file system need the
+"""Tests backups under faults, for `make test-slow`. The tests that mount a file system need the
 private mount namespace that the Makefile provides to root."""
 import os
 import shutil
@@ -79,7 +79,7 @@ class Faults(BackupCase):
         self.admin("reload")
         self.assertEqual(self.node.stop(), 0)
         server.send_signal(signal.SIGCONT)
-        self.restart()
+        self.node = self.restart(self.node)
         self.wait_for_new_backup()
         self.assert_all_valid()
 
