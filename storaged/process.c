@@ -254,6 +254,7 @@ static int create_node(struct process *process, struct ms_err *err)
         .previous_end = ms_worker_identity(process->worker)->previous_end,
         .data_was_used = ms_worker_identity(process->worker)->data_was_used,
         .data_id = ms_worker_identity(process->worker)->data_id,
+        .run_id = ms_worker_identity(process->worker)->run_id,
         .page = ms_worker_status_page(process->worker),
         .metrics = ms_worker_metrics(process->worker),
         .apply_times = process->apply_times,

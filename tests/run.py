@@ -170,10 +170,10 @@ class Criterion(Job):
 ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full", "auth", "auth_cluster")
 # These unit tests iterate over many cases. `make test-quick` omits them.
 SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
-# These jobs keep their files on a real disk. They need direct I/O, flushes that take time, or a memory
-# engine that does not trust its files after a kill.
-DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster@mixed", "*ctl/corruption", "*ctl/runbook",
-             "*ctl/salvage")
+# These jobs keep their files on a real disk. They need direct I/O, or flushes that take time.
+DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster@mixed")
+# Certificates and leases expire in real time, so this job must not wait for the processor behind others.
+EXCLUSIVE_JOBS = ("lifetimes",)
 # These jobs start first, so that the run does not end with one of them on an otherwise idle machine.
 LONGEST_JOBS = ("etcd-replay", "*ctl/corruption", "upgrade", "operator", "check", "faults")
 
@@ -244,6 +244,14 @@ def crash_jobs(build):
     return jobs
 
 
+def lifetimes_job():
+    """The Go client takes part only if it is installed, because its packages need 1 GB."""
+    has_go = os.path.exists("/usr/bin/go") and os.path.isdir("/usr/share/gocode/src/go.etcd.io/etcd")
+    job = Step("lifetimes", "tests/lifetimes/run.py", 0, f"{BUILD}/patroni",
+               *[f"{BUILD}/tests/lifetimes/go_client"] * has_go, env={"MS_SEED": setting("MS_SEED", "1")})
+    return job.skip_if(SANITIZERS, "runs only without sanitizers")
+
+
 def plan(quick):
     """Returns all jobs of this build variant. They start in this order, with the short ones last."""
     # Criterion cannot start under ThreadSanitizer. In that variant the server and the stress tests
@@ -262,8 +270,8 @@ def plan(quick):
     mutations = [name for name in mutations[::10] if WITH_ROCKSDB or "rocks" not in name]
     tooling = [
         Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
-        Step("setup", "tests/setup.sh", BUILD),
-        Step("build-errors", "tests/build-errors.sh"),
+        Step("setup", "tests/packaging/setup.sh", BUILD),
+        Step("build-errors", "tests/packaging/build-errors.sh"),
         Step("check", *MAKE, "check"),
         Step("mutations", *MAKE, "unit-mutations", "M=" + " ".join(mutations)),
     ]
@@ -275,10 +283,10 @@ def plan(quick):
     scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path, env=sample)
                for path in sources("tests/ctl/*_test.py")]
     scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0, env=sample))
-    scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/check_text_test.py")]
+    scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/lint/check_text_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}") for path in sources("tests/stress/*.c")]
     system = [Criterion(path, drivers) for path in sources("tests/system/*_test.c")]
-    jobs = others + scripts + crash_jobs(drivers) + system + tooling + stress + units
+    jobs = others + scripts + crash_jobs(drivers) + system + tooling + stress + units + [lifetimes_job()]
     jobs.sort(key=lambda job: not is_among(job, LONGEST_JOBS))
     temporary = memory_directory()
     for job in jobs:
@@ -328,7 +336,7 @@ def build(jobs):
         targets = ["tests"]
     elif not all(job.quick for job in jobs):
         targets.insert(0, "all")
-    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients") for job in jobs):
+    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients", "lifetimes") for job in jobs):
         targets.append("etcd")
     if any(job.name.endswith("/corruption") for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/unreadable.so")
@@ -497,7 +505,8 @@ def main():
         jobs[0].result = lambda text: "\n" + text.rstrip()
     cores = len(os.sched_getaffinity(0))
     least, most = (1, 1) if IS_LONG else (cores + 1, cores * JOBS_PER_CORE_MAX)
-    run(jobs, least, most, display)
+    run([job for job in jobs if not is_among(job, EXCLUSIVE_JOBS)], least, most, display)
+    run([job for job in jobs if is_among(job, EXCLUSIVE_JOBS)], 1, 1, display)
     return 0 if summarize(jobs, display, REPORTS) else 1
 
 

@@ -3,8 +3,8 @@
  *
  * A token contains its first expiry time, and use extends it. apid records each extension here.
  * raftd exchanges the page with the other members (raftd/reports/token_gossip.h), and the
- * supervisor saves it (supervisor/node/token_file.h). An expiry time only ever rises, so copies can be
- * merged in any order and any number of times. If an extension is lost, its client must log in
+ * supervisor saves it (supervisor/node/token_file.h). An expiry time only ever rises, so copies can
+ * be merged in any order and any number of times. If an extension is lost, its client must log in
  * again.
  *
  * The page is a hash table without locks. A token's ID selects a bucket and supplies a tag. Each

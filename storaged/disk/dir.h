@@ -33,7 +33,4 @@ bool disk_dir_is_read_only(const char *path);
 /* Returns the free space on the directory's file system, or UINT64_MAX if it is unknown. */
 uint64_t disk_dir_free_bytes(int dir_fd);
 
-/* Returns true if the directory is in a file system that has no disk, such as a tmpfs. */
-bool disk_dir_is_in_memory(int dir_fd);
-
 #endif

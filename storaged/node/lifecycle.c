@@ -232,6 +232,7 @@ int store_node_create(const struct store_node_options *options, struct store_nod
         .previous_end = options->previous_end,
         .data_was_used = options->data_was_used,
         .data_id = options->data_id,
+        .run_id = options->run_id,
         .is_stopped = options->is_stopped,
         .ctx = options->ctx,
     };

@@ -32,6 +32,7 @@ struct store_node_options {
     /* true if the data directory has been used before; see struct recovery_options */
     bool data_was_used;
     uint64_t data_id;
+    uint64_t run_id;
     struct ms_status_page *page;
     struct ms_metrics *metrics; /* may be NULL */
     /* shared memory inherited from the previous storaged process; may be NULL */

@@ -272,6 +272,7 @@ bool etcd_data_files_report(const struct ms_config *config, bool is_etcd, FILE *
     char member[MS_CONFIG_PATH_BYTES];
     char number[32];
     const char *database;
+    const char *used;
     char *slash;
 
     if (exists(config->top_dir, MS_IDENTITY_FILE_NAME)
@@ -283,16 +284,17 @@ bool etcd_data_files_report(const struct ms_config *config, bool is_etcd, FILE *
     database = find_database(dir);
     slash = strrchr(dir, '/');
     (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
-    /* With --id, the node's directory is DATA_DIR/ID. Look for `member` in DATA_DIR too. */
+    /* With --id, the node's directory is DATA_DIR/ID. Look for data in DATA_DIR too. */
     if (database == NULL && !config->finds_id && slash != NULL && strcmp(slash, number) == 0) {
         *slash = '\0';
         database = find_database(dir);
+        used = layout_node_dir(dir, member);
         if (database == NULL && !exists(config->node_dir, MS_IDENTITY_FILE_NAME) &&
-            layout_node_dir(dir, member) != dir) {
+            (used != dir || exists(dir, MS_IDENTITY_FILE_NAME))) {
             (void)fprintf(out,
                           "cannot start: %s holds a node's data; use it with --node-dir %s, or "
                           "choose another --data-dir\n",
-                          member, dir);
+                          used, dir);
             return true;
         }
     }

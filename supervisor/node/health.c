@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
 #include "supervisor/worker/process.h"
 
@@ -92,15 +93,20 @@ static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_
 
 /*
  * Extends a worker's startup deadline as long as the worker keeps using CPU time, because replaying
- * a large log can take arbitrarily long.
+ * a large log can take arbitrarily long. While the node starts, the service manager's timeout is
+ * extended too.
  */
 static void check_start(struct supervisor *s, struct worker *worker)
 {
     uint64_t cpu_ticks = process_cpu_ticks(worker->pid);
+    struct ms_err err = {0};
 
     if (cpu_ticks != worker->cpu_ticks) {
         worker->cpu_ticks = cpu_ticks;
-        lifecycle_extend_start(s, worker);
+        worker_set_deadline(worker, START_DEADLINE_MS);
+        if (s->state == NODE_STARTING) {
+            service_status_log_failure(notify_extend(START_DEADLINE_MS, &err), &err);
+        }
     }
 }
 

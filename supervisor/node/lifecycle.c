@@ -24,12 +24,6 @@
 #include "supervisor/worker/blocked_calls.h"
 #include "supervisor/worker/process.h"
 
-/*
- * Time limit for a worker's startup. The timer restarts whenever the worker is seen to have used
- * CPU time.
- */
-#define START_DEADLINE_MS 120000
-
 /* ---- signals and messages -------------------------------------------------------------------- */
 
 static void sibling_failed(void *ctx, struct worker *sibling, const struct ms_err *err)
@@ -112,11 +106,11 @@ static void watch_stop(struct worker *worker)
     uv_close((uv_handle_t *)&watch->control, on_watch_closed);
 }
 
-static int generate_client_id(uint64_t *out, struct ms_err *err)
+static int generate_id(uint64_t *out, struct ms_err *err)
 {
     do {
         if (getrandom(out, sizeof(*out), 0) != (ssize_t)sizeof(*out)) {
-            return ms_err_set(err, MS_EIO, errno, "cannot generate a random client id");
+            return ms_err_set(err, MS_EIO, errno, "cannot generate a random id");
         }
     } while (*out == 0);
     return MS_OK;
@@ -128,7 +122,10 @@ static int spawn(struct supervisor *s, struct worker *worker, struct ms_err *err
     struct process_fds fds;
     int rc;
 
-    rc = generate_client_id(&worker->client_id, err);
+    rc = generate_id(&worker->client_id, err);
+    if (rc == MS_OK && s->run_id == 0) {
+        rc = generate_id(&s->run_id, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
@@ -159,6 +156,7 @@ static int send_start_messages(struct supervisor *s, struct worker *worker, stru
         .previous_end = worker->previous_end,
         .generation = worker->generation,
         .incarnation_id = worker->client_id,
+        .run_id = s->run_id,
         .data_id = s->datadir.data_id,
         .data_was_used = s->datadir.was_used,
         .config = s->config,
@@ -329,16 +327,6 @@ void lifecycle_start(struct supervisor *s, struct worker *worker)
         ms_log(MS_LOG_ERROR, "failed to set up worker; killing it",
                MS_F_STR("worker", worker->name), MS_F_STR("error", err.text));
         worker_kill(worker, KILL_UNCONNECTED);
-    }
-}
-
-void lifecycle_extend_start(struct supervisor *s, struct worker *worker)
-{
-    struct ms_err err = {0};
-
-    worker_set_deadline(worker, START_DEADLINE_MS);
-    if (s->state == NODE_STARTING) {
-        service_status_log_failure(notify_extend(START_DEADLINE_MS, &err), &err);
     }
 }
 

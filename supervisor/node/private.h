@@ -30,6 +30,12 @@
 #include "supervisor/worker/table.h"
 
 /*
+ * Time limit for a worker's startup. The timer restarts whenever the worker is seen to have used
+ * CPU time.
+ */
+#define START_DEADLINE_MS 120000
+
+/*
  * States of the node, and their transitions.
  *
  *   NODE_STARTING  Workers were started, but have not yet all been ready at the same time.
@@ -51,6 +57,7 @@ enum node_state {
 struct supervisor {
     const struct supervisor_options *options;
     struct ms_config config;
+    uint64_t run_id; /* See struct ms_control_welcome. 0 until the first worker is started. */
     enum node_state state;
     /* Exit status of the supervisor. It is MS_EXIT_OK unless the node has failed. */
     enum ms_exit exit_status;
@@ -139,12 +146,6 @@ void lifecycle_init(struct supervisor *s);
  * is retried.
  */
 void lifecycle_start(struct supervisor *s, struct worker *worker);
-
-/*
- * Resets the startup deadline of a worker that is in state STARTING. During the node's initial
- * startup, also extends the service manager's startup timeout.
- */
-void lifecycle_extend_start(struct supervisor *s, struct worker *worker);
 
 /* Reaps all children that have exited, including orphans, and handles each worker exit. */
 void lifecycle_reap(struct supervisor *s);

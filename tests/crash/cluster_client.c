@@ -8,8 +8,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/seed.h"
 #include "tests/support/check.h"
+#include "tests/support/seed.h"
 
 enum {
     RETRY_PAUSE_NS = 5 * 1000 * 1000, /* Pause after a request that could not be sent. */

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "tests/crash/cluster_members.h"
-#include "tests/seed.h"
 #include "tests/support/check.h"
+#include "tests/support/seed.h"
 
 enum {
     INJECT_MIN_MS = 100,

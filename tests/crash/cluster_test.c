@@ -29,9 +29,9 @@
 #include "tests/crash/cluster_upgrade.h"
 #include "tests/crash/history.h"
 #include "tests/crash/watchers.h"
-#include "tests/seed.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster.h"
+#include "tests/support/seed.h"
 
 enum {
     CLIENTS_PER_NODE = 2,

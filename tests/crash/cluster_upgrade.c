@@ -10,9 +10,9 @@
 #include "common/base/exit_codes.h"
 #include "common/node/version.h"
 #include "tests/crash/connection.h"
-#include "tests/seed.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
+#include "tests/support/seed.h"
 
 enum {
     /* Number of client writes that must complete at each step of the upgrade or rollback. */

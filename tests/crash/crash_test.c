@@ -33,10 +33,10 @@
 #include "common/base/clock.h"
 #include "tests/crash/connection.h"
 #include "tests/crash/ledger.h"
-#include "tests/seed.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 #include "tests/support/node.h"
+#include "tests/support/seed.h"
 
 enum {
     WRITERS = 4,

@@ -21,8 +21,8 @@
 #include "common/base/base64.h"
 #include "common/base/clock.h"
 #include "tests/crash/connection.h"
-#include "tests/seed.h"
 #include "tests/support/check.h"
+#include "tests/support/seed.h"
 
 enum {
     TEXT_BYTES = 1 << 20,

@@ -12,7 +12,7 @@ import unittest
 from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, free_ports, needs_etcd, until
 
 ETCD = os.path.join(os.path.dirname(NODE), "compat", "etcd")
-DEBIAN = pathlib.Path(shutil.which("etcd") or "/").parent  # see tests/fetch-etcd.sh
+DEBIAN = pathlib.Path(shutil.which("etcd") or "/").parent  # see tests/support/fetch-etcd.sh
 
 
 def contents(directory):

@@ -176,6 +176,12 @@ class Members(Case):
         self.start("d", self.listing("d"), "--node-dir=d/1")
         self.assertEqual(self.on("d", "get", "key"), "value")
 
+    def test_a_numbered_node_does_not_start_empty_beside_the_data_of_a_named_node(self):
+        self.kill(self.start("a", self.listing("a")))
+        self.execute(*self.node_command("--data-dir=a", f"--port={self.port['a']}"), status=FAILED)
+        self.assertIn("holds a node's data; use it with --node-dir", self.stderr)
+        self.assertFalse(os.path.exists(f"{self.dir}/a/1"))
+
     def force_new_cluster(self, *options):
         force = (self.listing("ab"), "--force-new-cluster", *options)
         nodes = [self.start(name, self.listing("ab"), *options) for name in "ab"]

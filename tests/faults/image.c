@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define SECTOR_BYTES     512u
 #define PAGE_BYTES       4096u

@@ -401,10 +401,7 @@ int fclose(FILE *file)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/*
- * Returns how many bytes a read should request. Returns 0 and sets errno if the read should fail.
- */
-static size_t allowed_read_bytes(int fd, size_t len_bytes)
+size_t layer_allowed_read_bytes(int fd, size_t len_bytes)
 {
     size_t allowed = len_bytes;
 
@@ -418,53 +415,6 @@ static size_t allowed_read_bytes(int fd, size_t len_bytes)
     }
     (void)pthread_mutex_unlock(&layer_lock);
     return allowed;
-}
-
-ssize_t read(int fd, void *dst, size_t len_bytes)
-{
-    size_t allowed = allowed_read_bytes(fd, len_bytes);
-
-    return allowed == 0 && len_bytes > 0 ? -1 : syscall(SYS_read, fd, dst, allowed);
-}
-
-static ssize_t do_pread(int fd, void *dst, size_t len_bytes, off_t offset)
-{
-    size_t allowed = allowed_read_bytes(fd, len_bytes);
-
-    return allowed == 0 && len_bytes > 0 ? -1 : syscall(SYS_pread64, fd, dst, allowed, offset);
-}
-
-ssize_t pread(int fd, void *dst, size_t len_bytes, off_t offset)
-{
-    return do_pread(fd, dst, len_bytes, offset);
-}
-
-ssize_t pread64(int fd, void *dst, size_t len_bytes, off64_t offset)
-{
-    return do_pread(fd, dst, len_bytes, offset);
-}
-
-/*
- * Variants of read() and pread() used by code built with _FORTIFY_SOURCE. dst_bytes is the buffer
- * size known to the compiler.
- */
-ssize_t __read_chk(int fd, void *dst, size_t len_bytes, size_t dst_bytes);
-ssize_t __pread_chk(int fd, void *dst, size_t len_bytes, off_t offset, size_t dst_bytes);
-
-ssize_t __read_chk(int fd, void *dst, size_t len_bytes, size_t dst_bytes)
-{
-    if (len_bytes > dst_bytes) {
-        abort();
-    }
-    return read(fd, dst, len_bytes);
-}
-
-ssize_t __pread_chk(int fd, void *dst, size_t len_bytes, off_t offset, size_t dst_bytes)
-{
-    if (len_bytes > dst_bytes) {
-        abort();
-    }
-    return do_pread(fd, dst, len_bytes, offset);
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */

@@ -40,6 +40,9 @@ bool layer_locate(int dir_fd, const char *path, struct layer_location *out);
  */
 bool layer_should_fail(enum call call);
 
+/* Returns how many bytes a read should request. Returns 0 and sets errno if it should fail. */
+size_t layer_allowed_read_bytes(int fd, size_t len_bytes);
+
 /*
  * Appends a file operation to the journal. If a simulated SIGKILL is due, exits the process
  * instead.

@@ -21,7 +21,7 @@
 #include "common/base/clock.h"
 #include "tests/faults/store_script.h"
 #include "tests/faults/sweep.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define EFFORT_DEFAULT 300
 /*

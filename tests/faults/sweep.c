@@ -17,7 +17,7 @@
 
 #include "tests/faults/child.h"
 #include "tests/faults/image.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 /*
  * Number of power cuts simulated per operation. One cut loses all unsynced changes, one keeps all

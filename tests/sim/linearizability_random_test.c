@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "common/base/err.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 static struct lin_report report; /* This report is static because it is too large for the stack. */
 

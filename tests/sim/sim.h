@@ -16,13 +16,13 @@
 
 #include "raftd/core/raft.h"
 #include "raftd/leader/policy.h"
-#include "tests/seed.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/journal.h"
 #include "tests/sim/linearizability.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/report.h"
 #include "tests/sim/schedule.h"
+#include "tests/support/seed.h"
 
 #define SIM_NODES_MAX 12 /* Maximum number of node ids in one run. Ids start at 1. */
 /* Highest term supported. A single node that keeps crashing reaches a term of about 2,000. */

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 static void (*failure_handler)(const char *text);
 

@@ -21,7 +21,8 @@ __attribute__((format(printf, 1, 2), noreturn)) void check_fail(const char *form
 /* Fails the test with a printf-style message unless condition is true. */
 #define check_that(condition, ...) ((condition) ? (void)0 : check_fail(__VA_ARGS__))
 
-/* Returns a random number from low to high inclusive, using the generator in tests/seed.h. */
+/* Returns a random number from low to high inclusive, using the generator in tests/support/seed.h.
+ */
 uint64_t check_random_between(uint64_t *state, uint64_t low, uint64_t high);
 
 #endif

@@ -11,9 +11,9 @@
 #include <sys/random.h>
 #include <sys/socket.h>
 
-#include "tests/free_port.h"
 #include "tests/support/check.h"
 #include "tests/support/files.h"
+#include "tests/support/free_port.h"
 
 enum {
     PEER_PORT = 9021, /* With separate network namespaces, all nodes can use the same ports. */

@@ -20,9 +20,9 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "tests/free_port.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
+#include "tests/support/free_port.h"
 
 enum {
     ARGUMENTS_MAX = 48,

@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/free_port.h"
-#include "tests/seed.h"
+#include "tests/support/free_port.h"
+#include "tests/support/seed.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(admin);

@@ -6,7 +6,7 @@
 #include <signal.h>
 
 #include "common/base/clock.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/support/users.h"
 #include "tests/system/grpc_fixture.h"
 

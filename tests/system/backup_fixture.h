@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/system/fixture.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/base/clock.h"
-#include "tests/free_port.h"
+#include "tests/support/free_port.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(certificates);

@@ -3,7 +3,7 @@
  * are a lost directory, a directory rolled back to an older copy, a directory used by two
  * processes, and a start with an outdated member list.
  */
-#include "tests/free_port.h"
+#include "tests/support/free_port.h"
 #include "tests/system/members_fixture.h"
 
 MEMBERS_SUITE(data_dirs);

@@ -16,8 +16,8 @@
 
 #include "common/base/clock.h"
 #include "tests/support/disk.h"
+#include "tests/support/timeouts.h"
 #include "tests/system/space_fixture.h"
-#include "tests/timeouts.h"
 
 SYSTEM_SUITE(disk_full);
 /*

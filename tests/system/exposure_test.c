@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "tests/free_port.h"
+#include "tests/support/free_port.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(exposure);

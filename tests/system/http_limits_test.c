@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(http_limits);

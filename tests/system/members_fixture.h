@@ -14,10 +14,10 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "tests/free_port.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 #include "tests/support/files.h"
+#include "tests/support/free_port.h"
 #include "tests/support/http.h"
 #include "tests/support/node.h"
 

@@ -4,7 +4,7 @@
  */
 #include <signal.h>
 
-#include "tests/free_port.h"
+#include "tests/support/free_port.h"
 #include "tests/system/members_fixture.h"
 
 MEMBERS_SUITE(membership);

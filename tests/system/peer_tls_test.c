@@ -3,10 +3,10 @@
  */
 #include <sys/stat.h>
 
-#include "tests/pki.h"
+#include "tests/support/pki.h"
+#include "tests/support/tls_bundle.h"
 #include "tests/support/traffic.h"
 #include "tests/system/members_fixture.h"
-#include "tests/tls_bundle.h"
 
 MEMBERS_SUITE(peer_tls);
 

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
+#include "tests/support/timeouts.h"
 #include "tests/system/fixture.h"
-#include "tests/timeouts.h"
 
 SYSTEM_SUITE(recovery);
 /*

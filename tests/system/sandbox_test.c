@@ -16,7 +16,7 @@
 
 #include "common/base/clock.h"
 #include "common/sandbox/paths.h"
-#include "tests/free_port.h"
+#include "tests/support/free_port.h"
 #include "tests/system/escape_probe.h"
 #include "tests/system/fixture.h"
 

@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(tls);

@@ -7,9 +7,9 @@
 #include <sys/param.h>
 
 #include "common/base/clock.h"
-#include "tests/seed.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster_state.h"
+#include "tests/support/seed.h"
 #include "tests/zones/large_values.h"
 #include "tests/zones/latency.h"
 #include "tests/zones/outages.h"

@@ -151,7 +151,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
     } else if (state_files_read_text(dir->owner_fd, text, sizeof(text), NULL) != MS_OK) {
         *out = "the file " OWNER_FILE " is unreadable";
     } else if (strcmp(text, expected) != 0) {
-        *out = "the previous state is from an earlier boot or a replaced data directory";
+        *out = "the previous state is from an earlier run of the node";
     } else if (options->previous_end == MS_END_CRASHED) {
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
@@ -162,8 +162,6 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
-    } else if (options->reuses_only_memory && !disk_dir_is_in_memory(dir->base.dir_fd)) {
-        *out = "the previous state is on a disk and cannot be verified";
     }
     return MS_OK;
 }

@@ -3,8 +3,7 @@
  * and decides whether they can be reused.
  *
  *   MEMORY-DIR/metastore-UID-HASH/   Mode 0700. HASH identifies the node's data directory.
- *       owner                        Text: format, boot id, data id and directory. Locked while
- *                                    in use.
+ *       owner                        Text: format, run id and data directory. Locked while in use.
  *       poisoned                     Crash marker. Empty, unless storaged crashed.
  *       epoch-N/                     One LMDB environment. Each rebuild creates a new epoch.
  *       locks/epoch-N                The environment's lock file. See common/kv/memdb_dirs.h.
@@ -31,7 +30,12 @@ struct memory_state_dir_options {
      * is unusable.
      */
     const char *node_dir;
-    uint64_t data_id;     /* Id of the node's data directory. */
+    uint64_t data_id; /* Id of the node's data directory. */
+    /*
+     * Id of this run of the supervisor. The state of an earlier run is never reused: LMDB has no
+     * checksums, so corruption while the node was down would go unnoticed.
+     */
+    uint64_t run_id;
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     /*
      * The --quota-backend-bytes option, or 0. It helps to choose where a new state is created, and
@@ -51,12 +55,8 @@ struct memory_state_dir_options {
      * kept on disk.
      */
     bool exceeds_memory;
-    bool reuses_only_memory; /* True if an existing state is reused only if it is in memory. */
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
-    const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };
-
-#define MEMORY_STATE_DIR_BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
 
 /* Minimum free space that a file system must have to hold the memory engine's file. */
 #define MEMORY_STATE_DIR_BYTES_MIN (UINT64_C(64) << 20)

@@ -16,8 +16,6 @@
 #include "storaged/disk/io.h"
 #include "storaged/engine/state_epochs.h"
 
-#define BOOT_ID_BYTES 64
-
 int state_files_read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err)
 {
     ssize_t got = ms_file_read_at(fd, dst, dst_bytes - 1, 0);
@@ -30,34 +28,13 @@ int state_files_read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *er
     return MS_OK;
 }
 
-static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err *err)
-{
-    int fd = open(path == NULL ? MEMORY_STATE_DIR_BOOT_ID_FILE : path, O_RDONLY | O_CLOEXEC);
-    int rc;
-
-    if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot open %s",
-                          path == NULL ? MEMORY_STATE_DIR_BOOT_ID_FILE : path);
-    }
-    rc = state_files_read_text(fd, dst, BOOT_ID_BYTES, err);
-    dst[strcspn(dst, "\n")] = '\0';
-    (void)close(fd);
-    return rc;
-}
-
 int state_files_owner_text(const struct memory_state_dir_options *options, char *dst,
                            struct ms_err *err)
 {
-    char boot_id[BOOT_ID_BYTES];
-    int rc = read_boot_id(options->boot_id_file, boot_id, err);
-    int length;
+    const int length =
+        snprintf(dst, OWNER_BYTES_MAX, "format=1\nrun_id=%" PRIx64 NODE_DIR_LINE "%s\n",
+                 options->run_id, options->node_dir);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    length = snprintf(dst, OWNER_BYTES_MAX,
-                      "format=1\nboot_id=%s\ndata_id=%" PRIx64 NODE_DIR_LINE "%s\n", boot_id,
-                      options->data_id, options->node_dir);
     if (length < 0 || length >= OWNER_BYTES_MAX) {
         return ms_err_set(err, MS_EINVAL, 0, "path of the data directory is too long");
     }

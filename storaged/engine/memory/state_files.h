@@ -21,8 +21,7 @@
 int state_files_read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err);
 
 /*
- * Formats the text that the state directory's owner file should contain for this node and the
- * current boot of the machine.
+ * Formats the text that the state directory's owner file should contain for this run of this node.
  */
 int state_files_owner_text(const struct memory_state_dir_options *options, char *dst,
                            struct ms_err *err);

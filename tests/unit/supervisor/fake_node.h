@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 
 #define FAKE_NODE_DEADLINE_MS TEST_TIMEOUT_MS /* Time limit for each awaited event. */
 

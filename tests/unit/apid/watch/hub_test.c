@@ -3,7 +3,7 @@
  * watch receives are compared with the full history of a fake store.
  */
 #include "apid/watch/private.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/apid/watch/fixture.h"
 
 #define WATCHES 60

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define RANGES 300
 #define KEYS   100

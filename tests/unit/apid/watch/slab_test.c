@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define SLOTS 30000
 

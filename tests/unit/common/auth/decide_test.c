@@ -1,7 +1,7 @@
 /*
  * Tests authorization, mainly against a model that checks every single key.
  */
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/common/auth/fixture.h"
 
 TestSuite(decide, .init = fixture_init, .fini = fixture_fini);

@@ -9,7 +9,7 @@
 
 #include "common/base/err.h"
 #include "common/base/queue.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define ITEMS 20000
 

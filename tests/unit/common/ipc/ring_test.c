@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "common/ipc/ring_layout.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define CAPACITY   4096u
 #define GENERATION 7u

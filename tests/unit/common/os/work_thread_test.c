@@ -2,7 +2,7 @@
  * Tests starting and canceling background jobs, and collecting their results.
  */
 #include "common/os/work_thread.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 
 #include <poll.h>
 #include <signal.h>

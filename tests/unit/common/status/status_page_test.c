@@ -13,7 +13,7 @@
 
 #include "common/base/clock.h"
 #include "common/status/metrics.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 
 struct page_fixture {
     int fds[MS_ROLE_COUNT];

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/tls_bundle.h"
+#include "tests/support/tls_bundle.h"
 
 static char base[256];
 static char path[300];

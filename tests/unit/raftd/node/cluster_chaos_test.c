@@ -5,7 +5,7 @@
  * apply different entries at the same index. After all faults are repaired, the nodes must converge
  * without losing any applied entry.
  */
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/node/cluster_fixture.h"
 
 #define STEPS       20000

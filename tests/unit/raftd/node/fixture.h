@@ -21,7 +21,7 @@
 #include "common/status/metrics_render.h"
 #include "common/status/status_page.h"
 #include "raftd/node/node.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/fake_network.h"
 #include "tests/unit/raftd/node/fake_store.h"
 

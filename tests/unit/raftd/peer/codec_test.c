@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 #define FROM ((node_id)3)

@@ -18,8 +18,8 @@
 
 #include "common/base/log.h"
 #include "raftd/peer/peers.h"
-#include "tests/timeouts.h"
-#include "tests/tls_bundle.h"
+#include "tests/support/timeouts.h"
+#include "tests/support/tls_bundle.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 #define FIXTURE_NODES        3

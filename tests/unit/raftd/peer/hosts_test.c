@@ -3,7 +3,7 @@
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
-#include "tests/pki.h"
+#include "tests/support/pki.h"
 
 static struct pki_identity ca;
 static struct pki_identity local;

@@ -4,8 +4,8 @@
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
-#include "tests/free_port.h"
-#include "tests/seed.h"
+#include "tests/support/free_port.h"
+#include "tests/support/seed.h"
 
 /* ---- messages ---- */
 

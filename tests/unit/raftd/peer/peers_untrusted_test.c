@@ -8,7 +8,7 @@
 #include "common/base/le.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/handshake_codec.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/peer/wiretap_fixture.h"
 
 /* ---- raw socket client ---- */

@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 Test(peer_queue, small_appends_are_coalesced)

@@ -6,7 +6,7 @@
 #include "common/base/clock.h"
 #include "raftd/peer/private.h"
 #include "raftd/snapshot/exchange.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/conf_fixture.h"
 #include "tests/unit/raftd/peer/fixture.h"
 

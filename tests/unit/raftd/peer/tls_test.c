@@ -5,8 +5,8 @@
 
 #include <criterion/criterion.h>
 
-#include "tests/pki.h"
-#include "tests/tls_bundle.h"
+#include "tests/support/pki.h"
+#include "tests/support/tls_bundle.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 struct side {

@@ -1,7 +1,7 @@
 /*
  * Tests reading snapshots from storaged and sending them to peers.
  */
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/raftd/snapshot/fixture.h"
 
 /* ---- simulated storaged and peers ---- */

@@ -3,7 +3,7 @@
  */
 #include "common/kv/alarm.h"
 
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/op_fixture.h"
 
 static struct apply_result apply_alarm(struct machine *m, enum ms_alarm_action action,

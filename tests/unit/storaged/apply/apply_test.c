@@ -3,7 +3,7 @@
  */
 #include "tests/unit/storaged/engine_fixture.h"
 
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 
 #define CLIENT_ID 77
 

@@ -4,7 +4,7 @@
 #include "common/auth/state.h"
 #include "common/node/version.h"
 #include "storaged/engine/state_hash.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/storaged/op_fixture.h"
 
 #define LEASE 7

@@ -3,7 +3,7 @@
  */
 #include "tests/unit/storaged/op_fixture.h"
 
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 
 static struct apply_result apply_lease(struct machine *m, enum ms_command_kind kind,
                                        struct ms_lease_command lease)

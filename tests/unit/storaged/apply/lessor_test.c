@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 #define MAX 64
 

@@ -3,7 +3,7 @@
  */
 #include "tests/unit/storaged/op_fixture.h"
 
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 
 /* Asserts the outcome of one comparison, using a transaction with empty branches. */
 static void expect_compare(struct machine *machine, struct ms_compare compare, bool holds)

@@ -2,7 +2,7 @@
  * Tests every engine against a simple reference model.
  */
 #include "storaged/snapshot/files.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* Runs a test case once with each engine. */

@@ -7,7 +7,7 @@
 #include "common/base/log.h"
 #include "common/node/files.h"
 #include "storaged/log/commit_hint.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/store_fixture.h"
 
 #define DATA_ID 7

@@ -8,7 +8,7 @@
 #include "common/ipc/ring.h"
 #include "storaged/log/thread.h"
 #include "storaged/log/wal/wal.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/link_fixture.h"
 #include "tests/unit/storaged/store_fixture.h"
 

@@ -35,6 +35,7 @@
 struct node_fixture {
     char root[FIXTURE_PATH_BYTES];
     struct ms_config config;
+    uint64_t run_id;
     struct ms_status_page *page;
     struct ms_metrics_page *metrics_page;
     struct store_node *node;
@@ -93,6 +94,7 @@ static inline int fixture_try_start(struct node_fixture *f, enum ms_worker_end p
 {
     const struct store_node_options options = {
         .config = &f->config,
+        .run_id = previous_end == MS_END_NONE ? ++f->run_id : f->run_id,
         .previous_end = previous_end,
         .page = f->page,
         .metrics = ms_metrics_slot(f->metrics_page, MS_ROLE_STORAGED, 0),

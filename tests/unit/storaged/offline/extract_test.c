@@ -7,7 +7,7 @@
 #include <poll.h>
 
 #include "common/node/version.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 #define ENTRIES          3

@@ -14,7 +14,7 @@
 #include "storaged/offline/check.h"
 #include "storaged/offline/restore.h"
 #include "storaged/snapshot/files.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/engine_kinds.h"
 

@@ -5,7 +5,7 @@
 #include <sys/resource.h>
 
 #include "common/kv/revision_jump.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 /*

@@ -9,7 +9,7 @@
 #include "common/base/log.h"
 #include "storaged/engine/memory/state_dir.h"
 #include "storaged/recovery/installer.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
 struct world {

@@ -6,7 +6,7 @@
 #define METASTORE_TESTS_UNIT_STORAGED_SNAPSHOT_FIXTURE_H
 
 #include "storaged/snapshot/files.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
 #define SNAPSHOT_FIXTURE_KEYS 400

@@ -10,7 +10,7 @@
 #include "common/base/log.h"
 #include "storaged/snapshot/format.h"
 #include "storaged/snapshot/incoming.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/link_fixture.h"
 

@@ -7,8 +7,8 @@
 #include <sys/resource.h>
 
 #include "storaged/snapshot/job.h"
-#include "tests/engine_hash.h"
-#include "tests/timeouts.h"
+#include "tests/support/engine_hash.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
 /*

@@ -6,7 +6,7 @@
 
 #include "common/base/log.h"
 #include "storaged/snapshot/outgoing.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/link_fixture.h"
 

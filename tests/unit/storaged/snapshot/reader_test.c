@@ -10,7 +10,7 @@
 #include "common/base/le.h"
 #include "storaged/snapshot/chunk.h"
 #include "storaged/snapshot/compress.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
 /* ---- corruption ---- */

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "supervisor/admin/private.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 
 static unsigned failures_left;
 

@@ -16,7 +16,7 @@
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
 #include "supervisor/admin/admin.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 #include "tests/unit/supervisor/fake_node.h"
 
 static struct fake_node node;

@@ -16,7 +16,7 @@
 #include "common/base/exit_codes.h"
 #include "common/os/thread_name.h"
 #include "supervisor/worker/process.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 
 /* Forks a child that sleeps until it is killed. */
 static pid_t start_child(void)

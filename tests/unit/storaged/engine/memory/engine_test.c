@@ -9,7 +9,7 @@
 
 #include "common/kv/memdb.h"
 #include "storaged/engine/memory/private.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* Writes a byte to begun_fd, and then applies entries until the process is killed. */

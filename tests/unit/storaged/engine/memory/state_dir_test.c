@@ -15,33 +15,20 @@ struct fixture {
     char root[256];
     char memory[280];
     char node[280];
-    char boot_id[280];
     struct memory_state_dir_options options;
 };
-
-static void write_boot_id(const struct fixture *fixture, const char *id)
-{
-    FILE *file = fopen(fixture->boot_id, "w");
-
-    cr_assert_not_null(file);
-    (void)fprintf(file, "%s\n", id);
-    cr_assert_eq(fclose(file), 0);
-}
 
 static void fixture_init(struct fixture *fixture)
 {
     fixture_make_dir(fixture->root);
     (void)snprintf(fixture->memory, sizeof(fixture->memory), "%s/memory", fixture->root);
     (void)snprintf(fixture->node, sizeof(fixture->node), "%s/node", fixture->root);
-    (void)snprintf(fixture->boot_id, sizeof(fixture->boot_id), "%s/boot_id", fixture->root);
     cr_assert_eq(mkdir(fixture->memory, 0700), 0);
     cr_assert_eq(mkdir(fixture->node, 0700), 0);
-    write_boot_id(fixture, "11111111-2222");
     fixture->options = (struct memory_state_dir_options){
         .memory_dir = fixture->memory,
         .node_dir = fixture->node,
         .limit_bytes = FIXTURE_LIMIT_BYTES,
-        .boot_id_file = fixture->boot_id,
     };
 }
 
@@ -166,14 +153,14 @@ Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
     fixture_fini(&fixture);
 }
 
-Test(memory_state_dir, state_from_another_boot_is_discarded)
+Test(memory_state_dir, state_from_an_earlier_run_is_discarded)
 {
     struct fixture fixture;
 
     fixture_init(&fixture);
     leave_store(&fixture);
-    write_boot_id(&fixture, "99999999-0000");
-    expect_not_reusable(&fixture, "boot");
+    fixture.options.run_id++;
+    expect_not_reusable(&fixture, "an earlier run");
     fixture_fini(&fixture);
 }
 

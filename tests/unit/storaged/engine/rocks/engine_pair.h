@@ -10,7 +10,7 @@
 #include "common/kv/events.h"
 #include "common/kv/range.h"
 #include "storaged/engine/source.h"
-#include "tests/engine_hash.h"
+#include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/engine/rocks/random_commands.h"
 
 #define SIDES    2

@@ -7,8 +7,8 @@
 #include <sys/wait.h>
 
 #include "common/base/clock.h"
-#include "tests/engine_hash.h"
-#include "tests/timeouts.h"
+#include "tests/support/engine_hash.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* Summary of an engine's state, for comparison. */

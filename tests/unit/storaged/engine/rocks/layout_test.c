@@ -6,7 +6,7 @@
 
 #include "common/base/err.h"
 #include "storaged/engine/rocks/layout.h"
-#include "tests/seed.h"
+#include "tests/support/seed.h"
 
 struct versioned_key {
     uint8_t key[24];

@@ -8,7 +8,7 @@
 #include "storaged/log/rocks/log.h"
 #include "storaged/log/rocks/private.h"
 #include "storaged/rocks/library.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/store_fixture.h"
 
 #define ENTRIES 20

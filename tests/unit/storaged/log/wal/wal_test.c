@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 
 #include "storaged/log/wal/private.h"
-#include "tests/timeouts.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/log/wal/fixture.h"
 
 /* ---- recycling ------------------------------------------------------------------------------ */

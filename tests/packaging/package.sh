@@ -168,7 +168,7 @@ check_documents() (
     unpacked=$(mktemp -d)
     trap 'rm -rf "$unpacked"' EXIT
     dpkg-deb --extract "$1" "$unpacked"
-    "$(dirname "$0")/docs/docs.py" links "$unpacked/usr/share/doc/metastore"
+    "$(dirname "$0")/../docs/docs.py" links "$unpacked/usr/share/doc/metastore"
 )
 
 case $1 in

@@ -17,7 +17,7 @@ chmod 755 "$root"
 if [ -e "$cached" ]; then
     tar -C "$root" -xf "$cached"
 else
-    "$(dirname "$0")/../deploy/install-deps.sh" debootstrap
+    "$(dirname "$0")/../../deploy/install-deps.sh" debootstrap
     echo "creating a minimal Debian $release system; this takes a few minutes"
     # debootstrap mounts /proc and /sys, and does not unmount them if it is killed.
     log=$(unshare --mount debootstrap --variant=minbase "$release" "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} 2>&1) || {

@@ -2,8 +2,8 @@
  * Reproducible random numbers. A test prints its seed at the start, and setting MS_SEED to that
  * value replays the run.
  */
-#ifndef METASTORE_TESTS_SEED_H
-#define METASTORE_TESTS_SEED_H
+#ifndef METASTORE_TESTS_SUPPORT_SEED_H
+#define METASTORE_TESTS_SUPPORT_SEED_H
 
 #include <inttypes.h>
 #include <stdint.h>

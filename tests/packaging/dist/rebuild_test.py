@@ -7,7 +7,7 @@ from pathlib import Path
 
 from container import DIST, run
 
-SOURCE = Path(__file__).resolve().parent.parent.parent
+SOURCE = Path(__file__).resolve().parents[3]
 NOBODY = 65534
 
 

@@ -7,8 +7,8 @@
  * The reservation is an abstract Unix socket that is named after the port. Other tests skip a port
  * if a socket with that name already exists. The kernel releases the name when the process exits.
  */
-#ifndef METASTORE_TESTS_FREE_PORT_H
-#define METASTORE_TESTS_FREE_PORT_H
+#ifndef METASTORE_TESTS_SUPPORT_FREE_PORT_H
+#define METASTORE_TESTS_SUPPORT_FREE_PORT_H
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

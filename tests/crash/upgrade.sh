@@ -1,7 +1,7 @@
 #!/bin/bash
 # Runs a rolling upgrade from the previous release to this build, under load.
 #
-# Usage: tests/upgrade.sh BUILD_DIR ROCKSDB [OLD]
+# Usage: tests/crash/upgrade.sh BUILD_DIR ROCKSDB [OLD]
 #
 # OLD is the previous release's metastore program, or the directory that contains it. Without OLD,
 # the script builds that release from the Git history, in BUILD_DIR/previous-release.

@@ -1,8 +1,8 @@
 /*
  * Creates TLS bundles (common/tls/bundle.h) from strings, without files on disk.
  */
-#ifndef METASTORE_TESTS_TLS_BUNDLE_H
-#define METASTORE_TESTS_TLS_BUNDLE_H
+#ifndef METASTORE_TESTS_SUPPORT_TLS_BUNDLE_H
+#define METASTORE_TESTS_SUPPORT_TLS_BUNDLE_H
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the commands of README.md as a new user of a minimal Debian system. Usage: run.sh RELEASE...
 #
-# The test uses a clone of HEAD, and needs the ports that README.md uses. tests/debian-root.sh
+# The test uses a clone of HEAD, and needs the ports that README.md uses. tests/packaging/debian-root.sh
 # creates the system for each RELEASE.
 set -euo pipefail
 
@@ -15,7 +15,7 @@ if [ $$ -ne 1 ]; then
     trap 'rm -rf --one-file-system "$roots"' EXIT
     for release; do
         echo "== $release"
-        tests/debian-root.sh "$release" "$roots/$release"
+        tests/packaging/debian-root.sh "$release" "$roots/$release"
         # The namespaces ensure that no mount or process outlives the test.
         unshare --mount --pid --kill-child "$0" "$roots/$release"
     done
@@ -34,4 +34,4 @@ env -i PATH=/usr/sbin:/usr/bin chroot "$root" sh -ec '
     useradd --create-home tester
     echo no-progress-meter >/home/tester/.curlrc # curl prints no progress meter on a terminal
     echo "tester ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/tester' >/dev/null
-tests/readme/follow.py README.md "$root"
+tests/packaging/readme/follow.py README.md "$root"

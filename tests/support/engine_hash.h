@@ -1,8 +1,8 @@
 /*
  * Computes a hash of an engine's state, so that tests can compare engines and nodes.
  */
-#ifndef METASTORE_TESTS_ENGINE_HASH_H
-#define METASTORE_TESTS_ENGINE_HASH_H
+#ifndef METASTORE_TESTS_SUPPORT_ENGINE_HASH_H
+#define METASTORE_TESTS_SUPPORT_ENGINE_HASH_H
 
 #include <xxhash.h>
 

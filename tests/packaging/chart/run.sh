@@ -16,8 +16,8 @@ if [ "$(id -u)" -ne 0 ]; then
     echo "SKIP: test-chart needs root, because it runs containers under several user ids"
     exit 0
 fi
-KUBE_BIN=$("$here/../kubernetes/programs.sh" kubernetes-helm docker-compose)
-export KUBE_BIN DIST="$build/dist" PYTHONPATH="$here/../kubernetes:$here/../dist"
+KUBE_BIN=$("$here/../../kubernetes/programs.sh" kubernetes-helm docker-compose)
+export KUBE_BIN DIST="$build/dist" PYTHONPATH="$here/../../kubernetes:$here/../dist"
 
 status=0
 for scenario in "$@"; do

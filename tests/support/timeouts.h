@@ -4,8 +4,8 @@
  * The timeout is not a performance requirement. It is long because the machine may be heavily
  * loaded.
  */
-#ifndef METASTORE_TESTS_TIMEOUTS_H
-#define METASTORE_TESTS_TIMEOUTS_H
+#ifndef METASTORE_TESTS_SUPPORT_TIMEOUTS_H
+#define METASTORE_TESTS_SUPPORT_TIMEOUTS_H
 
 #define TEST_TIMEOUT_MS 60000
 

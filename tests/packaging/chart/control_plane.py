@@ -9,7 +9,7 @@ import threading
 from harness import DIR, METASTORE, ApiClient, kube, run, start, wait_for
 from runtime import write
 
-CHART = os.path.normpath(os.path.join(os.path.dirname(__file__), "../../deploy/helm/metastore"))
+CHART = os.path.normpath(os.path.join(os.path.dirname(__file__), "../../../deploy/helm/metastore"))
 NAMESPACE = "store"
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
 CONTROLLERS = ("statefulset,job,cronjob,disruption,endpointslice,garbagecollector,serviceaccount,"

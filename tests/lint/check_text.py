@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the text of the source tree. `make check` runs this program in the repository root.
 
-  - No file name or text contains a word from tests/retired-words.
+  - No file name or text contains a word from tests/lint/retired-words.
   - Every function in a production header has its own comment, directly above it.
   - Every relative Markdown link leads to an existing file and heading.
   - Every source path that a Markdown file quotes or a C comment mentions exists.
@@ -49,7 +49,7 @@ def blank(match):
 
 
 class Vocabulary:
-    """The rules of tests/retired-words."""
+    """The rules of tests/lint/retired-words."""
 
     def __init__(self, rules):
         self.replacements, self.exemptions = {}, []
@@ -139,7 +139,7 @@ def check_paths(path, text, known_files):
 
 def main():
     paths = source_files()
-    vocabulary, known_files = Vocabulary(read_text("tests/retired-words")), path_suffixes(paths)
+    vocabulary, known_files = Vocabulary(read_text("tests/lint/retired-words")), path_suffixes(paths)
     status = 0
     for path in paths:
         text = read_text(path)

@@ -52,7 +52,7 @@ apid/v3/codec apid/v3/rpc apid/v3/services apid/v3 apid/console apid
 END
 )
 while read -r from to; do
-    fail "$from/ includes $to/, which is not a lower layer (see tests/check.sh)"
+    fail "$from/ includes $to/, which is not a lower layer (see tests/lint/check.sh)"
 done < <(includes '"' $components | sed -E 's,^supervisor/main\.c,supervisor/main/,; s,/[^/ ]*( |$),\1,g' | sort -u | awk '
     NR == FNR { layer[$1] = NR; next }
     { split($1, of, "/"); split($2, to, "/") }
@@ -103,10 +103,10 @@ calls=$(nm --extern-only --print-file-name $objects | sed -E "s,^$build/obj/([^:
 cycle=$(tsort <<<"$calls" 2>&1 >/dev/null) || fail "modules call each other: $cycle"
 
 # Compiles ten headers per compiler process. The compiler's error names the header that fails.
-find tests/*.h $components -name '*.h' | case $compile in *-DMS_ROCKSDB=0*) grep -v /rocks/ ;; *) cat ;; esac |
+find tests/support $components -name '*.h' | case $compile in *-DMS_ROCKSDB=0*) grep -v /rocks/ ;; *) cat ;; esac |
     xargs -P "$(nproc)" -n 10 $compile -x c -fsyntax-only || fail "a header does not compile on its own"
 
-others=$(grep -rlE '\bh2o_[a-z]' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^apid/http/([a-z0-9_]*\.c|(private|connection|cors|headers|http2_session)\.h)$')
+others=$(grep -rlE '\bh2o_[a-z]' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^apid/http/([a-z0-9_]*\.c|(private|connection|cors|headers|http1_exchange|http1_response|http2_session)\.h)$')
 [ -z "$others" ] || fail "h2o is used outside apid/http/: $others"
 others=$(grep -rlE '\bmdb_[a-z]' --include='*.c' --include='*.h' supervisor raftd apid)
 [ -z "$others" ] || fail "LMDB is used outside storaged/ and common/kv/memdb: $others"
@@ -118,7 +118,7 @@ others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|l
 [ -z "$others" ] || fail "a module must name what it uses in its own struct, and not include raftd/node/private.h: $others"
 
 tests/sim/mutations/run.sh --check tests/*/mutations/*.mutation || status=1
-tests/check_text.py || status=1
+tests/lint/check_text.py || status=1
 
 [ $status -eq 0 ] && echo "check: all source rules pass"
 exit $status

@@ -8,7 +8,7 @@ from harness import BUILD, DIR, ENGINE, kube, main, run, wait_for
 from load import Client, Load
 from runtime import ROOT, Container, Sandbox, bind, prepare, tmpfs
 
-FILE = os.path.join(os.path.dirname(__file__), "../../deploy/compose.yaml")
+FILE = os.path.join(os.path.dirname(__file__), "../../../deploy/compose.yaml")
 
 services, sandboxes, running, loads = {}, {}, {}, []
 

@@ -1,8 +1,8 @@
 /*
  * Issues certificates and revocation lists for tests, in memory. All functions abort on failure.
  */
-#ifndef METASTORE_TESTS_PKI_H
-#define METASTORE_TESTS_PKI_H
+#ifndef METASTORE_TESTS_SUPPORT_PKI_H
+#define METASTORE_TESTS_SUPPORT_PKI_H
 
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>

@@ -9,7 +9,7 @@ PROGRAM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "check_text.p
 RULES = """
 gizmos?  widget
 allow  raftd/*              gizmo protocol
-allow  tests/retired-words  .+
+allow  tests/lint/retired-words  .+
 """
 
 HEADER = """
@@ -43,7 +43,7 @@ int first(void);
 class CheckText(unittest.TestCase):
     def violations(self, files):
         with tempfile.TemporaryDirectory() as root:
-            for name, text in (files | {"tests/retired-words": RULES}).items():
+            for name, text in (files | {"tests/lint/retired-words": RULES}).items():
                 path = pathlib.Path(root, name)
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(text)

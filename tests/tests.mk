@@ -1,0 +1,394 @@
+# Builds and runs the tests, the benchmarks and the fuzz targets. The Makefile includes this file.
+
+TSAN := $(filter thread,$(SAN))
+# Criterion's runner cannot start under ThreadSanitizer. With SAN=thread, only the server and the
+# stress tests are instrumented. The other test binaries are built without it, in PLAIN.
+PLAIN := $(if $(TSAN),build,$(BUILD))
+
+# tests/unit/ mirrors the source tree: raftd/peer/frame_test.c tests raftd/peer/frame.c. Each test
+# file becomes a Criterion binary, linked with its component and with common/.
+UNIT_SRC := $(call without_rocks,$(sort $(shell find tests/unit -name '*_test.c')))
+UNIT_BIN := $(patsubst tests/unit/%.c,$(BUILD)/tests/unit/%,$(UNIT_SRC))
+# System tests are Criterion binaries that run the real server ($MS_BINARY).
+SYSTEM_SRC := $(sort $(wildcard tests/system/*_test.c))
+SYSTEM_BIN := $(patsubst tests/system/%.c,$(BUILD)/tests/system/%,$(SYSTEM_SRC))
+# Stress tests and benchmarks are standalone programs.
+STRESS_BIN := $(patsubst tests/stress/%.c,$(BUILD)/tests/stress/%,$(sort $(wildcard tests/stress/*.c)))
+BENCH_BIN  := $(patsubst tests/bench/%.c,$(BUILD)/tests/bench/%,$(sort $(wildcard tests/bench/*.c)))
+SUPPORT_OBJ := $(call obj_of,$(sort $(wildcard tests/support/*.c)))
+CONFORMANCE_OBJ := $(call obj_of,$(sort $(wildcard tests/conformance/*.c)))
+# tests/crash/ builds two programs: crash-test kills the workers of one node, and cluster-test
+# injects faults into a whole cluster.
+CRASH_SHARED_OBJ := $(call obj_of,tests/crash/connection.c)
+CLUSTER_TEST_OBJ := $(CRASH_SHARED_OBJ) $(call obj_of,$(sort $(wildcard tests/crash/cluster_*.c)) tests/crash/history.c tests/crash/watchers.c tests/crash/event_history.c)
+CRASH_OBJ := $(filter-out $(CLUSTER_TEST_OBJ),$(call obj_of,$(sort $(wildcard tests/crash/*.c)))) $(CRASH_SHARED_OBJ)
+LIBS_system := -lcriterion -lcurl -lnghttp2 -ljansson -lsystemd -lssl -lcrypto
+
+# Every object except the program's main(), for tests that use more than one component.
+$(BUILD)/libmetastore.a: $(filter-out $(BUILD)/obj/supervisor/main.o,$(OBJ))
+	$(call step,AR,$@)
+	$(Q)rm -f $@ && $(AR) rcs $@ $^
+
+# The other C files directly in tests/unit/<component>/ are helpers, linked into each of its tests.
+unit_helpers = $(call obj_of,$(filter-out %_test.c,$(sort $(wildcard tests/unit/$(1)/*.c))))
+
+define unit_rule
+$(BUILD)/tests/unit/$(1)/%: $(BUILD)/obj/tests/unit/$(1)/%.o $$(call unit_helpers,$(1)) $$(LIBOBJ_$(1)) \
+                            $(if $(filter common,$(1)),,$$(LIBOBJ_common))
+	@mkdir -p $$(@D)
+	$$(call step,LD,$$@)
+	$$(Q)$$(CC) $$(LDFLAGS) -o $$@ $$^ -lcriterion $$(LIBS_$(1)) $$(LIBS_common)
+endef
+$(foreach component,$(COMPONENTS),$(eval $(call unit_rule,$(component))))
+
+$(BUILD)/tests/system/%: $(BUILD)/obj/tests/system/%.o $(SUPPORT_OBJ) $(LIBOBJ_common)
+	@mkdir -p $(@D)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS_system) $(LIBS_common)
+
+# sandbox_test loads this library into the workers.
+$(BUILD)/tests/system/sandbox_test: | $(BUILD)/tests/system/escape_probe.so
+$(BUILD)/tests/system/escape_probe.so: tests/system/escape_probe.h
+
+# Libraries that tests load with LD_PRELOAD.
+$(BUILD)/tests/%.so: tests/%.c
+	@mkdir -p $(@D)
+	$(call step,CC,$<)
+	$(Q)$(CC) $(CPPFLAGS) -std=gnu17 $(WARNINGS) -shared -fPIC -o $@ $<
+
+$(BUILD)/tests/stress/%: $(BUILD)/obj/tests/stress/%.o $(BUILD)/libmetastore.a
+	@mkdir -p $(@D)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS_all)
+
+$(BUILD)/tests/bench/%: $(BUILD)/obj/tests/bench/%.o $(BUILD)/libmetastore.a
+	@mkdir -p $(@D)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS_all)
+
+# The linearizability checker, which the simulation and cluster-test use, and its own tests.
+LIN_OBJ := $(call obj_of,$(filter-out %_test.c,$(sort $(wildcard tests/sim/linearizability*.c))))
+LIN_TEST := $(patsubst tests/%.c,$(BUILD)/tests/%,$(sort $(wildcard tests/sim/linearizability*_test.c)))
+
+$(BUILD)/tests/sim/%: $(BUILD)/obj/tests/sim/%.o $(LIN_OBJ) $(LIBOBJ_common)
+	@mkdir -p $(@D)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcriterion $(LIBS_common)
+
+$(BUILD)/cluster-test: $(CLUSTER_TEST_OBJ) $(LIN_OBJ) $(SUPPORT_OBJ) $(LIBOBJ_common)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl -ljansson $(LIBS_common)
+
+# Emulates the links between data centers. It is always optimized, because it handles every packet.
+$(BUILD)/obj/tests/zones/link_emulator.o: CFLAGS += -O2
+$(BUILD)/link-emulator: $(BUILD)/obj/tests/zones/link_emulator.o
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^
+
+ZONES_OBJ := $(call obj_of,$(filter-out %/link_emulator.c,$(sort $(wildcard tests/zones/*.c)))) \
+             $(CRASH_SHARED_OBJ) $(call obj_of,$(addprefix tests/crash/,cluster_client.c history.c))
+$(BUILD)/zones-test: $(ZONES_OBJ) $(LIN_OBJ) $(SUPPORT_OBJ) $(LIBOBJ_common) | $(BUILD)/link-emulator
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl -ljansson $(LIBS_common)
+
+# The older release of the upgrade tests: the same program, limited to cluster version 1.
+$(BUILD)/metastore-v1: common/node/version.c $(filter-out $(BUILD)/obj/common/node/version.o,$(OBJ))
+	$(call step,LD,$@)
+	$(Q)$(CC) $(CPPFLAGS) -DMS_CLUSTER_VERSION_MAX=1 $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LIBS_all)
+
+$(BUILD)/crash-test: $(CRASH_OBJ) $(SUPPORT_OBJ) $(LIBOBJ_common)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl -ljansson $(LIBS_common)
+
+$(BUILD)/raft-conformance: $(CONFORMANCE_OBJ) $(filter $(BUILD)/obj/raftd/core/%,$(OBJ_raftd)) \
+                           $(LIBOBJ_common)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS_common)
+
+# The simulation runs whole clusters of the Raft core with simulated disks, clocks and network.
+SIM_OBJ := $(call obj_of,$(filter-out %_test.c,$(sort $(wildcard tests/sim/*.c))) raftd/leader/policy.c)
+
+$(BUILD)/sim: $(SIM_OBJ) $(filter $(BUILD)/obj/raftd/core/%,$(OBJ_raftd)) $(LIBOBJ_common)
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS_common)
+
+# tests/faults/ injects power failures, kills, and failing system calls and allocations into the
+# storage code. It does so by intercepting libc's allocation and file functions.
+FAULTS_OBJ := $(call obj_of,$(sort $(wildcard tests/faults/*.c)))
+FAULTS_WRAP := $(patsubst %,-Wl$(comma)--wrap=%,malloc calloc realloc reallocarray posix_memalign strdup free rocks_close)
+
+# The interceptors must not be instrumented: the sanitizers call libc before they are initialized.
+$(call obj_of,$(wildcard tests/faults/layer*.c) tests/faults/heap.c): CFLAGS += $(if $(SAN),-fno-sanitize=all)
+
+$(BUILD)/faults: $(FAULTS_OBJ) $(BUILD)/libmetastore.a
+	$(call step,LD,$@)
+	$(Q)$(CC) $(LDFLAGS) -rdynamic $(FAULTS_WRAP) -o $@ $^ $(LIBS_all)
+
+# Environment of the tests. Sanitizer reports go to files, because a test can pass even though a
+# child process reported an error. Any report file fails the run. The sanitizers' signal handlers are
+# disabled, because tests send crash signals to workers and expect the default action.
+REPORTS := $(BUILD)/reports
+export MS_BINARY = $(abspath $(BUILD)/metastore)
+export MS_CTL = $(abspath $(BUILD)/metastorectl)
+export ASAN_OPTIONS = log_path=$(abspath $(REPORTS))/asan:exitcode=70:handle_segv=0:handle_sigbus=0:handle_abort=0:detect_stack_use_after_return=1
+export UBSAN_OPTIONS = log_path=$(abspath $(REPORTS))/ubsan:print_stacktrace=1
+export TSAN_OPTIONS = log_path=$(abspath $(REPORTS))/tsan:second_deadlock_stack=1:handle_segv=0:handle_sigbus=0:handle_abort=0:suppressions=$(abspath tests/support/tsan.supp)
+export LSAN_OPTIONS = suppressions=$(abspath tests/support/lsan.supp):print_suppressions=0
+
+# tests/run.py reads these to choose the test plan.
+export BUILD SAN
+
+ON_ROCKS := --storage rocksdb --raft-log rocksdb
+SOAK_SECONDS ?= 3600
+
+# Debian's etcd and etcdctl, which the compatibility tests find on the PATH.
+ETCD_DIR := build/etcd
+export PATH := $(abspath $(ETCD_DIR)):$(PATH)
+
+.PHONY: etcd
+etcd: | $(ETCD_DIR)
+$(ETCD_DIR):
+	@tests/support/fetch-etcd.sh $@
+
+.PHONY: test tests test-quick test-one deps run crash bench fuzz lint check format install deb clean
+
+# The sub-make sees whether the distribution's libh2o has just been installed.
+deps:
+	@deploy/install-deps.sh build
+	@$(MAKE) $(BUILDING) libh2o-source
+
+.PHONY: libh2o-source
+libh2o-source: $(H2O_FETCHED)
+
+# Builds in a sub-make, because pkg-config returns the library flags only after `deps` has run.
+run:
+	@deploy/install-deps.sh build
+	@test -x $(BUILD)/metastore || echo "building $(words $(SRC)) files on $$(nproc) cores (less than a minute on two cores)"
+	@start=$$(date +%s); $(MAKE) $(BUILDING) all && echo "built in $$(($$(date +%s) - start)) s; starting a node (press Ctrl-C to stop it)"
+	@exec $(BUILD)/metastore
+
+test:
+	@deploy/install-deps.sh test
+	@tests/run.py
+
+ifdef TSAN
+tests: $(BUILD)/metastore $(BUILD)/metastorectl $(BUILD)/compat/etcd $(STRESS_BIN)
+	@$(MAKE) --no-print-directory SAN= BUILD=$(PLAIN) tests
+else
+tests: all $(UNIT_BIN) $(LIN_TEST) $(SYSTEM_BIN) $(STRESS_BIN) $(BUILD)/raft-conformance $(BUILD)/sim $(BUILD)/faults $(BUILD)/crash-test $(BUILD)/cluster-test $(BUILD)/metastore-v1
+endif
+
+test-quick:
+	@tests/run.py --quick
+
+test-one:
+	@tests/run.py --only '$(T)'
+
+# Runs real clients for LIFETIMES_SECONDS while every lifetime is a few seconds.
+LIFETIMES_SECONDS ?= 180
+.PHONY: test-lifetimes
+test-lifetimes:
+	@deploy/install-deps.sh test golang-go golang-etcd-server-dev
+	@$(MAKE) $(BUILDING) all etcd $(BUILD)/patroni $(BUILD)/tests/lifetimes/go_client
+	@tests/lifetimes/run.py $(LIFETIMES_SECONDS) $(BUILD)/patroni $(BUILD)/tests/lifetimes/go_client
+
+# Installing these packages would start services.
+$(BUILD)/patroni:
+	@tests/support/unpack-packages.sh --depends '^(python3-|postgresql-|lib)' $@ python3-etcd patroni postgresql
+
+# Debian 13 has etcd 3.5, whose client has another import path.
+GO_ETCD := /usr/share/gocode/src/go.etcd.io/etcd
+$(BUILD)/tests/lifetimes/go_client: tests/lifetimes/go_client.go
+	@mkdir -p $(@D)
+	$(call step,GO,$<)
+	$(Q)sed '$(if $(wildcard $(GO_ETCD)/client/v3),s|etcd/clientv3|etcd/client/v3|)' $< >$@.go
+	$(Q)GO111MODULE=off GOFLAGS= GOPATH=/usr/share/gocode GOCACHE=$(abspath $(BUILD))/go-cache /usr/bin/go build -o $@ $@.go
+
+# Runs the slow tests of backups, standbys and automatic membership. T selects tests by name. Root
+# mounts file systems for them in a private namespace.
+.PHONY: test-slow
+test-slow: deps
+	@$(MAKE) $(BUILDING) all
+	@if unshare -m true 2>/dev/null; then set -- env MS_TEST_MOUNTS=1 unshare -m; fi && \
+	    "$$@" python3 -B -m unittest discover -v -s tests/ctl -p '*_slow.py' $(if $(T),-k '$(T)')
+
+# Runs clusters across emulated data centers. T selects one scenario; T=latency prints tables.
+ZONES_SECONDS ?= 600
+.PHONY: test-zones
+test-zones:
+	@deploy/install-deps.sh test
+	@$(MAKE) $(BUILDING) all $(BUILD)/zones-test
+	@$(BUILD)/zones-test --seconds $(ZONES_SECONDS) $(T)
+
+# Runs three nodes on emulated slow and distant links. T selects tests by name.
+.PHONY: test-links
+test-links:
+	@$(MAKE) $(BUILDING) all $(BUILD)/link-emulator
+	@if unshare --net --map-root-user true 2>/dev/null; then \
+	    unshare --net --map-root-user python3 -B -m unittest discover -v -s tests/ctl \
+	        -p slow_network.py $(if $(T),-k '$(T)'); \
+	else echo "SKIP: cannot create a network namespace"; fi
+
+# Runs real Kubernetes components on each storage engine. T selects scenarios.
+.PHONY: test-kubernetes
+test-kubernetes:
+	@deploy/install-deps.sh build curl iproute2 openssl
+	@$(MAKE) $(BUILDING) all etcd
+	@tests/kubernetes/run.sh $(BUILD) "memory $(if $(filter 1,$(ROCKSDB)),rocksdb)" $(T)
+
+# Checks the alert rules and the dashboard. Debian 13 has promtool in a package of its own.
+.PHONY: test-monitoring
+test-monitoring:
+	@deploy/install-deps.sh build python3
+	@$(MAKE) $(BUILDING) all build/prometheus
+	@PATH="$(abspath build/prometheus)/usr/bin:$$PATH" PYTHONPATH=tests/ctl \
+	    python3 -B -m unittest discover -v -s tests/monitoring -p '*_test.py'
+build/prometheus:
+	@tests/support/unpack-packages.sh $@ prometheus 'promtool?'
+
+# Runs the Helm chart and the Compose file from the container image. T selects scenarios.
+.PHONY: test-chart
+test-chart:
+	@deploy/install-deps.sh image iproute2 openssl runc skopeo golang-github-containers-common
+	@$(MAKE) $(BUILDING) all image-run
+	@tests/packaging/chart/run.sh $(BUILD) "memory $(if $(filter 1,$(ROCKSDB)),rocksdb)" $(T)
+
+# Runs the commands of README.md verbatim in a minimal Debian 12 and 13. T selects one release.
+.PHONY: test-readme
+test-readme:
+	@tests/packaging/readme/run.sh $(or $(T),bookworm trixie)
+
+# A rolling upgrade from the previous release, which is built from the Git history unless OLD is set.
+.PHONY: test-upgrade
+test-upgrade: deps
+	@$(MAKE) $(BUILDING) all $(BUILD)/cluster-test
+	@tests/crash/upgrade.sh $(BUILD) $(ROCKSDB) $(OLD)
+
+# Runs the random operator over new seeds for OPERATOR_SECONDS, or once with MS_SEED.
+OPERATOR_SECONDS ?= 300
+.PHONY: test-operator
+test-operator:
+	@$(MAKE) $(BUILDING) all
+	@python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
+
+crash: tests
+	@$(PLAIN)/crash-test --seconds 60
+	@$(PLAIN)/cluster-test --nodes 1 --seconds 60
+	@$(PLAIN)/cluster-test --nodes 3 --seconds 60
+	@$(PLAIN)/cluster-test --nodes 5 --seconds 60
+	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
+	@$(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
+	@$(PLAIN)/cluster-test --nodes 5 --upgrade-from $(PLAIN)/metastore-v1
+	@$(PLAIN)/crash-test --seconds 60 --auth token
+	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
+ifeq ($(ROCKSDB),1)
+	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb
+	@$(PLAIN)/crash-test --seconds 60 $(ON_ROCKS)
+	@$(PLAIN)/cluster-test --nodes 1 --seconds 60 --storage rocksdb
+	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed
+	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb --auth basic
+	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
+endif
+	@MS_LONG=1 tests/run.py --only 'system/failover system/partition system/stall system/grpc'
+	@$(MAKE) test-operator
+
+# The console tests need a browser, so they are not part of `make test`.
+.PHONY: test-console
+test-console: deps
+	@$(MAKE) $(BUILDING) all
+	@tests/console/run.sh $(BUILD) $(T)
+
+# Runs the simulation with consecutive seeds on all cores.
+.PHONY: soak
+soak: $(BUILD)/sim
+	@tests/sim/run.sh $(BUILD)/sim --seconds $(SOAK_SECONDS)
+
+.PHONY: faults
+faults: $(BUILD)/faults all $(BUILD)/tests/ctl/unreadable.so
+	@$(BUILD)/faults --effort 0
+	@MS_LONG=1 tests/run.py --only 'interruptions certificate_table $(if $(filter 1,$(ROCKSDB)),differential)'
+	@python3 -B tests/ctl/corruption_matrix.py
+
+# Runs only the corruption matrix. T is a regular expression that selects cases by name.
+.PHONY: test-corruption
+test-corruption: all $(BUILD)/tests/ctl/unreadable.so
+	@python3 -B tests/ctl/corruption_matrix.py '$(T)'
+
+# Mutation testing: injects one bug at a time into the Raft core. The simulation must detect each.
+MUTATION_SEEDS ?= 2000
+mutation_run = tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) $(CFLAGS)" --link "$(CC) $(LDFLAGS)" \
+               --libs "$(LIBS_common)" --seeds $(MUTATION_SEEDS)
+mutation_objects = $(SIM_OBJ) $(filter $(BUILD)/obj/raftd/core/%,$(OBJ_raftd)) $(LIBOBJ_common)
+
+# Injects one bug at a time into the storage code. tests/faults must detect each.
+fault_mutation_run = TMPDIR=$$(test -w /dev/shm && echo /dev/shm || echo /tmp) tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) $(CFLAGS)" \
+                     --link "$(CC) $(LDFLAGS) -rdynamic $(FAULTS_WRAP)" --libs "$(LIBS_all)" \
+                     --from tests/faults/mutations --args "--first --effort 300 --jobs 1" --seeds 6 \
+                     $(if $(filter 1,$(ROCKSDB)),,--only "$(filter-out rocks%,$(basename $(notdir $(wildcard tests/faults/mutations/*))))")
+
+# Injects bugs that each name the unit test that must detect them. M="NAME..." selects mutations.
+UNIT_MUTATIONS := $(or $(M),$(call without_rocks,$(basename $(notdir $(wildcard tests/unit/mutations/*.mutation)))))
+UNIT_MUTATION_TESTS := $(sort $(shell sed -n 's/^@@ \([^ ]*\).*/\1/p' $(UNIT_MUTATIONS:%=tests/unit/mutations/%.mutation) </dev/null))
+
+.PHONY: unit-mutations
+unit-mutations: $(BUILD)/libmetastore.a $(UNIT_MUTATION_TESTS:%=$(BUILD)/obj/tests/unit/%_test.o) \
+                $(foreach component,$(COMPONENTS),$(call unit_helpers,$(component)))
+	@tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) -std=gnu17 $(SANFLAGS) -fPIE" \
+	    --link "$(CC) $(LDFLAGS)" --libs "-lcriterion $(LIBS_all)" --from tests/unit/mutations \
+	    --only "$(UNIT_MUTATIONS)" --unit $(BUILD)/obj/tests/unit $(BUILD)/libmetastore.a
+
+.PHONY: mutations
+mutations: $(BUILD)/sim $(BUILD)/faults unit-mutations
+	@$(mutation_run) $(mutation_objects)
+	@$(fault_mutation_run) $(FAULTS_OBJ) $(BUILD)/libmetastore.a
+
+# The benchmark compares with the etcd of Debian unstable, unless ETCD names another program.
+REFERENCE_DIR := build/etcd-reference
+$(REFERENCE_DIR):
+	@tests/support/fetch-etcd.sh --unstable $@
+
+# Only the part "go" needs this program. If it cannot be built, that part is skipped.
+$(BUILD)/tests/bench/go_load: tests/bench/go_load/main.go
+	-@tests/bench/go_load/build.sh $@
+
+bench:
+	@deploy/install-deps.sh bench
+	@$(MAKE) --no-print-directory all $(BENCH_BIN) $(if $(ETCD),,$(REFERENCE_DIR)) \
+	    $(if $(findstring go,$(or $(PARTS),go))$(filter all,$(PARTS)),$(BUILD)/tests/bench/go_load)
+	@tests/bench/bench.sh $(BUILD) $(if $(PARTS),--parts $(PARTS)) $(BENCH_FLAGS)
+
+.PHONY: bench-scale
+bench-scale:
+	@deploy/install-deps.sh bench
+	@$(MAKE) --no-print-directory all $(BUILD)/tests/bench/scale_client $(REFERENCE_DIR)
+	@python3 -B tests/bench/scale.py --build $(BUILD) $(if $(SIZES),--sizes $(SIZES)) \
+	    $(if $(PARTS),--parts $(PARTS)) $(SCALE_ARGS)
+
+# ---- fuzzing ---------------------------------------------------------------------------------
+
+FUZZ_BUILD := $(BUILD)-fuzz
+FUZZ_SRC := $(call without_rocks,$(sort $(wildcard tests/fuzz/*_fuzz.c)))
+FUZZ_BIN := $(patsubst tests/fuzz/%.c,$(FUZZ_BUILD)/%,$(FUZZ_SRC))
+FUZZ_OBJ := $(patsubst %.c,$(FUZZ_BUILD)/obj/%.o,$(filter-out supervisor/main.c,$(SRC)))
+FUZZ_FLAGS := -std=gnu17 -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
+
+$(FUZZ_BUILD)/obj/%.o: %.c
+	@mkdir -p $(@D)
+	$(call step,CC,$<)
+	$(Q)clang $(CPPFLAGS) $(FUZZ_FLAGS) -MMD -MP -c -o $@ $<
+$(FUZZ_BUILD)/libmetastore.a: $(FUZZ_OBJ)
+	$(call step,AR,$@)
+	$(Q)rm -f $@ && $(AR) rcs $@ $^
+$(FUZZ_BUILD)/%_fuzz: $(FUZZ_BUILD)/obj/tests/fuzz/%_fuzz.o $(FUZZ_BUILD)/libmetastore.a
+	$(call step,LD,$@)
+	$(Q)clang $(FUZZ_FLAGS) -fsanitize=fuzzer -o $@ $^ $(LIBS_all)
+# This target uses a unit test fixture, which calls Criterion's assertions.
+$(FUZZ_BUILD)/streams_fuzz: LIBS_all += -lcriterion
+
+fuzz:
+	@deploy/install-deps.sh fuzz
+	@$(MAKE) --no-print-directory fuzz-run
+
+.PHONY: fuzz-run
+fuzz-run: $(FUZZ_BIN)
+	@tests/fuzz/run.sh $(FUZZ_SECONDS) $(FUZZ_BUILD) $(FUZZ_BIN)
