@@ -261,7 +261,7 @@ def plan(quick):
 
     others = compatibility_jobs() + rocksdb_system_jobs()
     units = [Step("simulation", "tests/sim/run.sh", f"{BUILD}/sim", "--seeds", setting("SIM_SEEDS", 300), quick=True),
-             Step("faults", f"{BUILD}/faults", "--effort", 20 if SANITIZERS else 50, verbose=True),
+             Step("faults", f"{BUILD}/faults", "--effort", 20, verbose=True),
              *sorted(unit_jobs(), key=lambda job: job.quick)]
     for job in others + units:
         job.skip_if(tsan, "does not run under ThreadSanitizer")

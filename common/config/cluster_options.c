@@ -36,6 +36,7 @@ int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err)
     config->finds_id = !is_told && (has_list || has_urls || config->node_dir[0] != '\0');
     if (!config->finds_id && config->id == 0) {
         config->id = 1;
+        config->has_default_id = 1;
     }
     if (!config->finds_id && config->cluster[0] == '\0') {
         memcpy(config->cluster, MS_CONFIG_PEER_URL, sizeof(MS_CONFIG_PEER_URL));

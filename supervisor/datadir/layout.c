@@ -1,5 +1,7 @@
 #include "supervisor/datadir/layout.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,6 +10,7 @@
 #include "common/node/files.h"
 #include "common/node/identity_file.h"
 #include "common/node/version.h"
+#include "common/os/dir.h"
 #include "supervisor/datadir/datadir.h"
 
 bool layout_has_entry(const char *dir, const char *name)
@@ -64,6 +67,68 @@ int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err
     }
     memcpy(config->node_dir, member, sizeof(config->node_dir));
     return MS_OK;
+}
+
+static int check_has_no_data(const char *dir, const char *subdirectory, struct ms_err *err)
+{
+    char path[PATH_MAX];
+    int rc;
+
+    (void)snprintf(path, sizeof(path), "%s%s%s", dir, subdirectory[0] != '\0' ? "/" : "",
+                   subdirectory);
+    rc = datadir_check_not_being_restored(path, err);
+    if (rc != MS_OK || !layout_has_entry(path, MS_IDENTITY_FILE_NAME)) {
+        return rc;
+    }
+    return ms_err_set(
+        err, MS_EEXIST, 0,
+        "%s already holds a node's data; use it with --node-dir %s, or choose another "
+        "data directory",
+        path, strcmp(subdirectory, MS_NODE_ETCD_MEMBER) == 0 ? dir : path);
+}
+
+static int check_has_no_numbered_data(const char *path, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
+    int rc = MS_OK;
+
+    if (dir.error == ENOENT) {
+        return MS_OK;
+    }
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        if (dir.name[strspn(dir.name, "0123456789")] == '\0') {
+            rc = check_has_no_data(path, dir.name, err);
+        }
+    }
+    return ms_dir_close(&dir, rc, path, err);
+}
+
+int layout_check_no_other_data(const struct ms_config *config, struct ms_err *err)
+{
+    char dir[MS_CONFIG_PATH_BYTES];
+    char number[32];
+    char *slash;
+    int rc;
+
+    if (layout_has_entry(config->node_dir, MS_IDENTITY_FILE_NAME) ||
+        datadir_is_being_restored(config->node_dir)) {
+        return MS_OK;
+    }
+    memcpy(dir, config->top_dir, sizeof(dir));
+    slash = strrchr(dir, '/');
+    (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
+    if (config->finds_id || slash == NULL || slash == dir || strcmp(slash, number) != 0) {
+        return check_has_no_numbered_data(dir, err);
+    }
+    *slash = '\0';
+    rc = check_has_no_data(dir, "", err);
+    if (rc == MS_OK) {
+        rc = check_has_no_data(dir, MS_NODE_ETCD_MEMBER, err);
+    }
+    /* Without --id and --cluster, the node does not belong to the others. */
+    return rc == MS_OK && config->has_default_id && ms_config_cluster_size(config) == 1
+               ? check_has_no_numbered_data(dir, err)
+               : rc;
 }
 
 bool layout_is_nested(const struct ms_config *config)

@@ -30,6 +30,13 @@ const char *layout_node_dir(const char *dir, char buffer[static MS_CONFIG_PATH_B
  */
 int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err);
 
+/*
+ * Fails with MS_EEXIST if config->node_dir is new, but --data-dir or --node-dir already holds data
+ * in another layout. The node would hide that data behind an empty store, and so would a restore.
+ * Only numbered nodes may share a directory. Call this function after layout_select().
+ */
+int layout_check_no_other_data(const struct ms_config *config, struct ms_err *err);
+
 /* Returns true if the node's files are in the subdirectory `member`. */
 bool layout_is_nested(const struct ms_config *config);
 

@@ -269,10 +269,8 @@ static bool report_changed_marker(const char *dir, bool is_etcd, FILE *out)
 bool etcd_data_files_report(const struct ms_config *config, bool is_etcd, FILE *out)
 {
     char dir[MS_CONFIG_PATH_BYTES];
-    char member[MS_CONFIG_PATH_BYTES];
     char number[32];
     const char *database;
-    const char *used;
     char *slash;
 
     if (exists(config->top_dir, MS_IDENTITY_FILE_NAME)
@@ -284,19 +282,10 @@ bool etcd_data_files_report(const struct ms_config *config, bool is_etcd, FILE *
     database = find_database(dir);
     slash = strrchr(dir, '/');
     (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
-    /* With --id, the node's directory is DATA_DIR/ID. Look for data in DATA_DIR too. */
+    /* With --id, the node's directory is DATA_DIR/ID. Look for `member` in DATA_DIR too. */
     if (database == NULL && !config->finds_id && slash != NULL && strcmp(slash, number) == 0) {
         *slash = '\0';
         database = find_database(dir);
-        used = layout_node_dir(dir, member);
-        if (database == NULL && !exists(config->node_dir, MS_IDENTITY_FILE_NAME) &&
-            (used != dir || exists(dir, MS_IDENTITY_FILE_NAME))) {
-            (void)fprintf(out,
-                          "cannot start: %s holds a node's data; use it with --node-dir %s, or "
-                          "choose another --data-dir\n",
-                          used, dir);
-            return true;
-        }
     }
     if (database != NULL) {
         print_remedy(config, dir, database, out);

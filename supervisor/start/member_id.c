@@ -1,16 +1,11 @@
 #include "supervisor/start/member_id.h"
 
-#include <errno.h>
-#include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
 #include "common/config/initial_cluster.h"
-#include "common/node/identity_file.h"
-#include "common/os/dir.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/worker/helper.h"
 
@@ -27,45 +22,10 @@ static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *e
                : ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
 }
 
-/*
- * Fails if a subdirectory of node_dir holds a node's data. Otherwise the node would start with an
- * empty store in node_dir, and that data would appear to be lost.
- */
-static int check_unused(const char *node_dir, struct ms_err *err)
-{
-    struct ms_dir dir = ms_dir_open(AT_FDCWD, node_dir);
-    int rc = MS_OK;
-
-    if (dir.error == ENOENT) {
-        return MS_OK;
-    }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
-        char identity[NAME_MAX + sizeof("/" MS_IDENTITY_FILE_NAME)];
-        char subdirectory[PATH_MAX];
-
-        (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, dir.name);
-        (void)snprintf(subdirectory, sizeof(subdirectory), "%s/%s", node_dir, dir.name);
-        if (dir.name[strspn(dir.name, "0123456789")] != '\0') {
-            continue;
-        }
-        rc = datadir_check_not_being_restored(subdirectory, err);
-        if (rc == MS_OK && faccessat(dir.fd, identity, F_OK, 0) == 0) {
-            rc = ms_err_set(err, MS_EINVAL, 0,
-                            "data dir %s holds a node's data in its subdirectory %s; use %s/%s as "
-                            "the data directory, or choose an empty directory",
-                            node_dir, dir.name, node_dir, dir.name);
-        }
-    }
-    return ms_dir_close(&dir, rc, node_dir, err);
-}
-
 static int load_new(struct ms_config *config, struct ms_err *err)
 {
-    int rc = check_unused(config->top_dir, err);
+    int rc = ms_initial_cluster_discover(config, err);
 
-    if (rc == MS_OK) {
-        rc = ms_initial_cluster_discover(config, err);
-    }
     if (rc == MS_OK) {
         rc = ms_initial_cluster_resolve(config, err);
     }

@@ -27,6 +27,8 @@ def reserve(port):
         with socket.create_connection(listener.getsockname()) as client:
             listener.accept()[0].close()
             client.recv(1)  # the listening side must close first to enter TIME_WAIT
+        # Closing is not enough: a child that another thread is starting holds a copy of the socket.
+        listener.shutdown(socket.SHUT_RDWR)
     return True
 
 

@@ -7,7 +7,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-from fixture import FAILED, TIMEOUT_S, USAGE, Case, free_ports, until
+from fixture import CTL, FAILED, TIMEOUT_S, USAGE, Case, free_ports, until
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -172,15 +172,32 @@ class Members(Case):
         self.ctl("restore", "file", "--data-dir=a", "--name=a", status=FAILED)
 
         self.ctl("restore", "file", "--data-dir=d")
-        self.fails("holds a node's data in its subdirectory 1", "d", self.listing("d"))
+        self.fails("/d/1 already holds a node's data", "d", self.listing("d"))
         self.start("d", self.listing("d"), "--node-dir=d/1")
         self.assertEqual(self.on("d", "get", "key"), "value")
 
-    def test_a_numbered_node_does_not_start_empty_beside_the_data_of_a_named_node(self):
-        self.kill(self.start("a", self.listing("a")))
-        self.execute(*self.node_command("--data-dir=a", f"--port={self.port['a']}"), status=FAILED)
-        self.assertIn("holds a node's data; use it with --node-dir", self.stderr)
-        self.assertFalse(os.path.exists(f"{self.dir}/a/1"))
+    def test_no_command_line_hides_the_data_of_another(self):
+        own = "--cluster=" + self.peer["a"]
+        numbered, named = ["--data-dir=d", own], ["--data-dir=d", "--name=a", self.listing("a")]
+        node = self.start_server(*self.node_command(f"--port={self.port['a']}", *numbered))
+        self.ctl("-S", "d", "backup", "file")
+        self.kill(node)
+
+        def is_rejected(*command):
+            before = sorted(os.listdir(f"{self.dir}/d"))
+            self.execute(*command, status=FAILED)
+            self.assertIn("already holds a node's data; use it with --node-dir", self.stderr)
+            self.assertEqual(sorted(os.listdir(f"{self.dir}/d")), before)
+
+        for options in named, ["--node-dir=d", own]:
+            is_rejected(*self.node_command(*options))
+            is_rejected(CTL, "restore", "file", *options)
+        # The data is in d, in d/member, and in d/2.
+        for options in (["--node-dir=d"], named, ["--data-dir=d", "--id=2", f"{own},{self.peer['b']}"]):
+            shutil.rmtree(f"{self.dir}/d")
+            self.ctl("restore", "file", *options)
+            is_rejected(*self.node_command(*numbered))
+            is_rejected(CTL, "restore", "file", *numbered)
 
     def force_new_cluster(self, *options):
         force = (self.listing("ab"), "--force-new-cluster", *options)

@@ -14,6 +14,7 @@
 #include "common/os/file.h"
 #include "supervisor/ctl/admin/file_owner.h"
 #include "supervisor/datadir/directories.h"
+#include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/wal_dir.h"
@@ -186,7 +187,10 @@ int restore_target_open(struct restore_target *target, const struct ms_config *c
                                       .is_repeated = datadir_is_being_restored(config->node_dir)};
     target->present_bytes = find_present(config->node_dir, &target->owner);
     target->wal_present_bytes = find_present(config->wal_dir, &ignored);
-    rc = check_empty(target, err);
+    rc = layout_check_no_other_data(config, err);
+    if (rc == MS_OK) {
+        rc = check_empty(target, err);
+    }
     if (rc == MS_OK) {
         rc = directories_create(config->node_dir, err);
     }

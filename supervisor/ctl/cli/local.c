@@ -1,6 +1,7 @@
 #include "supervisor/ctl/cli/local.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +33,22 @@ static bool has_socket(const char *dir, char dst[static LOCAL_SOCKET_BYTES])
     return access(dst, F_OK) == 0;
 }
 
+/* Like has_socket(), if exactly one of the numbered nodes in `dir` has a socket. */
+static bool has_one_numbered_socket(const char *dir, char dst[static LOCAL_SOCKET_BYTES])
+{
+    char pattern[LOCAL_SOCKET_BYTES];
+    glob_t found = {0};
+    bool has_one;
+
+    (void)snprintf(pattern, sizeof(pattern), "%s/[0-9]*/admin.sock", dir);
+    has_one = glob(pattern, 0, NULL, &found) == 0 && found.gl_pathc == 1;
+    if (has_one) {
+        (void)snprintf(dst, LOCAL_SOCKET_BYTES, "%s", found.gl_pathv[0]);
+    }
+    globfree(&found);
+    return has_one;
+}
+
 const char *local_socket(const struct arguments *arguments, char buffer[static LOCAL_SOCKET_BYTES])
 {
     const char *const dirs[] = {getenv("METASTORE_NODE_DIR"),
@@ -45,7 +62,8 @@ const char *local_socket(const struct arguments *arguments, char buffer[static L
     struct stat st;
 
     if (given != NULL && stat(given, &st) == 0 && S_ISDIR(st.st_mode)) {
-        (void)has_socket(given, buffer); /* A missing socket is reported when connecting fails. */
+        /* A missing socket is reported when connecting fails. */
+        (void)(has_socket(given, buffer) || has_one_numbered_socket(given, buffer));
         return buffer;
     }
     if (given != NULL) {
