@@ -38,7 +38,8 @@ void lease_times_send(struct store *store, struct ms_instant now)
         const struct ms_lease_time body = {
             .request = {.client_id = store->options.client_id, .seq = query->inflight.seq},
             .lease = query->lease,
-            .renewal_index = query->renewal_index};
+            .renewal_index = query->renewal_index,
+            .renewal_term = query->renewal_term};
         const int rc = ms_link_send(&store->raftd.link, MS_IPC_LEASE_ASK, &body);
 
         if (rc != MS_OK) {

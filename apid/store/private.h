@@ -3,6 +3,7 @@
  *
  *   store.c        lifecycle, health, and the work of each event loop iteration
  *   links.c        messages from raftd and storaged, and their restarts
+ *   renewals.c     renews leases, usually without a log entry
  *   proposals.c    proposes commands, and resends those that may have been lost
  *   cursor.c       reads large ranges in pages
  *   quota.c        decides whether a command would exceed the quota

@@ -98,7 +98,7 @@ struct store_result {
     const struct ms_lease_info *leases;
     /* result of a history read; set even if the requested revision was compacted */
     const struct ms_events_page *events;
-    uint64_t remaining_ms; /* for store_read_lease_time(); 0 if the lease has expired */
+    uint64_t remaining_ms; /* of a lease that was queried or renewed; 0 if it has expired */
     uint64_t left_bytes;   /* for a backup, the bytes remaining after this chunk */
 };
 
@@ -138,7 +138,7 @@ struct store_call {
 /* ---- proposals --------------------------------------------------------------------------------*/
 
 /*
- * A command to replicate through the Raft log. Every change to keys, history or leases is a
+ * A command to replicate through the Raft log. Every change to the replicated state is a
  * proposal.
  */
 struct store_proposal {
@@ -256,12 +256,38 @@ struct store_lease_time {
      * first
      */
     raft_index renewal_index;
-    /* The remaining field is private to the store. */
+    /* The remaining fields are private to the store. */
+    raft_term renewal_term; /* see struct ms_lease_time */
     struct inflight_op inflight;
 };
 
 /* Asks the leader for the remaining time of a lease, which is returned in result.remaining_ms. */
 void store_read_lease_time(struct store *store, struct store_lease_time *query);
+
+/* The renewal of a lease. It consists of up to three other calls, which renewals.c describes. */
+struct store_renewal {
+    struct store_call call;
+    uint64_t lease;
+    uint32_t user;
+    /* The remaining fields are private to the store. */
+    uint64_t revision;
+    struct ms_lease_read query;
+    union {
+        struct store_call call;
+        struct store_read_request read;
+        struct store_lease_time leader;
+        struct store_proposal proposal;
+    } step;
+};
+
+/*
+ * Renews a lease. On success, result.remaining_ms is its TTL. The lease then does not expire before
+ * that time has passed since this function was called.
+ */
+void store_renew_lease(struct store *store, struct store_renewal *renewal);
+
+/* Like store_cancel(), which must not be used for a renewal. */
+void store_cancel_renewal(struct store_renewal *renewal);
 
 /*
  * Sets the oldest revision that the watches need, or UINT64_MAX if they need none. After the next

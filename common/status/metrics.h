@@ -252,6 +252,8 @@ enum ms_metric_type {
       "Total size of the messages sent to clients of the etcd v3 API, in bytes.")                                                \
     X(GRPC_BYTES_RECEIVED, APID, COUNTER, "etcd_network_client_grpc_received_bytes_total", "",                                   \
       "Total size of the messages received from clients of the etcd v3 API, in bytes.")                                          \
+    X(LEASES_RENEWED, APID, COUNTER, "etcd_debugging_lease_renewed_total", "",                                                   \
+      "Lease renewals that this member acknowledged to its clients.")                                                            \
     X(API_RESENT, APID, COUNTER, "metastore_operations_resent_total", "",                                                        \
       "Total number of operations proposed again because an earlier proposal may have been lost.")                               \
     X(OUTAGE_NO_LEADER, APID, GAUGE, "metastore_outage", "reason=\"no_leader\"",                                                 \

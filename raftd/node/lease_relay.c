@@ -1,13 +1,13 @@
 /*
- * The PEERS_CONTROL_LEASE_QUERY and PEERS_CONTROL_LEASE_TIME messages both consist of five
- * little-endian numbers. The numbers need no validation, because any value is allowed.
+ * The peer messages about leases consist of five little-endian numbers. The numbers need no
+ * validation, because any value is allowed.
  *
  *   offset  size  field of struct ms_lease_time
  *     0      8    request.client_id
  *     8      8    request.seq
  *    16      8    lease
  *    24      8    renewal_index
- *    32      8    remaining_ms (0 in a query)
+ *    32      8    remaining_ms in LEASE_TIME, renewal_term in LEASE_RENEW, 0 in LEASE_QUERY
  */
 #include "raftd/node/lease_relay.h"
 
@@ -24,7 +24,8 @@ static void send_to_peer(const struct lease_relay *relay, node_id to, enum peers
     ms_le_put_u64(data + 8, time->request.seq);
     ms_le_put_u64(data + 16, time->lease);
     ms_le_put_u64(data + 24, time->renewal_index);
-    ms_le_put_u64(data + 32, time->remaining_ms);
+    ms_le_put_u64(data + 32,
+                  kind == PEERS_CONTROL_LEASE_TIME ? time->remaining_ms : time->renewal_term);
     (void)peers_network_send_control(&relay->env->options.network, to, kind, data, sizeof(data));
 }
 
@@ -59,7 +60,9 @@ void lease_relay_handle_ipc(const struct lease_relay *relay, const struct ms_ipc
         time.origin = self;
         send_to_storaged(relay, &time);
     } else if (message->type == MS_IPC_LEASE_ASK && relay->env->basic.lead != 0) {
-        send_to_peer(relay, relay->env->basic.lead, PEERS_CONTROL_LEASE_QUERY, &time);
+        send_to_peer(relay, relay->env->basic.lead,
+                     time.renewal_term != 0 ? PEERS_CONTROL_LEASE_RENEW : PEERS_CONTROL_LEASE_QUERY,
+                     &time);
     } else if (message->type == MS_IPC_LEASE_MEASURED && time.origin == self) {
         send_to_apid(relay, &time);
     } else if (message->type == MS_IPC_LEASE_MEASURED) {
@@ -79,12 +82,13 @@ int lease_relay_handle_control(const struct lease_relay *relay, node_id from,
         .request = {.client_id = ms_le_get_u64(data), .seq = ms_le_get_u64(data + 8)},
         .origin = from,
         .lease = ms_le_get_u64(data + 16),
-        .renewal_index = ms_le_get_u64(data + 24),
-        .remaining_ms = ms_le_get_u64(data + 32)};
-    if (kind == PEERS_CONTROL_LEASE_QUERY) {
-        send_to_storaged(relay, &time);
-    } else {
+        .renewal_index = ms_le_get_u64(data + 24)};
+    if (kind == PEERS_CONTROL_LEASE_TIME) {
+        time.remaining_ms = ms_le_get_u64(data + 32);
         send_to_apid(relay, &time);
+    } else {
+        time.renewal_term = kind == PEERS_CONTROL_LEASE_RENEW ? ms_le_get_u64(data + 32) : 0;
+        send_to_storaged(relay, &time);
     }
     return MS_OK;
 }

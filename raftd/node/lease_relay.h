@@ -1,6 +1,6 @@
 /*
- * Lease relay: lets a follower ask the leader for the remaining time of a lease. Only the leader's
- * timers decide when leases expire.
+ * Lease relay: lets a follower ask the leader to renew a lease, or for its remaining time. Only
+ * the leader's timers decide when leases expire.
  *
  *   apid -> raftd -> leader's raftd -> leader's storaged, and back along the same path
  *
@@ -14,7 +14,7 @@
 #include "raftd/node/env.h"
 #include "raftd/storage/apply_client.h"
 
-/* Size of an encoded PEERS_CONTROL_LEASE_QUERY or PEERS_CONTROL_LEASE_TIME message. */
+/* Size of the relay's peer messages. */
 #define LEASE_RELAY_BYTES 40
 
 /* The pointers are borrowed. */
@@ -28,7 +28,7 @@ struct lease_relay {
 void lease_relay_handle_ipc(const struct lease_relay *relay, const struct ms_ipc_message *message);
 
 /*
- * Handles a peer's query for the remaining time of a lease, or the response to such a query.
+ * Handles a peer's query or renewal, or the response to one.
  * Returns MS_EPROTO if the message has the wrong size.
  */
 int lease_relay_handle_control(const struct lease_relay *relay, node_id from,

@@ -296,6 +296,7 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
         break;
     case PEERS_CONTROL_LEASE_QUERY:
     case PEERS_CONTROL_LEASE_TIME:
+    case PEERS_CONTROL_LEASE_RENEW:
         rc = lease_relay_handle_control(&node->relay, from, kind, data, len_bytes);
         break;
     case PEERS_CONTROL_DISK_SPACE:

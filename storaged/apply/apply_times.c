@@ -5,6 +5,7 @@
 #include "storaged/apply/apply_times.h"
 
 #include <stddef.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 
@@ -54,8 +55,20 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
     sample->applied = applied;
 }
 
-uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index)
+/* Fibonacci hashing, because clients often choose consecutive IDs. */
+static size_t slot_of(uint64_t lease)
 {
+    return (lease * UINT64_C(0x9e3779b97f4a7c15)) >> (64 - APPLY_TIMES_RENEWAL_BITS);
+}
+
+void apply_times_record_renewal(struct apply_times *apply_times, uint64_t lease)
+{
+    apply_times->renewed_ms[slot_of(lease)] = apply_times->clock_ms + APPLY_TIMES_GAP_MAX_MS;
+}
+
+uint64_t apply_times_age_ms(const struct apply_times *apply_times, uint64_t lease, raft_index index)
+{
+    const uint64_t renewed_ms = apply_times->renewed_ms[slot_of(lease)];
     uint64_t since_ms = apply_times->clock_ms;
 
     for (size_t i = 0; i < SAMPLES; i++) {
@@ -65,5 +78,5 @@ uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index in
             since_ms = sample->clock_ms;
         }
     }
-    return apply_times->clock_ms - since_ms;
+    return apply_times->clock_ms - MIN(MAX(since_ms, renewed_ms), apply_times->clock_ms);
 }

@@ -5,7 +5,8 @@
  * storaged uses these ages to restore its lease timers if it restarts within the same leadership
  * term. Each lease stores the log index of its last renewal, so the age of that index is the time
  * since the renewal. Ages are underestimated by a few percent. The remaining time of a lease is
- * therefore overestimated, so the lease can expire late but never early.
+ * therefore overestimated, so the lease can expire late but never early. Renewals that are not in
+ * the log are recorded in a hash table.
  *
  * Clients cannot renew leases while storaged is down, so the downtime adds at most
  * APPLY_TIMES_GAP_MAX_MS to an age, however long it lasts.
@@ -31,6 +32,9 @@
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
+/* Size of the table of renewals. Leases that share a slot all count as renewed, which is safe. */
+#define APPLY_TIMES_RENEWAL_BITS 16
+
 struct apply_times_sample {
     _Atomic uint64_t clock_ms;
     _Atomic raft_index applied; /* applied index at clock_ms */
@@ -51,6 +55,8 @@ struct apply_times {
     _Atomic uint64_t clock_ms;
     uint64_t record_count;
     struct apply_times_sample samples[APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES];
+    /* by the hash of the lease ID, an upper bound on clock_ms at the last renewal in memory */
+    _Atomic uint64_t renewed_ms[1 << APPLY_TIMES_RENEWAL_BITS];
 };
 
 /*
@@ -62,10 +68,14 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term);
 /* Records that all entries up to `applied` have been applied at time `now`. */
 void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now);
 
+/* Records that a lease has been renewed without a log entry. Call it before acknowledging that. */
+void apply_times_record_renewal(struct apply_times *apply_times, uint64_t lease);
+
 /*
- * Returns a lower bound on how long ago the entry at `index` was applied, as of the last
- * apply_times_record() call.
+ * Returns a lower bound on how long ago a lease was renewed, as of the last apply_times_record()
+ * call. `index` is the last entry that restarted its timer.
  */
-uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index);
+uint64_t apply_times_age_ms(const struct apply_times *apply_times, uint64_t lease,
+                            raft_index index);
 
 #endif

@@ -157,6 +157,20 @@ static int check_lease(void *ctx, uint64_t id)
     return rc;
 }
 
+bool apply_may_renew(struct apply *apply, uint32_t user, uint64_t lease)
+{
+    const struct ms_command command = {
+        .kind = MS_COMMAND_LEASE_RENEW, .user = user, .lease.lease = lease};
+    struct apply_step step = {.apply = apply, .command = &command};
+    struct lease_check check = {.step = &step, .is_committed = false}; /* uses only the cache */
+    const struct ms_auth_request request = {
+        .need = MS_NEED_COMMAND, .command = &command, .check_lease = check_lease, .ctx = &check};
+    struct ms_auth_decision decision;
+
+    return ms_auth_decide(&apply->auth, user, &request, &decision) == MS_OK &&
+           decision.code == MS_RESULT_OK;
+}
+
 void apply_auth_on_attach(const struct apply_step *step, uint64_t id)
 {
     struct lease_table *leases = step->apply->lease_table;

@@ -145,6 +145,7 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
                                   .err = work->err};
         bool has_result = false;
 
+        apply->entry_term = entry->term;
         if (decode(entry, &command)) {
             *result = (struct apply_result){.committed_ns = entry->committed_ns};
             rc = apply_point_command(&step, taken == 0, result, &has_result);

@@ -340,6 +340,7 @@ int apply_range_command(struct apply *apply, const struct apply_entry *entry,
     struct dedup dedup;
     int rc = MS_OK;
 
+    apply->entry_term = entry->term;
     engine_meta(apply->engine, &meta);
     *result = (struct apply_result){.committed_ns = entry->committed_ns};
     /* Decoding cannot fail, because the caller has already decoded this entry. */

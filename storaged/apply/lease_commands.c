@@ -5,6 +5,11 @@
 
 #include "storaged/apply/private.h"
 
+raft_term apply_entry_term(const struct apply *apply)
+{
+    return apply->entry_term;
+}
+
 static int add_result(struct apply_step *step, uint64_t id, uint64_t ttl_s)
 {
     struct ms_result_writer *bodies = &step->apply->bodies;

@@ -68,7 +68,8 @@ static void sync_role(struct lease_expiry *expiry, struct ms_instant now)
         expiry->paused_ms += elapsed_ms;
     }
     if (status.leader != 0 && status.term != expiry->leader_term) {
-        const struct lessor_leader_change change = {.extend_ms =
+        const struct lessor_leader_change change = {.term = status.term,
+                                                    .extend_ms =
                                                         expiry->options.config->election_timeout_ms,
                                                     .paused_ms = expiry->paused_ms};
 
@@ -86,16 +87,21 @@ static void sync_role(struct lease_expiry *expiry, struct ms_instant now)
         lessor_demote(expiry->lessor);
     } else if (status.term != expiry->term) {
         expiry->term = status.term;
-        lessor_promote(expiry->lessor, now);
+        lessor_promote(expiry->lessor, status.last_index, now);
     }
 }
 
-static void track_lease(void *ctx, const struct lease *lease)
+static void track_lease(struct lease_expiry *expiry, const struct lease *lease, raft_term term)
+{
+    expiry->failed =
+        lessor_update(expiry->lessor, lease, term, ms_clock_now()) != MS_OK || expiry->failed;
+}
+
+static void load_lease(void *ctx, const struct lease *lease)
 {
     struct lease_expiry *expiry = ctx;
 
-    expiry->failed =
-        lessor_update(expiry->lessor, lease, ms_clock_now()) != MS_OK || expiry->failed;
+    track_lease(expiry, lease, applier_meta(expiry->options.applier)->applied_term);
 }
 
 /*
@@ -106,8 +112,10 @@ static void track_lease(void *ctx, const struct lease *lease)
  */
 static void on_changed(void *ctx, const struct lease *lease)
 {
-    sync_role(ctx, ms_clock_now());
-    track_lease(ctx, lease);
+    struct lease_expiry *expiry = ctx;
+
+    sync_role(expiry, ms_clock_now());
+    track_lease(expiry, lease, apply_entry_term(expiry->options.apply));
 }
 
 static void on_removed(void *ctx, uint64_t id)
@@ -137,7 +145,7 @@ static int load_leases(struct lease_expiry *expiry, struct ms_err *err)
     expiry->next_check = (struct ms_instant){0};
     expiry->promoted_index = apply_standby(expiry->options.apply)->promoted_index;
     lease_table_set_listener(leases, &expiry->listener);
-    lease_table_each(leases, track_lease, expiry);
+    lease_table_each(leases, load_lease, expiry);
     return lessor_status(expiry, err);
 }
 
@@ -262,7 +270,7 @@ static void resume_timer(void *ctx, const struct lease *lease)
     struct lease_expiry *expiry = ctx;
     const uint64_t lifetime_ms =
         lease_table_lifetime_s(lease) * 1000 + expiry->options.config->election_timeout_ms;
-    const uint64_t age_ms = apply_times_age_ms(expiry->options.apply_times,
+    const uint64_t age_ms = apply_times_age_ms(expiry->options.apply_times, lease->node.id,
                                                MAX(lease->renewal_index, expiry->promoted_index));
     const struct ms_instant renewed = {.ns = ms_clock_now().ns - age_ms * MS_CLOCK_NS_PER_MS};
 
@@ -357,6 +365,41 @@ static uint64_t remaining_ms(const struct lease_expiry *expiry, uint64_t id)
         return lease->ttl_s * 1000;
     }
     return lessor_remaining_ms(expiry->lessor, id, ms_clock_now(), &left_ms) ? left_ms : 0;
+}
+
+/* Renews a lease in memory. Returns its remaining time, or 0 if the renewal needs a log entry. */
+static uint64_t renew(struct lease_expiry *expiry, const struct lessor_renewal *renewal)
+{
+    if (!lessor_renew(expiry->lessor, renewal, ms_clock_now())) {
+        return 0;
+    }
+    if (expiry->options.apply_times != NULL) {
+        apply_times_record_renewal(expiry->options.apply_times, renewal->id);
+    }
+    return lease_table_find(apply_leases(expiry->options.apply), renewal->id)->ttl_s * 1000;
+}
+
+/* Leaves whatever is unusual, such as a missing permission, to the command in the log. */
+static void read_for_renewal(struct lease_expiry *expiry, const struct ms_lease_read *read,
+                             struct ms_lease_info *info)
+{
+    const struct lease *lease = lease_table_find(apply_leases(expiry->options.apply), read->lease);
+    struct lessor_renewal renewal = {.id = read->lease,
+                                     .term = applier_meta(expiry->options.applier)->applied_term};
+
+    if (is_standby(expiry) || !apply_may_renew(expiry->options.apply, read->user, read->lease)) {
+        return;
+    }
+    if (lease == NULL) {
+        info->status = MS_ENOENT;
+        return;
+    }
+    info->renewal_index = renewal.renewal_index = lease->renewal_index;
+    if (update_leader_timers(expiry)) {
+        info->remaining_ms = renew(expiry, &renewal);
+    } else if (lease->remaining_s == 0) {
+        info->renewal_term = renewal.term;
+    }
 }
 
 struct response_payload {
@@ -471,6 +514,9 @@ int lease_expiry_read(struct lease_expiry *expiry, const struct ms_lease_read *r
     case MS_LEASE_READ_ALL_KEYS:
         rc = read_all_keys(expiry, read, &payload, err);
         break;
+    case MS_LEASE_READ_RENEW:
+        read_for_renewal(expiry, read, info);
+        break;
     default: /* the query kind comes from another process and may be invalid */
         info->status = MS_EINVAL;
         break;
@@ -481,8 +527,15 @@ int lease_expiry_read(struct lease_expiry *expiry, const struct ms_lease_read *r
 
 bool lease_expiry_measure(struct lease_expiry *expiry, struct ms_lease_time *time)
 {
-    if (!update_leader_timers(expiry) ||
-        applier_meta(expiry->options.applier)->applied < time->renewal_index) {
+    const struct lessor_renewal renewal = {
+        .id = time->lease, .renewal_index = time->renewal_index, .term = time->renewal_term};
+    const bool is_leader = update_leader_timers(expiry);
+
+    if (renewal.term != 0) {
+        time->remaining_ms = renew(expiry, &renewal);
+        return true;
+    }
+    if (!is_leader || applier_meta(expiry->options.applier)->applied < time->renewal_index) {
         return false;
     }
     time->remaining_ms = remaining_ms(expiry, time->lease);

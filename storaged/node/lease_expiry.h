@@ -2,7 +2,8 @@
  * Lease expiry: connects the lessor to the rest of storaged.
  *
  * This module keeps the lessor in sync with the lease table and with this node's Raft role. On the
- * leader, it proposes lease expirations and lease checkpoints. It also serves apid's lease queries.
+ * leader, it proposes lease expirations and lease checkpoints. It also serves lease queries, and
+ * the renewals that need no log entry.
  */
 #ifndef METASTORE_STORAGED_NODE_LEASE_EXPIRY_H
 #define METASTORE_STORAGED_NODE_LEASE_EXPIRY_H
@@ -81,9 +82,9 @@ int lease_expiry_read(struct lease_expiry *expiry, const struct ms_lease_read *r
                       struct ms_err *err);
 
 /*
- * Handles another member's query for the remaining time of a lease, by setting time->remaining_ms.
- * Returns false if this node is not the leader or has not applied the log up to time->renewal_index
- * yet.
+ * Handles another member's renewal or its query for the remaining time of a lease, by setting
+ * time->remaining_ms. For a query, returns false if this node is not the leader or has not applied
+ * the log up to time->renewal_index yet.
  */
 bool lease_expiry_measure(struct lease_expiry *expiry, struct ms_lease_time *time);
 

@@ -9,6 +9,8 @@
  *   - All members have the same keys at the same revisions.
  *   - Every watch saw exactly the changes to its keys.
  *
+ * Other clients hold leases throughout, and check that none expires early.
+ *
  * --storage and --raft-log select the backends of all members. --mixed gives the members different
  * backends. --upgrade-from runs a rolling upgrade from an older build instead of the faults.
  * --auth enables authentication. The clients then identify themselves as a user who is not root.
@@ -26,6 +28,7 @@
 #include "common/base/clock.h"
 #include "tests/crash/cluster_client.h"
 #include "tests/crash/cluster_faults.h"
+#include "tests/crash/cluster_leases.h"
 #include "tests/crash/cluster_upgrade.h"
 #include "tests/crash/history.h"
 #include "tests/crash/watchers.h"
@@ -254,6 +257,7 @@ static void start_initial_members(void)
 static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t seed)
 {
     static struct cluster_client client_threads[CLIENTS_MAX];
+    struct lease_holder holders[LEASE_HOLDERS];
     struct history history;
     size_t count = initial_members * CLIENTS_PER_NODE;
     bool good;
@@ -277,6 +281,7 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     for (unsigned i = 0; i < count; i++) {
         cluster_client_start(&client_threads[i], &clients, i, seed + 1 + i);
     }
+    lease_holders_start(holders, &clients, seed);
     watchers_start(&watchers, &clients, seed);
     if (old_binary != NULL) {
         cluster_upgrade_run(&cluster, &clients, old_binary);
@@ -286,6 +291,7 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
         faults_print(&faults);
     }
     atomic_store(&clients.stopping, true);
+    lease_holders_join(holders);
     history_init(&history);
     for (size_t i = 0; i < count; i++) {
         cluster_client_join(&client_threads[i]);

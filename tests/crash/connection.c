@@ -21,6 +21,8 @@ enum {
     REQUEST_BYTES = 16384
 };
 
+#define LAST_CHUNK "\r\n0\r\n\r\n"
+
 static char user_credentials[sizeof(struct user_header) + 2];
 static char root_credentials[sizeof(struct user_header) + 2];
 
@@ -121,6 +123,7 @@ static int read_response(struct connection *connection, struct reply *reply)
     size_t have = 0;
     size_t header_bytes = 0;
     size_t body_bytes = 0;
+    bool is_chunked = false;
 
     for (;;) {
         ssize_t got;
@@ -139,11 +142,15 @@ static int read_response(struct connection *connection, struct reply *reply)
                 body_bytes = value != NULL ? strtoull(value, NULL, 10) : 0;
                 check_that(value == NULL || header_bytes + body_bytes < CONNECTION_BUFFER_BYTES,
                            "response too large: %zu bytes", body_bytes);
-                check_that(header_value(buffer, "\r\ntransfer-encoding:") == NULL,
-                           "chunked responses are not supported");
+                is_chunked = header_value(buffer, "\r\ntransfer-encoding:") != NULL;
             }
         }
-        if (header_bytes != 0 && have >= header_bytes + body_bytes) {
+        if (is_chunked) {
+            body_bytes = have - header_bytes;
+        }
+        if (is_chunked
+                ? memcmp(buffer + have - strlen(LAST_CHUNK), LAST_CHUNK, strlen(LAST_CHUNK)) == 0
+                : header_bytes != 0 && have >= header_bytes + body_bytes) {
             break;
         }
         got = recv(connection->fd, buffer + have, CONNECTION_BUFFER_BYTES - 1 - have, 0);

@@ -31,7 +31,8 @@ struct reply {
     int error;         /* The errno value of the failure. Valid if `status` is 0. */
     uint64_t revision; /* Revision in the ETag header, or 0 if there is none. */
     int more;          /* Nonzero if the X-Metastore-More header was present. */
-    /* The response body, terminated by a NUL byte. Valid until the connection's next request. */
+    /* The response body, terminated by a NUL byte. Valid until the connection's next request. A
+     * chunked body includes the sizes of its chunks. */
     const char *body;
     size_t body_bytes;
     uint64_t sent_ns;      /* Time at which the request was sent, or 0 if it was not sent. */

@@ -1,9 +1,8 @@
 /*
  * The LeaseKeepAlive stream, through which a client renews its leases.
  *
- * A client uses one stream for all its leases, and each renewal is a Raft log entry. Renewals are
- * proposed without waiting for earlier results, so that several entries can share one fsync.
- * Responses are sent in request order.
+ * A client uses one stream for all its leases. Renewals start without waiting for earlier results,
+ * so that several share one confirmation of the leader. Responses are sent in request order.
  */
 #include <stdlib.h>
 
@@ -21,10 +20,10 @@ struct keepalive_stream {
     struct rpc *rpc;
     struct ms_queue renewals; /* Renewals whose response has not been sent, oldest first. */
     /*
-     * True while store_propose() is running. That function can invoke the completion callback
+     * True while store_renew_lease() is running. That function can invoke the completion callback
      * before it returns.
      */
-    bool is_proposing;
+    bool is_starting;
     /*
      * True if the stream's current request has not been completed yet, so its next request must
      * wait.
@@ -35,7 +34,7 @@ struct keepalive_stream {
 struct renewal {
     struct ms_queue_node node;
     struct keepalive_stream *keepalive_stream;
-    struct store_proposal proposal;
+    struct store_renewal request;
     bool is_done;
     enum v3_error error;
     uint64_t revision;
@@ -57,7 +56,7 @@ static struct renewal *destroy(struct renewal *renewal)
         ms_queue_next(&renewal->keepalive_stream->renewals, &renewal->node);
 
     if (!renewal->is_done) {
-        store_cancel(&renewal->proposal.call);
+        store_cancel_renewal(&renewal->request);
     }
     ms_queue_remove(&renewal->node);
     renewal->keepalive_stream->rpc->v3->renewals--;
@@ -77,7 +76,7 @@ static void send_completed(struct keepalive_stream *keepalive_stream)
     for (; renewal != NULL && renewal->is_done; renewal = destroy(renewal)) {
         const struct v3_lease_keep_alive_response response = {
             .header = rpc_header(rpc, renewal->revision),
-            .id = (int64_t)renewal->proposal.command.lease.lease,
+            .id = (int64_t)renewal->request.lease,
             .ttl = (int64_t)renewal->ttl_s};
 
         if (renewal->error != V3_ERROR_NONE) {
@@ -99,21 +98,16 @@ static void send_completed(struct keepalive_stream *keepalive_stream)
 static void on_renewed(void *ctx, const struct store_result *result)
 {
     struct renewal *renewal = ctx;
-    struct ms_lease_result lease = {0};
 
     renewal->is_done = true;
     renewal->revision = result->revision;
+    renewal->ttl_s = result->remaining_ms / 1000;
     if (result->status != STORE_OK) {
         renewal->error = v3_error_of_store(result->status);
-    } else if (result->code == MS_RESULT_OK) {
-        if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
-            renewal->error = V3_ERROR_FAILED;
-        }
-        renewal->ttl_s = lease.ttl_s;
-    } else if (result->code != MS_RESULT_LEASE_NOT_FOUND) {
+    } else if (result->code != MS_RESULT_OK && result->code != MS_RESULT_LEASE_NOT_FOUND) {
         renewal->error = v3_error_of_result(result->code);
     }
-    if (!renewal->keepalive_stream->is_proposing) {
+    if (!renewal->keepalive_stream->is_starting) {
         send_completed(renewal->keepalive_stream);
     }
 }
@@ -159,20 +153,20 @@ void v3_lease_keep_alive(struct rpc *rpc)
         return;
     }
     renewal->keepalive_stream = keepalive_stream;
-    renewal->proposal.call =
+    renewal->request.call =
         (struct store_call){.done = on_renewed,
                             .ctx = renewal,
                             .origin = rpc->origin,
                             .client = rpc->reply.exchange,
                             .waits_for_leader = rpc->waits_for_leader,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
-    renewal->proposal.command = (struct ms_command){
-        .kind = MS_COMMAND_LEASE_RENEW, .user = rpc->user, .lease.lease = (uint64_t)request->id};
+    renewal->request.lease = (uint64_t)request->id;
+    renewal->request.user = rpc->user;
     ms_queue_append(&keepalive_stream->renewals, &renewal->node);
     rpc->v3->renewals++;
     keepalive_stream->is_request_pending = true;
-    keepalive_stream->is_proposing = true;
-    store_propose(rpc->v3->store, &renewal->proposal);
-    keepalive_stream->is_proposing = false;
+    keepalive_stream->is_starting = true;
+    store_renew_lease(rpc->v3->store, &renewal->request);
+    keepalive_stream->is_starting = false;
     send_completed(keepalive_stream);
 }

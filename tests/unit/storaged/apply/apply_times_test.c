@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 
 #define STEP_MS UINT64_C(100)
+#define LEASE   7
 
 static struct apply_times apply_times;
 
@@ -25,10 +26,11 @@ Test(apply_times, an_age_is_always_a_close_lower_bound)
         apply_times_record(&apply_times, index, at_ms(index * STEP_MS));
     }
     for (uint64_t back = 0; back < last; back += 1 + back / 10) {
-        cr_assert_leq(apply_times_age_ms(&apply_times, last - back), back * STEP_MS);
-        cr_assert_geq(apply_times_age_ms(&apply_times, last - back), back * STEP_MS * 9 / 10);
+        cr_assert_leq(apply_times_age_ms(&apply_times, LEASE, last - back), back * STEP_MS);
+        cr_assert_geq(apply_times_age_ms(&apply_times, LEASE, last - back),
+                      back * STEP_MS * 9 / 10);
     }
-    cr_assert_eq(apply_times_age_ms(&apply_times, last + 1), 0);
+    cr_assert_eq(apply_times_age_ms(&apply_times, LEASE, last + 1), 0);
 }
 
 Test(apply_times, downtime_is_capped_and_a_new_term_resets_samples)
@@ -37,7 +39,20 @@ Test(apply_times, downtime_is_capped_and_a_new_term_resets_samples)
     apply_times_record(&apply_times, 5, at_ms(1000));
     apply_times_set_term(&apply_times, 1);
     apply_times_record(&apply_times, 5, at_ms(90000));
-    cr_assert_eq(apply_times_age_ms(&apply_times, 5), APPLY_TIMES_GAP_MAX_MS);
+    cr_assert_eq(apply_times_age_ms(&apply_times, LEASE, 5), APPLY_TIMES_GAP_MAX_MS);
     apply_times_set_term(&apply_times, 2);
-    cr_assert_eq(apply_times_age_ms(&apply_times, 5), 0);
+    cr_assert_eq(apply_times_age_ms(&apply_times, LEASE, 5), 0);
+}
+
+Test(apply_times, a_renewal_in_memory_resets_the_age_of_its_lease)
+{
+    for (uint64_t ms = 0; ms <= 9000; ms += STEP_MS) {
+        apply_times_record(&apply_times, 5, at_ms(ms));
+        if (ms == 4000) {
+            apply_times_record_renewal(&apply_times, LEASE);
+            cr_assert_eq(apply_times_age_ms(&apply_times, LEASE, 5), 0);
+        }
+    }
+    cr_assert_eq(apply_times_age_ms(&apply_times, LEASE, 5), 5000 - APPLY_TIMES_GAP_MAX_MS);
+    cr_assert_geq(apply_times_age_ms(&apply_times, LEASE + 1, 5), 8000);
 }

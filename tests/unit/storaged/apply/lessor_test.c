@@ -9,6 +9,9 @@
 
 #define MAX 64
 
+static raft_term term = 1;
+static raft_index last_index;
+
 static struct ms_instant at_ms(uint64_t ms)
 {
     return (struct ms_instant){1000 + ms * UINT64_C(1000000)};
@@ -16,7 +19,8 @@ static struct ms_instant at_ms(uint64_t ms)
 
 static void update(struct lessor *lessor, struct lease lease, uint64_t now_ms)
 {
-    cr_assert_eq(lessor_update(lessor, &lease, at_ms(now_ms)), MS_OK);
+    last_index = lease.renewal_index;
+    cr_assert_eq(lessor_update(lessor, &lease, term, at_ms(now_ms)), MS_OK);
 }
 
 static struct lease lease_of(uint64_t id, uint64_t ttl_s, raft_index renewal_index)
@@ -28,10 +32,11 @@ static struct lease lease_of(uint64_t id, uint64_t ttl_s, raft_index renewal_ind
 static void take_over(struct lessor *lessor, uint64_t extend_ms, uint64_t paused_ms,
                       uint64_t now_ms)
 {
-    const struct lessor_leader_change change = {.extend_ms = extend_ms, .paused_ms = paused_ms};
+    const struct lessor_leader_change change = {
+        .term = ++term, .extend_ms = extend_ms, .paused_ms = paused_ms};
 
     lessor_change_leader(lessor, &change, at_ms(now_ms));
-    lessor_promote(lessor, at_ms(now_ms));
+    lessor_promote(lessor, last_index, at_ms(now_ms));
 }
 
 static struct lessor *create_primary(uint64_t now_ms)
