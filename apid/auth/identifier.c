@@ -214,5 +214,8 @@ struct identity identifier_identify(struct identifier *identifier, const struct 
                                      .auth_index = state->index,
                                      .extend_at_ms = extend_at_ms});
     }
-    return is_known ? (struct identity){.user = previous} : identity;
+    if (is_known) {
+        return (struct identity){.user = previous};
+    }
+    return identity;
 }

@@ -411,6 +411,7 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
 
     assert(!snapshot->exported);
     snapshot->exported = true;
+    /* cppcheck-suppress autoVariables ; cleared before the function returns */
     snapshot->rows = &rows;
     rows.is_adding =
         snapshot->sorter_options.directory != NULL &&
