@@ -167,7 +167,10 @@ static int by_deadline(const void *left, const void *right)
     return (left_ns > right_ns) - (left_ns < right_ns);
 }
 
-/* Responds with the leases sorted by expiration time, earliest first, as etcd does. */
+/*
+ * Responds with the leases sorted by expiration time, earliest first, as etcd does. A follower's
+ * times lack the renewals in the leader's memory.
+ */
 static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
 {
     struct ms_lease_list_entry *sorted = listed->items;

@@ -373,6 +373,26 @@ Test(node_lease, only_a_leader_that_has_applied_the_renewal_reports_the_remainin
     fixture_fini(&f);
 }
 
+Test(node_lease, a_leader_change_in_a_long_iteration_restarts_timers_after_the_election)
+{
+    struct node_fixture f;
+    struct ms_lease_time time;
+    struct ms_instant began;
+    struct ms_instant elected;
+
+    start(&f);
+    grant(&f, 7, 600);
+    began = in_ms(LEASE_EXPIRY_CHECK_MS);
+    (void)usleep((LEASE_EXPIRY_CHECK_MS + 300) * 1000);
+    elected = ms_clock_now();
+    set_role(&f, MS_RAFT_LEADER, 3);
+    run_at(&f, began);
+    cr_assert(measure(&f, 1, &time));
+    cr_assert_geq(time.remaining_ms + ms_clock_elapsed_ms(elected, ms_clock_now()) + 2,
+                  600000 + f.config.election_timeout_ms);
+    fixture_fini(&f);
+}
+
 Test(node_lease, apid_lists_leases)
 {
     static struct fixture_payload payload;
