@@ -56,17 +56,18 @@ struct lease_expiry {
  * Reads the Raft status from the status page, and tells the lessor whether this node is the leader
  * and whether the leader has changed. The lessor reports expired leases only on the leader.
  */
-static void sync_role(struct lease_expiry *expiry)
+static void sync_role(struct lease_expiry *expiry, struct ms_instant now)
 {
     struct ms_raft_status status;
-    struct ms_instant now;
+    struct ms_instant after_read;
     uint64_t elapsed_ms;
 
     if (ms_status_page_read(expiry->options.page, false, &status) != MS_OK) {
         return; /* the next call checks again */
     }
-    /* Read the clock last: the previous leader may have renewed leases until the election. */
-    now = ms_clock_now();
+    /* `now` may precede the election, until which the previous leader could renew leases. */
+    after_read = ms_clock_now();
+    now.ns = MAX(now.ns, after_read.ns);
     elapsed_ms = ms_clock_elapsed_ms(expiry->synced_at, now);
     if (!expiry->was_renewable || elapsed_ms > SYNC_GAP_MAX_MS) {
         expiry->paused_ms += elapsed_ms;
@@ -118,7 +119,7 @@ static void on_changed(void *ctx, const struct lease *lease)
 {
     struct lease_expiry *expiry = ctx;
 
-    sync_role(expiry);
+    sync_role(expiry, ms_clock_now());
     track_lease(expiry, lease, apply_entry_term(expiry->options.apply));
 }
 
@@ -314,7 +315,7 @@ int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct 
         return lessor_status(expiry, err);
     }
     expiry->next_check = ms_clock_add_ms(now, LEASE_EXPIRY_CHECK_MS);
-    sync_role(expiry);
+    sync_role(expiry, now);
     update_apply_times(expiry);
     if (is_standby(expiry)) {
         return MS_OK;
@@ -352,7 +353,7 @@ int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct 
 static bool update_leader_timers(struct lease_expiry *expiry)
 {
     sync_promotion(expiry);
-    sync_role(expiry);
+    sync_role(expiry, ms_clock_now());
     if (!expiry->has_resumed) {
         update_apply_times(expiry);
     }
