@@ -62,6 +62,11 @@ static int start_guarded(struct job *job, struct child_options options, struct m
     options.start_fd = &start_fd;
     rc = child_start(&job->child, &options, err);
     job->group = job->child.pid;
+    /*
+     * Ctrl-Z does not reach the job's process group. It would suspend only metastorectl, and the
+     * job would keep running after its lock had expired.
+     */
+    (void)signal(SIGTSTP, SIG_IGN);
     if (rc == MS_OK && (!start_guard(job) || eventfd_write(start_fd, 1) != 0)) {
         rc = ms_err_set(err, MS_EIO, errno,
                         "cannot start the process that kills %s if metastorectl dies",
@@ -71,11 +76,6 @@ static int start_guarded(struct job *job, struct child_options options, struct m
         job_fini(job);
     }
     (void)close(start_fd);
-    /*
-     * Ctrl-Z does not reach the job's process group. It would suspend only metastorectl, and the
-     * job would keep running after its lock had expired.
-     */
-    (void)signal(SIGTSTP, SIG_IGN);
     return rc;
 }
 
