@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/types.h"
+#include "common/kv/running_hash.h"
 #include "common/node/placement.h"
 
 /*
@@ -81,6 +82,7 @@ struct ms_member_report {
      */
     uint64_t voter_set;
     uint64_t wall_ms; /* the member's Unix time when it sent the report; 0 from release 0.2.0 */
+    struct ms_running_hash running_hash; /* zero from release 0.2.0 */
 };
 
 struct ms_member_health {

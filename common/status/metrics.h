@@ -161,6 +161,8 @@ enum ms_metric_type {
       "Total number of retried operations that were deduplicated instead of being applied again.")                               \
     X(STATE_CHECKS, STORAGED, COUNTER, "metastore_state_checks_passed_total", "",                                                \
       "Total number of state checks in which this member agreed with the majority.")                                             \
+    X(STATE_CONFIRMED_INDEX, STORAGED, GAUGE, "metastore_state_confirmed_index", "",                                             \
+      "Log index up to which a majority has confirmed the hash of this member's writes.")                                        \
     X(STATE_DIVERGED, STORAGED, GAUGE, "metastore_state_diverged_members", "",                                                   \
       "Number of members that disagreed with the majority and have not passed a state check since.")                             \
     X(STATE_DISPUTED, STORAGED, GAUGE, "metastore_state_disputed", "",                                                           \

@@ -18,6 +18,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <xxhash.h>
+
 /*
  * Size of the status header, which is the part of struct ms_raft_status before members[]. Most
  * writes copy only the header.
@@ -87,6 +89,30 @@ uint64_t ms_status_page_local_hold(const struct ms_status_page *page)
         lowest = MIN(lowest, hold);
     }
     return lowest;
+}
+
+void ms_status_page_set_running_hash(struct ms_status_page *page,
+                                     const struct ms_running_hash *hash)
+{
+    uint64_t words[MS_RUNNING_HASH_WORDS + 1];
+
+    memcpy(words, hash, sizeof(*hash));
+    words[MS_RUNNING_HASH_WORDS] = XXH3_64bits(words, sizeof(*hash));
+    for (size_t i = 0; i <= MS_RUNNING_HASH_WORDS; i++) {
+        ms_status_set(&page->storaged.running_hash[i], words[i]);
+    }
+}
+
+void ms_status_page_get_running_hash(const struct ms_status_page *page, struct ms_running_hash *out)
+{
+    uint64_t words[MS_RUNNING_HASH_WORDS + 1];
+
+    for (size_t i = 0; i <= MS_RUNNING_HASH_WORDS; i++) {
+        words[i] = ms_status_get(&page->storaged.running_hash[i]);
+    }
+    if (words[MS_RUNNING_HASH_WORDS] == XXH3_64bits(words, sizeof(*out))) {
+        memcpy(out, words, sizeof(*out));
+    }
 }
 
 /* Returns the size, in words, of the status header plus member_count members. */

@@ -219,6 +219,8 @@ struct ms_storaged_status {
     struct ms_status_value quota_bytes;
     /* time on the monotonic clock at which the latest commit to the engine started */
     struct ms_status_value commit_started_ns;
+    /* A struct ms_running_hash and its checksum. Only status_page.c accesses this field. */
+    struct ms_status_value running_hash[MS_RUNNING_HASH_WORDS + 1];
 
     /* The log thread writes this group, so it has its own cache line. */
     _Alignas(64) struct ms_status_value log_first_index;
@@ -260,6 +262,15 @@ enum ms_outage ms_status_page_outage(const struct ms_status_page *page);
 
 /* Returns the oldest revision that an apid on this node still needs, or UINT64_MAX for none. */
 uint64_t ms_status_page_local_hold(const struct ms_status_page *page);
+
+/* Publishes this member's running hash. Only storaged's main thread calls this. */
+void ms_status_page_set_running_hash(struct ms_status_page *page,
+                                     const struct ms_running_hash *hash);
+
+/* Copies the running hash to *out. Leaves *out unchanged if storaged is in the middle of a write.
+ */
+void ms_status_page_get_running_hash(const struct ms_status_page *page,
+                                     struct ms_running_hash *out);
 
 /*
  * Publishes a new Raft status. Only raftd calls this. The member list is copied only if

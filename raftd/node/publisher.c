@@ -30,6 +30,7 @@ static void sample_status_page(struct raftd_publisher *publisher)
     const enum ms_outage outage = ms_status_page_outage(page);
 
     publisher->sampled_size_bytes = ms_status_get(&page->storaged.size_bytes);
+    ms_status_page_get_running_hash(page, &publisher->sampled_running_hash);
     publisher->sampled_problems =
         problem_if(ms_status_get(&page->storaged.is_full) != 0, MS_PROBLEM_OUT_OF_SPACE) |
         problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_STORAGED]) != 0,
@@ -115,6 +116,7 @@ static void report_health(struct raftd_publisher *publisher,
         sample_status_page(publisher);
     }
     own.size_bytes = publisher->sampled_size_bytes;
+    own.running_hash = publisher->sampled_running_hash;
     own.problems = own_problems(publisher, inputs);
     member_reports_set_own(publisher->reports, &own, publisher->env->now);
     if (publisher->reports->has_changed) {

@@ -24,6 +24,7 @@ enum tag {
     TAG_VOTERS_HASH = 10,
     TAG_VOTER_SET = 11,
     TAG_WALL_CLOCK = 12,
+    TAG_RUNNING_HASH = 13,
 };
 
 static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
@@ -32,6 +33,21 @@ static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
     at[1] = NUMBER_BYTES;
     ms_le_put_u64(at + FIELD_HEADER_BYTES, value);
     return at + FIELD_HEADER_BYTES + NUMBER_BYTES;
+}
+
+_Static_assert(sizeof(struct ms_running_hash) == 104, "another layout needs another tag");
+
+static uint8_t *put_running_hash(uint8_t *at, const struct ms_running_hash *hash)
+{
+    uint64_t words[MS_RUNNING_HASH_WORDS];
+
+    memcpy(words, hash, sizeof(words));
+    *at++ = TAG_RUNNING_HASH;
+    *at++ = sizeof(words);
+    for (size_t i = 0; i < MS_RUNNING_HASH_WORDS; i++, at += NUMBER_BYTES) {
+        ms_le_put_u64(at, words[i]);
+    }
+    return at;
 }
 
 size_t report_codec_encode(const struct ms_member_report *report,
@@ -64,6 +80,9 @@ size_t report_codec_encode(const struct ms_member_report *report,
     if (report->wall_ms != 0) {
         at = put_number(at, TAG_WALL_CLOCK, report->wall_ms);
     }
+    if (report->running_hash.round != 0) {
+        at = put_running_hash(at, &report->running_hash);
+    }
     for (uint32_t i = 0; i < report->round_trip_count; i++) {
         at[0] = TAG_ROUND_TRIP;
         at[1] = ROUND_TRIP_BYTES;
@@ -94,6 +113,20 @@ static bool get_version(const uint8_t *value, size_t len_bytes, struct ms_member
     memset(report->version, 0, sizeof(report->version));
     memcpy(report->version, value, MIN(len_bytes, sizeof(report->version) - 1));
     return true;
+}
+
+static bool get_running_hash(const uint8_t *value, size_t len_bytes, struct ms_running_hash *out)
+{
+    uint64_t words[MS_RUNNING_HASH_WORDS];
+
+    if (len_bytes != sizeof(words)) {
+        return false;
+    }
+    for (size_t i = 0; i < MS_RUNNING_HASH_WORDS; i++) {
+        words[i] = ms_le_get_u64(value + i * NUMBER_BYTES);
+    }
+    memcpy(out, words, sizeof(words));
+    return out->round != 0;
 }
 
 /* Stores one field in *report. Returns false if its value is invalid. */
@@ -135,6 +168,8 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
     case TAG_WALL_CLOCK:
         report->wall_ms = number;
         return is_number;
+    case TAG_RUNNING_HASH:
+        return get_running_hash(value, len_bytes, &report->running_hash);
     case TAG_ROUND_TRIP:
         if (len_bytes == ROUND_TRIP_BYTES && report->round_trip_count < MS_ROUND_TRIPS_MAX) {
             report->round_trips[report->round_trip_count++] = (struct ms_round_trip){

@@ -17,6 +17,7 @@
  *    10     8  a hash of the ids of the voters
  *    11     8  the voters that the sender confirms or reaches, as a bit set
  *    12     8  the sender's Unix time in milliseconds
+ *    13   104  the running hash: the numbers of struct ms_running_hash, in their order
  *
  * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
  * therefore add fields without a new cluster version. Never reuse a tag.
@@ -32,7 +33,7 @@
 /* Maximum size of a report that this release encodes. */
 #define REPORT_CODEC_BYTES_MAX                                                 \
     (9 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
-     MS_ROUND_TRIPS_MAX * (2 + 16))
+     MS_ROUND_TRIPS_MAX * (2 + 16) + 2 + sizeof(struct ms_running_hash))
 
 /* Encodes a report and returns its size in bytes. */
 size_t report_codec_encode(const struct ms_member_report *report,

@@ -111,6 +111,7 @@ static int apply_alone(struct apply *apply, struct work *work)
                                              &has_result, work->err);
 
     if (rc == MS_OK) {
+        ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);
         *work->result_count += has_result;
         work->done++;
     }
@@ -159,6 +160,7 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
         /* Any other entry is empty, or is a configuration change, which apply_commit() stores. */
         meta.applied = entry->index;
         meta.applied_term = entry->term;
+        ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);
         written += has_result;
     }
     rc = apply_commit(apply, &meta, work->err);

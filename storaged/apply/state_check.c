@@ -253,12 +253,21 @@ int apply_state_check_command(struct apply_step *step)
     state_check_apply(&step->apply->check, &command, step->index);
     record_alarm_changes(step, &before);
     step->apply->check_began = command.round == 0;
+    if (step->apply->check_began) {
+        step->apply->running_hash = (struct ms_running_hash){.round = step->index};
+        step->apply->running_sum = step->index; /* 0 would mean MS_CHECK_UNREADABLE */
+    }
     return apply_state_check_store(step);
 }
 
 const struct state_check *apply_state_check(const struct apply *apply)
 {
     return &apply->check;
+}
+
+const struct ms_running_hash *apply_running_hash(const struct apply *apply)
+{
+    return &apply->running_hash;
 }
 
 void apply_observe_checks(struct apply *apply, void (*on_check)(void *ctx), void *ctx)

@@ -55,14 +55,14 @@ struct hasher {
     bool keys_done;
 };
 
-static void add_numbers(struct hasher *hasher, uint64_t seed, const uint64_t numbers[NUMBERS_MAX])
+static uint64_t hash_numbers(uint64_t seed, const uint64_t numbers[NUMBERS_MAX])
 {
     uint8_t bytes[8 * NUMBERS_MAX];
 
     for (size_t i = 0; i < NUMBERS_MAX; i++) {
         ms_le_put_u64(bytes + 8 * i, numbers[i]);
     }
-    hasher->sum += XXH3_64bits_withSeed(bytes, sizeof(bytes), seed);
+    return XXH3_64bits_withSeed(bytes, sizeof(bytes), seed);
 }
 
 static int check_canceled(const struct hasher *hasher, struct ms_err *err)
@@ -100,8 +100,8 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
 static void add_rev(struct hasher *hasher, const struct engine_rev *rev)
 {
-    add_numbers(hasher, hasher->key_hash,
-                (const uint64_t[NUMBERS_MAX]){rev->revision, rev->sub, rev->tombstone});
+    hasher->sum += hash_numbers(
+        hasher->key_hash, (const uint64_t[NUMBERS_MAX]){rev->revision, rev->sub, rev->tombstone});
 }
 
 static bool has_live_base(const struct hasher *hasher)
@@ -184,26 +184,29 @@ static bool is_readable(struct hasher *hasher, const struct engine_change *chang
                                   compare_revs(&hasher->dead[hasher->dead_next], &rev) != 0);
 }
 
-static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+uint64_t state_hash_change(const struct engine_change *change)
 {
     const struct ms_kv *kv = &change->kv;
+    const uint64_t seed = XXH3_64bits_withSeed(kv->key, kv->key_bytes, SEED_CHANGE);
+
+    if (change->tombstone) {
+        return hash_numbers(seed, (const uint64_t[NUMBERS_MAX]){kv->mod_revision, change->sub});
+    }
+    return hash_numbers(XXH3_64bits_withSeed(kv->value, kv->value_bytes, seed),
+                        (const uint64_t[NUMBERS_MAX]){kv->mod_revision, change->sub,
+                                                      kv->create_revision, kv->version, kv->lease});
+}
+
+static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
     struct hasher *hasher = ctx;
-    uint64_t seed;
 
     if (!hasher->keys_done && hasher->dead_count > 0) {
         qsort(hasher->dead, hasher->dead_count, sizeof(*hasher->dead), compare_revs);
     }
     hasher->keys_done = true;
-    if (!is_readable(hasher, change)) {
-        return check_canceled(hasher, err);
-    }
-    seed = XXH3_64bits_withSeed(kv->key, kv->key_bytes, SEED_CHANGE);
-    if (change->tombstone) {
-        add_numbers(hasher, seed, (const uint64_t[NUMBERS_MAX]){kv->mod_revision, change->sub});
-    } else {
-        add_numbers(hasher, XXH3_64bits_withSeed(kv->value, kv->value_bytes, seed),
-                    (const uint64_t[NUMBERS_MAX]){kv->mod_revision, change->sub,
-                                                  kv->create_revision, kv->version, kv->lease});
+    if (is_readable(hasher, change)) {
+        hasher->sum += state_hash_change(change);
     }
     return check_canceled(hasher, err);
 }
@@ -222,9 +225,9 @@ int state_hash(const struct engine *engine, struct engine_snapshot *snapshot,
     }
     engine_snapshot_info(engine, snapshot, info);
     hasher.compact_revision = info->meta.compact_revision;
-    add_numbers(&hasher, SEED_META,
-                (const uint64_t[NUMBERS_MAX]){info->meta.revision, info->meta.compact_revision,
-                                              info->meta.keys});
+    hasher.sum = hash_numbers(SEED_META, (const uint64_t[NUMBERS_MAX]){info->meta.revision,
+                                                                       info->meta.compact_revision,
+                                                                       info->meta.keys});
     free(info);
     rc = engine_snapshot_export(engine, snapshot, &sink, err);
     end_key(&hasher);

@@ -36,4 +36,7 @@
 int state_hash(const struct engine *engine, struct engine_snapshot *snapshot,
                const atomic_bool *cancel, uint64_t *out, struct ms_err *err);
 
+/* Returns the term that one change adds to the state hash, and to the running hash. */
+uint64_t state_hash_change(const struct engine_change *change);
+
 #endif

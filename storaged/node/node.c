@@ -286,7 +286,7 @@ static int run_check_and_repair(struct store_node *node, struct ms_instant now, 
     if (checker_is_hashing(node->checker) && hashing_delays_writes(node, now)) {
         (void)checker_cancel(node->checker);
     }
-    if (checker_evaluate(node->checker)) {
+    if (checker_evaluate(node->checker, now)) {
         repair_begin(node->repair);
     }
     checker_run(node->checker, now);

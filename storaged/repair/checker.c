@@ -13,6 +13,7 @@
 #include "common/os/work_thread.h"
 #include "storaged/apply/state_check.h"
 #include "storaged/engine/state_hash.h"
+#include "storaged/repair/running_check.h"
 
 /*
  * Limits the CPU time spent on state checks, in which the members compare hashes of their states.
@@ -26,6 +27,17 @@
  * before it begins the next periodic state check.
  */
 #define REPORT_TIMEOUTS 10
+
+/* Interval at which the running hash is published and compared. */
+#define COMPARE_MS 200
+
+/*
+ * If running hashes have differed for this many election timeouts, and no member has found itself
+ * diverged, there is no clear majority. The leader then begins a state check, after a pause of only
+ * DISPUTE_PAUSE_FACTOR times the last hashing time, which lets a check in progress finish.
+ */
+#define DISPUTE_TIMEOUTS     4
+#define DISPUTE_PAUSE_FACTOR 4
 
 /* A job that hashes this member's state for one state check. */
 struct check_job {
@@ -77,6 +89,12 @@ struct checker {
      */
     bool is_disputed;
     bool has_alarms;
+    struct ms_instant compare_at; /* time of the next comparison of the running hashes */
+    /* time at which a running hash first differed since the last check began, or 0 */
+    struct ms_instant differs_since;
+    raft_index
+        confirmed_index; /* the highest index at which a majority had the same running hash */
+    struct ms_raft_status status; /* scratch space, which is too large for the stack */
 };
 
 static const struct state_check *latest_check(const struct checker *checker)
@@ -144,6 +162,7 @@ static void on_check_began(void *ctx)
     checker->is_wanted = false;
     checker->begin_at = (struct ms_instant){0};
     checker->began_at = ms_clock_now();
+    checker->differs_since = (struct ms_instant){0};
     if (checker->options.quarantine->is_active) {
         return;
     }
@@ -242,9 +261,15 @@ static bool is_periodic_check_due(const struct checker *checker, struct ms_insta
     const struct ms_config *config = checker->options.config;
     const struct state_check *latest = latest_check(checker);
     const uint64_t elapsed_ms = ms_clock_elapsed_ms(checker->began_at, now);
+    const uint64_t hash_ms = slowest_hash_ms(&latest->latest);
+    const bool is_urgent = checker->differs_since.ns != 0 && !checker->has_alarms &&
+                           ms_clock_elapsed_ms(checker->differs_since, now) >=
+                               DISPUTE_TIMEOUTS * config->election_timeout_ms;
+    const uint64_t pause_ms = is_urgent
+                                  ? DISPUTE_PAUSE_FACTOR * hash_ms
+                                  : MAX(config->state_check_interval_ms, PAUSE_FACTOR * hash_ms);
 
-    return elapsed_ms >= config->state_check_interval_ms && !checker->thread.busy &&
-           elapsed_ms >= PAUSE_FACTOR * slowest_hash_ms(&latest->latest) &&
+    return elapsed_ms >= pause_ms && !checker->thread.busy &&
            (latest->decision.is_complete || latest->latest.round == 0 ||
             elapsed_ms >= REPORT_TIMEOUTS * config->election_timeout_ms);
 }
@@ -387,7 +412,16 @@ void checker_mark_copy(struct checker *checker)
     set_copy(checker, true);
 }
 
-bool checker_evaluate(struct checker *checker)
+static void log_divergence(raft_index index, const char *evidence)
+{
+    ms_log(MS_LOG_ERROR,
+           "this member's state differs from the majority's; the member stops serving "
+           "clients, and its state will be rebuilt from the leader's snapshot",
+           MS_F_U64("index", index), MS_F_STR("found_by", evidence));
+}
+
+/* Acts on the result of the latest state check. Returns true if this member has diverged. */
+static bool evaluate_check(struct checker *checker)
 {
     const struct state_decision *decision = &latest_check(checker)->decision;
 
@@ -419,14 +453,78 @@ bool checker_evaluate(struct checker *checker)
          * a learner that disagrees with the only voter gets a CORRUPT alarm but is not repaired.
          */
         checker->done.is_handled = true;
-        ms_log(MS_LOG_ERROR,
-               "this member's state differs from the majority's; the member stops serving "
-               "clients, and its state will be rebuilt from the leader's snapshot",
-               MS_F_U64("index", checker->done.round), MS_F_U64("hash", checker->done.hash),
-               MS_F_U64("majority_hash", decision->hash));
+        log_divergence(checker->done.round, "state check");
         return true;
     }
     return false;
+}
+
+/* Compares `own` with the members' reports. Returns true if this member has diverged. */
+static bool compare_running_hashes(struct checker *checker, const struct ms_running_hash *own,
+                                   struct ms_instant now)
+{
+    const struct ms_raft_status *status = &checker->status;
+    struct ms_running_hash hashes[MS_STATUS_MEMBERS_MAX] = {0};
+    struct running_result result;
+    struct ms_check members;
+    size_t self;
+
+    if (!list_members(checker, &members) ||
+        ms_status_page_read(checker->options.page, true, &checker->status) != MS_OK) {
+        return false;
+    }
+    self = ms_check_find(&members, checker->options.config->id);
+    if (self == members.count) {
+        return false;
+    }
+    for (size_t i = 0; i < status->member_count; i++) {
+        const size_t at = ms_check_find(&members, status->members[i].id);
+
+        if (at < members.count) {
+            hashes[at] = status->members[i].health.report.running_hash;
+        }
+    }
+    hashes[self] = *own;
+    result = running_check_compare(&members, hashes, self);
+    if (result.has_difference && checker->differs_since.ns == 0) {
+        checker->differs_since = now;
+    }
+    if (result.confirmed_index > checker->confirmed_index && checker->options.metrics != NULL) {
+        checker->confirmed_index = result.confirmed_index;
+        ms_metrics_set(checker->options.metrics, MS_METRIC_STATE_CONFIRMED_INDEX,
+                       result.confirmed_index);
+    }
+    if (result.diverged_index != 0) {
+        log_divergence(result.diverged_index, "running hash");
+    }
+    return result.diverged_index != 0;
+}
+
+/* Publishes the running hash and compares it. Returns true if this member has diverged. */
+static bool evaluate_running_hash(struct checker *checker, struct ms_instant now)
+{
+    const struct quarantine *quarantine = checker->options.quarantine;
+    const struct state_check *check = latest_check(checker);
+    struct ms_running_hash own = {.round = 0};
+
+    if (now.ns < checker->compare_at.ns) {
+        return false;
+    }
+    checker->compare_at = ms_clock_add_ms(now, COMPARE_MS);
+    if (!quarantine->is_active) {
+        own = *apply_running_hash(applier_state_machine(checker->options.applier));
+        own.is_copy = quarantine->is_copy;
+    }
+    ms_status_page_set_running_hash(checker->options.page, &own);
+    /* While the states are known to differ without a majority, equal writes prove nothing. */
+    return own.round != 0 && !check->latest.disputed && !check->decision.has_conflict &&
+           compare_running_hashes(checker, &own, now);
+}
+
+bool checker_evaluate(struct checker *checker, struct ms_instant now)
+{
+    return evaluate_running_hash(checker, now) ||
+           (!checker->options.quarantine->is_active && evaluate_check(checker));
 }
 
 /*

@@ -9,6 +9,9 @@
  * A member acts on the result of a check only if the current storaged process computed a hash for
  * that check. Otherwise an old result could start a repair when the log is replayed or a backup is
  * restored.
+ *
+ * Between checks, the checker publishes this member's running hash and compares it with the others'
+ * (repair/running_check.h).
  */
 #ifndef METASTORE_STORAGED_REPAIR_CHECKER_H
 #define METASTORE_STORAGED_REPAIR_CHECKER_H
@@ -25,7 +28,7 @@
 /* All pointers are borrowed. */
 struct checker_options {
     const struct ms_config *config; /* may change at run time */
-    const struct ms_status_page *page;
+    struct ms_status_page *page;
     struct applier *applier;
     struct quarantine *quarantine; /* the checker changes only is_copy */
     struct ms_metrics *metrics;    /* may be NULL */
@@ -50,10 +53,11 @@ void checker_attach(struct checker *checker);
 void checker_request(struct checker *checker);
 
 /*
- * Compares this member's hash with the result of the latest check. Returns true, once per check, if
- * the state differs from the majority's. The caller must then begin a repair.
+ * Compares this member's hash with the result of the latest check, and its running hash with the
+ * other members'. Returns true if the state differs from the majority's. The caller must then begin
+ * a repair.
  */
-bool checker_evaluate(struct checker *checker);
+bool checker_evaluate(struct checker *checker, struct ms_instant now);
 
 /*
  * Publishes the alarms, and proposes this member's hash or a new check if one is due. Call it after

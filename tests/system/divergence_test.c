@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <sodium.h>
+
 #include "tests/support/admin.h"
 #include "tests/support/files.h"
 #include "tests/support/halt.h"
@@ -41,6 +43,7 @@ enum {
 static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
 static const char *const on_rocksdb[] = {"--state-check-interval", "100", "--storage", "rocksdb",
                                          NULL};
+static const char *const rarely_on_rocksdb[] = {"--storage", "rocksdb", NULL};
 static const char *const passive[] = {"--state-check-interval", "0", NULL};
 static const char *const passive_rocksdb[] = {
     "--state-check-interval",      "0", "--storage", "rocksdb", "--snapshot-count", "100",
@@ -283,6 +286,70 @@ Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
 {
     skip_without_rocksdb();
     repair_leader_and_follower(on_rocksdb);
+}
+
+/*
+ * Leaves `count` of the three members running. Corrupts the value on the first, and runs a
+ * transaction whose write depends on the value. No periodic state check is due during the test.
+ */
+static void diverge_write(const char *const *arguments, size_t count)
+{
+    static char txn[2 * VALUE_BYTES];
+    char encoded[sodium_base64_ENCODED_LEN(VALUE_BYTES, sodium_base64_VARIANT_ORIGINAL)];
+    uint64_t applied;
+
+    begin_idle(NODES, arguments);
+    applied = admin_status_number(node_at(0), "applied");
+    for (size_t i = 0; i < NODES; i++) {
+        WAIT_FOR(metric(i, PASSED) > 0 && metric(i, "metastore_state_confirmed_index") >= applied);
+    }
+    if (count == 2) {
+        node_stop(node_at(2));
+    }
+    if (arguments == rarely_on_rocksdb) {
+        flip_in_memtable(0);
+    } else {
+        flip_in_lmdb(0, 'X');
+    }
+    (void)sodium_bin2base64(encoded, sizeof(encoded), (const uint8_t *)value, VALUE_BYTES,
+                            sodium_base64_VARIANT_ORIGINAL);
+    (void)snprintf(
+        txn, sizeof(txn),
+        "{\"compare\":[{\"key\":\"L3ByZWNpb3Vz\",\"target\":\"VALUE\",\"value\":\"%s\"}],"
+        "\"success\":[{\"requestPut\":{\"key\":\"L2E=\"}}],"
+        "\"failure\":[{\"requestPut\":{\"key\":\"L2I=\"}}]}",
+        encoded);
+    WAIT_FOR(request(1, "POST", "/v3/kv/txn", txn) == 200);
+}
+
+static void find_diverged_write(const char *const *arguments)
+{
+    diverge_write(arguments, NODES);
+    WAIT_FOR(node_log_has(node_at(0), LOG_REPAIRED));
+    cr_assert(node_log_has(node_at(0), "running hash"));
+    WAIT_FOR(request(0, "GET", "/a", NULL) == 200);
+    cr_assert_eq(request(0, "GET", "/b", NULL), 404);
+    cr_assert_not(node_log_has(node_at(1), LOG_DETECTED) || node_log_has(node_at(2), LOG_DETECTED));
+    finish_idle();
+}
+
+Test(divergence, a_diverged_write_is_found_between_checks_with_the_memory_engine)
+{
+    find_diverged_write(NULL);
+}
+
+Test(divergence, a_diverged_write_is_found_between_checks_with_rocksdb)
+{
+    skip_without_rocksdb();
+    find_diverged_write(rarely_on_rocksdb);
+}
+
+Test(divergence, a_diverged_write_without_a_majority_begins_a_check)
+{
+    diverge_write(NULL, 2);
+    WAIT_FOR(node_log_has(node_at(1), "there is no clear majority"));
+    cr_assert_not(node_log_has(node_at(0), LOG_DETECTED) || node_log_has(node_at(1), LOG_DETECTED));
+    finish_idle();
 }
 
 /*
