@@ -159,6 +159,8 @@ struct ms_snap_open {
      * be applied
      */
     raft_index min_index;
+    uint32_t allows_checkpoint; /* 1 if the receivers can install this member's RocksDB files */
+    uint32_t pad;
 };
 
 struct ms_snap_opened {

@@ -31,4 +31,10 @@ uint32_t ms_version_cluster_max(void);
  */
 int ms_version_check_cluster(uint64_t version, const char *subject, struct ms_err *err);
 
+/*
+ * Identifies this release and its version of RocksDB. Members exchange the files of a RocksDB
+ * checkpoint only if their values are equal. Returns 0 in a build without RocksDB.
+ */
+uint64_t ms_version_checkpoint_format(void);
+
 #endif

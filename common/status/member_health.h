@@ -83,6 +83,8 @@ struct ms_member_report {
     uint64_t voter_set;
     uint64_t wall_ms; /* the member's Unix time when it sent the report; 0 from release 0.2.0 */
     struct ms_running_hash running_hash; /* zero from release 0.2.0 */
+    /* members with the same nonzero value can install each other's RocksDB checkpoints */
+    uint64_t checkpoint_format;
 };
 
 struct ms_member_health {

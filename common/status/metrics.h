@@ -159,6 +159,8 @@ enum ms_metric_type {
       "Total number of storage engine commits. Each commit applies one or more operations.")                                     \
     X(STORE_DUPLICATES, STORAGED, COUNTER, "metastore_store_duplicate_operations_total", "",                                     \
       "Total number of retried operations that were deduplicated instead of being applied again.")                               \
+    X(CHECKPOINTS, STORAGED, COUNTER, "metastore_checkpoints_total", "",                                                         \
+      "Total number of RocksDB checkpoints that this member has prepared for other members.")                                    \
     X(STATE_CHECKS, STORAGED, COUNTER, "metastore_state_checks_passed_total", "",                                                \
       "Total number of state checks in which this member agreed with the majority.")                                             \
     X(STATE_CONFIRMED_INDEX, STORAGED, GAUGE, "metastore_state_confirmed_index", "",                                             \

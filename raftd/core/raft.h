@@ -72,10 +72,10 @@ struct raft_storage {
     raft_index (*first_index)(void *ctx);
     raft_index (*last_index)(void *ctx);
     /*
-     * Returns a new reference to the latest snapshot, or MS_EAGAIN if no snapshot can be sent now.
-     * The core retries after the peer's next message.
+     * Returns a new reference to the latest snapshot for the member `to`, or MS_EAGAIN if none can
+     * be sent now. The core retries after the peer's next message.
      */
-    int (*snapshot)(void *ctx, struct raft_snapshot **out);
+    int (*snapshot)(void *ctx, node_id to, struct raft_snapshot **out);
     void *ctx;
 };
 

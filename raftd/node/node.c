@@ -127,8 +127,10 @@ static void init_queues(struct raftd_node *node)
     const struct apply_client_events apply_events = {
         .on_conf_change = on_conf_change, .on_applied = on_applied, .ctx = node};
 
-    node->snapshots = (struct raftd_snapshots){
-        .env = &node->env, .apply = &node->storage.apply, .membership = &node->members.membership};
+    node->snapshots = (struct raftd_snapshots){.env = &node->env,
+                                               .apply = &node->storage.apply,
+                                               .membership = &node->members.membership,
+                                               .reports = &node->reports};
     node->storage = (struct raftd_storage){
         .env = &node->env, .membership = &node->members.membership, .snapshots = &node->snapshots};
     raftd_storage_init(&node->storage, &log_events, &apply_events);
@@ -172,7 +174,7 @@ static void init_handlers(struct raftd_node *node)
     node->repair = (struct raftd_repair){.env = &node->env,
                                          .storage = &node->storage,
                                          .transfer = &node->transfer,
-                                         .snapshots = node->snapshots.exchange,
+                                         .snapshots = &node->snapshots,
                                          .outbox = &node->outbox};
     node->members = (struct raftd_members){.env = &node->env,
                                            .storage = &node->storage,

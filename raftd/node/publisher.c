@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "common/base/clock.h"
+#include "common/node/version.h"
 
 /*
  * Maximum time, in election timeouts, that this node waits for the leader to record the members'
@@ -30,6 +31,8 @@ static void sample_status_page(struct raftd_publisher *publisher)
     const enum ms_outage outage = ms_status_page_outage(page);
 
     publisher->sampled_size_bytes = ms_status_get(&page->storaged.size_bytes);
+    publisher->sampled_checkpoint_format =
+        publisher->env->config.storage == MS_STORAGE_ROCKSDB ? ms_version_checkpoint_format() : 0;
     ms_status_page_get_running_hash(page, &publisher->sampled_running_hash);
     publisher->sampled_problems =
         problem_if(ms_status_get(&page->storaged.is_full) != 0, MS_PROBLEM_OUT_OF_SPACE) |
@@ -116,8 +119,10 @@ static void report_health(struct raftd_publisher *publisher,
         sample_status_page(publisher);
     }
     own.size_bytes = publisher->sampled_size_bytes;
+    own.checkpoint_format = publisher->sampled_checkpoint_format;
     own.running_hash = publisher->sampled_running_hash;
     own.problems = own_problems(publisher, inputs);
+    publisher->reports->leader = publisher->env->basic.lead;
     member_reports_set_own(publisher->reports, &own, publisher->env->now);
     if (publisher->reports->has_changed) {
         struct ms_raft_status *status = status_writer_edit_members(publisher->status_writer);

@@ -29,6 +29,7 @@ struct raftd_publisher {
     /* The parts of this node's health report that are read from the status page on each tick. */
     uint32_t sampled_problems;
     uint64_t sampled_size_bytes;
+    uint64_t sampled_checkpoint_format;
     struct ms_running_hash sampled_running_hash;
     /*
      * True if this node could not win an election, as of the last tick. Sent in the health report.

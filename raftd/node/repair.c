@@ -29,7 +29,7 @@ int raftd_repair_handle_state_status(struct raftd_repair *repair,
         memcpy(repair->transfer->diverged, message->payload, message->payload_bytes);
     }
     repair->repair_index = status.repair_index;
-    snapshot_exchange_want(repair->snapshots, status.repair_index);
+    snapshot_exchange_want(repair->snapshots->exchange, status.repair_index);
     return MS_OK;
 }
 
@@ -38,7 +38,7 @@ void raftd_repair_forget_state_status(struct raftd_repair *repair)
     repair->transfer->is_quarantined = false;
     repair->transfer->diverged_count = 0;
     repair->repair_index = 0;
-    snapshot_exchange_want(repair->snapshots, 0);
+    snapshot_exchange_want(repair->snapshots->exchange, 0);
 }
 
 void raftd_repair_request(struct raftd_repair *repair)
@@ -49,7 +49,7 @@ void raftd_repair_request(struct raftd_repair *repair)
         repair->env->basic.lead == repair->env->config.id) {
         return;
     }
-    if (snapshot_exchange_is_receiving(repair->snapshots)) {
+    if (snapshot_exchange_is_receiving(repair->snapshots->exchange)) {
         raftd_repair_delay(repair);
     } else if (repair->env->now.ns >= repair->repair_at.ns) {
         ms_le_put_u64(request, repair->repair_index);
@@ -79,7 +79,7 @@ int raftd_repair_handle_request(struct raftd_repair *repair, node_id from, const
     index = ms_le_get_u64(data);
     raft_basic_status(repair->env->raft, &basic);
     if (basic.state != RAFT_STATE_LEADER || index > repair->storage->apply.applied ||
-        snapshot_exchange_serves(repair->snapshots, from)) {
+        snapshot_exchange_serves(repair->snapshots->exchange, from)) {
         return MS_OK;
     }
     if (index < repair->storage->log_first_index) {
@@ -90,7 +90,7 @@ int raftd_repair_handle_request(struct raftd_repair *repair, node_id from, const
      * An open snapshot is safe to send, because storaged never opens one while its own state might
      * have diverged.
      */
-    if (snapshot_exchange_newest(repair->snapshots, index + 1, &message.snapshot) == MS_OK) {
+    if (raftd_snapshots_newest(repair->snapshots, from, index + 1, &message.snapshot) == MS_OK) {
         message.term = basic.term;
         raftd_outbox_send(repair->outbox, &message);
     }

@@ -18,7 +18,7 @@ struct raftd_repair {
     const struct raftd_env *env;
     const struct raftd_storage *storage;
     struct leader_transfer *transfer;
-    struct snapshot_exchange *snapshots;
+    struct raftd_snapshots *snapshots;
     struct raftd_outbox *outbox;
 
     /* If not 0, storaged needs a snapshot with at least this index to repair its diverged state. */

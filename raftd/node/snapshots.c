@@ -1,12 +1,13 @@
 #include "raftd/node/snapshots.h"
 
+#include "common/node/version.h"
 #include "raftd/conf/snapshot_conf.h"
 
 /*
  * Rate limit for all outgoing snapshots combined. The limit reserves disk and network bandwidth on
  * the leader for its clients.
  */
-#define SNAPSHOT_BYTES_PER_SECOND (UINT64_C(64) << 20)
+#define SNAPSHOT_BYTES_PER_SECOND (UINT64_C(256) << 20)
 
 static int send_to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_t body_bytes,
                             const void *payload, size_t payload_bytes)
@@ -93,13 +94,27 @@ int raftd_snapshots_create_exchange(struct raftd_snapshots *snapshots)
     return snapshot_exchange_create(&options, &snapshots->exchange);
 }
 
-int raftd_snapshots_newest(struct raftd_snapshots *snapshots, raft_index first,
+int raftd_snapshots_newest(struct raftd_snapshots *snapshots, node_id to, raft_index first,
                            struct raft_snapshot **out)
 {
+    const uint64_t own_format = snapshots->reports->own.checkpoint_format;
+    uint64_t format = 0;
+
     if (first <= snapshots->floor) {
         first = snapshots->floor + 1;
     }
-    return snapshot_exchange_newest(snapshots->exchange, first, out);
+    /*
+     * Below version 3, a member may be rolled back to a release that reads no checkpoints. A member
+     * that is short of space may still have enough for a regular snapshot, which is smaller.
+     */
+    if (own_format != 0 && snapshots->apply->cluster_version >= MS_CLUSTER_VERSION_3 &&
+        !snapshot_exchange_receiver_is_full(snapshots->exchange) &&
+        member_reports_checkpoint_format(snapshots->reports, to, snapshots->env->now, &format) !=
+            MS_OK) {
+        return MS_EAGAIN;
+    }
+    return snapshot_exchange_newest(snapshots->exchange, first, format != 0 && format == own_format,
+                                    out);
 }
 
 void raftd_snapshots_send(struct raftd_snapshots *snapshots, const struct raft_message *message)

@@ -5,6 +5,7 @@
 #define METASTORE_RAFTD_NODE_SNAPSHOTS_H
 
 #include "raftd/node/env.h"
+#include "raftd/reports/members.h"
 #include "raftd/snapshot/exchange.h"
 #include "raftd/storage/apply_client.h"
 
@@ -13,6 +14,7 @@ struct raftd_snapshots {
     struct raftd_env *env;
     struct apply_client *apply;
     const struct membership *membership;
+    struct member_reports *reports;
 
     struct snapshot_exchange *exchange;
     /*
@@ -26,8 +28,11 @@ struct raftd_snapshots {
 /* Creates snapshots->exchange, which the caller must destroy. Returns MS_OK or MS_ENOMEM. */
 int raftd_snapshots_create_exchange(struct raftd_snapshots *snapshots);
 
-/* Like snapshot_exchange_newest(), but skips snapshots that a new member would reject. */
-int raftd_snapshots_newest(struct raftd_snapshots *snapshots, raft_index first,
+/*
+ * Like snapshot_exchange_newest(), but skips snapshots that a new member would reject, and chooses
+ * a checkpoint if the member `to` can install one.
+ */
+int raftd_snapshots_newest(struct raftd_snapshots *snapshots, node_id to, raft_index first,
                            struct raft_snapshot **out);
 
 /* Starts the transfer that a MsgSnap asks for. The result is reported to the core. */

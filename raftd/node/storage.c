@@ -112,7 +112,7 @@ static raft_index stored_last_index(void *ctx)
     return entry_store_last_index(&storage->store);
 }
 
-static int stored_snapshot(void *ctx, struct raft_snapshot **out)
+static int stored_snapshot(void *ctx, node_id to, struct raft_snapshot **out)
 {
     struct raftd_storage *storage = ctx;
     raft_index first = entry_store_first_index(&storage->store);
@@ -133,7 +133,7 @@ static int stored_snapshot(void *ctx, struct raft_snapshot **out)
     if (first < storage->log_first_index) {
         first = storage->log_first_index;
     }
-    return raftd_snapshots_newest(storage->snapshots, first, out);
+    return raftd_snapshots_newest(storage->snapshots, to, first, out);
 }
 
 struct raft_storage raftd_storage_callbacks(struct raftd_storage *storage)

@@ -25,6 +25,7 @@ enum tag {
     TAG_VOTER_SET = 11,
     TAG_WALL_CLOCK = 12,
     TAG_RUNNING_HASH = 13,
+    TAG_CHECKPOINT_FORMAT = 14,
 };
 
 static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
@@ -79,6 +80,9 @@ size_t report_codec_encode(const struct ms_member_report *report,
     }
     if (report->wall_ms != 0) {
         at = put_number(at, TAG_WALL_CLOCK, report->wall_ms);
+    }
+    if (report->checkpoint_format != 0) {
+        at = put_number(at, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
     }
     if (report->running_hash.round != 0) {
         at = put_running_hash(at, &report->running_hash);
@@ -167,6 +171,9 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
         return is_number;
     case TAG_WALL_CLOCK:
         report->wall_ms = number;
+        return is_number;
+    case TAG_CHECKPOINT_FORMAT:
+        report->checkpoint_format = number;
         return is_number;
     case TAG_RUNNING_HASH:
         return get_running_hash(value, len_bytes, &report->running_hash);

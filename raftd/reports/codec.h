@@ -18,6 +18,7 @@
  *    11     8  the voters that the sender confirms or reaches, as a bit set
  *    12     8  the sender's Unix time in milliseconds
  *    13   104  the running hash: the numbers of struct ms_running_hash, in their order
+ *    14     8  the format of the RocksDB checkpoints that the sender writes and reads
  *
  * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
  * therefore add fields without a new cluster version. Never reuse a tag.
@@ -31,8 +32,8 @@
 #include "common/status/member_health.h"
 
 /* Maximum size of a report that this release encodes. */
-#define REPORT_CODEC_BYTES_MAX                                                 \
-    (9 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
+#define REPORT_CODEC_BYTES_MAX                                                  \
+    (10 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
      MS_ROUND_TRIPS_MAX * (2 + 16) + 2 + sizeof(struct ms_running_hash))
 
 /* Encodes a report and returns its size in bytes. */

@@ -268,6 +268,11 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
         (void)peers_network_send_control(reports->network, reports->members[i].id,
                                          PEERS_CONTROL_HEALTH_REPORT, bytes, len_bytes);
     }
+    if (reports->leader != 0 && reports->leader != reports->self &&
+        find(reports, reports->leader) == NULL) {
+        (void)peers_network_send_control(reports->network, reports->leader,
+                                         PEERS_CONTROL_HEALTH_REPORT, bytes, len_bytes);
+    }
 }
 
 /* Returns the number of committed entries that the sender of a report has not applied. */
@@ -347,6 +352,7 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
                             report.voter_set != member->report.voter_set;
     member->report = report;
     member->report_at = now;
+    member->awaited_since.ns = 0;
     member->incoming_at = now;
     /* Measure the lag now. Later, the entries committed since the report would count as lag. */
     member->lag = lag_of(&report, known_commit(reports, now));
@@ -359,6 +365,7 @@ void member_reports_connected(struct member_reports *reports, node_id peer, stru
 
     if (member != NULL) {
         member->outgoing_at = now;
+        member->awaited_since.ns = 0;
         member->is_down = false;
         reports->send_at = now;
         reports->has_changed = true;
@@ -433,6 +440,25 @@ const struct ms_member_report *member_reports_of(const struct member_reports *re
         return NULL;
     }
     return &reports->members[at].report;
+}
+
+int member_reports_checkpoint_format(struct member_reports *reports, node_id peer,
+                                     struct ms_instant now, uint64_t *out)
+{
+    struct observed_member *member = find(reports, peer);
+
+    *out = 0;
+    if (member == NULL) {
+        return MS_OK;
+    }
+    if (has_report(reports, member, now)) {
+        *out = member->report.checkpoint_format;
+        return MS_OK;
+    }
+    if (member->awaited_since.ns == 0) {
+        member->awaited_since = now;
+    }
+    return is_recent(reports, member->awaited_since, now) ? MS_EAGAIN : MS_OK;
 }
 
 bool member_reports_reaches_quorum(const struct member_reports *reports,

@@ -36,6 +36,7 @@ struct observed_member {
     struct ms_instant incoming_at; /* Last activity on the connection that the member dialed. */
     struct ms_instant outgoing_at; /* Last activity on the connection that this node dialed. */
     struct ms_instant report_at;
+    struct ms_instant awaited_since; /* When a report was first needed while there was none. */
     bool is_down; /* True if the outgoing connection has failed and is not back yet. */
     /* The time at which to warn if the member's clock still differs, or 0 if it does not differ. */
     struct ms_instant skew_warning_at;
@@ -59,6 +60,9 @@ struct member_reports {
     struct ms_instant send_at;
     bool has_changed; /* True if member_reports_publish() has something new to write. */
     struct ms_member_report own;
+    /* The leader, as set by the caller. It gets reports even if a joining node does not know it as
+     * a member yet. */
+    node_id leader;
     uint64_t own_voter_bit;
     uint64_t voters_hash;
     size_t count;
@@ -110,6 +114,13 @@ bool member_reports_is_cut_off(const struct member_reports *reports, node_id pee
  */
 const struct ms_member_report *member_reports_of(const struct member_reports *reports, node_id id,
                                                  struct ms_instant now);
+
+/*
+ * Stores the checkpoint format from a peer's report in *out. Returns MS_EAGAIN while a report may
+ * still arrive. After that, a peer without a report has the format 0.
+ */
+int member_reports_checkpoint_format(struct member_reports *reports, node_id peer,
+                                     struct ms_instant now, uint64_t *out);
 
 /* Returns true if this node and the voters that it reaches in both directions form a quorum. */
 bool member_reports_reaches_quorum(const struct member_reports *reports,

@@ -93,7 +93,8 @@ static int create_parts(struct store_node *node, struct ms_err *err)
                                            .node_dir = node->options.config->node_dir};
     const struct installer_options installer = {.state_dir = node->parts.state_dir,
                                                 .files = node->parts.files,
-                                                .received = node->parts.received};
+                                                .received = node->parts.received,
+                                                .quarantine = &node->parts.quarantine};
     struct checkpointer_options checkpointer = {
         .config = node->options.config,
         .page = node->options.page,

@@ -112,7 +112,8 @@ static int switch_state(struct store_node *node, struct installer_outcome *built
     node->compacting = false;
     epoch = state_dir_switch(node->parts.state_dir, &built->location);
     applier_switch(node->applier, built->engine, built->apply);
-    checkpointer_switch(node->checkpointer, built->engine, &built->file);
+    checkpointer_switch(node->checkpointer, built->engine,
+                        built->is_file_deleted ? NULL : &built->file);
     rc = lease_expiry_switch(node->leases, built->engine, built->apply, err);
     engine_info = engine_info_of(&node->parts, node->options.config->id);
     node->api.reads.engine = engine_info_read_engine(node->parts.engine);

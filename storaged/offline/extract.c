@@ -97,7 +97,8 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
         rc = snapshot_writer_begin(extract->writer, &info, summary->engine_name, err);
     }
     snapshot_writer_sink(extract->writer, &extract->sink);
-    *next = (struct engine_sink){copy_record, copy_key, copy_change, &extract->sink};
+    *next = (struct engine_sink){
+        .record = copy_record, .key = copy_key, .change = copy_change, .ctx = &extract->sink};
     return rc == MS_OK ? snapshot_log_suffix_write(extract->source->log, &info, committed,
                                                    &extract->sink, err)
                        : rc;

@@ -37,6 +37,12 @@
  *                11 8 revision, 19 8 create revision, 27 8 version, 35 8 lease, key, value
  *   'E' end      0 8 record count, 8 8 revision count, 16 8 change count,
  *                24 8 XXH3-64 of the stream before the tag; nothing may follow
+ *
+ * A snapshot for another RocksDB member can instead hold a checkpoint. Its engine name is
+ * SNAPSHOT_ENGINE_CHECKPOINT, and it has only these items before the end, which count as records:
+ *
+ *   'F' file     0 1 name length, 1 4 data length, name, data; sorted by name, and consecutive
+ *                items with the same name are parts of one file
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_FORMAT_H
 #define METASTORE_STORAGED_SNAPSHOT_FORMAT_H
@@ -53,9 +59,12 @@
 #define SNAPSHOT_ENGINE_NAME_AT     64
 #define SNAPSHOT_ENGINE_NAME_BYTES  8
 
+#define SNAPSHOT_ENGINE_CHECKPOINT "sstfiles"
+
 #define SNAPSHOT_TAG_RECORD 'R'
 #define SNAPSHOT_TAG_KEY    'K'
 #define SNAPSHOT_TAG_CHANGE 'C'
+#define SNAPSHOT_TAG_FILE   'F'
 #define SNAPSHOT_TAG_END    'E'
 
 /* Size of the fixed-length part of each item, excluding the tag. */

@@ -10,6 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/os/file.h"
+#include "common/os/work_thread.h"
 #include "storaged/snapshot/reverify.h"
 
 /* Number of bytes that the kernel is advised to read ahead. */
@@ -18,6 +19,7 @@
 enum session_state {
     SESSION_FREE = 0,
     SESSION_WAITING, /* The transfer is waiting for a snapshot to be created. */
+    SESSION_WAITING_FOR_CHECKPOINT,
     /*
      * The transfer was rejected. Its session is freed after SNAP_OPENED has reported the error to
      * raftd.
@@ -36,6 +38,7 @@ struct session {
     bool corrupt; /* True if the snapshot that this transfer is reading was found to be corrupt. */
     int fd;       /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
+    bool is_checkpoint; /* True if `fd` is an unlinked file with a checkpoint. */
     size_t conf_bytes;
     uint8_t conf[MS_CONF_STATE_BYTES_MAX];
 };
@@ -52,9 +55,24 @@ struct snapshot_outgoing {
     /* True while snapshots must not be sent to followers. See snapshot_outgoing_forbid(). */
     bool is_forbidden;
     struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
+    /*
+     * Closing a deleted file frees its space, which can take seconds, so a thread does it. Each
+     * element is a descriptor that this thread must close, or -1.
+     */
+    struct ms_work_thread closer;
+    atomic_int closing_fds[SNAPSHOT_OUTGOING_SESSIONS_MAX];
     /* Scratch space for a snapshot header, which is too large for the stack. */
     struct engine_snapshot_info info;
 };
+
+static void close_files(void *ctx)
+{
+    struct snapshot_outgoing *out = ctx;
+
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        ms_file_close(atomic_exchange(&out->closing_fds[i], -1));
+    }
+}
 
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
                              struct ms_err *err)
@@ -65,9 +83,15 @@ int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgo
     if (outgoing == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the state for sending snapshots");
     }
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        atomic_init(&outgoing->closing_fds[i], -1);
+    }
     rc = snapshot_reverify_create(&outgoing->reverify, err);
+    if (rc == MS_OK) {
+        rc = ms_work_thread_init(&outgoing->closer, close_files, outgoing, err);
+    }
     if (rc != MS_OK) {
-        free(outgoing);
+        snapshot_outgoing_destroy(outgoing);
         return rc;
     }
     outgoing->files = files;
@@ -75,10 +99,11 @@ int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgo
     return MS_OK;
 }
 
-static void free_session(struct session *session)
+static void free_session(struct snapshot_outgoing *out, struct session *session)
 {
     if (session->state == SESSION_OPEN) {
-        (void)close(session->fd);
+        ms_file_close(atomic_exchange(&out->closing_fds[session - out->sessions], session->fd));
+        ms_work_thread_start(&out->closer);
     }
     session->state = SESSION_FREE;
 }
@@ -86,7 +111,7 @@ static void free_session(struct session *session)
 void snapshot_outgoing_reset(struct snapshot_outgoing *out)
 {
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
-        free_session(&out->sessions[i]);
+        free_session(out, &out->sessions[i]);
     }
 }
 
@@ -94,6 +119,8 @@ void snapshot_outgoing_destroy(struct snapshot_outgoing *out)
 {
     if (out != NULL) {
         snapshot_outgoing_reset(out);
+        ms_work_thread_fini(&out->closer);
+        close_files(out);
         snapshot_reverify_destroy(out->reverify);
         free(out);
     }
@@ -150,13 +177,24 @@ static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snap
     out->needs_replacement = true;
 }
 
+/* Verifies a transfer's snapshot. A checkpoint is quicker to replace, so its transfers just fail.
+ */
+static void suspect(struct snapshot_outgoing *out, struct session *session)
+{
+    if (session->is_checkpoint) {
+        session->corrupt = true;
+    } else {
+        snapshot_reverify_start(out->reverify, &session->file, session->fd);
+    }
+}
+
 void snapshot_outgoing_reverify(struct snapshot_outgoing *out,
                                 const struct ms_snap_reverify *message)
 {
-    const struct session *session = find(out, message->session);
+    struct session *session = find(out, message->session);
 
     if (session != NULL && session->state == SESSION_OPEN && !session->corrupt) {
-        snapshot_reverify_start(out->reverify, &session->file, session->fd);
+        suspect(out, session);
     }
 }
 
@@ -220,6 +258,20 @@ static void reject(struct session *session, int status)
     session->status = status;
 }
 
+/* Makes a transfer read from `fd`, and takes ownership of that descriptor. */
+static void take_file(struct session *session, int fd, const struct snapshot_file *file,
+                      const struct engine_snapshot_info *info)
+{
+    session->state = SESSION_OPEN;
+    session->fd = fd;
+    session->file = *file;
+    session->is_checkpoint = info->is_checkpoint;
+    session->conf_bytes = info->conf_bytes;
+    memcpy(session->conf, info->conf, info->conf_bytes);
+    session->due = true;
+    session->corrupt = false;
+}
+
 /*
  * Opens the newest snapshot for a waiting transfer, if the snapshot has at least the index that the
  * transfer requires. Otherwise the transfer keeps waiting.
@@ -252,13 +304,7 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
         reject(session, MS_ENOENT);
         return;
     }
-    session->state = SESSION_OPEN;
-    session->fd = fd;
-    session->file = newest;
-    session->conf_bytes = out->info.conf_bytes;
-    memcpy(session->conf, out->info.conf, out->info.conf_bytes);
-    session->due = true;
-    session->corrupt = false;
+    take_file(session, fd, &newest, &out->info);
 }
 
 int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
@@ -278,7 +324,11 @@ int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_o
     session->state = SESSION_WAITING;
     session->id = message->session;
     session->min_index = message->min_index;
-    try_open(out, session);
+    if (message->allows_checkpoint != 0 && !out->is_forbidden) {
+        session->state = SESSION_WAITING_FOR_CHECKPOINT;
+    } else {
+        try_open(out, session);
+    }
     return MS_OK;
 }
 
@@ -287,7 +337,7 @@ void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap
     struct session *session = find(out, message->session);
 
     if (session != NULL) {
-        free_session(session);
+        free_session(out, session);
     }
 }
 
@@ -316,6 +366,45 @@ void snapshot_outgoing_on_created(struct snapshot_outgoing *out)
     }
 }
 
+bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (out->sessions[i].state == SESSION_WAITING_FOR_CHECKPOINT) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void snapshot_outgoing_on_checkpoint(struct snapshot_outgoing *out, int fd,
+                                     const struct snapshot_file *file,
+                                     const struct engine_snapshot_info *info)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        struct session *session = &out->sessions[i];
+
+        if (session->state == SESSION_WAITING_FOR_CHECKPOINT && file->index >= session->min_index) {
+            const int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+
+            if (copy < 0) {
+                reject(session, MS_EIO);
+            } else {
+                take_file(session, copy, file, info);
+            }
+        }
+    }
+}
+
+void snapshot_outgoing_forgo_checkpoint(struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (out->sessions[i].state == SESSION_WAITING_FOR_CHECKPOINT) {
+            out->sessions[i].state = SESSION_WAITING;
+            try_open(out, &out->sessions[i]);
+        }
+    }
+}
+
 void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out)
 {
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
@@ -330,6 +419,9 @@ void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden)
     if (is_forbidden && !out->is_forbidden) {
         snapshot_outgoing_reject_waiting(out);
         for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+            if (out->sessions[i].state == SESSION_WAITING_FOR_CHECKPOINT) {
+                reject(&out->sessions[i], MS_ENOENT);
+            }
             out->sessions[i].corrupt = true;
         }
     }
@@ -384,7 +476,7 @@ bool snapshot_outgoing_is_due(const struct snapshot_outgoing *out)
     return false;
 }
 
-static int send_opened(struct session *session, struct ms_link *link)
+static int send_opened(struct snapshot_outgoing *out, struct session *session, struct ms_link *link)
 {
     bool is_open = session->state == SESSION_OPEN;
     size_t conf_bytes = is_open ? session->conf_bytes : 0;
@@ -401,7 +493,7 @@ static int send_opened(struct session *session, struct ms_link *link)
     if (rc == MS_OK && is_open) {
         session->due = false;
     } else if (rc == MS_OK) {
-        free_session(session);
+        free_session(out, session);
     }
     return rc;
 }
@@ -412,7 +504,7 @@ int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link 
 
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX && rc == MS_OK; i++) {
         if (session_is_due(&out->sessions[i])) {
-            rc = send_opened(&out->sessions[i], link);
+            rc = send_opened(out, &out->sessions[i], link);
         }
     }
     return rc;
@@ -446,7 +538,7 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
         if (ms_file_read_at(session->fd, payload, len_bytes, (off_t)message->offset) !=
             (ssize_t)len_bytes) {
             data.status = MS_EIO;
-            snapshot_reverify_start(out->reverify, &session->file, session->fd);
+            suspect(out, session);
             rc = ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload);
         } else {
             (void)posix_fadvise(session->fd, (off_t)(message->offset + len_bytes), READ_AHEAD_BYTES,

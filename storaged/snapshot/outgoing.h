@@ -99,6 +99,23 @@ bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
 /*
+ * Returns true if any transfer is waiting for a RocksDB checkpoint. The caller must then call one
+ * of the next two functions.
+ */
+bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out);
+
+/*
+ * Gives a checkpoint to the transfers that wait for one, unless they require a higher index. `fd`
+ * is the unlinked file that holds it, and is borrowed.
+ */
+void snapshot_outgoing_on_checkpoint(struct snapshot_outgoing *out, int fd,
+                                     const struct snapshot_file *file,
+                                     const struct engine_snapshot_info *info);
+
+/* Makes the transfers that wait for a checkpoint use a regular snapshot instead. */
+void snapshot_outgoing_forgo_checkpoint(struct snapshot_outgoing *out);
+
+/*
  * Forbids or allows sending snapshots to followers. Forbidding rejects new and waiting transfers.
  * It also aborts running transfers: each fails at its next read, even if sending has been allowed
  * again by then.

@@ -44,7 +44,8 @@ int snapshot_reader_header(struct snapshot_reader *reader, struct engine_snapsho
 
 /*
  * Reads all items after the header and passes them to sink. An MS_ECORRUPT error includes the
- * input's name and the offset. Errors from the sink are passed on.
+ * input's name and the offset. Errors from the sink are passed on. Returns MS_EINVAL if the
+ * snapshot holds a checkpoint, and the sink cannot take one.
  */
 int snapshot_reader_run(struct snapshot_reader *reader, const struct engine_sink *sink,
                         struct ms_err *err);

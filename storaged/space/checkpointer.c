@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/log.h"
+#include "common/os/file.h"
 #include "storaged/repair/placeholder.h"
 #include "storaged/space/disk_budget.h"
 #include "storaged/space/history_compactor.h"
@@ -17,6 +18,8 @@ struct checkpointer {
     uint64_t bytes_at_start;
     struct disk_budget budget;
     struct ms_instant not_before; /* earliest time to retry a failed snapshot */
+    /* the index that the engine must flush before a follower's checkpoint is created, or 0 */
+    raft_index checkpoint_index;
     struct history_compactor history;
     struct ms_err corruption; /* see checkpointer_take_corruption(); status is MS_OK if none */
     bool paused;              /* true while a received snapshot is being installed */
@@ -230,6 +233,47 @@ static bool follower_needs_snapshot(struct checkpointer *checkpointer, struct ms
     return space_physical_compaction_done(disk_budget_input(&checkpointer->budget));
 }
 
+static void request_flush(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    struct ms_err err = {.status = MS_OK};
+
+    checkpointer->done.flush_requested_at = now;
+    if (engine_flush(checkpointer->options.engine, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot flush the engine", &err);
+    }
+}
+
+/*
+ * Returns true if a follower needs a RocksDB checkpoint, and it can be created now. A checkpoint
+ * holds only flushed data, so this function first has the engine flush what it has applied.
+ */
+static bool follower_needs_checkpoint(struct checkpointer *checkpointer, struct ms_instant now)
+{
+    const struct space_input *input;
+
+    if (!snapshot_outgoing_needs_checkpoint(checkpointer->options.out)) {
+        checkpointer->checkpoint_index = 0;
+        return false;
+    }
+    input = disk_budget_input(&checkpointer->budget);
+    if (checkpointer->paused || now.ns < checkpointer->not_before.ns ||
+        !input->engine.can_checkpoint || input->applied == 0) {
+        snapshot_outgoing_forgo_checkpoint(checkpointer->options.out);
+        return false;
+    }
+    if (checkpointer->checkpoint_index == 0) {
+        checkpointer->checkpoint_index = input->applied;
+        checkpointer->done.flush_requested_at = (struct ms_instant){0};
+    }
+    if (input->engine.durable_applied >= checkpointer->checkpoint_index) {
+        return true;
+    }
+    if (ms_clock_elapsed_ms(checkpointer->done.flush_requested_at, now) >= CHECKPOINTER_RETRY_MS) {
+        request_flush(checkpointer, now);
+    }
+    return false;
+}
+
 /* Requests log compaction after an on-disk engine has flushed all entries up to index `durable`. */
 static void compact_log_to_flushed(struct checkpointer *checkpointer, raft_index durable)
 {
@@ -261,12 +305,7 @@ static void run_flushes(struct checkpointer *checkpointer, struct ms_instant now
         compact_log_to_flushed(checkpointer, input->engine.durable_applied);
     }
     if (decision.flushes) {
-        struct ms_err err = {.status = MS_OK};
-
-        checkpointer->done.flush_requested_at = now;
-        if (engine_flush(checkpointer->options.engine, &err) != MS_OK) {
-            ms_log_err(MS_LOG_WARN, "cannot flush the engine", &err);
-        }
+        request_flush(checkpointer, now);
     }
 }
 
@@ -323,7 +362,9 @@ void checkpointer_run(struct checkpointer *checkpointer, struct ms_instant now)
     if (snapshot_job_busy(checkpointer->job)) {
         return;
     }
-    if (backup_requested || follower_needs_snapshot(checkpointer, now)) {
+    if (follower_needs_checkpoint(checkpointer, now)) {
+        snapshot_job_start_checkpoint(checkpointer->job);
+    } else if (backup_requested || follower_needs_snapshot(checkpointer, now)) {
         start_snapshot(checkpointer, NULL, now);
     } else if (!checkpointer->paused && checkpointer->options.requests != NULL &&
                snapshot_requests_begin_backup(checkpointer->options.requests)) {
@@ -345,6 +386,38 @@ bool checkpointer_needs_write_stall(struct checkpointer *checkpointer, struct ms
            disk_budget_needs_write_stall(&checkpointer->budget);
 }
 
+/*
+ * Hands a checkpoint to the followers that wait for it. After a failure they get a regular
+ * snapshot, which reads only the live data, and starts a repair if that is corrupt.
+ */
+static void collect_checkpoint(struct checkpointer *checkpointer, struct snapshot_outcome *outcome)
+{
+    struct ms_metrics *metrics = checkpointer->options.metrics;
+
+    if (outcome->status == MS_OK && outcome->file.index < checkpointer->checkpoint_index) {
+        /* A truncated MANIFEST looks like that of an earlier flush. */
+        outcome->status =
+            ms_err_set(&outcome->err, MS_ECORRUPT, 0, "the checkpoint lacks the last flush");
+    }
+    checkpointer->checkpoint_index = 0;
+    if (outcome->status != MS_OK) {
+        ms_file_close(outcome->backup_fd);
+        ms_log_err(MS_LOG_WARN, "cannot send a checkpoint; sending a snapshot instead",
+                   &outcome->err);
+        snapshot_outgoing_forgo_checkpoint(checkpointer->options.out);
+        return;
+    }
+    ms_log(MS_LOG_INFO, "checkpoint written", MS_F_U64("index", outcome->file.index),
+           MS_F_U64("term", outcome->file.term), MS_F_U64("bytes", outcome->file.size_bytes),
+           MS_F_U64("duration_ms", outcome->duration_ns / MS_CLOCK_NS_PER_MS));
+    if (metrics != NULL) {
+        ms_metrics_add(metrics, MS_METRIC_CHECKPOINTS, 1);
+    }
+    snapshot_outgoing_on_checkpoint(checkpointer->options.out, outcome->backup_fd, &outcome->file,
+                                    &outcome->info);
+    ms_file_close(outcome->backup_fd);
+}
+
 void checkpointer_collect(struct checkpointer *checkpointer, struct ms_instant now)
 {
     struct ms_metrics *metrics = checkpointer->options.metrics;
@@ -358,6 +431,10 @@ void checkpointer_collect(struct checkpointer *checkpointer, struct ms_instant n
          * the snapshot job was canceled, because a snapshot received from the leader is being
          * installed
          */
+        return;
+    }
+    if (outcome.info.is_checkpoint) {
+        collect_checkpoint(checkpointer, &outcome);
         return;
     }
     if (outcome.status != MS_OK) {
@@ -439,10 +516,9 @@ void checkpointer_switch(struct checkpointer *checkpointer, struct engine *engin
 
     checkpointer->options.engine = engine;
     snapshot_job_switch(checkpointer->job, engine);
-    if (snapshot_files_add(checkpointer->options.files, file, &err) != MS_OK) {
+    if (file != NULL && snapshot_files_add(checkpointer->options.files, file, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot remove an old snapshot", &err);
     }
-    checkpointer->done.newest = *file;
     checkpointer->done.bytes_at_newest = applier_bytes(checkpointer->options.applier);
     checkpointer->paused = false;
     remove_old_snapshots(checkpointer);

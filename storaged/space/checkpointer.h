@@ -89,7 +89,7 @@ bool checkpointer_pause(struct checkpointer *checkpointer);
 
 /*
  * Switches to the engine that was built from the snapshot `file`, and allows snapshots again after
- * checkpointer_pause(). The engine is borrowed.
+ * checkpointer_pause(). The engine is borrowed. `file` is NULL if it was not kept.
  */
 void checkpointer_switch(struct checkpointer *checkpointer, struct engine *engine,
                          const struct snapshot_file *file);

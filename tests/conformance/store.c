@@ -117,8 +117,9 @@ static raft_index read_last_index(void *ctx)
     return store_last_index(ctx);
 }
 
-static int read_snapshot(void *ctx, struct raft_snapshot **out)
+static int read_snapshot(void *ctx, node_id to, struct raft_snapshot **out)
 {
+    (void)to;
     *out = raft_snapshot_ref(store_newest(ctx));
     return MS_OK;
 }

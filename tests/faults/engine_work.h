@@ -1,5 +1,5 @@
 /*
- * Workload for the RocksDB engine.
+ * Workloads for the RocksDB engine.
  */
 #ifndef METASTORE_TESTS_FAULTS_ENGINE_WORK_H
 #define METASTORE_TESTS_FAULTS_ENGINE_WORK_H
@@ -8,6 +8,7 @@
 
 #if MS_ROCKSDB
 extern const struct workload rocks_engine_work;
+extern const struct workload rocks_checkpoint_work;
 #endif
 
 #endif

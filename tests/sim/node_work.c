@@ -71,10 +71,11 @@ static raft_index stored_last_index(void *ctx)
     return entry_log_last(&((const struct sim_node *)ctx)->store);
 }
 
-static int stored_snapshot(void *ctx, struct raft_snapshot **out)
+static int stored_snapshot(void *ctx, node_id to, struct raft_snapshot **out)
 {
     struct sim_node *node = ctx;
 
+    (void)to;
     if (!node->storage_up || sim_chance(node->sim, 50)) {
         return MS_EAGAIN;
     }

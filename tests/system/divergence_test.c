@@ -289,7 +289,7 @@ Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
 }
 
 /*
- * Leaves `count` of the three members running. Corrupts the value on the first, and runs a
+ * Leaves `count` of the three members in the cluster. Corrupts the value on the first, and runs a
  * transaction whose write depends on the value. No periodic state check is due during the test.
  */
 static void diverge_write(const char *const *arguments, size_t count)
@@ -304,7 +304,9 @@ static void diverge_write(const char *const *arguments, size_t count)
         WAIT_FOR(metric(i, PASSED) > 0 && metric(i, "metastore_state_confirmed_index") >= applied);
     }
     if (count == 2) {
-        node_stop(node_at(2));
+        WAIT_FOR(node_command((const char *const[]){node_ctl(), "-S", node_at(0)->admin_path,
+                                                    "member", "remove", "3", NULL},
+                              txn, sizeof(txn)) == 0);
     }
     if (arguments == rarely_on_rocksdb) {
         flip_in_memtable(0);

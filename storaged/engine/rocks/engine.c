@@ -4,6 +4,8 @@
 #include "storaged/engine/rocks/engine.h"
 
 #include <assert.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,6 +27,9 @@
 
 /* The key cache gets 1/KEY_CACHE_SHARE of the configured cache size. */
 #define KEY_CACHE_SHARE 8
+
+/* A checkpoint is only scanned, so it needs little cache. */
+#define CHECKPOINT_CACHE_BYTES (UINT64_C(1) << 20)
 
 static const struct rocks_cf cfs[ROCKS_LAYOUT_CF_COUNT] = {
     [ROCKS_LAYOUT_VALUES] = {.name = ROCKS_DEFAULT_CF, .filtered = true},
@@ -71,6 +76,11 @@ static void rocks_engine_close(struct engine *base)
     rocks_key_cache_fini(&engine->key_cache);
     rocks_batch_destroy(engine->batch);
     rocks_close(engine->db);
+    if (engine->is_checkpoint) {
+        /* If this fails, the next checkpoint or the next startup tries again. */
+        (void)rocks_checkpoint_remove(engine->checkpoint_dir, NULL);
+    }
+    rocks_checkpoint_writer_destroy(engine->installed_files);
     free(engine->install);
     free(engine);
 }
@@ -91,8 +101,9 @@ static struct rocks_tuning block_cache_tuning(const struct rocks_tuning *tuning)
     return blocks;
 }
 
-static int open_database(const struct rocks_engine_options *options, bool must_exist,
-                         struct rocks_engine **out, struct ms_err *err)
+/* Sets engine->db and engine->batch. */
+static int open_rocks(struct rocks_engine *engine, const struct rocks_engine_options *options,
+                      bool must_exist, struct ms_err *err)
 {
     const struct rocks_options database = {
         .directory = options->directory,
@@ -104,6 +115,20 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
         .durability = ROCKS_ATOMIC_FLUSHES,
         .tuning = block_cache_tuning(&options->tuning),
     };
+    int rc;
+
+    if (must_exist && rocks_checkpoint_is_incomplete(options->directory)) {
+        return ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
+    }
+    engine->in_overlay = database.overlay_dir != NULL;
+    engine->opened_tuning = options->tuning;
+    rc = rocks_open(&database, &engine->db, err);
+    return rc == MS_OK ? rocks_batch_create(engine->db, &engine->batch, err) : rc;
+}
+
+static int open_database(const struct rocks_engine_options *options, bool must_exist,
+                         struct rocks_engine **out, struct ms_err *err)
+{
     struct rocks_engine *engine = calloc(1, sizeof(*engine));
     int rc;
 
@@ -112,14 +137,11 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
     }
     engine->base.ops = &rocks_engine_ops;
     engine->reserve_bytes = options->reserve_bytes;
-    engine->in_overlay = database.overlay_dir != NULL;
+    engine->checkpoint_dir = options->checkpoint_dir;
     engine->batch_bytes_max = options->batch_bytes_max;
     engine->flush_entries = options->flush_entries;
     engine->flush_ns = options->flush_seconds * UINT64_C(1000000000);
-    rc = rocks_open(&database, &engine->db, err);
-    if (rc == MS_OK) {
-        rc = rocks_batch_create(engine->db, &engine->batch, err);
-    }
+    rc = open_rocks(engine, options, must_exist, err);
     if (rc == MS_OK &&
         (rocks_change_map_init(&engine->batch_index) != MS_OK ||
          rocks_key_cache_init(&engine->key_cache, key_cache_bytes(&options->tuning)) != MS_OK)) {
@@ -145,21 +167,26 @@ static void set_last(struct rocks_engine *engine)
     engine->last = (struct engine_rev){.revision = engine->meta.meta.revision, .sub = UINT32_MAX};
 }
 
-static int finish_open(struct rocks_engine *engine, struct engine **out, struct ms_err *err)
+/* Initializes what is derived from the database and from engine->meta. */
+static int load_derived(struct rocks_engine *engine, struct ms_err *err)
 {
     int rc = rocks_engine_measure(engine, err);
 
     if (rc == MS_OK) {
         rc = rocks_engine_check_version(engine, err);
     }
-    if (rc == MS_OK) {
-        rc = rocks_engine_reset_counts(engine, err);
-    }
+    set_last(engine);
+    return rc == MS_OK ? rocks_engine_reset_counts(engine, err) : rc;
+}
+
+static int finish_open(struct rocks_engine *engine, struct engine **out, struct ms_err *err)
+{
+    const int rc = load_derived(engine, err);
+
     if (rc != MS_OK) {
         rocks_engine_close(&engine->base);
         return rc;
     }
-    set_last(engine);
     *out = &engine->base;
     return MS_OK;
 }
@@ -305,6 +332,118 @@ bool rocks_engine_is_converting(const struct engine *base)
     return rocks_engine_separates(engine) && engine->conversion.stage != ROCKS_CONVERSION_DONE;
 }
 
+/* ---- checkpoints ---- */
+
+static int checkpoint_open(const struct engine *base, struct engine **out, struct ms_err *err)
+{
+    const struct rocks_engine *engine = (const struct rocks_engine *)base;
+    struct rocks_engine_options options;
+    int rc = rocks_checkpoint_remove(engine->checkpoint_dir, err);
+
+    rocks_engine_defaults(engine->checkpoint_dir, &options);
+    options.checkpoint_dir = engine->checkpoint_dir;
+    options.read_only = true;
+    options.tuning.cache_bytes = CHECKPOINT_CACHE_BYTES;
+    options.tuning.bloom_bits = 0; /* A scan needs no filters in memory. */
+    if (rc == MS_OK) {
+        rc = rocks_checkpoint(engine->db, options.directory, err);
+    }
+    if (rc == MS_OK) {
+        rc = rocks_engine_open(&options, out, err);
+    }
+    if (rc == MS_OK) {
+        ((struct rocks_engine *)*out)->is_checkpoint = true;
+    } else {
+        (void)rocks_checkpoint_remove(options.directory, NULL); /* as in rocks_engine_close() */
+    }
+    return rc;
+}
+
+/* Verifying last also finds corruption that occurs while the files are being read. */
+static int checkpoint_export(const struct engine *base, const struct engine_sink *sink,
+                             const atomic_bool *cancel, struct ms_err *err)
+{
+    const struct rocks_engine *engine = (const struct rocks_engine *)base;
+    const int rc = rocks_checkpoint_read(engine->checkpoint_dir, sink, err);
+
+    assert(engine->is_checkpoint);
+    return rc == MS_OK ? rocks_verify(engine->db, cancel, err) : rc;
+}
+
+/* The first file of a checkpoint replaces the empty database. */
+static int install_file(void *ctx, const char *name, const uint8_t *data, size_t len_bytes,
+                        struct ms_err *err)
+{
+    struct rocks_engine *engine = ctx;
+    int rc = MS_OK;
+
+    if (engine->installed_files == NULL) {
+        char directory[PATH_MAX];
+
+        (void)snprintf(directory, sizeof(directory), "%s", rocks_directory(engine->db));
+        rocks_engine_drop_iterators(engine);
+        rocks_batch_destroy(engine->batch);
+        rocks_close(engine->db);
+        engine->batch = NULL;
+        engine->db = NULL;
+        rc = rocks_checkpoint_writer_create(directory, &engine->installed_files, err);
+    }
+    return rc == MS_OK
+               ? rocks_checkpoint_writer_append(engine->installed_files, name, data, len_bytes, err)
+               : rc;
+}
+
+static int install_begin(struct engine *base, struct engine_sink *out, struct ms_err *err)
+{
+    const int rc = rocks_engine_install_begin(base, out, err);
+
+    out->file = install_file;
+    return rc;
+}
+
+static int open_installed_files(struct rocks_engine *engine, const struct ms_store_meta *expected,
+                                struct ms_err *err)
+{
+    const struct rocks_engine_options options = {
+        .directory = rocks_checkpoint_writer_directory(engine->installed_files),
+        .tuning = engine->opened_tuning};
+    int rc = rocks_checkpoint_writer_finish(engine->installed_files, err);
+
+    if (rc == MS_OK) {
+        rc = open_rocks(engine, &options, true, err);
+    }
+    if (rc == MS_OK) {
+        rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
+    }
+    if (rc == MS_ENOENT ||
+        (rc == MS_OK && (!engine->meta.complete ||
+                         memcmp(&engine->meta.meta, expected, sizeof(*expected)) != 0))) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "%s: the checkpoint does not match its header",
+                        options.directory);
+    }
+    if (rc == MS_OK) {
+        rc = rocks_engine_resolve_parts(engine, err);
+    }
+    return rc == MS_OK ? load_derived(engine, err) : rc;
+}
+
+static int install_finish(struct engine *base, const struct engine_snapshot_info *info,
+                          struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    int rc;
+
+    if (engine->installed_files == NULL) {
+        return rocks_engine_install_finish(base, info, err);
+    }
+    free(engine->install);
+    engine->install = NULL;
+    rc = open_installed_files(engine, &info->meta, err);
+    rocks_checkpoint_writer_destroy(engine->installed_files);
+    engine->installed_files = NULL;
+    return rc;
+}
+
 /* ---- batches ------------------------------------------------------------------------------- */
 
 static void rocks_engine_meta(const struct engine *base, struct ms_store_meta *out)
@@ -436,6 +575,8 @@ static void rocks_engine_stats(const struct engine *base, struct engine_stats *o
         .manual_compaction_running = engine->compacting,
         .has_failed = engine->has_failed,
         .has_maintenance = rocks_engine_has_maintenance(engine),
+        .can_checkpoint = engine->checkpoint_dir != NULL && !engine->has_failed &&
+                          engine->free_bytes > wanted_bytes + engine->used_bytes,
         .memory_full = full,
     };
 }
@@ -534,6 +675,8 @@ static const struct engine_ops rocks_engine_ops = {
     .snapshot_records = rocks_engine_snapshot_records,
     .snapshot_export = rocks_engine_snapshot_export,
     .snapshot_end = rocks_engine_snapshot_end,
-    .install_begin = rocks_engine_install_begin,
-    .install_finish = rocks_engine_install_finish,
+    .checkpoint_open = checkpoint_open,
+    .checkpoint_export = checkpoint_export,
+    .install_begin = install_begin,
+    .install_finish = install_finish,
 };

@@ -49,6 +49,8 @@ struct rocks_engine_options {
      * still applies log entries, but keeps their changes only in memory.
      */
     const char *overlay_dir;
+    /* Where to create checkpoints, or NULL for none. The string must outlive the engine. */
+    const char *checkpoint_dir;
 };
 
 #define ROCKS_ENGINE_CACHE_BYTES        (UINT64_C(128) << 20)

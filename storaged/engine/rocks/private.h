@@ -20,6 +20,7 @@
 #include "storaged/engine/content_check.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/rocks/change_map.h"
+#include "storaged/engine/rocks/checkpoint.h"
 #include "storaged/engine/rocks/count_index.h"
 #include "storaged/engine/rocks/engine.h"
 #include "storaged/engine/rocks/key_cache.h"
@@ -116,6 +117,11 @@ struct rocks_engine {
      */
     size_t snapshots;
     struct content_check *install;
+    /* Set while a checkpoint is being installed. `db` and `batch` are then NULL. */
+    struct rocks_checkpoint_writer *installed_files;
+    struct rocks_tuning opened_tuning; /* The tuning with which `db` was opened. */
+    const char *checkpoint_dir;        /* See struct rocks_engine_options. */
+    bool is_checkpoint; /* True if this engine reads the checkpoint in checkpoint_dir. */
 
     /*
      * Background thread that runs flushes, so that the thread that owns the engine does not wait

@@ -9,12 +9,14 @@
 #include <unistd.h>
 
 #include "storaged/disk/dir.h"
+#include "storaged/engine/rocks/checkpoint.h"
 #include "storaged/engine/state_epochs.h"
 
 struct rocks_state_dir {
     struct state_dir base;
     struct rocks_engine_options engine;
-    char overlay_dir[PATH_MAX]; /* the text that engine.overlay_dir points to */
+    char overlay_dir[PATH_MAX];    /* the text that engine.overlay_dir points to */
+    char checkpoint_dir[PATH_MAX]; /* the same for engine.checkpoint_dir */
 };
 
 static void rocks_state_dir_close(struct state_dir *base, bool stopped)
@@ -104,6 +106,11 @@ int rocks_state_dir_open(const char *directory, const struct rocks_engine_option
     if (rc != MS_OK) {
         goto out;
     }
+    (void)snprintf(dir->checkpoint_dir, sizeof(dir->checkpoint_dir), "%s/" ROCKS_CHECKPOINT_DIR,
+                   directory);
+    dir->engine.checkpoint_dir = dir->checkpoint_dir;
+    /* A leftover checkpoint only wastes space, and cannot be removed from a read-only disk. */
+    (void)rocks_checkpoint_remove(dir->checkpoint_dir, NULL);
     *out = &dir->base;
     dir = NULL;
 

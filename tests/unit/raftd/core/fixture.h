@@ -169,11 +169,12 @@ static inline int fixture_term(void *ctx, raft_index index, raft_term *term)
 }
 
 /* Creates a snapshot at the node's applied index. */
-static inline int fixture_snapshot(void *ctx, struct raft_snapshot **out)
+static inline int fixture_snapshot(void *ctx, node_id to, struct raft_snapshot **out)
 {
     struct fixture_node *node = ctx;
     raft_term term;
 
+    (void)to;
     if (node->applied == 0 || fixture_term(node, node->applied, &term) != MS_OK) {
         return MS_EAGAIN;
     }

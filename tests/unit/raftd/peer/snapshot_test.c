@@ -289,7 +289,7 @@ static void offer(node_id to)
 {
     struct raft_message message = {.type = RAFT_MSG_SNAP, .from = 1, .to = to, .term = 3};
 
-    while (snapshot_exchange_newest(ends[1].exchange, 1, &message.snapshot) != MS_OK) {
+    while (snapshot_exchange_newest(ends[1].exchange, 1, false, &message.snapshot) != MS_OK) {
         (void)work();
     }
     snapshot_exchange_send(ends[1].exchange, &message, ms_clock_now());

@@ -21,12 +21,12 @@ static struct raft_snapshot *open_snapshot(struct world *world, raft_index index
 {
     struct raft_snapshot *snapshot = NULL;
 
-    cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, &snapshot), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, false, &snapshot), MS_EAGAIN);
     world_pump(world);
     cr_assert_eq(
         opened(world, world_next_sent(world, MS_IPC_SNAP_OPEN).body.open.session, index, MS_OK),
         MS_OK);
-    cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, &snapshot), MS_OK);
+    cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, false, &snapshot), MS_OK);
     cr_assert_eq(snapshot->index, index);
     return snapshot;
 }
@@ -162,6 +162,40 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     world_fini(&world);
 }
 
+Test(snapshot_send, a_checkpoint_goes_only_where_it_is_allowed_and_outlasts_an_interruption)
+{
+    struct raft_snapshot *checkpoint = NULL;
+    struct raft_snapshot *regular;
+    peers_transfer transfer;
+    struct sent sent;
+
+    world_init(&world);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, true, &checkpoint), MS_EAGAIN);
+    world_pump(&world);
+    sent = world_next_sent(&world, MS_IPC_SNAP_OPEN);
+    cr_assert_eq(sent.body.open.allows_checkpoint, 1);
+    cr_assert_eq(opened(&world, sent.body.open.session, 20, MS_OK), MS_OK);
+    regular = open_snapshot(&world, 20);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, true, &checkpoint), MS_OK);
+    cr_assert_neq(checkpoint, regular);
+
+    transfer = send_to(&world, 2, checkpoint);
+    accept_from(&world, transfer, 0);
+    send_rest(&world, transfer);
+    snapshot_exchange_lost(world.exchange, transfer, MS_EIO);
+    tick_ms(&world, 100);
+    tick_ms(&world, 50000);
+    cr_assert_neq(world_next_sent(&world, MS_IPC_SNAP_CLOSE).body.close.session,
+                  sent.body.open.session);
+    cr_assert_eq(world.sent_count, 0);
+    tick_ms(&world, 20000);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_CLOSE).body.close.session,
+                 sent.body.open.session);
+    raft_snapshot_release(checkpoint);
+    raft_snapshot_release(regular);
+    world_fini(&world);
+}
+
 Test(snapshot_send, install_timeout_starts_at_delivery_and_grows_with_the_size)
 {
     struct raft_snapshot *snapshot;
@@ -197,7 +231,7 @@ Test(snapshot_send, transfer_starts_at_requested_offset)
         const uint64_t offset = round == 0 ? FILE_BYTES : test_random_below(&seed, FILE_BYTES);
         peers_transfer transfer;
 
-        if (snapshot_exchange_newest(world.exchange, 1, &snapshot) != MS_OK) {
+        if (snapshot_exchange_newest(world.exchange, 1, false, &snapshot) != MS_OK) {
             snapshot = open_snapshot(&world, 20);
         }
         world.transfer_count = 0;
@@ -367,15 +401,15 @@ Test(snapshot_send, snapshot_must_be_contiguous_with_log)
 
     world_init(&world);
     snapshot = open_snapshot(&world, 20);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 21, &newer), MS_OK);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 21, false, &newer), MS_OK);
     raft_snapshot_release(newer);
     (void)send_to(&world, 2, snapshot);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 22, &newer), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 22, false, &newer), MS_EAGAIN);
     world_pump(&world);
     sent = world_next_sent(&world, MS_IPC_SNAP_OPEN);
     cr_assert_eq(sent.body.open.min_index, 21);
     cr_assert_eq(opened(&world, sent.body.open.session, 40, MS_OK), MS_OK);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 22, &newer), MS_OK);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 22, false, &newer), MS_OK);
     cr_assert_eq(newer->index, 40);
     raft_snapshot_release(newer);
     raft_snapshot_release(snapshot);
@@ -389,7 +423,7 @@ Test(snapshot_send, unused_stale_session_is_replaced)
     world_init(&world);
     snapshot = open_snapshot(&world, 20);
     raft_snapshot_release(snapshot);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 30, &snapshot), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 30, false, &snapshot), MS_EAGAIN);
     world_pump(&world);
     (void)world_next_sent(&world, MS_IPC_SNAP_CLOSE);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 2);
@@ -401,14 +435,14 @@ Test(snapshot_send, failed_open_is_retried)
     struct raft_snapshot *snapshot = NULL;
 
     world_init(&world);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, &snapshot), MS_EAGAIN);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, &snapshot), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, false, &snapshot), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, false, &snapshot), MS_EAGAIN);
     world_pump(&world);
     cr_assert_eq(world.sent_count, 1, "asked once");
     cr_assert_eq(
         opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 0, MS_ENOENT),
         MS_OK);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, &snapshot), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, false, &snapshot), MS_EAGAIN);
     world_pump(&world);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 2);
     world_fini(&world);
@@ -621,7 +655,7 @@ Test(snapshot_send, transfer_of_a_snapshot_that_is_gone_fails)
     cr_assert(world.transfers[transfer].aborted);
     cr_assert_eq(world.reports[2][1], 1);
     raft_snapshot_release(snapshot);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, &snapshot), MS_OK);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, false, &snapshot), MS_OK);
     cr_assert_eq(snapshot->index, 30);
     transfer = send_to(&world, 2, snapshot);
     world_replace_storaged(&world);
@@ -649,7 +683,7 @@ Test(snapshot_send, invalid_storaged_response_is_protocol_error)
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_DATA, &data, sizeof(data), world.file, 5),
                  MS_EPROTO, "the chunk is shorter than requested");
     raft_snapshot_release(snapshot);
-    cr_assert_eq(snapshot_exchange_newest(world.exchange, 50, &snapshot), MS_EAGAIN);
+    cr_assert_eq(snapshot_exchange_newest(world.exchange, 50, false, &snapshot), MS_EAGAIN);
     world_pump(&world);
     cr_assert_eq(
         world_from_storaged(&world, MS_IPC_SNAP_OPENED, &bad, sizeof(bad), world.file, 100),

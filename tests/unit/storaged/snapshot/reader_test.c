@@ -71,7 +71,8 @@ static int read_through(const uint8_t *data, size_t len_bytes, struct ms_err *ca
     static struct engine_snapshot_info info;
     struct bytes bytes = {.data = data, .bytes = len_bytes};
     const struct snapshot_input input = {.read = read_bytes, .ctx = &bytes, .name = "test"};
-    const struct engine_sink sink = {ignore_record, ignore_key, ignore_change, NULL};
+    const struct engine_sink sink = {
+        .record = ignore_record, .key = ignore_key, .change = ignore_change, .ctx = NULL};
     struct snapshot_reader *reader;
     int rc;
 

@@ -254,7 +254,8 @@ Test(rocks_values, only_reads_of_values_notice_that_they_are_missing)
     const uint8_t high[1] = {UINT8_MAX};
     struct engine_snapshot *snapshot;
     struct tally tally = {0};
-    const struct engine_sink sink = {tally_record, tally_key, tally_change, &tally};
+    const struct engine_sink sink = {
+        .record = tally_record, .key = tally_key, .change = tally_change, .ctx = &tally};
     struct ms_store_meta meta;
     size_t sums[4] = {0};
 

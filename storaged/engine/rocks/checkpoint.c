@@ -1,0 +1,245 @@
+#include "storaged/engine/rocks/checkpoint.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/os/dir.h"
+#include "common/os/file.h"
+#include "storaged/disk/dir.h"
+#include "storaged/disk/io.h"
+#include "storaged/engine/content_check.h"
+
+/* Without this marker, a database that lacks some of its files would look corrupt. */
+#define INCOMPLETE_MARKER "INCOMPLETE"
+
+/* RocksDB builds a checkpoint under a name with this suffix, and then renames it. */
+#define UNFINISHED_SUFFIX ".tmp"
+
+/* Limits the dirty data in the page cache, behind which writes to the Raft log would wait. */
+#define WRITE_BEHIND_BYTES (UINT64_C(2) << 20)
+
+struct rocks_checkpoint_writer {
+    char directory[PATH_MAX];
+    int dir_fd;
+    char name[ENGINE_FILE_NAME_MAX + 1]; /* the file being written, which is open as `fd` */
+    int fd;
+    uint64_t written_bytes;
+    uint64_t flushed_bytes;
+};
+
+/* ---- sending ---- */
+
+static int remove_directory(const char *path, struct ms_err *err)
+{
+    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int rc;
+
+    if (fd < 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
+    }
+    rc = ms_dir_remove_files(fd, NULL, path, err);
+    (void)close(fd);
+    if (rc == MS_OK && rmdir(path) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
+    }
+    return rc;
+}
+
+int rocks_checkpoint_remove(const char *directory, struct ms_err *err)
+{
+    char unfinished[PATH_MAX + sizeof(UNFINISHED_SUFFIX)];
+    const int rc = remove_directory(directory, err);
+
+    (void)snprintf(unfinished, sizeof(unfinished), "%s" UNFINISHED_SUFFIX, directory);
+    return rc == MS_OK ? remove_directory(unfinished, err) : rc;
+}
+
+static int read_file(const char *directory, const char *name, uint8_t *buffer,
+                     const struct engine_sink *sink, struct ms_err *err)
+{
+    char path[PATH_MAX + NAME_MAX + 1];
+    ssize_t got = -1;
+    int rc = MS_OK;
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
+    fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    if (fd >= 0) {
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL); /* only a hint */
+    }
+    while (fd >= 0 && rc == MS_OK && (got = ms_file_read(fd, buffer, ENGINE_FILE_PART_MAX)) > 0) {
+        rc = sink->file(sink->ctx, name, buffer, (size_t)got, err);
+    }
+    if (got < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
+static int is_database_file(const struct dirent *entry)
+{
+    return content_check_is_database_file(entry->d_name);
+}
+
+static int compare_names(const struct dirent **left, const struct dirent **right)
+{
+    return strcmp((*left)->d_name, (*right)->d_name);
+}
+
+int rocks_checkpoint_read(const char *directory, const struct engine_sink *sink, struct ms_err *err)
+{
+    struct dirent **entries = NULL;
+    const int count = scandir(directory, &entries, is_database_file, compare_names);
+    uint8_t *buffer;
+    int rc = MS_OK;
+
+    if (count < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot list %s", directory);
+    }
+    buffer = malloc(ENGINE_FILE_PART_MAX);
+    if (buffer == NULL) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while reading a checkpoint");
+    }
+    for (int i = 0; i < count; i++) {
+        if (rc == MS_OK) {
+            rc = read_file(directory, entries[i]->d_name, buffer, sink, err);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    free(buffer);
+    return rc;
+}
+
+/* ---- installing ---- */
+
+static int write_failed(const struct rocks_checkpoint_writer *writer, const char *what,
+                        struct ms_err *err)
+{
+    return DISK_IO_ERROR(err, "cannot %s %s/%s", what, writer->directory, writer->name);
+}
+
+static int end_file(struct rocks_checkpoint_writer *writer, struct ms_err *err)
+{
+    const int rc =
+        writer->fd >= 0 && fsync(writer->fd) != 0 ? write_failed(writer, "fsync", err) : MS_OK;
+
+    ms_file_close(writer->fd);
+    writer->fd = -1;
+    return rc;
+}
+
+static int begin_file(struct rocks_checkpoint_writer *writer, const char *name, struct ms_err *err)
+{
+    const int rc = end_file(writer, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    (void)snprintf(writer->name, sizeof(writer->name), "%s", name);
+    writer->written_bytes = 0;
+    writer->flushed_bytes = 0;
+    writer->fd = openat(writer->dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return writer->fd >= 0 ? MS_OK : write_failed(writer, "create", err);
+}
+
+static int sync_directory(const struct rocks_checkpoint_writer *writer, struct ms_err *err)
+{
+    return fsync(writer->dir_fd) == 0 ? MS_OK
+                                      : DISK_IO_ERROR(err, "cannot fsync %s", writer->directory);
+}
+
+static bool is_not_marker(const char *name)
+{
+    return strcmp(name, INCOMPLETE_MARKER) != 0;
+}
+
+int rocks_checkpoint_writer_create(const char *directory, struct rocks_checkpoint_writer **out,
+                                   struct ms_err *err)
+{
+    struct rocks_checkpoint_writer *writer = malloc(sizeof(*writer));
+    int rc;
+
+    if (writer == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while installing a checkpoint");
+    }
+    *writer = (struct rocks_checkpoint_writer){.dir_fd = -1, .fd = -1};
+    (void)snprintf(writer->directory, sizeof(writer->directory), "%s", directory);
+    rc = disk_dir_open(directory, &writer->dir_fd, err);
+    if (rc == MS_OK) {
+        rc = begin_file(writer, INCOMPLETE_MARKER, err);
+    }
+    if (rc == MS_OK) {
+        rc = sync_directory(writer, err);
+    }
+    if (rc == MS_OK) {
+        rc = ms_dir_remove_files(writer->dir_fd, is_not_marker, directory, err);
+    }
+    if (rc != MS_OK) {
+        rocks_checkpoint_writer_destroy(writer);
+        return rc;
+    }
+    *out = writer;
+    return MS_OK;
+}
+
+int rocks_checkpoint_writer_append(struct rocks_checkpoint_writer *writer, const char *name,
+                                   const uint8_t *data, size_t len_bytes, struct ms_err *err)
+{
+    const int rc = strcmp(name, writer->name) == 0 ? MS_OK : begin_file(writer, name, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (!ms_file_write_at(writer->fd, data, len_bytes, (off_t)writer->written_bytes)) {
+        return write_failed(writer, "write", err);
+    }
+    writer->written_bytes += len_bytes;
+    if (writer->written_bytes - writer->flushed_bytes >= WRITE_BEHIND_BYTES) {
+        if (!disk_io_write_back(writer->fd, writer->flushed_bytes,
+                                writer->written_bytes - writer->flushed_bytes)) {
+            return write_failed(writer, "flush", err);
+        }
+        writer->flushed_bytes = writer->written_bytes;
+    }
+    return MS_OK;
+}
+
+int rocks_checkpoint_writer_finish(struct rocks_checkpoint_writer *writer, struct ms_err *err)
+{
+    int rc = end_file(writer, err);
+
+    if (rc == MS_OK) {
+        rc = sync_directory(writer, err);
+    }
+    if (rc == MS_OK && unlinkat(writer->dir_fd, INCOMPLETE_MARKER, 0) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot remove %s/" INCOMPLETE_MARKER, writer->directory);
+    }
+    return rc == MS_OK ? sync_directory(writer, err) : rc;
+}
+
+const char *rocks_checkpoint_writer_directory(const struct rocks_checkpoint_writer *writer)
+{
+    return writer->directory;
+}
+
+void rocks_checkpoint_writer_destroy(struct rocks_checkpoint_writer *writer)
+{
+    if (writer != NULL) {
+        ms_file_close(writer->fd);
+        ms_file_close(writer->dir_fd);
+        free(writer);
+    }
+}
+
+bool rocks_checkpoint_is_incomplete(const char *directory)
+{
+    char path[PATH_MAX + sizeof(INCOMPLETE_MARKER)];
+
+    (void)snprintf(path, sizeof(path), "%s/" INCOMPLETE_MARKER, directory);
+    return access(path, F_OK) == 0;
+}
