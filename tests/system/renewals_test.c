@@ -8,6 +8,7 @@
 #include "tests/support/http.h"
 #include "tests/support/users.h"
 #include "tests/system/cluster_fixture.h"
+#include "tests/system/wait.h"
 
 #define LEASE "{\"ID\":7,\"TTL\":600}"
 #define TTL_S 600
@@ -67,16 +68,21 @@ static size_t start(void)
     return cluster_state_wait_leader(&cluster);
 }
 
-/* Renews the lease many times through every member, and checks that the log hardly grows. */
-static void renew_without_the_log(size_t leader)
+/* Renews the lease many times through every member. Returns the number of new log entries. */
+static uint64_t renew_everywhere(size_t leader)
 {
     const uint64_t before = admin_status_number(&cluster.nodes[leader].node, "last_index");
 
     for (size_t i = 0; i < 20 * NODES; i++) {
         cr_assert_eq(renew(i % NODES), TTL_S);
     }
-    /* The first renewal may be an entry, and so may a checkpoint and a state check. */
-    cr_assert_leq(admin_status_number(&cluster.nodes[leader].node, "last_index"), before + 5);
+    return admin_status_number(&cluster.nodes[leader].node, "last_index") - before;
+}
+
+/* The first renewal is an entry, and members that have just started add state checks. */
+static void renew_without_the_log(size_t leader)
+{
+    WAIT_FOR(renew_everywhere(leader) == 0);
 }
 
 Test(renewals, need_no_log_entry_and_survive_restarts)
