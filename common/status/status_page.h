@@ -267,8 +267,7 @@ uint64_t ms_status_page_local_hold(const struct ms_status_page *page);
 void ms_status_page_set_running_hash(struct ms_status_page *page,
                                      const struct ms_running_hash *hash);
 
-/* Copies the running hash to *out. Leaves *out unchanged if storaged is in the middle of a write.
- */
+/* Copies the running hash to *out. Leaves *out unchanged while storaged is writing it. */
 void ms_status_page_get_running_hash(const struct ms_status_page *page,
                                      struct ms_running_hash *out);
 

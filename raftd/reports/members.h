@@ -60,8 +60,7 @@ struct member_reports {
     struct ms_instant send_at;
     bool has_changed; /* True if member_reports_publish() has something new to write. */
     struct ms_member_report own;
-    /* The leader, as set by the caller. It gets reports even if a joining node does not know it as
-     * a member yet. */
+    /* Set by the caller. The leader gets reports even before a joining node knows the members. */
     node_id leader;
     uint64_t own_voter_bit;
     uint64_t voters_hash;

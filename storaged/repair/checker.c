@@ -92,8 +92,7 @@ struct checker {
     struct ms_instant compare_at; /* time of the next comparison of the running hashes */
     /* time at which a running hash first differed since the last check began, or 0 */
     struct ms_instant differs_since;
-    raft_index
-        confirmed_index; /* the highest index at which a majority had the same running hash */
+    raft_index confirmed_index;   /* the last index at which a majority had this running hash */
     struct ms_raft_status status; /* scratch space, which is too large for the stack */
 };
 

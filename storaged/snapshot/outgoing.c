@@ -177,8 +177,7 @@ static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snap
     out->needs_replacement = true;
 }
 
-/* Verifies a transfer's snapshot. A checkpoint is quicker to replace, so its transfers just fail.
- */
+/* Verifies a transfer's snapshot. A checkpoint is quicker to replace, so its transfers fail. */
 static void suspect(struct snapshot_outgoing *out, struct session *session)
 {
     if (session->is_checkpoint) {

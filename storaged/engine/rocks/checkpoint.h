@@ -13,8 +13,7 @@
 /* Removes a checkpoint, even an unfinished one. A missing one is not an error. Returns MS_EIO. */
 int rocks_checkpoint_remove(const char *directory, struct ms_err *err);
 
-/* Passes the database files in `directory` to sink->file. Returns MS_EIO, MS_ENOMEM or its error.
- */
+/* Passes the files in `directory` to sink->file. Also fails with MS_EIO or MS_ENOMEM. */
 int rocks_checkpoint_read(const char *directory, const struct engine_sink *sink,
                           struct ms_err *err);
 
