@@ -89,7 +89,8 @@ static bool new_learner_serves(const struct rpc *rpc)
 /*
  * Returns true if the client requires a leader and there is none. A watch first allows time for an
  * election, because etcd's client gives up a watch for good on this error. An etcd member takes
- * about as long to notice that its leader is gone, and does not serve before it has found one.
+ * about as long to notice that its leader is gone, and does not serve before it has found one. So
+ * does a login, because the client logs in again, with the watch's metadata, to resume a watch.
  */
 static bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_status *raft)
 {
@@ -98,7 +99,7 @@ static bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_st
     if (raft->leader != 0 || !rpc->requires_leader) {
         return false;
     }
-    return rpc->reply.call->id != V3_CALL_WATCH ||
+    return (rpc->reply.call->id != V3_CALL_WATCH && rpc->reply.call->id != V3_CALL_AUTHENTICATE) ||
            (since.ns != 0 &&
             ms_clock_elapsed_ms(since, ms_clock_now()) > 2 * rpc->v3->election_timeout_ms);
 }
@@ -467,7 +468,8 @@ static void read_leader_option(struct rpc *rpc)
         value = http_header(rpc->reply.exchange, "grpc-metadata-hasleader");
     }
     rpc->requires_leader = request_text_equals(value, "true");
-    rpc->waits_for_leader = !rpc->requires_leader && !request_text_equals(value, "if-needed");
+    rpc->waits_for_leader = rpc->requires_leader ? rpc->reply.call->id == V3_CALL_AUTHENTICATE
+                                                 : !request_text_equals(value, "if-needed");
 }
 
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
