@@ -1,11 +1,13 @@
 """The dimensions of the corruption matrix: kinds of files, regions in them, and ways to corrupt them."""
 import collections
 import dataclasses
+import errno
 import itertools
 import os
 import random
 import re
 import shutil
+import subprocess
 
 BACKENDS = ("memory+wal", "rocksdb+wal", "memory+rocksdb", "rocksdb+rocksdb")  # engine+log store
 STOPS = ("clean", "killed")
@@ -82,7 +84,14 @@ KINDS = [
 def used_bytes(path):
     """Returns the contents of a file without the zeros that fill a preallocated file."""
     with open(path, "rb") as file:
-        return file.read().rstrip(b"\0")
+        end = 0  # of the last extent, because the memory engine's file ends with a hole of gigabytes
+        try:
+            while True:
+                end = os.lseek(file.fileno(), os.lseek(file.fileno(), end, os.SEEK_DATA), os.SEEK_HOLE)
+        except OSError as error:
+            if error.errno != errno.ENXIO:
+                raise
+        return os.pread(file.fileno(), end, 0).rstrip(b"\0")
 
 
 def discover(machine):
@@ -162,7 +171,7 @@ def remove(path):
 
 
 def copy(source, target):
-    (shutil.copytree if os.path.isdir(source) else shutil.copy)(source, target)
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
 
 
 def inflict(cell, path, older, position, rng):

@@ -343,6 +343,7 @@ def run_scenario(cells):
         for cell in cells:
             with Trial(scenario, cell) as trial:
                 outcomes[cell] = trial.outcome()
+    print(f"finished {len(cells)} cases of {'/'.join(layout_of(cells[0]))}", flush=True)
     return outcomes
 
 

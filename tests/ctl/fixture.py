@@ -118,13 +118,17 @@ class Case(unittest.TestCase):
         return process
 
     def start_server(self, *args):
-        """Starts a server, and waits for its sd_notify readiness message."""
+        """Starts a server, and waits for its sd_notify readiness message. Fails with its log if none comes."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             manager.bind(tempfile.mkdtemp(dir=self.dir) + "/notify")
-            manager.settimeout(TIMEOUT_S)
             server = self.spawn(*args, NOTIFY_SOCKET=manager.getsockname())
-            while b"READY=1" not in manager.recv(4096):
-                pass
+            with open(os.pidfd_open(server.pid), "rb", 0) as exited:
+                while manager in select.select([manager, exited], [], [], TIMEOUT_S)[0]:
+                    if b"READY=1" in manager.recv(4096):
+                        break
+                else:
+                    log = os.pread(server.log.fileno(), 1 << 24, 0).decode(errors="replace")
+                    self.fail(f"{args} is not ready (exit status: {server.poll()}):\n{log[-8000:]}")
         self.addCleanup(self.kill, server)
         return server
 
