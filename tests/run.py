@@ -235,7 +235,7 @@ def crash_jobs(build):
     cluster = (f"{build}/cluster-test", "--nodes", 3, "--seconds")
     jobs = [Step("crash", *crash, seconds), Step("cluster", *cluster, seconds),
             Step("crash@rocksdb", *crash, seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
-            Step("cluster@mixed", *cluster, seconds, "--mixed")]
+            Step("cluster@mixed", *cluster, seconds, "--mixed", env={"MS_TEST_API_WORKERS": "2"})]
     jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1",
                      *(["--mixed"] if WITH_ROCKSDB else [])))
     for job in jobs:

@@ -279,17 +279,17 @@ crash: tests
 	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
 	@$(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
 	@$(PLAIN)/cluster-test --nodes 5 --upgrade-from $(PLAIN)/metastore-v1
-	@$(PLAIN)/crash-test --seconds 60 --auth token
-	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
+	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds 60 --auth token
+	@MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
 ifeq ($(ROCKSDB),1)
 	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb
-	@$(PLAIN)/crash-test --seconds 60 $(ON_ROCKS)
+	@MS_TEST_API_WORKERS=2 $(PLAIN)/crash-test --seconds 60 $(ON_ROCKS)
 	@$(PLAIN)/cluster-test --nodes 1 --seconds 60 --storage rocksdb
 	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed
 	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb --auth basic
 	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
 endif
-	@MS_LONG=1 tests/run.py --only 'system/failover system/partition system/stall system/grpc'
+	@MS_LONG=1 tests/run.py --only 'system/failover system/partition system/stall system/grpc metastorectl/api_workers'
 	@$(MAKE) test-operator
 
 # The console tests need a browser, so they are not part of `make test`.

@@ -70,6 +70,11 @@ struct http_options {
     /* Called before a request is rejected for its origin or its Host header. May be NULL. */
     void (*on_blocked)(void *ctx, struct http_exchange *exchange, const struct request_input *input,
                        const char *reason);
+    /*
+     * Optional callback for a server that shares its listening sockets with other processes.
+     * Returns the lowest number of connections that one of them has.
+     */
+    size_t (*fewest_connections)(void *ctx);
     void *ctx;
 };
 

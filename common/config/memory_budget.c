@@ -33,13 +33,31 @@
 #define LEASE_BYTES 256
 
 /*
+ * By default, a node has one apid for this many cores and this much memory. raftd, storaged and the
+ * kernel's network stack need the other cores, and limit the throughput beyond DEFAULT_APIDS_MAX.
+ */
+#define CORES_PER_APID    4
+#define BYTES_PER_APID    (2048 * MIB)
+#define DEFAULT_APIDS_MAX 8
+
+static uint64_t api_workers(const struct ms_config *config)
+{
+    uint64_t count = MIN(config->cores / CORES_PER_APID, DEFAULT_APIDS_MAX);
+
+    if (config->cgroup_limit_bytes != 0) {
+        count = MIN(count, config->cgroup_limit_bytes / BYTES_PER_APID);
+    }
+    return config->api_workers != 0 ? config->api_workers : MAX(count, 1);
+}
+
+/*
  * Returns the memory that remains for the storage engine, caches and buffers after the fixed
  * overhead of the processes. Returns UINT64_MAX if the cgroup has no limit.
  */
 static uint64_t divisible_bytes(const struct ms_config *config)
 {
     const uint64_t limit_bytes = config->cgroup_limit_bytes;
-    const uint64_t fixed_bytes = BASE_BYTES + config->api_workers * APID_BYTES;
+    const uint64_t fixed_bytes = BASE_BYTES + api_workers(config) * APID_BYTES;
 
     if (limit_bytes == 0) {
         return UINT64_MAX;
@@ -50,9 +68,10 @@ static uint64_t divisible_bytes(const struct ms_config *config)
 struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
 {
     const uint64_t all = divisible_bytes(config);
-    const uint64_t per_apid = all / MAX(config->api_workers, 1);
+    const uint64_t per_apid = all / api_workers(config);
     const uint64_t requests_min = LARGEST_REQUESTS_MIN * config->max_request_bytes;
     struct ms_memory_budget budget = {
+        .api_workers = api_workers(config),
         .rocks_cache_bytes = config->rocks_cache_bytes,
         .rocks_write_buffer_bytes = config->rocks_write_buffer_bytes,
         .rocks_log_buffer_bytes = MIN(MAX(all / 64, MIB), 32 * MIB),

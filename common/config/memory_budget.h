@@ -13,6 +13,7 @@
 #include "common/config/config.h"
 
 struct ms_memory_budget {
+    uint64_t api_workers; /* --api-workers, or its default. */
     /* Limit on the total size of the memory engine's files in tmpfs, or 0 for no limit. */
     uint64_t engine_files_bytes;
     /* Upper bound on the default value of --memory-limit, or 0 for no bound. */
@@ -40,8 +41,8 @@ struct ms_memory_budget {
 };
 
 /*
- * Computes the memory limit of each component from config->cgroup_limit_bytes and the configured
- * options.
+ * Computes the memory limit of each component from config->cgroup_limit_bytes, config->cores and
+ * the configured options.
  */
 struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config);
 

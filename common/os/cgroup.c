@@ -5,11 +5,13 @@
  */
 #include "common/os/cgroup.h"
 
+#include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/decimal.h"
 
@@ -70,14 +72,21 @@ static void lower_to_memory_limit(const char *directory, uint64_t *limit)
     lower_to(directory, "memory.stat", "hierarchical_memory_limit ", limit);
 }
 
-/*
- * Lowers *limit to the CPU quota of the cgroup `directory`. The quota's period is ignored, so the
- * result is useful only to tell whether a quota exists.
- */
+/* Lowers *limit to the CPU quota of the cgroup `directory`, in cores, rounded up. */
 static void lower_to_cpu_quota(const char *directory, uint64_t *limit)
 {
-    lower_to(directory, "cpu.max", "", limit);
-    lower_to(directory, "cpu.cfs_quota_us", "", limit);
+    uint64_t quota_us = UNLIMITED;
+    uint64_t period_us = UNLIMITED;
+    char quota_field[32];
+
+    lower_to(directory, "cpu.max", "", &quota_us);
+    (void)snprintf(quota_field, sizeof(quota_field), "%" PRIu64 " ", quota_us);
+    lower_to(directory, "cpu.max", quota_field, &period_us); /* The line is "QUOTA PERIOD". */
+    lower_to(directory, "cpu.cfs_quota_us", "", &quota_us);
+    lower_to(directory, "cpu.cfs_period_us", "", &period_us);
+    if (quota_us < UNLIMITED && period_us > 0) {
+        *limit = MIN(*limit, howmany(quota_us, period_us));
+    }
 }
 
 /* Lowers *limit to the lowest limit of `group` and its ancestors, up to the mount point. */
@@ -206,9 +215,10 @@ uint64_t ms_cgroup_memory_limit_bytes(const char *proc_dir)
     return limit_bytes < UNLIMITED ? limit_bytes : 0;
 }
 
-bool ms_cgroup_has_cpu_limit(const char *proc_dir)
+uint64_t ms_cgroup_cpu_limit_cores(const char *proc_dir)
 {
     const struct controller cpu = {.name = "cpu", .lower = lower_to_cpu_quota};
+    const uint64_t cores = find_limit(&cpu, proc_dir);
 
-    return find_limit(&cpu, proc_dir) < UNLIMITED;
+    return cores < UNLIMITED ? cores : 0;
 }

@@ -4,7 +4,6 @@
 #ifndef METASTORE_COMMON_OS_CGROUP_H
 #define METASTORE_COMMON_OS_CGROUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /*
@@ -15,9 +14,8 @@
 uint64_t ms_cgroup_memory_limit_bytes(const char *proc_dir);
 
 /*
- * Returns true if the process's cgroup or one of its ancestors has a CPU quota. proc_dir is
- * "/proc/self", except in tests.
+ * Like ms_cgroup_memory_limit_bytes(), for the CPU quota. The result is in cores, rounded up.
  */
-bool ms_cgroup_has_cpu_limit(const char *proc_dir);
+uint64_t ms_cgroup_cpu_limit_cores(const char *proc_dir);
 
 #endif

@@ -182,7 +182,8 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
         (void)cluster_signal_worker(cluster, position, "storaged", SIGKILL);
         return;
     case FAULT_KILL_APID:
-        (void)cluster_signal_worker(cluster, position, "apid", SIGKILL);
+        (void)cluster_signal_worker(cluster, position, node_api_worker(faults->counts[kind]),
+                                    SIGKILL);
         return;
     case FAULT_KILL_NODE:
     case FAULT_CUT_POWER:
@@ -199,7 +200,8 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
         (void)cluster_signal_worker(cluster, position, "storaged", SIGSTOP);
         break;
     case FAULT_STOP_APID:
-        (void)cluster_signal_worker(cluster, position, "apid", SIGSTOP);
+        (void)cluster_signal_worker(cluster, position, node_api_worker(faults->counts[kind]),
+                                    SIGSTOP);
         break;
     case FAULT_CUT_LINK:
         cluster_cut(cluster, position, true);
@@ -243,7 +245,9 @@ static void end_fault(struct faults *faults, size_t position)
         (void)cluster_signal_worker(cluster, position, "storaged", SIGCONT);
         break;
     case FAULT_STOP_APID:
-        (void)cluster_signal_worker(cluster, position, "apid", SIGCONT);
+        for (unsigned i = 0; i < node_api_workers(); i++) {
+            (void)cluster_signal_worker(cluster, position, node_api_worker(i), SIGCONT);
+        }
         break;
     case FAULT_CUT_LINK:
         cluster_cut(cluster, position, false);

@@ -343,7 +343,9 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
 
 static void kill_or_stop(enum victim victim, uint64_t *random)
 {
-    struct admin_worker worker = admin_worker(&node, victim_names[victim]);
+    const char *name =
+        victim == VICTIM_APID ? node_api_worker(atomic_load(&kills[victim])) : victim_names[victim];
+    struct admin_worker worker = admin_worker(&node, name);
 
     if (worker.pid <= 0 || (on_rocks && strcmp(worker.state, "running") != 0)) {
         return; /* The worker is restarting, so do not inject a fault this time. */

@@ -145,7 +145,7 @@ class Case(unittest.TestCase):
     def node_command(self, *options):
         """Returns the command line of a node that is small, elects quickly, and tolerates a busy machine."""
         return (NODE, f"--memory-dir={self.dir}", "--memory-limit=512M", "--heartbeat-interval=20",
-                "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}", *options)
+                "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}", "--api-workers=1", *options)
 
     def start_node(self, port, directory, *options):
         """Starts a node whose admin socket will be in `directory`."""

@@ -140,6 +140,7 @@ struct command_line {
     char port[8];
     char notify[256];
     char listen_pid[32];
+    char api_workers[32];
 };
 
 static void add_args(const char **dst, size_t *count, size_t max, const char *const *args)
@@ -195,6 +196,10 @@ static void build_command_line(const struct node *node, const struct node_launch
         /* A worker on a busy machine can miss the default. An earlier entry takes precedence. */
         line->environment[count++] = "METASTORE_LIVENESS_DEADLINE=20s";
     }
+    /* The default depends on the machine. */
+    (void)snprintf(line->api_workers, sizeof(line->api_workers), "METASTORE_API_WORKERS=%u",
+                   node_api_workers());
+    line->environment[count++] = line->api_workers;
     if (launch->socket_activation) {
         line->environment[count++] = "LISTEN_FDS=1";
         line->environment[count++] = line->listen_pid;
@@ -493,6 +498,22 @@ bool node_is_sanitized(void)
 bool node_is_timed(void)
 {
     return getenv("MS_LONG") != NULL && !node_is_sanitized();
+}
+
+unsigned node_api_workers(void)
+{
+    const char *text = getenv("MS_TEST_API_WORKERS");
+    const unsigned long count = text != NULL ? strtoul(text, NULL, 10) : 1;
+
+    check_that(count >= 1 && count <= 4, "MS_TEST_API_WORKERS must be from 1 to 4");
+    return (unsigned)count;
+}
+
+const char *node_api_worker(uint64_t number)
+{
+    static const char *const names[] = {"apid", "apid-1", "apid-2", "apid-3"};
+
+    return names[number % node_api_workers()];
 }
 
 bool node_log_has(const struct node *node, const char *text)

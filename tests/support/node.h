@@ -120,6 +120,12 @@ bool node_is_sanitized(void);
  */
 bool node_is_timed(void);
 
+/* Returns the number of API workers of each node: $MS_TEST_API_WORKERS, or 1. */
+unsigned node_api_workers(void);
+
+/* Returns the name of an API worker. Consecutive numbers select the workers in turn. */
+const char *node_api_worker(uint64_t number);
+
 /* Returns true if the node's log output contains `text`. */
 bool node_log_has(const struct node *node, const char *text);
 

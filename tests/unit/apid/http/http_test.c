@@ -43,6 +43,42 @@ Test(http, status_endpoints_share_a_keep_alive_connection)
     (void)close(fd);
 }
 
+static size_t other_worker_connections;
+
+static size_t fewest_connections(void *ctx)
+{
+    (void)ctx;
+    return other_worker_connections;
+}
+
+Test(http, connections_are_left_to_a_worker_that_has_fewer_unless_it_takes_none)
+{
+    enum {
+        CLIENTS = 12
+    };
+    int fds[CLIENTS];
+
+    fixture.fewest_connections = fewest_connections;
+    fixture_start(1000);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        fds[i] = fixture_connect(fixture.port);
+    }
+    for (size_t others = 0; others < CLIENTS / 2; others++) {
+        other_worker_connections = others;
+        while (http_connections(fixture.apid.http) <= others) {
+            fixture_run_once();
+        }
+        fixture_run_once();
+        fixture_run_once();
+        cr_assert_eq(http_connections(fixture.apid.http), others + 1);
+    }
+    expect_start(fixture_request(fds[CLIENTS - 1], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+                 "HTTP/1.1 200");
+    for (size_t i = 0; i < CLIENTS; i++) {
+        (void)close(fds[i]);
+    }
+}
+
 Test(http, head_has_content_length_and_no_body)
 {
     const char *response;

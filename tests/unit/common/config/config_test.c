@@ -125,7 +125,7 @@ Test(config, defaults_match_the_manual)
     cr_assert_eq(config.read_mode, MS_READ_SAFE);
     cr_assert_eq(config.log_level, MS_LOG_INFO);
     cr_assert_eq(config.log_format, MS_LOG_TEXT);
-    cr_assert_eq(config.api_workers, 1);
+    cr_assert_eq(config.api_workers, 0);
     cr_assert_eq(config.rocks_cache_bytes, 0);
     cr_assert_eq(config.rocks_write_buffer_bytes, 0);
     cr_assert_eq(config.rocks_compression, MS_ROCKSDB_LZ4);

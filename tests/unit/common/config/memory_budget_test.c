@@ -43,3 +43,18 @@ Test(memory_budget, options_override_the_shares)
     config.rocks_cache_bytes = 100 * MIB;
     cr_assert_eq(ms_memory_budget_of(&config).rocks_cache_bytes, 100 * MIB);
 }
+
+Test(memory_budget, the_default_number_of_api_workers_follows_cores_and_memory)
+{
+    static const struct {
+        uint64_t option, cores, limit_mib, expected;
+    } cases[] = {{0, 0, 0, 1},    {0, 7, 0, 1},     {0, 8, 0, 2},     {0, 32, 0, 8}, {0, 256, 0, 8},
+                 {0, 32, 256, 1}, {0, 32, 6144, 3}, {16, 1, 256, 16}, {1, 32, 0, 1}};
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        config.api_workers = cases[i].option;
+        config.cores = cases[i].cores;
+        config.cgroup_limit_bytes = cases[i].limit_mib * MIB;
+        cr_assert_eq(ms_memory_budget_of(&config).api_workers, cases[i].expected, "case %zu", i);
+    }
+}

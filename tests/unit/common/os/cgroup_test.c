@@ -96,16 +96,21 @@ Test(cgroup, v2_finds_the_cpu_quota_of_an_ancestor)
     start("0::/a/b\n", "/", "cgroup2 cgroup2 rw");
     write_file("a/b/cpu.max", "max 100000\n");
     write_file("a/b/memory.max", "3000\n");
-    cr_assert_not(ms_cgroup_has_cpu_limit(dir));
+    cr_assert_eq(ms_cgroup_cpu_limit_cores(dir), 0);
     write_file("a/cpu.max", "50000 100000\n");
-    cr_assert(ms_cgroup_has_cpu_limit(dir));
+    cr_assert_eq(ms_cgroup_cpu_limit_cores(dir), 1);
+    write_file("a/cpu.max", "125000 10000\n");
+    cr_assert_eq(ms_cgroup_cpu_limit_cores(dir), 13);
+    write_file("a/b/cpu.max", "800000 100000\n");
+    cr_assert_eq(ms_cgroup_cpu_limit_cores(dir), 8);
 }
 
 Test(cgroup, v1_finds_the_cpu_quota)
 {
     start("5:cpuset:/\n4:cpu,cpuacct:/a\n", "/", "cgroup cgroup rw,cpu,cpuacct");
     write_file("a/cpu.cfs_quota_us", "-1\n");
-    cr_assert_not(ms_cgroup_has_cpu_limit(dir));
+    cr_assert_eq(ms_cgroup_cpu_limit_cores(dir), 0);
     write_file("a/cpu.cfs_quota_us", "200000\n");
-    cr_assert(ms_cgroup_has_cpu_limit(dir));
+    write_file("a/cpu.cfs_period_us", "50000\n");
+    cr_assert_eq(ms_cgroup_cpu_limit_cores(dir), 4);
 }
