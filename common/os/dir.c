@@ -66,3 +66,19 @@ int ms_dir_remove_files(int dir_fd, bool (*matches)(const char *name), const cha
     }
     return ms_dir_close(&dir, rc, label, err);
 }
+
+int ms_dir_remove(int at_fd, const char *path, struct ms_err *err)
+{
+    const int fd = openat(at_fd, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int rc;
+
+    if (fd < 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
+    }
+    rc = ms_dir_remove_files(fd, NULL, path, err);
+    (void)close(fd);
+    if (rc == MS_OK && unlinkat(at_fd, path, AT_REMOVEDIR) != 0 && errno != ENOENT) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
+    }
+    return rc;
+}

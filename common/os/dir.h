@@ -54,4 +54,10 @@ int ms_dir_close(struct ms_dir *dir, int rc, const char *label, struct ms_err *e
 int ms_dir_remove_files(int dir_fd, bool (*matches)(const char *name), const char *label,
                         struct ms_err *err);
 
+/*
+ * Removes the directory `path`, relative to at_fd, and the files in it. It must not be a symbolic
+ * link or have subdirectories. Returns MS_OK if it does not exist, and MS_EIO on failure.
+ */
+int ms_dir_remove(int at_fd, const char *path, struct ms_err *err);
+
 #endif

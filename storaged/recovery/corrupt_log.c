@@ -44,13 +44,7 @@ static void remove_generations(const char *path)
     struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
 
     while (ms_dir_next(&dir)) {
-        const int fd = openat(dir.fd, dir.name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-
-        if (fd >= 0) {
-            (void)ms_dir_remove_files(fd, NULL, dir.name, NULL);
-            (void)close(fd);
-            (void)unlinkat(dir.fd, dir.name, AT_REMOVEDIR);
-        }
+        (void)ms_dir_remove(dir.fd, dir.name, NULL);
     }
     (void)ms_dir_close(&dir, MS_OK, path, NULL);
 }

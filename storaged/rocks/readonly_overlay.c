@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "common/os/dir.h"
-#include "common/os/file.h"
 
 /*
  * Returns true if the named file needs a symbolic link in the overlay, a writable directory that
@@ -73,13 +72,9 @@ int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options
 
 void rocks_overlay_fini(const struct rocks_overlay *overlay)
 {
-    int fd = open(overlay->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
     /*
      * Errors are ignored. The overlay's links to the database files use almost no space, so it is
      * harmless to leave them behind.
      */
-    (void)ms_dir_remove_files(fd, NULL, overlay->path, NULL);
-    ms_file_close(fd);
-    (void)rmdir(overlay->path);
+    (void)ms_dir_remove(AT_FDCWD, overlay->path, NULL);
 }

@@ -32,29 +32,13 @@ struct rocks_checkpoint_writer {
 
 /* ---- sending ---- */
 
-static int remove_directory(const char *path, struct ms_err *err)
-{
-    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    int rc;
-
-    if (fd < 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
-    }
-    rc = ms_dir_remove_files(fd, NULL, path, err);
-    (void)close(fd);
-    if (rc == MS_OK && rmdir(path) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
-    }
-    return rc;
-}
-
 int rocks_checkpoint_remove(const char *directory, struct ms_err *err)
 {
     char unfinished[PATH_MAX + sizeof(UNFINISHED_SUFFIX)];
-    const int rc = remove_directory(directory, err);
+    const int rc = ms_dir_remove(AT_FDCWD, directory, err);
 
     (void)snprintf(unfinished, sizeof(unfinished), "%s" UNFINISHED_SUFFIX, directory);
-    return rc == MS_OK ? remove_directory(unfinished, err) : rc;
+    return rc == MS_OK ? ms_dir_remove(AT_FDCWD, unfinished, err) : rc;
 }
 
 static int read_file(const char *directory, const char *name, uint8_t *buffer,
