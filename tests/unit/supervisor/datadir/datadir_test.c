@@ -343,7 +343,7 @@ Test(datadir, a_left_over_temporary_identity_is_ignored)
  * After a supervisor is killed, its workers hold the lock on the data directory until they have
  * exited.
  */
-Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini = clean_up)
+Test(datadir, workers_of_a_dead_supervisor_are_waited_for)
 {
     struct datadir d;
     struct ms_err err = {0};

@@ -474,6 +474,20 @@ Test(grpc, hasleader_watch_may_start_during_an_election)
     EXPECT("grpc-message=etcdserver: no leader");
 }
 
+/* etcd's client logs in with the metadata of the watch that it resumes. */
+Test(grpc, hasleader_login_waits_for_an_election)
+{
+    START("\0\0\0\0\6\n\1a\x12\1b");
+    lose_leader(0);
+    client.header = "hasleader";
+    client.header_value = "true";
+    call("/etcdserverpb.Auth/Authenticate");
+    while (http_open_exchanges(fixture.apid.http) == 0) {
+        cr_assert_null(memmem(client.log, client.log_bytes, "grpc-status", strlen("grpc-status")));
+        http2_run_once(&client);
+    }
+}
+
 Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
 {
     struct ms_command command;
