@@ -347,14 +347,15 @@ REFERENCE_DIR := build/etcd-reference
 $(REFERENCE_DIR):
 	@tests/support/fetch-etcd.sh --unstable $@
 
-# Only the part "go" needs this program. If it cannot be built, that part is skipped.
-$(BUILD)/tests/bench/go_load: tests/bench/go_load/main.go
+# If this program cannot be built, the parts that need it are skipped.
+GO_PARTS := all production storm threads go
+$(BUILD)/tests/bench/go_load: $(wildcard tests/bench/go_load/*.go)
 	-@tests/bench/go_load/build.sh $@
 
 bench:
 	@deploy/install-deps.sh bench
 	@$(MAKE) --no-print-directory all $(BENCH_BIN) $(if $(ETCD),,$(REFERENCE_DIR)) \
-	    $(if $(findstring go,$(or $(PARTS),go))$(filter all,$(PARTS)),$(BUILD)/tests/bench/go_load)
+	    $(if $(strip $(foreach part,$(GO_PARTS),$(findstring $(part),$(or $(PARTS),go)))),$(BUILD)/tests/bench/go_load)
 	@tests/bench/bench.sh $(BUILD) $(if $(PARTS),--parts $(PARTS)) $(BENCH_FLAGS)
 
 .PHONY: bench-scale

@@ -28,6 +28,7 @@ import security
 import single
 import streams
 import tables
+import threads
 from report import Results, machine, print_columns, print_table, rows_of, write_chart
 from servers import ETCD, BareH2o, Etcd, Metastore, etcd_version
 
@@ -143,6 +144,8 @@ def main():
         save(args, name, part)
         if rows := tables.rows_of([part]):
             print_columns(tables.cells_of(rows, run["etcd_version"]), left=(0, 1, 7))
+        if lines := threads.cells_of(results, tables.ENGINE_TITLES):
+            print_columns(lines, left=(0,))
         if rows := rows_of(results, GOALS):
             print_table(rows)
         print(f"{name} took {time.monotonic() - began:.0f} s")

@@ -4,14 +4,17 @@ deploy/docs/benchmarks.md describes the workloads. A part takes its servers from
 which maps a name to the program and the options of a metastore node, or to None for etcd.
 """
 import contextlib
+import copy
 import dataclasses
 import json
 import os
 import tempfile
 import time
 
+import production
+import threads
 from generators import GO_CLIENT, Run, cpu_ns_when_idle, measure
-from servers import Cluster, Etcd, EtcdNode, Metastore, MetastoreNode
+from servers import Cluster, Etcd, EtcdNode, Metastore, MetastoreNode, written_bytes_of
 
 KEYS = 10000
 LEASES = 10000
@@ -19,6 +22,9 @@ LIST_VALUE_BYTES = 500
 SLOW_LIST_S = 10  # A list that takes longer is not repeated.
 SNAPSHOT_ENTRIES = 10000  # The default of metastore, of etcd 3.6 and of kubeadm.
 MAINTENANCE_DEADLINE_S = 120
+PRODUCTION_DATA = {"keys": 2000, "value_bytes": 2000}
+PRODUCTION_RATE = 1000
+STORM_CLIENTS = 5000
 
 
 @dataclasses.dataclass
@@ -49,8 +55,19 @@ def paced(title):
                             "client_cpu_us": None})
 
 
+def steady(title):
+    return Workload(title, dict.fromkeys(["p50_us", "p99_us", "server_cpu_us", "written_kb", "memory_mb"]))
+
+
 # In a title, {keys} is the value of --keys, and {sampled} is a note about --sample-pages.
 WORKLOADS = {
+    "production2": busy("Production, 2 ms syncs, 256 in flight", 5),
+    "production2-steady": steady(f"Production, 2 ms syncs, {PRODUCTION_RATE:,} requests/s"),
+    "production10": busy("Production, 10 ms syncs, 256 in flight"),
+    "production10-steady": steady(f"Production, 10 ms syncs, {PRODUCTION_RATE:,} requests/s"),
+    "storm": Workload(f"Production, {STORM_CLIENTS:,} clients connect and watch",
+                      dict.fromkeys(["seconds", "server_cpu_us", "client_cpu_us", "memory_mb"])),
+    "storm-others": Workload("Production, other requests meanwhile", dict.fromkeys(["p50_us", "p99_us"])),
     "put": busy("Put, 64 in flight", 4, 5),
     "put3": busy("Put, 64 in flight, three nodes", 4, 5),
     "kubernetes": busy("Kubernetes' write, 64 in flight", 3, 4),
@@ -147,16 +164,106 @@ def load(workload, connections=1, calls=1, **options):
     return {"workload": workload, "connections": connections, "calls": calls, **options}
 
 
+def needs_go(part):
+    def checked(results, directory, args):
+        if os.path.exists(os.path.join(args.build, "tests/bench", GO_CLIENT)):
+            part(results, directory, args)
+        else:
+            print("SKIP: the Go load generator has not been built; run make bench PARTS=go")
+
+    return checked
+
+
+@needs_go
 def go_client(results, directory, args):
     """Like kube-apiserver, the Go client sends all calls on one connection."""
-    if not os.path.exists(os.path.join(args.build, "tests/bench", GO_CLIENT)):
-        print("SKIP: the Go load generator has not been built; run make bench PARTS=go")
-        return
     closed_loops({"go-put": load("put", 1, 64, client=GO_CLIENT),
                   "go-range": load("range", 1, 64, client=GO_CLIENT),
                   "go-put1": load("put", client=GO_CLIENT)}, brief=True)(results, directory, args)
     closed_loops({"go-kubernetes": load("kubernetes", 1, 64, client=GO_CLIENT)},
                  value_bytes=2000, brief=True)(results, directory, args)
+
+
+# ---- production ------------------------------------------------------------------------------
+
+
+@contextlib.contextmanager
+def in_production(directory, args, sync_ms):
+    """Yields running clusters that hold PRODUCTION_DATA. The attribute `client` has the load generator's options."""
+    certificates = production.Certificates(directory)
+    with created(directory, args, clustered=True) as clusters:
+        for cluster in clusters:
+            cluster.client = {"client": GO_CLIENT, **PRODUCTION_DATA,
+                              **production.configure(cluster, certificates, args.build, sync_ms)}
+            cluster.start()
+            measure(cluster, args, "fill", **cluster.client)
+        yield clusters
+
+
+def memory_of_a_node(cluster):
+    return {"memory_mb": sum(node.pss_mb() for node in cluster.nodes) / len(cluster.nodes)}
+
+
+def steady_mix(cluster, args):
+    def written_bytes():
+        return sum(map(written_bytes_of, cluster.pids())) if os.geteuid() == 0 else 0
+
+    before = written_bytes()
+    with Run(cluster, args, "mix", rate=PRODUCTION_RATE, **cluster.client) as run:
+        time.sleep(2 * args.seconds)
+        run.signal()
+        result = run.result() | memory_of_a_node(cluster)
+    if written := written_bytes() - before:
+        result["written_kb"] = written / 1000 / result["operations"] / len(cluster.nodes)
+    return result
+
+
+@needs_go
+def production_mix(results, directory, args):
+    for sync_ms in (2, 10):
+        with in_production(directory, args, sync_ms) as clusters:
+            # The steady load comes first, so that all servers hold the same history when their memory is measured.
+            for cluster in interleaved(clusters, args.rounds):
+                record(results, f"production{sync_ms}-steady", cluster, steady_mix(cluster, args))
+            for cluster in interleaved(clusters, args.rounds):
+                record(results, f"production{sync_ms}", cluster,
+                       measure(cluster, args, "mix", calls=256, seconds=args.seconds, **cluster.client))
+
+
+@needs_go
+def storm(results, directory, args):
+    with in_production(directory, args, 2) as clusters:
+        for cluster in interleaved(clusters, args.rounds):
+            with Run(cluster, args, "mix", rate=PRODUCTION_RATE // 5, **cluster.client) as others, \
+                    Run(cluster, args, "storm", connections=STORM_CLIENTS, **cluster.client) as clients:
+                clients.wait()
+                others.signal()
+                record(results, "storm-others", cluster, others.wait())
+                record(results, "storm", cluster, clients.result() | memory_of_a_node(cluster))
+            cpu_ns_when_idle(cluster.pids())
+
+
+@needs_go
+def thread_times(results, directory, args):
+    """All clients use the leader, so that its threads see every request."""
+    def record_threads(cluster, **options):
+        leader = cluster.leader()
+        before = threads.cpu_ns_by_thread(leader)
+        operations = measure(cluster, args, seconds=args.seconds, **options | {"port": leader.port})["operations"]
+        for thread, used_ns in (threads.cpu_ns_by_thread(leader) - before).items():
+            results.add(f"threads-{options['workload']}: {thread}", cluster.name, used_ns / 1000 / operations)
+
+    args = copy.copy(args)
+    args.contenders = {name: contender for name, contender in args.contenders.items() if contender}
+    with started(directory, args, clustered=True) as clusters:
+        for cluster in clusters:
+            fill(cluster, args, KEYS, 128)
+        for cluster in interleaved(clusters, args.rounds):
+            record_threads(cluster, **load("range", 64, 640))
+            record_threads(cluster, **load("put", 8, 256))
+    with in_production(directory, args, 2) as clusters:
+        for cluster in interleaved(clusters, args.rounds):
+            record_threads(cluster, **load("mix", 1, 256), **cluster.client)
 
 
 # ---- size and start time ---------------------------------------------------------------------
@@ -281,6 +388,9 @@ def maintenance(results, directory, args):
 
 
 PARTS = {
+    "production": production_mix,
+    "storm": storm,
+    "threads": thread_times,
     "put": closed_loops({"put": load("put", 8, 64)}),
     "put3": closed_loops({"put3": load("put", 8, 64)}, clustered=True),
     "kubernetes": closed_loops({"kubernetes": load("kubernetes", 8, 64)}, value_bytes=2000),

@@ -35,9 +35,10 @@ class Run:
 
     def __init__(self, server, args, workload, client=C_CLIENT, **options):
         self.node, self.pids, self.workload = server.leader(), server.pids(), workload
-        command = [os.path.join(args.build, "tests/bench", client), workload, f"port={self.node.port}",
-                   *(f"{name}={value}" for name, value in options.items())]
+        command = [os.path.join(args.build, "tests/bench", client), workload,
+                   *(f"{name}={value}" for name, value in ({"port": self.node.port} | options).items())]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        self.reported = None
         self.read_line()
         self.client_ns, self.server_ns = cpu_ns_of(self.process.pid), sum(map(cpu_ns_of, self.pids))
         self.signal()
@@ -54,13 +55,14 @@ class Run:
         return self.process.stdout.readline() or self.node.fail(f"failed the workload {self.workload}")
 
     def signal(self):
-        """Starts the workload. A second call ends the workload "paced"."""
+        """Starts the workload. A second call ends a workload that has a rate."""
         with contextlib.suppress(BrokenPipeError):  # read_line() reports the failure
             self.process.stdin.write(b"\n")
 
     def wait(self):
         """Returns the load generator's own result, while the server may still be busy."""
-        return json.loads(self.read_line())
+        self.reported = self.reported or json.loads(self.read_line())
+        return self.reported
 
     def result(self):
         """Waits for the result. Work that the server has deferred counts toward its processor time."""

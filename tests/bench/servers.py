@@ -54,6 +54,12 @@ def pss_mb_of(pid):
     return int(re.search(r"^(?:Pss|VmRSS):\s+(\d+) kB", text, re.M).group(1)) / 1024
 
 
+def written_bytes_of(pid):
+    """Returns the bytes that a process has sent to disks. Only root can read that of a sandboxed process."""
+    with open(f"/proc/{pid}/io", encoding="ascii") as f:
+        return int(re.search(r"^write_bytes: (\d+)", f.read(), re.M).group(1))
+
+
 @contextlib.contextmanager
 def running(servers):
     """Starts the servers that are not None, yields them, and stops them on exit."""
@@ -77,6 +83,11 @@ class Server:
         self.data = "data"
         self.port = free_port()
         self.process = None
+        self.launcher = []  # a command that replaces itself with the server
+        self.tls = None  # the ssl.SSLContext for requests, if clients and peers use TLS
+
+    def url(self, port):
+        return f"{'https' if self.tls else 'http'}://127.0.0.1:{port}"
 
     def command(self):
         raise NotImplementedError
@@ -87,7 +98,7 @@ class Server:
 
     def launch(self):
         with open(self.log_path(), "ab") as log:
-            self.process = subprocess.Popen(self.command(), stdout=subprocess.DEVNULL,
+            self.process = subprocess.Popen(self.launcher + self.command(), stdout=subprocess.DEVNULL,
                                             stderr=log, start_new_session=True)
 
     def start(self):
@@ -173,9 +184,9 @@ class Server:
         return sum(map(pss_mb_of, self.pids()))
 
     def request(self, method, path, body=None, headers=None):
-        url = f"http://127.0.0.1:{self.port}{path}"
         return urllib.request.urlopen(
-            urllib.request.Request(url, body, headers or {}, method=method), timeout=30)
+            urllib.request.Request(self.url(self.port) + path, body, headers or {}, method=method),
+            timeout=30, context=self.tls)
 
 
 class Metastore(Server):
@@ -227,8 +238,8 @@ class Etcd(Server):
 
     def command(self):
         """Uses etcd's defaults, except that the quota is the largest that etcd recommends."""
-        client = f"http://127.0.0.1:{self.port}"
-        peers = [f"http://127.0.0.1:{port}" for port in self.peer_ports]
+        client = self.url(self.port)
+        peers = [self.url(port) for port in self.peer_ports]
         peer = peers[self.node_id - 1]
         return [ETCD or "etcd", "--name", f"n{self.node_id}", "--data-dir", self.data_dir(),
                 "--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(8 << 30),
@@ -271,7 +282,7 @@ class MetastoreNode(Metastore):
         self.node_id, self.peer_ports = node_id, peer_ports
 
     def command(self):
-        urls = ",".join(f"http://127.0.0.1:{port}" for port in self.peer_ports)
+        urls = ",".join(map(self.url, self.peer_ports))
         return super().command() + ["--id", str(self.node_id), "--cluster", urls]
 
     def log_path(self):

@@ -7,6 +7,7 @@ from report import Results, number
 # The names under which the samples of each server are stored.
 MEMORY, ROCKSDB, ETCD = "metastore", "rocksdb", "etcd"
 ENGINES = (MEMORY, ROCKSDB)
+ENGINE_TITLES = {MEMORY: "memory", ROCKSDB: "RocksDB"}
 
 LOWER, HIGHER = "lower", "higher"
 
@@ -23,6 +24,7 @@ FIGURES = {
     "client_cpu_us": ("client CPU", "µs", None),
     "start_ms": ("start time", "ms", LOWER),
     "memory_mb": ("memory", "MiB", LOWER),
+    "written_kb": ("written to disk", "kB", LOWER),
     "disk_mb": ("disk space", "MiB", LOWER),
 }
 

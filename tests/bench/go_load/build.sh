@@ -13,4 +13,4 @@ trap 'rm -rf "$work"' EXIT
     golang-go golang-etcd-server-dev
 GOROOT="$work/root/usr/lib/go" GOPATH="$work/root/usr/share/gocode" GOCACHE="$work/cache" \
     GO111MODULE=off GOENV=off GOFLAGS='' GOTOOLCHAIN=local CGO_ENABLED=0 \
-    "$work/root/usr/bin/go" build -trimpath -o "$1" "$here/main.go"
+    "$work/root/usr/bin/go" build -trimpath -o "$1" "$here"/*.go
