@@ -205,15 +205,14 @@ def memory_of_a_node(cluster):
 
 
 def steady_mix(cluster, args):
-    def written_bytes():
-        return sum(map(written_bytes_of, cluster.pids())) if os.geteuid() == 0 else 0
-
-    before = written_bytes()
+    os.sync()
+    before = written_bytes_of(args.build)
     with Run(cluster, args, "mix", rate=PRODUCTION_RATE, **cluster.client) as run:
         time.sleep(2 * args.seconds)
         run.signal()
         result = run.result() | memory_of_a_node(cluster)
-    if written := written_bytes() - before:
+    os.sync()
+    if written := written_bytes_of(args.build) - before:
         result["written_kb"] = written / 1000 / result["operations"] / len(cluster.nodes)
     return result
 

@@ -54,10 +54,14 @@ def pss_mb_of(pid):
     return int(re.search(r"^(?:Pss|VmRSS):\s+(\d+) kB", text, re.M).group(1)) / 1024
 
 
-def written_bytes_of(pid):
-    """Returns the bytes that a process has sent to disks. Only root can read that of a sandboxed process."""
-    with open(f"/proc/{pid}/io", encoding="ascii") as f:
-        return int(re.search(r"^write_bytes: (\d+)", f.read(), re.M).group(1))
+def written_bytes_of(directory):
+    """Returns the bytes that the disk of a directory has received, or 0 if it is not on a block device."""
+    device = os.stat(directory).st_dev
+    try:
+        with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat", encoding="ascii") as f:
+            return int(f.read().split()[6]) * 512
+    except FileNotFoundError:
+        return 0
 
 
 @contextlib.contextmanager

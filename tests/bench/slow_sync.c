@@ -6,7 +6,8 @@
  * Every fsync() and fdatasync() of the program and its descendants is delayed. A seccomp filter
  * hands these calls to a background process (see seccomp_unotify(2)), so the delay also reaches
  * static and Go programs. Opening a file with O_DSYNC fails with EINVAL, because its writes would
- * escape the delay. metastore then uses fdatasync(), as it does on a file system without direct I/O.
+ * escape the delay. metastore then uses fdatasync(), as it does on a file system without direct
+ * I/O.
  */
 #include <err.h>
 #include <errno.h>

@@ -10,7 +10,10 @@ SHOWN_US_MIN = 0.1
 
 
 def cpu_ns_by_thread(node):
-    """Returns the processor time by "PROCESS" or "PROCESS: THREAD". Threads with the same name are added up."""
+    """Returns the processor time by "PROCESS" or "PROCESS: THREAD". Threads with the same name are added up.
+
+    The threads that libraries start, such as RocksDB's flushes and compactions, have no names of their own.
+    """
     used = collections.Counter()
     for pid in node.pids():
         process = pathlib.Path(f"/proc/{pid}/comm").read_text(encoding="ascii").strip()
@@ -19,7 +22,7 @@ def cpu_ns_by_thread(node):
                 thread, statistics = ((task / name).read_text(encoding="ascii").strip() for name in ("comm", "schedstat"))
             except (FileNotFoundError, ProcessLookupError):  # the thread has just ended
                 continue
-            name = process if thread == process else f"{process}: {thread}"
+            name = process if task.name == str(pid) else f"{process}: {'libraries' if thread == process else thread}"
             used[re.sub(r"^apid-\d+", "apid", name)] += int(statistics.split()[0])
     return used
 
