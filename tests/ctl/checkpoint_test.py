@@ -75,6 +75,14 @@ class Checkpoints(CheckpointCase):
         self.assert_caught_up(self.restart(member))
         self.assertEqual(self.counts(), (2, 0))
 
+    def test_a_leader_that_cannot_create_a_checkpoint_sends_a_snapshot(self):
+        database, = glob.glob(f"{self.dir}/**/epoch-*", recursive=True)
+        with open(os.path.dirname(database) + "/checkpoint", "x"):
+            pass  # This file is in the way of the checkpoint's directory.
+        self.assert_caught_up(self.add("rocksdb"))
+        self.assertEqual(self.counts(), (0, 1))
+        self.assertIn(b"cannot send a checkpoint", os.pread(self.node.log.fileno(), 1 << 20, 0))
+
     def test_both_sides_are_killed_at_each_stage(self):
         member = self.add("rocksdb")
         self.assert_caught_up(member)
