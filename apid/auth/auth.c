@@ -316,7 +316,7 @@ static void on_key_added(void *ctx, const struct store_result *result)
 }
 
 /*
- * Adds the public key that verifies this process's tokens to the replicated auth state, and then
+ * Adds the public key that verifies this node's tokens to the replicated auth state, and then
  * issues the token.
  */
 static void add_key(struct auth_call *call, struct ms_auth_bytes public_key)
@@ -527,7 +527,9 @@ int auth_create(const struct auth_options *options, struct auth **out, struct ms
     auth->identifier.token_ttl_ms = options->token_ttl_ms;
     auth->identifier.ignores_certificates = options->ignores_certificates;
     secret_cache_init(&auth->identifier.tokens);
-    (void)crypto_sign_keypair(auth->public_key, auth->secret_key); /* cannot fail */
+    static_assert(MS_TOKEN_KEY_SEED_BYTES == crypto_sign_SEEDBYTES, "a seed for Ed25519");
+    /* This cannot fail. */
+    (void)crypto_sign_seed_keypair(auth->public_key, auth->secret_key, options->key_seed);
     store_set_identify(options->store, identify_again, auth);
     *out = auth;
     return MS_OK;

@@ -1,9 +1,10 @@
 /*
  * Authentication tokens, signed with Ed25519.
  *
- * Each apid process generates its own key pair. The secret key never leaves that process, so tokens
- * cannot be forged from a log, a snapshot or a backup. The public key is added to the replicated
- * auth state, so every member can verify the token, even after the process has exited.
+ * A node generates a key pair when it starts. The secret key stays in the memory of the supervisor
+ * and the apids, so tokens cannot be forged from a log, a snapshot or a backup. The public key is
+ * added to the replicated auth state, so every member can verify the token, even after the node has
+ * stopped.
  *
  * A token is the URL-safe base64 encoding, without padding, of these little-endian fields:
  *

@@ -279,6 +279,11 @@ uint64_t store_known_revision(struct store *store)
     return store->known_revision;
 }
 
+void store_refresh_revision(struct store *store)
+{
+    store_record_revision(store, ms_status_get(&store->options.status_page->storaged.revision));
+}
+
 static void start(struct store *store, struct store_call *call)
 {
     struct store_read_request *req = (struct store_read_request *)call;

@@ -247,6 +247,9 @@ bool store_read_now(struct store *store, const struct store_read_request *req);
  */
 uint64_t store_known_revision(struct store *store);
 
+/* Raises store_known_revision() to cover what the node's other API workers have returned. */
+void store_refresh_revision(struct store *store);
+
 /* A query for the remaining time of a lease, which only the leader knows exactly. */
 struct store_lease_time {
     struct store_call call;

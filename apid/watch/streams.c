@@ -3,6 +3,8 @@
  */
 #include "apid/watch/private.h"
 
+#include <sys/param.h>
+
 #define KEEPALIVE_INTERVAL_MS 15000
 
 static struct watch *watch_of(struct ms_queue_node *node)
@@ -101,24 +103,25 @@ void watch_stream_fini(struct watch_stream *stream)
 
 /* ---- progress -------------------------------------------------------------------------------- */
 
-uint64_t watch_revision(const struct watch_hub *hub)
-{
-    const uint64_t known = store_known_revision(hub->options.store);
-
-    return known >= hub->next.revision ? known : hub->next.revision - 1;
-}
-
-void watch_stream_request_progress(struct watch_stream *stream)
-{
-    if (!ms_queue_is_linked(&stream->progress_request)) {
-        ms_queue_append(&stream->hub->progress_requests, &stream->progress_request);
-    }
-}
-
 /* Returns the highest revision whose events have all been dispatched to the synced watches. */
 static uint64_t dispatched_revision(const struct watch_hub *hub)
 {
     return hub->next.revision - 1;
+}
+
+uint64_t watch_revision(const struct watch_hub *hub)
+{
+    store_refresh_revision(hub->options.store);
+    return MAX(store_known_revision(hub->options.store), dispatched_revision(hub));
+}
+
+void watch_stream_request_progress(struct watch_stream *stream)
+{
+    /* Refresh only now. Under constant writes, the response would otherwise never catch up. */
+    store_refresh_revision(stream->hub->options.store);
+    if (!ms_queue_is_linked(&stream->progress_request)) {
+        ms_queue_append(&stream->hub->progress_requests, &stream->progress_request);
+    }
 }
 
 /*
@@ -148,7 +151,7 @@ static void serve_progress_requests(struct watch_hub *hub)
 {
     struct ms_queue_node *node = ms_queue_first(&hub->progress_requests);
 
-    while (node != NULL && dispatched_revision(hub) >= watch_revision(hub)) {
+    while (node != NULL && dispatched_revision(hub) >= store_known_revision(hub->options.store)) {
         struct watch_stream *stream = MS_CONTAINER_OF(node, struct watch_stream, progress_request);
         const struct watch all = {.stream = stream, .id = WATCH_ALL};
         struct message *message;

@@ -232,8 +232,8 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
 bool watch_cancel(struct watch_stream *stream, int64_t id);
 
 /*
- * Returns the highest revision that this process has reported to any client. The value can increase
- * at any time, so two consecutive calls can return different values.
+ * Returns the highest revision that this node has reported to any client. The value can increase at
+ * any time, so two consecutive calls can return different values.
  */
 uint64_t watch_revision(const struct watch_hub *hub);
 

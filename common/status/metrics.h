@@ -28,7 +28,7 @@ enum ms_metric_type {
     MS_METRIC_GAUGE,
     MS_METRIC_INFO,     /* a gauge that is always 1; its label carries the information */
     MS_METRIC_DURATION, /* a counter stored in nanoseconds and exported in seconds */
-    MS_METRIC_SAMPLED,  /* a gauge that an apid sets just before it renders the metrics */
+    MS_METRIC_SAMPLED,  /* a gauge of the whole node; each apid renders its own value */
 };
 
 /*
@@ -260,14 +260,14 @@ enum ms_metric_type {
       "Lease renewals that this member acknowledged to its clients.")                                                            \
     X(API_RESENT, APID, COUNTER, "metastore_operations_resent_total", "",                                                        \
       "Total number of operations proposed again because an earlier proposal may have been lost.")                               \
-    X(OUTAGE_NO_LEADER, APID, GAUGE, "metastore_outage", "reason=\"no_leader\"",                                                 \
+    X(OUTAGE_NO_LEADER, APID, SAMPLED, "metastore_outage", "reason=\"no_leader\"",                                               \
       "1 if this member cannot serve current data for the given reason, 0 otherwise.")                                           \
-    X(OUTAGE_LAGGING, APID, GAUGE, "metastore_outage", "reason=\"lagging\"", "")                                                 \
-    X(OUTAGE_NO_SPACE, APID, GAUGE, "metastore_outage", "reason=\"no_space\"", "")                                               \
-    X(OUTAGE_LOG_CORRUPT, APID, GAUGE, "metastore_outage", "reason=\"log_corrupt\"", "")                                         \
-    X(OUTAGE_CORRUPT, APID, GAUGE, "metastore_outage", "reason=\"corrupt\"", "")                                                 \
-    X(OUTAGE_HUNG, APID, GAUGE, "metastore_outage", "reason=\"hung\"", "")                                                       \
-    X(STALENESS, APID, GAUGE, "metastore_staleness_seconds", "",                                                                 \
+    X(OUTAGE_LAGGING, APID, SAMPLED, "metastore_outage", "reason=\"lagging\"", "")                                               \
+    X(OUTAGE_NO_SPACE, APID, SAMPLED, "metastore_outage", "reason=\"no_space\"", "")                                             \
+    X(OUTAGE_LOG_CORRUPT, APID, SAMPLED, "metastore_outage", "reason=\"log_corrupt\"", "")                                       \
+    X(OUTAGE_CORRUPT, APID, SAMPLED, "metastore_outage", "reason=\"corrupt\"", "")                                               \
+    X(OUTAGE_HUNG, APID, SAMPLED, "metastore_outage", "reason=\"hung\"", "")                                                     \
+    X(STALENESS, APID, SAMPLED, "metastore_staleness_seconds", "",                                                               \
       "Estimated age of this member's data, in whole seconds. It grows while the member lags or has no leader.")                 \
     X(WATCHES, APID, SAMPLED, "etcd_debugging_mvcc_watcher_total", "",                                                           \
       "Number of active watches across all clients.")                                                                            \
@@ -340,7 +340,7 @@ enum ms_metric_type {
     X(START_TIME, SUPERVISOR, GAUGE, "process_start_time_seconds", "",                                                           \
       "Unix time at which the node started.")                                                                                    \
     X(RESIDENT_BYTES, SUPERVISOR, GAUGE, "process_resident_memory_bytes", "",                                                    \
-      "Sum of the resident memory of the node's processes, in bytes. Shared pages are counted once per process.")
+      "Sum of the resident memory of the node's processes, in bytes. Shared pages are counted once per kind of process.")
 
 enum ms_metric {
 #define MS_METRIC_ENUM(name, role, type, exposition, labels, help) MS_METRIC_##name,

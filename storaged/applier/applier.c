@@ -258,6 +258,10 @@ static int send_pending_to_raftd(struct applier *applier)
 /* Sends the unsent results to the apids, then notifies raftd. Returns MS_EAGAIN on a full ring. */
 static int send_results(struct applier *applier)
 {
+    /* Once one apid can acknowledge a write, the others must be able to learn its revision. */
+    if (applier->result_next < applier->result_count) {
+        ms_status_set(&applier->options.status->revision, applier_meta(applier)->revision);
+    }
     while (applier->result_next < applier->result_count) {
         int rc =
             api_links_send_result(applier->options.api, &applier->results[applier->result_next]);

@@ -139,7 +139,7 @@ static uint64_t cpu_time_ns(int who)
 
 void health_measure(struct supervisor *s)
 {
-    uint64_t bytes = process_resident_bytes(getpid());
+    uint64_t bytes = process_resident_bytes(getpid(), true);
     uint64_t fds = process_open_fds(getpid());
     uint64_t cpu_ns = cpu_time_ns(RUSAGE_SELF) + cpu_time_ns(RUSAGE_CHILDREN);
     const uint64_t tick_ns = 1000000000 / (uint64_t)sysconf(_SC_CLK_TCK);
@@ -152,7 +152,8 @@ void health_measure(struct supervisor *s)
             const uint64_t count = process_open_fds(worker->pid);
 
             cpu_ns += process_cpu_ticks(worker->pid) * tick_ns;
-            bytes += process_resident_bytes(worker->pid);
+            /* All API workers map the same data, which must not seem to grow with their number. */
+            bytes += process_resident_bytes(worker->pid, worker->instance == 0);
             fds += count;
             if (count == 0 && worker->role->role == MS_ROLE_APID) {
                 fds += ms_status_get(&s->status_page->apids[worker->instance].connections);

@@ -179,8 +179,11 @@ static int send_start_messages(struct supervisor *s, struct worker *worker, stru
     }
     if (rc == MS_OK && worker->role->role != MS_ROLE_STORAGED) {
         const int page_fd = token_file_page_fd(s->tokens);
+        const struct ms_control_token_page secrets = worker->role->role == MS_ROLE_APID
+                                                         ? s->token_secrets
+                                                         : (struct ms_control_token_page){0};
 
-        rc = ms_control_send(worker->control_fd, MS_CONTROL_TOKEN_PAGE, &empty, &page_fd, err);
+        rc = ms_control_send(worker->control_fd, MS_CONTROL_TOKEN_PAGE, &secrets, &page_fd, err);
     }
     for (uint32_t kind = 0; kind < MS_STORED_COUNT && rc == MS_OK; kind++) {
         if (worker->stored_fds[kind] >= 0) {
@@ -246,6 +249,7 @@ static void restart_or_stop(struct supervisor *s, struct worker *worker, const s
         .was_ready = was_ready,
         .ready_for_ms = ready_for_ms,
         .now = ms_clock_now(),
+        .api_worker_bit = worker->role->role == MS_ROLE_APID ? UINT32_C(1) << worker->instance : 0,
     };
     struct restart_decision decision;
 

@@ -90,6 +90,7 @@ struct supervisor {
     struct backup_schedule *backups;
     struct event_recorder *events;
     struct token_file *tokens;
+    struct ms_control_token_page token_secrets;
     struct audit_log *audit_log; /* NULL without --audit-log. */
     /* Last time that authentication was seen to be enabled. Initially the node's start time. */
     struct ms_instant auth_seen_at;

@@ -11,6 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <sodium.h>
+
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/os/file.h"
@@ -255,6 +257,7 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
                                    &s->events, err);
     }
     if (rc == MS_OK) {
+        randombytes_buf(&s->token_secrets, sizeof(s->token_secrets));
         rc = token_file_create(&s->loop, s->datadir.dir_fd, s->config.auth_token_ttl_ms, &s->tokens,
                                err);
     }

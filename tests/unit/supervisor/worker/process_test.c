@@ -49,7 +49,7 @@ Test(process, frozen_means_stopped)
     cr_assert_eq(waitpid(pid, &status, 0), pid);
     cr_assert_not(process_is_frozen(pid), "it is gone");
     cr_assert_eq(process_cpu_ticks(pid), 0);
-    cr_assert_eq(process_resident_bytes(pid), 0);
+    cr_assert_eq(process_resident_bytes(pid, true), 0);
     cr_assert_eq(process_signal(pidfd, SIGKILL, &err), MS_OK, "a late signal is no error");
     (void)close(pidfd);
 }
@@ -65,12 +65,13 @@ Test(process, cpu_ticks_increase_while_running)
 Test(process, resident_bytes_reflect_allocations)
 {
     const size_t more_bytes = (size_t)32 << 20;
-    const uint64_t before = process_resident_bytes(getpid());
+    const uint64_t before = process_resident_bytes(getpid(), false);
     char *more = malloc(more_bytes);
 
     cr_assert_not_null(more);
     memset(more, 1, more_bytes);
-    cr_assert_geq(process_resident_bytes(getpid()), before + more_bytes / 2);
+    cr_assert_geq(process_resident_bytes(getpid(), false), before + more_bytes / 2);
+    cr_assert_gt(process_resident_bytes(getpid(), true), process_resident_bytes(getpid(), false));
     free(more);
 }
 

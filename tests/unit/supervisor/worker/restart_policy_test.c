@@ -195,6 +195,23 @@ Test(restart_policy, gives_up_past_the_intensity)
     cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_GIVE_UP);
 }
 
+Test(restart_policy, api_workers_that_crash_together_count_once)
+{
+    for (uint32_t workers = 1; workers <= MS_API_WORKERS_MAX; workers++) {
+        struct policy_fixture f;
+        struct restart_inputs inputs = {.was_ready = true};
+        uint32_t tolerated = 0;
+
+        policy_init(&f, 10);
+        do {
+            inputs.api_worker_bit = UINT32_C(1) << (tolerated++ % workers);
+        } while (restart_policy_decide(&f.window, &f.backoff, &(struct death){.class = DEATH_CRASH},
+                                       &inputs)
+                     .action == RESTART_DELAYED);
+        cr_assert_eq(tolerated - 1, 10 * workers);
+    }
+}
+
 Test(restart_policy, does_not_give_up_when_faults_are_far_apart)
 {
     struct policy_fixture f;
