@@ -452,17 +452,20 @@ static bool check_store(struct writer *writers, const char *when)
 /* Kills one worker of a fully running node, and returns the milliseconds until a write succeeds. */
 static double time_recovery(enum victim victim)
 {
-    struct admin_worker worker;
     struct ms_instant killed;
+    double took_ms;
+    pid_t pid;
 
     wait_for_growth(&writes_done);
-    worker = admin_worker(&node, victim_names[victim]);
-    check_that(worker.pid > 0, "%s is not running", victim_names[victim]);
+    pid = admin_wait_replaced(&node, victim_names[victim], 0);
     killed = ms_clock_now();
-    check_that(kill(worker.pid, SIGKILL) == 0 && node_wait_gone(worker.pid, NODE_DEADLINE_MS),
-               "cannot kill %s", victim_names[victim]);
+    check_that(kill(pid, SIGKILL) == 0 && node_wait_gone(pid, NODE_DEADLINE_MS), "cannot kill %s",
+               victim_names[victim]);
     write_barrier();
-    return (double)(ms_clock_now().ns - killed.ns) / 1e6;
+    took_ms = (double)(ms_clock_now().ns - killed.ns) / 1e6;
+    /* Another API worker may have served the write, before this one was restarted. */
+    (void)admin_wait_replaced(&node, victim_names[victim], pid);
+    return took_ms;
 }
 
 static int compare_samples(const void *left, const void *right)
