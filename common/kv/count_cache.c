@@ -19,6 +19,9 @@
  */
 #define HISTORY_BYTES_MAX ((size_t)2 << 20)
 
+/* With a count index, counting again is cheaper than reading more revisions than this. */
+#define INDEXED_REVISIONS_MAX 128
+
 #define HASH_BYTES sizeof(((struct ms_range_count *)NULL)->end_hash)
 
 static void hash_end(const struct ms_key_range *range, uint8_t hash[HASH_BYTES])
@@ -219,8 +222,12 @@ int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_ran
 {
     const struct ms_history_pos from = {.revision = earlier->revision + 1};
     struct update update = {.range = range, .revision = revision, .keys = earlier->keys};
-    int rc = earlier->revision < revision ? replay(reader, from, &update) : MS_OK;
+    int rc;
 
+    if (reader->has_count_index && revision > earlier->revision + INDEXED_REVISIONS_MAX) {
+        return MS_ENOENT;
+    }
+    rc = earlier->revision < revision ? replay(reader, from, &update) : MS_OK;
     /*
      * Give up if the changes were compacted or are too expensive to replay. MS_EAGAIN means that
      * the replay has used up the budget for the current step of the read.

@@ -164,6 +164,7 @@ int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_
                                  .walk = scan_walk,
                                  .history = scan_history,
                                  .charge = scan_charge,
-                                 .ctx = scan};
+                                 .ctx = scan,
+                                 .has_count_index = inner->has_count_index};
     return MS_OK;
 }

@@ -34,6 +34,7 @@ struct ms_kv_reader {
      */
     int (*charge)(void *ctx, size_t cost_bytes);
     void *ctx;
+    bool has_count_index; /* true if `walk` counts cheaply, through ms_scan.skipped_keys */
 };
 
 /* Returns a reader backed by an active read transaction. It is valid until ms_memdb_read_end(). */

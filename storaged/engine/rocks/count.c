@@ -7,7 +7,7 @@
  * Maximum number of count index buckets to split between two ticks. The limit leaves most of the
  * time for client requests.
  */
-#define TICK_SPLITS 512
+#define TICK_SPLITS 2048
 
 /*
  * Splitting a bucket of the count index scans its keys, along with the values stored in the same

@@ -21,7 +21,7 @@
  * Typical number of keys in a bucket. A bucket with more than twice as many keys is split. Adjacent
  * buckets that together have no more than this number are merged, which bounds the index's size.
  */
-#define ROCKS_COUNT_BUCKET_KEYS UINT64_C(1024)
+#define ROCKS_COUNT_BUCKET_KEYS UINT64_C(256)
 
 /* The keys from `start` up to the start of the next bucket. */
 struct rocks_count_bucket {

@@ -99,3 +99,29 @@ Test(count_cache, a_count_cannot_be_updated_from_compacted_history)
     cr_assert_eq(ms_range_count_at(&reader, &range, &count, 5, &keys), MS_OK);
     cr_assert_eq(keys, 7);
 }
+
+static int counted_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
+                           void *visit_ctx)
+{
+    (void)from;
+    (void)visit;
+    (void)visit_ctx;
+    ++*(int *)ctx;
+    return MS_OK;
+}
+
+Test(count_cache, a_reader_with_a_count_index_replays_only_a_short_history)
+{
+    int replays = 0;
+    struct ms_kv_reader reader = {
+        .meta = compacted_meta, .history = counted_history, .ctx = &replays};
+    const struct ms_key_range range = fake_range("a", "b");
+    const struct ms_range_count count = {.revision = 10};
+    uint64_t keys;
+
+    cr_assert_eq(ms_range_count_at(&reader, &range, &count, 1000, &keys), MS_OK);
+    reader.has_count_index = true;
+    cr_assert_eq(ms_range_count_at(&reader, &range, &count, 20, &keys), MS_OK);
+    cr_assert_eq(ms_range_count_at(&reader, &range, &count, 1000, &keys), MS_ENOENT);
+    cr_assert_eq(replays, 2);
+}

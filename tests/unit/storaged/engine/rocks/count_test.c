@@ -188,7 +188,7 @@ Test(rocks_count, the_index_shrinks_when_keys_are_deleted)
 {
     maintain(SIZE_MAX);
     cr_assert_gt(counts()->count, 10);
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 4; i++) {
         change_keys(0, KEY_COUNT, true);
     }
     maintain(SIZE_MAX);
