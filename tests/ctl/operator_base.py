@@ -16,6 +16,10 @@ from operator_model import Contents, History, require
 SIGNALS = [signal.SIGKILL, signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP]
 OBSERVE_S = 0.7  # how long a node that must not serve is given to do so
 
+# Under nohup, the commands would inherit an ignored SIGHUP. They do not inherit a handler.
+if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+    signal.signal(signal.SIGHUP, lambda *_: None)
+
 
 def has_open(process, path):
     for link in glob.glob(f"/proc/{process.pid}/fd/*"):
