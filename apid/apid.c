@@ -152,11 +152,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
 {
     struct ms_instant now = ms_clock_now();
 
-    if (ms_busy_poll_yield(&apid->busy_poll, store_load(apid->store), now)) {
-        ms_metrics_add(apid->rest.metrics, MS_METRIC_BUSY_POLLS, 1);
-        store_receive(apid->store);
-        wait_ms = 0;
-    } else if (store_prepare_sleep(apid->store)) {
+    if (store_prepare_sleep(apid->store)) {
         wait_ms = min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
         wait_ms = min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
         wait_ms = min_wait_ms(wait_ms, auth_next_due_ms(apid->auth, now));

@@ -18,7 +18,6 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return false;
     }
-    store->calls_started++;
     call->store = store;
     call->kind = kind;
     call->bytes = bytes;

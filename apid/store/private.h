@@ -79,8 +79,7 @@ struct store {
 
     struct ms_heap deadlines; /* all pending store calls, earliest deadline first */
     size_t calls_bytes;       /* memory held by pending store calls */
-    uint64_t calls_started;
-    struct ms_queue parked; /* calls that wait for a leader; see call_park() */
+    struct ms_queue parked;   /* calls that wait for a leader; see call_park() */
     bool is_draining;
 
     struct inflight proposals;

@@ -32,12 +32,6 @@ void store_pump(struct store *store, struct ms_instant now)
     ms_metrics_set(metrics, MS_METRIC_RING_PROPOSE, ms_link_backlog_bytes(&store->raftd.link));
 }
 
-struct ms_busy_poll_load store_load(const struct store *store)
-{
-    return (struct ms_busy_poll_load){.started = store->calls_started,
-                                      .in_flight = store->deadlines.count};
-}
-
 int store_next_due_ms(const struct store *store, struct ms_instant now)
 {
     const struct ms_heap_node *first = ms_heap_first(&store->deadlines);

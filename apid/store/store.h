@@ -39,7 +39,6 @@
 #include "common/kv/op.h"
 #include "common/kv/result.h"
 #include "common/node/outage.h"
-#include "common/os/busy_poll.h"
 #include "common/status/cluster_health.h"
 #include "common/status/metrics.h"
 #include "common/status/status_page.h"
@@ -488,9 +487,6 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
  * is pending, in which case the caller must not sleep.
  */
 bool store_prepare_sleep(struct store *store);
-
-/* Returns the number of store calls started so far, and the number that are still pending. */
-struct ms_busy_poll_load store_load(const struct store *store);
 
 /* Handles a limited number of pending messages from both raftd and storaged. */
 void store_receive(struct store *store);

@@ -327,8 +327,6 @@ enum ms_metric_type {
       "Attempts to take a scheduled backup, or to delete old ones, that failed.")                                                \
     X(SLOW_REQUESTS, APID, COUNTER, "metastore_slow_requests_total", "",                                                         \
       "Client requests that took longer than --slow-request-threshold, including those that were not logged.")                   \
-    X(BUSY_POLLS, APID, COUNTER, "metastore_busy_polls_total", "",                                                               \
-      "Times that apid polled for the result of a request instead of sleeping. See --busy-poll.")                                \
     X(AUDIT_DROPPED, SUPERVISOR, COUNTER, "metastore_audit_dropped_lines_total", "",                                             \
       "Lines that are missing from the audit log, because its file was too slow or could not be written.")                       \
     X(OPEN_FDS, SUPERVISOR, GAUGE, "process_open_fds", "",                                                                       \

@@ -362,15 +362,6 @@ bool raftd_node_is_idle(const struct raftd_node *node)
            apply_client_is_idle(&node->storage.apply);
 }
 
-struct ms_busy_poll_load raftd_node_commit_load(const struct raftd_node *node)
-{
-    const struct raft_basic_status *basic = &node->env.basic;
-
-    return (struct ms_busy_poll_load){
-        .started = basic->last_index,
-        .in_flight = basic->state == RAFT_STATE_LEADER ? basic->last_index - basic->commit : 0};
-}
-
 void raftd_node_begin_shutdown(struct raftd_node *node, struct ms_instant now)
 {
     node->env.now = now;

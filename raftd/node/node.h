@@ -28,7 +28,6 @@
 #include "common/config/config.h"
 #include "common/ipc/control.h"
 #include "common/ipc/link.h"
-#include "common/os/busy_poll.h"
 #include "common/status/metrics.h"
 #include "common/status/status_page.h"
 #include "common/status/token_page.h"
@@ -186,8 +185,6 @@ void raftd_node_drain(struct raftd_node *node);
 void raftd_node_reload(struct raftd_node *node, const struct ms_config *config);
 /* Returns true if all accepted proposals are durable and applied. */
 bool raftd_node_is_idle(const struct raftd_node *node);
-/* Returns the last log index and, on the leader, the number of uncommitted entries. */
-struct ms_busy_poll_load raftd_node_commit_load(const struct raftd_node *node);
 
 /*
  * Prepares the node for process exit. A leader starts a leadership transfer. Check

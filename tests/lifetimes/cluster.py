@@ -54,8 +54,7 @@ class Member:
             flags |= {side + "cert-file": path, side + "key-file": path, side + "trusted-ca-file": pki.ca_file,
                       side + "client-cert-auth": "true"}
         native = {"STORAGE": self.backend[0], "RAFT_LOG": self.backend[1], "MEMORY_DIR": self.cluster.directory,
-                  "IDLE_TIMEOUT": f"{IDLE_S}s", "PASSWORD_HASH": "bcrypt", "LIVENESS_DEADLINE": "20s",
-                  "BUSY_POLL": "off"}
+                  "IDLE_TIMEOUT": f"{IDLE_S}s", "PASSWORD_HASH": "bcrypt", "LIVENESS_DEADLINE": "20s"}
         env = {name: value for name, value in os.environ.items() if not name.startswith(("ETCD_", "METASTORE_"))}
         program = os.path.join(os.path.dirname(NODE), "compat", "etcd")
         with open(self.path + ".log", "ab") as log:
