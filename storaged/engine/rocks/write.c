@@ -14,8 +14,27 @@ static bool was_last_lookup(const struct rocks_engine *engine, const uint8_t *ke
 }
 
 /*
+ * Records for the rest of the batch that a key has no version. A transaction looks up each key once
+ * to plan and once to execute, and a search for a new key visits every memtable and level.
+ */
+static int record_absence(struct rocks_engine *engine, const uint8_t *key, size_t key_bytes,
+                          struct engine_change *out, struct ms_err *err)
+{
+    const struct engine_change absence = {.kv = {.key = key, .key_bytes = key_bytes},
+                                          .tombstone = true};
+    struct rocks_change_item *item = rocks_change_item_create(&absence);
+
+    if (item == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for an engine batch");
+    }
+    rocks_change_map_add(&engine->batch_index, item);
+    *out = item->change;
+    return MS_OK;
+}
+
+/*
  * Finds the newest version of a key, including changes in the current batch. The version may be a
- * tombstone. Returns MS_ENOENT if the key never existed or its tombstone has been compacted.
+ * tombstone. Its revision is 0 if the key never existed or its tombstone has been compacted.
  */
 static int find_version(struct rocks_engine *engine, const uint8_t *key, size_t key_bytes,
                         struct engine_change *out, struct ms_err *err)
@@ -33,23 +52,20 @@ static int find_version(struct rocks_engine *engine, const uint8_t *key, size_t 
     if (rocks_key_cache_find(&engine->key_cache, key, key_bytes, out)) {
         return MS_OK;
     }
-    if (was_last_lookup(engine, key, key_bytes) && engine->found.rev.revision == 0) {
-        /*
-         * The last lookup did not find this key. This case is common, because a transaction that
-         * creates a key compares it before the put.
-         */
-        return MS_ENOENT;
-    }
     rc = rocks_engine_point_iter(engine, &point_iter, err);
     if (rc != MS_OK) {
         return rc;
     }
-    rocks_layout_set_key(&engine->seek_key, key, key_bytes);
+    /* Copy the key first, because it may be in shared memory. */
+    memmove(engine->found_key, key, key_bytes);
+    rocks_layout_set_key(&engine->seek_key, engine->found_key, key_bytes);
     rc = rocks_engine_seek(engine, point_iter, UINT64_MAX, &version, err);
+    if (rc == MS_ENOENT) {
+        return record_absence(engine, engine->found_key, key_bytes, out, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
-    memcpy(engine->found_key, key, key_bytes);
     version.kv.key = engine->found_key;
     version.kv.key_bytes = key_bytes;
     *out = (struct engine_change){
@@ -68,14 +84,9 @@ static void cache_lookup(struct rocks_engine *engine, const uint8_t *key, size_t
 
     last->key_bytes = key_bytes;
     memcpy(last->key, key, key_bytes);
-    last->rev = (struct engine_rev){.revision = 0};
-    last->value_bytes = 0;
-    if (found != NULL) {
-        last->value_bytes = found->kv.value_bytes;
-        last->rev.revision = found->kv.mod_revision;
-        last->rev.sub = found->sub;
-        last->rev.tombstone = found->tombstone;
-    }
+    last->value_bytes = found->kv.value_bytes;
+    last->rev = (struct engine_rev){
+        .revision = found->kv.mod_revision, .sub = found->sub, .tombstone = found->tombstone};
 }
 
 int rocks_engine_find_without_value(struct engine *base, const uint8_t *key, size_t key_bytes,
@@ -88,11 +99,12 @@ int rocks_engine_find_without_value(struct engine *base, const uint8_t *key, siz
     assert(engine->in_batch);
     assert(key_bytes > 0 && key_bytes <= MS_KEY_BYTES_MAX);
     rc = find_version(engine, key, key_bytes, &found, err);
-    if (rc == MS_OK || rc == MS_ENOENT) {
-        cache_lookup(engine, key, key_bytes, rc == MS_OK ? &found : NULL);
+    if (rc != MS_OK) {
+        return rc;
     }
-    if (rc != MS_OK || found.tombstone) {
-        return rc == MS_OK ? MS_ENOENT : rc;
+    cache_lookup(engine, key, key_bytes, &found);
+    if (found.tombstone) {
+        return MS_ENOENT;
     }
     *out = found.kv;
     return MS_OK;
@@ -118,12 +130,11 @@ static int find_previous(struct rocks_engine *engine, const uint8_t *key, size_t
 
     if (!was_last_lookup(engine, key, key_bytes)) {
         rc = find_version(engine, key, key_bytes, &found, err);
-        if (rc == MS_OK || rc == MS_ENOENT) {
-            cache_lookup(engine, key, key_bytes, rc == MS_OK ? &found : NULL);
-            rc = MS_OK;
+        if (rc == MS_OK) {
+            cache_lookup(engine, key, key_bytes, &found);
         }
     }
-    *exists = engine->found.rev.revision != 0 && !engine->found.rev.tombstone;
+    *exists = !engine->found.rev.tombstone;
     out->revision = engine->found.rev.revision;
     out->sub = engine->found.rev.sub;
     out->is_small =
