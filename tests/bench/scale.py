@@ -5,6 +5,7 @@ measurement, and a failed measurement is recorded as a result. See tests/README.
 """
 import argparse
 import contextlib
+import glob
 import http.client
 import json
 import os
@@ -96,6 +97,13 @@ class Series:
         pages = PAGES if self.server_name != "etcd" else max(3, min(PAGES, int(LIST_S * 1000 / first_ms)))
         result = self.client(command, PAGE_KEYS, pages)
         return {"first_ms": first_ms, "next_ms": result.get("p50_ms"), "slowest_next_ms": result.get("max_ms")}
+
+    def cold_pages(self):
+        """Lists keys after evicting RocksDB's files from the page cache. etcd's file is mapped, and would stay."""
+        for path in glob.glob(f"{glob.escape(self.server.dir)}/**/*.sst", recursive=True):
+            with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return self.pages("list")
 
     def kubernetes(self):
         """Measures the time until kube-apiserver is ready and has all objects in its watch cache."""
@@ -189,6 +197,8 @@ class Series:
             return False
         self.measure("footprint", self.footprint)
         if "lists" in parts:
+            if self.server_name != "etcd":
+                self.measure("cold list", self.cold_pages)
             self.measure("list", lambda: self.pages("list"))
             self.measure("keys_only", lambda: self.pages("keys"))
             self.measure("count_only", self.count)

@@ -26,6 +26,7 @@ ROWS = [
     ("list", "first_ms", "list, first page, ms", True),
     ("list", "next_ms", "list, further page (median), ms", True),
     ("list", "slowest_next_ms", "list, slowest further page, ms", False),
+    ("cold list", "next_ms", "list, further page from disk, ms", False),
     ("keys_only", "first_ms", "keys_only, first page, ms", False),
     ("keys_only", "next_ms", "keys_only, further page, ms", True),
     ("count_only", "ms", "count_only, ms", True),

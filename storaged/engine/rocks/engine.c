@@ -65,6 +65,7 @@ static void rocks_engine_close(struct engine *base)
 
     assert(engine->snapshots == 0);
     rocks_manual_compaction_cancel(engine->db);
+    rocks_read_ahead_fini(&engine->read_ahead);
     ms_work_thread_fini(&engine->flusher);
     if (engine->db != NULL && may_flush_on_close(engine)) {
         /* Flush before closing, to shorten the log replay at the next startup. */
@@ -141,6 +142,7 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
     engine->batch_bytes_max = options->batch_bytes_max;
     engine->flush_entries = options->flush_entries;
     engine->flush_ns = options->flush_seconds * UINT64_C(1000000000);
+    rocks_read_ahead_init(&engine->read_ahead, rocks_engine_prefetch_value, engine);
     rc = open_rocks(engine, options, must_exist, err);
     if (rc == MS_OK &&
         (rocks_change_map_init(&engine->batch_index) != MS_OK ||

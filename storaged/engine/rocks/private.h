@@ -25,6 +25,7 @@
 #include "storaged/engine/rocks/engine.h"
 #include "storaged/engine/rocks/key_cache.h"
 #include "storaged/engine/rocks/layout.h"
+#include "storaged/engine/rocks/read_ahead.h"
 #include "storaged/rocks/db.h"
 
 /*
@@ -70,6 +71,7 @@ struct rocks_engine {
     struct engine base;
     struct rocks *db;
     struct rocks_batch *batch;
+    /* The changes in `batch`, and a tombstone with revision 0 for each key that was not found. */
     struct rocks_change_map batch_index;
     /* Cache of the newest versions of keys, as of the newest engine commit. */
     struct rocks_key_cache key_cache;
@@ -94,6 +96,7 @@ struct rocks_engine {
     uint8_t found_key[MS_KEY_BYTES_MAX];
     /* The value that the last lookup returned. It is released by the next lookup. */
     struct rocks_value held_value;
+    struct rocks_read_ahead read_ahead;
     bool version_changed; /* True if the current batch writes the cluster version. */
     struct rocks_conversion conversion;
     /* Key counts. They include the changes in the current batch. */
@@ -270,6 +273,9 @@ int rocks_engine_load_value(struct rocks_engine *engine, struct ms_kv *kv, bool 
  */
 int rocks_engine_next_value(const struct rocks_engine *engine, struct rocks_iter *values,
                             struct ms_kv *kv, struct ms_err *err);
+
+/* The reader of engine->read_ahead. `ctx` is the engine. */
+bool rocks_engine_prefetch_value(void *ctx, const struct engine_rev *rev);
 
 /* ---- conversion.c ---- */
 

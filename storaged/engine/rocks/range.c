@@ -216,6 +216,9 @@ static int visit_key(struct walk *walk, struct ms_kv *kv, struct ms_err *err)
         if (rc != MS_OK) {
             return rc;
         }
+    } else if (range->read_ahead && rocks_layout_is_separated(kv)) {
+        rocks_read_ahead_add(&engine->read_ahead,
+                             (struct engine_rev){.revision = kv->mod_revision, .sub = kv->sub});
     }
     if (!walk->may_skip && range->skipped_keys != NULL && range->prefix == NULL) {
         walk->may_skip = true;
@@ -291,5 +294,7 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
     if (engine->range_iter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    return walk_range(&walk, err);
+    rc = walk_range(&walk, err);
+    rocks_read_ahead_start(&engine->read_ahead);
+    return rc;
 }

@@ -7,6 +7,7 @@
  * rewriting it. Files are rewritten only to drop the values that physical compaction has removed.
  */
 #include <string.h>
+#include <sys/resource.h>
 
 #include "storaged/engine/rocks/private.h"
 
@@ -62,6 +63,30 @@ int rocks_engine_load_value(struct rocks_engine *engine, struct ms_kv *kv, bool 
     }
     kv->value = value->data;
     return rc;
+}
+
+/* Returns the number of blocks that the calling thread has read from disks. */
+static long blocks_read(void)
+{
+    struct rusage usage;
+
+    return getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_inblock : 0;
+}
+
+bool rocks_engine_prefetch_value(void *ctx, const struct engine_rev *rev)
+{
+    const struct rocks_engine *engine = ctx;
+    uint8_t name[ROCKS_LAYOUT_REV_BYTES];
+    const struct rocks_key key = {ROCKS_LAYOUT_VALUES, name, sizeof(name)};
+    const long before = blocks_read();
+    struct rocks_value value;
+
+    rocks_layout_history_key(rev->revision, rev->sub, name);
+    /* The read that needs the value reports any error. */
+    if (rocks_get_uncached(engine->db, &key, &value, NULL) == MS_OK) {
+        rocks_value_release(engine->db, &value);
+    }
+    return blocks_read() != before;
 }
 
 /* Returns true if the iterator, which must be on a row, is on the row with the key `rev`. */
