@@ -6,6 +6,8 @@
  * write or a corrupt sector loses only the events that it touches. An unused slot is all zeros.
  * Numbers are little-endian, and strings are padded with zeros.
  *
+ * Memory ordering: none is needed. A reader verifies the checksum of its private copy of a slot.
+ *
  *   offset size
  *        0    8  XXH3 of the rest of the slot; the seed identifies the format
  *        8    8  sequence

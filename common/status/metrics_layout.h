@@ -1,5 +1,8 @@
 /*
  * The layout of the shared metrics page. Only metrics.c and metrics_render.c include this file.
+ *
+ * Memory ordering: none is needed. No process acts on a metric, and a scrape may combine values
+ * from slightly different times.
  */
 #ifndef METASTORE_COMMON_STATUS_METRICS_LAYOUT_H
 #define METASTORE_COMMON_STATUS_METRICS_LAYOUT_H

@@ -30,7 +30,12 @@ struct slot {
     uint8_t short_key[SHORT_KEY_BYTES];
 };
 
-/* The shared memory. Only the pages that have been accessed use physical memory. */
+/*
+ * The shared memory. Only the pages that have been accessed use physical memory.
+ *
+ * Memory ordering: the next apid reads this memory only after its predecessor has exited. A slot's
+ * checksum is stored last, so a kill leaves no valid but incomplete slot.
+ */
 struct region {
     uint32_t used; /* Highest slot number that has ever held a record. */
     struct slot slots[TICKET_TABLE_SLOTS];

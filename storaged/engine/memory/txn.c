@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/kv/memdb_order.h"
 #include "storaged/engine/memory/private.h"
 
 int memory_fail(int code, const char *what, struct ms_err *err)
@@ -54,6 +55,7 @@ int memory_begin(struct memory_engine *engine, uint64_t need_bytes, struct ms_er
         return rc;
     }
     code = mdb_txn_begin(engine->env, NULL, 0, &engine->txn);
+    ms_memdb_fence(engine->env);
     if (code == MDB_SUCCESS) {
         code = mdb_cursor_open(engine->txn, engine->db->index, &engine->cursors.index);
     }

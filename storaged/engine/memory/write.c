@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/kv/memdb_order.h"
 #include "storaged/engine/memory/private.h"
 
 /* ---- lookup -------------------------------------------------------------------------------- */

@@ -14,8 +14,9 @@ static bool was_last_lookup(const struct rocks_engine *engine, const uint8_t *ke
 }
 
 /*
- * Records for the rest of the batch that a key has no version. A transaction looks up each key once
- * to plan and once to execute, and a search for a new key visits every memtable and level.
+ * Records in the batch index, and from there in the key cache, that a key has no version. A
+ * transaction looks up each key once to plan and once to execute, and a search for a new key visits
+ * every memtable and level.
  */
 static int record_absence(struct rocks_engine *engine, const uint8_t *key, size_t key_bytes,
                           struct engine_change *out, struct ms_err *err)
