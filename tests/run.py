@@ -340,6 +340,8 @@ def build(jobs):
         targets.append("etcd")
     if any(job.name.endswith("/corruption") for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/unreadable.so")
+    if any(job.name.endswith("/page_size") for job in jobs):
+        targets.append(f"{BUILD}/tests/ctl/large_pages.so")
     if any(job.name.endswith("/upgrade") for job in jobs):
         targets.append(f"{BUILD}/metastore-v1")
     quiet = [] if os.environ.get("V") else ["--silent"]

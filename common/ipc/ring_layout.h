@@ -2,14 +2,17 @@
  * Shared memory layout of a ring. Only ring.c and the tests that corrupt rings use this header.
  *
  *   0                    struct ms_ring_region, zeros up to MS_RING_HEADER_BYTES
- *   MS_RING_HEADER_BYTES capacity_bytes of records, without gaps, modulo the capacity:
+ *   MS_RING_HEADER_BYTES the data area, which holds records without gaps, modulo its size:
  *
  *     0  8        length of the record, without this field and the padding
  *     8  length   the record
  *     .. 0 to 7   padding, so that the next one is aligned
  *
  * head and tail count bytes since the ring was created. They never wrap; only their offsets in the
- * data area do. Pending records are in [head, tail).
+ * data area do. Pending records are in [head, tail), which never exceeds the capacity.
+ *
+ * The data area is mapped twice, so it must start and end on a page boundary. Its size is the
+ * capacity, rounded up to the largest page size.
  */
 #ifndef METASTORE_COMMON_IPC_RING_LAYOUT_H
 #define METASTORE_COMMON_IPC_RING_LAYOUT_H
@@ -20,7 +23,8 @@
 
 #define MS_RING_MAGIC        UINT64_C(0x474e4952534d0001)
 #define MS_RING_VERSION      1
-#define MS_RING_HEADER_BYTES 4096u /* one page, so that the data area can be mapped separately */
+#define MS_RING_PAGE_BYTES   65536u /* the largest page size of Linux on amd64 and arm64 */
+#define MS_RING_HEADER_BYTES MS_RING_PAGE_BYTES
 #define MS_RING_RECORD_ALIGN 8u
 #define MS_RING_CACHE_LINE   64
 

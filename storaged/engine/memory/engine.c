@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/engine/memory/empty_file.h"
 #include "storaged/engine/memory/private.h"
 
 /*
@@ -20,7 +21,6 @@
  * databases, plus page splits.
  */
 #define PAGES_PER_OPERATION 4
-#define PAGE_BYTES          4096
 
 /*
  * Constants for estimating the space that a large batch needs (see large_batch_pages()).
@@ -157,7 +157,9 @@ out:
 int memory_engine_create(const char *directory, uint64_t limit_bytes, struct engine **out,
                          struct ms_err *err)
 {
-    return open_env(directory, limit_bytes, true, out, err);
+    const int rc = memory_empty_file_create(directory, err);
+
+    return rc == MS_OK ? open_env(directory, limit_bytes, true, out, err) : rc;
 }
 
 int memory_engine_open(const char *directory, uint64_t limit_bytes, struct engine **out,
@@ -258,7 +260,7 @@ static int large_batch_pages(struct memory_engine *engine,
     if (code != MDB_SUCCESS) {
         return memory_fail(code, "cannot count pages", err);
     }
-    *out = pages + busy_keys * PAGES_PER_OPERATION + 2 * new_bytes / PAGE_BYTES;
+    *out = pages + busy_keys * PAGES_PER_OPERATION + 2 * new_bytes / MEMORY_PAGE_BYTES;
     return MS_OK;
 }
 
@@ -287,7 +289,7 @@ static int memory_batch_begin(struct engine *base, const struct engine_batch_siz
         }
         pages = large < pages ? large : pages;
     }
-    return memory_begin(engine, 2 * batch_size->bytes + pages * PAGE_BYTES, err);
+    return memory_begin(engine, 2 * batch_size->bytes + pages * MEMORY_PAGE_BYTES, err);
 }
 
 static int memory_record_put(struct engine *base, const uint8_t *name, size_t name_bytes,

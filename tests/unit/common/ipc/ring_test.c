@@ -160,7 +160,8 @@ Test(ring, records_wrap_around_at_every_offset)
     struct ring_fixture f;
 
     ring_fixture_init(&f);
-    for (uint64_t offset = 0; offset < CAPACITY; offset += 8) {
+    for (uint64_t offset = MS_RING_PAGE_BYTES - CAPACITY; offset < MS_RING_PAGE_BYTES;
+         offset += 8) {
         detach_both(&f);
         attach_both(&f);
         atomic_store(&f.region->head, offset);
@@ -463,9 +464,11 @@ Test(ring, attach_rejects_a_broken_header)
     f.region->version++;
     assert_rejected(f.fd, GENERATION);
     f.region->version--;
-    f.region->capacity_bytes *= 2;
+    f.region->capacity_bytes = 2 * MS_RING_PAGE_BYTES;
     assert_rejected(f.fd, GENERATION);
-    f.region->capacity_bytes /= 2;
+    f.region->capacity_bytes = CAPACITY + 8;
+    assert_rejected(f.fd, GENERATION);
+    f.region->capacity_bytes = CAPACITY;
     atomic_store(&f.region->tail, 4);
     assert_rejected(f.fd, GENERATION);
     atomic_store(&f.region->tail, CAPACITY + 8);
@@ -490,7 +493,7 @@ Test(ring, attach_rejects_unsealed_or_wrongly_sized_memory)
         (void)close(fd);
     }
     fd = memfd_create("unsealed", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    cr_assert_eq(ftruncate(fd, MS_RING_HEADER_BYTES + CAPACITY), 0);
+    cr_assert_eq(ftruncate(fd, MS_RING_HEADER_BYTES + MS_RING_PAGE_BYTES), 0);
     assert_rejected(fd, 0);
     (void)close(fd);
     fd = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -503,7 +506,7 @@ Test(ring, memory_cannot_be_resized)
     int fd = create_ring();
 
     cr_assert_neq(ftruncate(fd, 0), 0);
-    cr_assert_neq(ftruncate(fd, 2 * CAPACITY + MS_RING_HEADER_BYTES), 0);
+    cr_assert_neq(ftruncate(fd, 2 * MS_RING_PAGE_BYTES + MS_RING_HEADER_BYTES), 0);
     (void)close(fd);
 }
 
