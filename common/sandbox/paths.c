@@ -20,7 +20,10 @@
 #define VERSION_MIN           2
 #define VERSION_WITH_TRUNCATE 3
 
-/* The kernel headers of Debian 12 lack this right. */
+/* Older kernel headers lack these rights. */
+#ifndef LANDLOCK_ACCESS_FS_REFER
+#define LANDLOCK_ACCESS_FS_REFER (UINT64_C(1) << 13)
+#endif
 #ifndef LANDLOCK_ACCESS_FS_TRUNCATE
 #define LANDLOCK_ACCESS_FS_TRUNCATE (UINT64_C(1) << 14)
 #endif

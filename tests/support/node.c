@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -20,6 +19,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/os/pidfd.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 #include "tests/support/free_port.h"
@@ -251,7 +251,7 @@ void node_spawn(struct node *node, const struct node_launch *launch)
      * them runs first.
      */
     (void)setpgid(node->pid, node->pid);
-    node->pid_fd = pidfd_open(node->pid, 0);
+    node->pid_fd = ms_pidfd_open(node->pid);
     check_that(node->pid_fd >= 0, "pidfd_open: %s", strerror(errno));
 }
 
@@ -355,7 +355,7 @@ void node_stop(struct node *node)
 
 bool node_wait_gone(pid_t pid, int timeout_ms)
 {
-    int fd = pidfd_open(pid, 0);
+    int fd = ms_pidfd_open(pid);
     struct pollfd wait = {.fd = fd, .events = POLLIN};
     bool gone;
 

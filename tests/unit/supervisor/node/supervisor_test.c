@@ -8,13 +8,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
+#include "common/os/pidfd.h"
 #include "supervisor/admin/admin.h"
 #include "tests/support/seed.h"
 #include "tests/unit/supervisor/fake_node.h"
@@ -243,7 +243,7 @@ Test(supervisor, no_worker_outlives_the_supervisor)
 
     start_ready(ARGUMENTS("--api-workers", "2"), NULL);
     for (size_t i = 0; i < 4; i++) {
-        pidfds[i] = pidfd_open((pid_t)fake_node_worker(&node, workers[i], "pid"), 0);
+        pidfds[i] = ms_pidfd_open((pid_t)fake_node_worker(&node, workers[i], "pid"));
         cr_assert_geq(pidfds[i], 0);
     }
     fake_node_signal(&node, SIGKILL);

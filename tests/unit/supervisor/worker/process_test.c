@@ -8,12 +8,12 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/exit_codes.h"
+#include "common/os/pidfd.h"
 #include "common/os/thread_name.h"
 #include "supervisor/worker/process.h"
 #include "tests/support/timeouts.h"
@@ -37,7 +37,7 @@ static pid_t start_child(void)
 Test(process, frozen_means_stopped)
 {
     pid_t pid = start_child();
-    int pidfd = pidfd_open(pid, 0);
+    int pidfd = ms_pidfd_open(pid);
     struct ms_err err = {0};
     int status;
 
