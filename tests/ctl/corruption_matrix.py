@@ -336,13 +336,16 @@ def layout_of(cell):
     return cell.backend, cell.stop, "three" if cell.placement in ("follower", "leader", "all") else cell.placement
 
 
-def run_scenario(cells):
+def run_scenario(cells, finished):
+    """`finished` counts the cases of all scenarios."""
     outcomes = {}
     with Scenario(*layout_of(cells[0])) as scenario:
         scenario.build()
         for cell in cells:
             with Trial(scenario, cell) as trial:
                 outcomes[cell] = trial.outcome()
+            if (number := next(finished)) % 50 == 0:
+                print(f"{number} cases so far", flush=True)
     print(f"finished {len(cells)} cases of {'/'.join(layout_of(cells[0]))}", flush=True)
     return outcomes
 
@@ -366,7 +369,8 @@ def run(cells):
         groups[layout_of(cell)].append(cell)
     # A case mostly waits for elections, so several scenarios run on each core.
     with concurrent.futures.ThreadPoolExecutor(4 * len(os.sched_getaffinity(0))) as pool:
-        for done in pool.map(run_scenario, sorted(groups.values(), key=len, reverse=True)):
+        for done in pool.map(run_scenario, sorted(groups.values(), key=len, reverse=True),
+                             itertools.repeat(itertools.count(1))):
             outcomes |= done
     print_table(outcomes, "kind of file", lambda cell: cell.kind.name)
     print_table(outcomes, "placement", lambda cell: cell.placement)

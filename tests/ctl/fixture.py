@@ -135,7 +135,8 @@ class Case(unittest.TestCase):
     def kill(self, server):
         """Kills a server, and waits until its workers have exited and so released its ports."""
         server.kill()
-        server.stdout.read()
+        if not server.stdout.closed:
+            server.stdout.read()
         while server.children:
             with server.children.pop() as child:
                 poller = select.poll()

@@ -37,6 +37,9 @@ class Interruptions(Case):
         node = self.start_server(*args)
         result = self.json(*self.login, "list"), None if self.login else self.cluster_id()
         self.assertEqual(node.stop(), 0)
+        self.kill(node)
+        for file in node.stdin, node.stdout, node.log:  # a full sweep would run out of descriptors
+            file.close()
         return result
 
     def cluster_id(self):
