@@ -263,7 +263,7 @@ void http1_on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream_
     if (!is_apid_response(request)) {
         response = response_error(response_error_of_status(request->res.status));
         response.status = request->res.status;
-        request->res.headers = (h2o_headers_t){NULL};
+        request->res.headers = (h2o_headers_t){0};
         set_headers(request, &response);
         request->res.content_length = response.body_bytes;
         replaced = (void *)h2o_add_ostream(request, sizeof(*replaced), slot);

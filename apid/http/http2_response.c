@@ -187,7 +187,7 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
                           nghttp2_nv *fields)
 {
     h2o_context_t *context = &stream->connection->server->context;
-    h2o_headers_t headers = {NULL};
+    h2o_headers_t headers = {0};
     h2o_timestamp_t now;
     size_t count = 0;
 

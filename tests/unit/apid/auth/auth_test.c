@@ -130,7 +130,8 @@ Test(auth, watch_is_authorized_again_when_the_roles_change)
 {
     static const struct watch_calls calls = {
         .on_ready = on_ready, .on_denied = on_denied, .unsent = unsent};
-    const struct watch_request request = {.range = {(const uint8_t *)"k", 1}, .from = 2};
+    const struct watch_request request = {.range = {.key = (const uint8_t *)"k", .key_bytes = 1},
+                                          .from = 2};
     uint32_t code = MS_RESULT_OK;
     struct watch_stream stream = {.calls = &calls, .ctx = &code, .user = id_of("alice")};
     int64_t id;

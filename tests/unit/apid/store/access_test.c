@@ -5,8 +5,8 @@
 #include "tests/unit/apid/memory_fixture.h"
 
 static struct ms_auth auth;
-static const struct ms_op get_secret = {.kind = MS_OP_RANGE,
-                                        .range = {(const uint8_t *)"secret", 6}};
+static const struct ms_op get_secret = {
+    .kind = MS_OP_RANGE, .range = {.key = (const uint8_t *)"secret", .key_bytes = 6}};
 static struct store_read_request request;
 static bool is_done;
 static uint32_t code;
