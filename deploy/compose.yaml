@@ -1,6 +1,6 @@
 # A cluster of three nodes on one machine, for development and tests. See deploy/docs/helm.md.
 #
-#   make image && docker load --input build/dist/metastore-*.oci.tar
+#   make image && docker load --input build/dist/metastore-*-amd64.oci.tar
 #   docker compose --file deploy/compose.yaml up --wait
 #   curl -X PUT -d hello http://127.0.0.1:9121/greeting
 #

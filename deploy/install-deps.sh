@@ -1,8 +1,9 @@
 #!/bin/sh
 # Installs missing Debian packages without prompting.
-# Usage: install-deps.sh [--print] [SET | PACKAGE]...
+# Usage: install-deps.sh [--print | --libraries] [SET | PACKAGE]...
 #
 # A SET names the packages for one task: build (the default), test, deb, image, dist, bench, fuzz or lint.
+# --libraries only lists the libraries of the build, whether or not they are installed.
 # --print lists the missing packages without installing them. ROCKSDB=0 in the environment omits
 # RocksDB. H2O=static adds the tools that deploy/fetch-libh2o.sh needs.
 #
@@ -35,9 +36,16 @@ else
     H2O=static
 fi
 [ "${H2O:-}" != static ] || build="$build dpkg-dev debian-archive-keyring"
+library_packages=""
 for library in $libraries; do
-    build="$build ${library%:*}"
+    library_packages="$library_packages ${library%:*}"
 done
+build="$build$library_packages"
+
+if [ "${1:-}" = --libraries ]; then
+    echo "libc6-dev$library_packages"
+    exit 0
+fi
 
 print=false
 if [ "${1:-}" = --print ]; then
@@ -74,7 +82,6 @@ if $print; then
     echo "${missing# }"
     exit 0
 fi
-[ -n "$missing" ] || exit 0
 
 # Prints one line for each tool or library that the build needs and cannot find.
 list_missing_for_build() {
@@ -85,6 +92,9 @@ list_missing_for_build() {
         pkg-config --exists "${library#*:}" 2>/dev/null ||
             printf '  %-14s (Debian package %s)\n' "${library#*:}" "${library%:*}"
     done
+    if [ "${ROCKSDB:-1}" != 0 ] && pkg-config --exists 'rocksdb < 7.8' 2>/dev/null; then
+        echo "  rocksdb 7.8 or later (version $(pkg-config --modversion rocksdb) is installed)"
+    fi
 }
 
 case $(os_release ID):$(os_release VERSION_ID) in
@@ -92,12 +102,16 @@ debian:1[2-9] | debian:) ;; # Debian testing has no version number.
 *)
     system=$(os_release PRETTY_NAME)
     needed=$(list_missing_for_build)
+    case $(os_release ID_LIKE) in
+    *debian*) [ -z "$needed" ] || [ -z "$missing" ] || needed="$needed
+This command installs the missing packages: sudo apt-get install$missing" ;;
+    esac
     [ -z "$needed" ] || fail "cannot install the build dependencies on ${system:-this system}, because \
 only Debian 12 and 13 are supported.
 Install these tools and libraries, with their development files, and run make again:
 $needed
 libh2o must be version 2.2. To build without RocksDB, add ROCKSDB=0 to the make command.
-Alternatively, use the release tarball, which needs nothing but glibc. See deploy/docs/installation.md."
+Alternatively, use the release tarball, which includes its libraries. See deploy/docs/installation.md."
     for package in $missing; do
         case " $build " in
         *" $package "*) ;;
@@ -108,6 +122,7 @@ Alternatively, use the release tarball, which needs nothing but glibc. See deplo
     ;;
 esac
 
+[ -n "$missing" ] || exit 0
 echo "installing missing packages:$missing" >&2
 sudo=""
 if [ "$(id -u)" -ne 0 ]; then

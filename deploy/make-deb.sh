@@ -5,7 +5,8 @@
 # ROOT is an installed tree, and the packaging files are in deploy/debian/. metastore depends on the
 # libraries that the program links. RocksDB is loaded at run time. It is recommended if
 # ROCKSDB_LIBRARY is set in the environment. LIBH2O-SOURCE is given if libh2o is linked statically.
-# SOURCE_DATE_EPOCH in the environment becomes the time of every file.
+# SOURCE_DATE_EPOCH in the environment becomes the time of every file. DEB_HOST_ARCH is the
+# architecture of the program. In a cross build, SYSROOT holds its libraries.
 set -eu
 umask 022
 root=$(realpath "$1")
@@ -47,7 +48,8 @@ build_package() (
     dpkg-deb --root-owner-group -Zxz --build . "$output" >/dev/null
 )
 
-strip --remove-section=.comment --remove-section=.note "$root/usr/bin/metastore"
+triplet=$(dpkg-architecture -a"$DEB_HOST_ARCH" -qDEB_HOST_MULTIARCH 2>/dev/null)
+"$triplet-strip" --remove-section=.comment --remove-section=.note "$root/usr/bin/metastore"
 gzip -9n "$root"/usr/share/man/man1/*.1
 install -D -m 644 "$debian/user.conf" "$root/$units/metastore.service.d/10-user.conf"
 ln -sf ../../common-licenses/Apache-2.0 "$root/usr/share/doc/metastore/LICENSE" # README.md links to it
@@ -58,9 +60,17 @@ install -d "$root/DEBIAN"
 echo /etc/metastore/metastore.ini >"$root/DEBIAN/conffiles"
 rocksdb=""
 if [ -n "${ROCKSDB_LIBRARY:-}" ]; then
-    rocksdb=$(dpkg-query -S "*/$ROCKSDB_LIBRARY")
+    rocksdb=$(dpkg-query --admindir="${SYSROOT:-}/var/lib/dpkg" -S "*/$ROCKSDB_LIBRARY")
 fi
-(cd "$work" && dpkg-shlibdeps "$root/usr/bin/metastore")
+if [ -n "${SYSROOT:-}" ]; then
+    # dpkg-shlibdeps knows only installed libraries, and those of a package that is being built.
+    mkdir -p "$work/debian/sysroot/DEBIAN" "$work/debian/sysroot/usr/lib"
+    cp -P "$SYSROOT/usr/lib/$triplet"/*.so.* "$work/debian/sysroot/usr/lib"
+    for kind in shlibs symbols; do
+        cat "$SYSROOT"/var/lib/dpkg/info/*.control/$kind >"$work/debian/sysroot/DEBIAN/$kind"
+    done
+fi
+(cd "$work" && dpkg-shlibdeps ${SYSROOT:+-Sdebian/sysroot} "$root/usr/bin/metastore")
 build_package metastore "$root" -Vrocksdb:Recommends="${rocksdb%%:*}"
 
 rm "$work/debian/substvars"

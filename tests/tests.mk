@@ -194,7 +194,7 @@ test-lifetimes:
 
 # Installing these packages would start services.
 $(BUILD)/patroni:
-	@tests/support/unpack-packages.sh --depends '^(python3-|postgresql-|lib)' $@ python3-etcd patroni postgresql
+	@deploy/unpack-packages.sh --depends '^(python3-|postgresql-|lib)' $@ python3-etcd patroni postgresql
 
 # Debian 13 has etcd 3.5, whose client has another import path.
 GO_ETCD := /usr/share/gocode/src/go.etcd.io/etcd
@@ -244,7 +244,7 @@ test-monitoring:
 	@PATH="$(abspath build/prometheus)/usr/bin:$$PATH" PYTHONPATH=tests/ctl \
 	    python3 -B -m unittest discover -v -s tests/monitoring -p '*_test.py'
 build/prometheus:
-	@tests/support/unpack-packages.sh $@ prometheus 'promtool?'
+	@deploy/unpack-packages.sh $@ prometheus 'promtool?'
 
 # Runs the Helm chart and the Compose file from the container image. T selects scenarios.
 .PHONY: test-chart
@@ -257,6 +257,29 @@ test-chart:
 .PHONY: test-readme
 test-readme:
 	@tests/packaging/readme/run.sh $(or $(T),bookworm trixie)
+
+# Runs the optimized arm64 build under QEMU. T selects tests by name, as in T=16k or T=16k.test_unit_common.
+.PHONY: test-arm64 arm64-programs
+test-arm64:
+	@deploy/install-deps.sh test qemu-system-arm cpio kmod e2fsprogs
+	@$(MAKE) $(BUILDING) all build/arm64-guest/root build/arm64-guest/kernels
+	@$(MAKE) $(BUILDING) $(call for_arch,arm64) arm64-programs
+	@GUEST_BUILD=$(call build_for,arm64) GUEST_FILES=build/arm64-guest PYTHONPATH=tests/ctl \
+	    python3 -B -m unittest discover -v -s tests/arm64 -p '*_test.py' $(T:%=-k '%')
+arm64-programs: all $(UNIT_BIN) $(BUILD)/crash-test $(BUILD)/tests/system/sandbox_test
+build/arm64-guest/root:
+	@deploy/unpack-packages.sh --arch arm64 --depends . $@ $$(ROCKSDB=1 deploy/install-deps.sh --libraries) \
+	    libcriterion-dev libcurl4-openssl-dev busybox-static coreutils dash findutils socat tzdata
+# Debian 12 has no kernel with 16 KiB pages.
+build/arm64-guest/kernels:
+	@deploy/unpack-packages.sh --suite trixie --arch arm64 --depends '^linux-' $@ linux-image-arm64 linux-image-arm64-16k
+
+# herd7 is only in Debian unstable, so it runs with the libraries of that release.
+.PHONY: test-ordering
+test-ordering: build/herd7
+	@tests/ordering/check.py build/herd7 $(TRIPLET)
+build/herd7:
+	@deploy/unpack-packages.sh --suite unstable --depends '^lib' $@ herdtools7
 
 # A rolling upgrade from the previous release, which is built from the Git history unless OLD is set.
 .PHONY: test-upgrade

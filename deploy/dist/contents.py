@@ -1,6 +1,6 @@
 """Finds the third-party files that the tarball and the image bundle, and describes their origin.
 
-Every bundled file comes from an installed Debian package, and is copied unchanged.
+Every bundled file comes from a Debian package below a root directory: "/", or the sysroot of a cross build.
 """
 import dataclasses
 import functools
@@ -86,11 +86,15 @@ class Package:
         return files
 
 
+def query(root, *arguments):
+    return run("dpkg-query", f"--admindir={root / 'var/lib/dpkg'}", *arguments)
+
+
 @functools.cache
-def installed_package(name):
+def installed_package(name, root=Path("/")):
     """Returns the installed package with this name."""
-    fields = run("dpkg-query", "--show", f"--showformat={PACKAGE_FIELDS}", name).split("\t")
-    return Package(*fields, Path("/usr/share/doc", fields[0], "copyright"))
+    fields = query(root, "--show", f"--showformat={PACKAGE_FIELDS}", name).split("\t")
+    return Package(*fields, root / "usr/share/doc" / fields[0] / "copyright")
 
 
 def source_package(directory):
@@ -108,36 +112,36 @@ class Library:
     package: Package
 
     @property
-    def is_glibc(self):
-        return self.package.source == "glibc"
+    def is_on_every_system(self):
+        """glibc loads libgcc_s itself, so the two must match."""
+        return self.package.source == "glibc" or self.name.startswith("libgcc_s.")
 
 
-def find_libraries(executable, loaded_later):
+def needed_by(file):
+    return re.findall(r"\(NEEDED\).*\[(.*)\]", run("readelf", "--dynamic", file))
+
+
+def find_libraries(root, triplet, executable, loaded_later):
     """Returns the libraries that the executable needs, including the dynamic loader.
 
-    loaded_later lists the paths of the libraries that the executable opens with dlopen().
+    loaded_later lists the names of the libraries that the executable opens with dlopen().
     """
-    paths = set(map(str, loaded_later))
-    for file in (executable, *loaded_later):
-        listing = run("ldd", file)
-        if "not found" in listing:
-            raise Error(f"{file} needs a library that is not installed; run 'make deps':\n{listing}")
-        paths.update(re.findall(r"(?:=> |^\s+)(/\S+) \(0x", listing, re.MULTILINE))
-    real_paths = {Path(path).name: Path(path).resolve() for path in paths}
+    real_paths, wanted = {}, [*needed_by(executable), *loaded_later]
+    for name in wanted:
+        if name not in real_paths:
+            real_paths[name] = (root / "usr/lib" / triplet / name).resolve()
+            if not real_paths[name].exists():
+                raise Error(f"{real_paths[name]} is not installed; run 'make deps'")
+            wanted += needed_by(real_paths[name])
     # dpkg knows a file by its path in either /lib or /usr/lib, so the patterns match both.
-    patterns = {name: "*" + str(path).removeprefix("/usr") for name, path in real_paths.items()}
+    patterns = {name: f"*/lib/{triplet}/{path.name}" for name, path in real_paths.items()}
     try:
-        lines = run("dpkg-query", "--search", *patterns.values()).splitlines()
+        lines = query(root, "--search", *patterns.values()).splitlines()
     except Error as error:
         raise Error(f"only libraries from Debian packages can be bundled: {error}") from None
     owners = {"*" + path.removeprefix("/usr"): owner for owner, path in (line.rsplit(": ", 1) for line in lines)}
-    return [Library(name, real_paths[name], installed_package(owners[patterns[name]])) for name in sorted(real_paths)]
-
-
-def required_glibc(files):
-    """Returns the oldest glibc version that can load all of the ELF files, as a tuple of numbers."""
-    listing = run("readelf", "--version-info", "--wide", *files)
-    return max(tuple(map(int, version)) for version in re.findall(r"Name: GLIBC_(\d+)\.(\d+)\S*\s+Flags", listing))
+    return [Library(name, real_paths[name], installed_package(owners[patterns[name]], root))
+            for name in sorted(real_paths)]
 
 
 def certificate_authorities():

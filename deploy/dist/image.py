@@ -2,6 +2,7 @@
 import hashlib
 import json
 import re
+import tarfile
 from pathlib import Path
 
 import contents
@@ -9,8 +10,6 @@ from tree import Tree, compress
 
 CONTAINERFILE = Path(__file__).parent.parent / "Containerfile"
 MEDIA_TYPE = "application/vnd.oci.image."
-# The Debian architectures that have another name in OCI.
-ARCHITECTURES = {"i386": "386", "ppc64el": "ppc64le", "armhf": "arm"}
 
 ETC = {
     "passwd": "root:x:0:0::/:/sbin/nologin\nnonroot:x:65532:65532::/:/sbin/nologin\n",
@@ -91,40 +90,57 @@ def digest(data):
     return "sha256:" + hashlib.sha256(data).hexdigest()
 
 
+def path_of(descriptor):
+    return "blobs/" + descriptor["digest"].replace(":", "/")
+
+
+def add_blob(tree, kind, data):
+    descriptor = {"mediaType": MEDIA_TYPE + kind, "digest": digest(data), "size": len(data)}
+    tree.add_file(path_of(descriptor), data)
+    return descriptor
+
+
+def index_of(manifests):
+    return encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json", "manifests": manifests})
+
+
 def archive(release):
     """Returns an OCI image layout as a tar archive. It also has the manifest that `docker load` reads."""
     tree = Tree(release.epoch)
-
-    def path_of(descriptor):
-        return "blobs/" + descriptor["digest"].replace(":", "/")
-
-    def add_blob(kind, data):
-        descriptor = {"mediaType": MEDIA_TYPE + kind, "digest": digest(data), "size": len(data)}
-        tree.add_file(path_of(descriptor), data)
-        return descriptor
-
     settings = runtime_settings()
     settings["Labels"]["org.opencontainers.image.version"] = release.version
-    platform = {"os": "linux", "architecture": ARCHITECTURES.get(release.architecture, release.architecture)}
+    platform = {"os": "linux", "architecture": release.architecture}
     root = root_tree(release).tar()
-    layer = add_blob("layer.v1.tar+gzip", compress(root))
-    config = add_blob("config.v1+json", encode({
+    layer = add_blob(tree, "layer.v1.tar+gzip", compress(root))
+    config = add_blob(tree, "config.v1+json", encode({
         **platform,
         "created": release.timestamp,
         "config": settings,
         "rootfs": {"type": "layers", "diff_ids": [digest(root)]},
         "history": [{"created": release.timestamp, "created_by": "make image"}],
     }))
-    manifest = add_blob("manifest.v1+json", encode(
+    manifest = add_blob(tree, "manifest.v1+json", encode(
         {"schemaVersion": 2, "mediaType": MEDIA_TYPE + "manifest.v1+json", "config": config, "layers": [layer]}))
 
     name = f"metastore:{release.version}"
     names = {"io.containerd.image.name": f"docker.io/library/{name}", "org.opencontainers.image.ref.name": release.version}
     tree.add_file("oci-layout", encode({"imageLayoutVersion": "1.0.0"}))
-    tree.add_file("index.json", encode({
-        "schemaVersion": 2,
-        "mediaType": MEDIA_TYPE + "index.v1+json",
-        "manifests": [{**manifest, "platform": platform, "annotations": names}],
-    }))
+    tree.add_file("index.json", index_of([{**manifest, "platform": platform, "annotations": names}]))
     tree.add_file("manifest.json", encode([{"Config": path_of(config), "RepoTags": [name], "Layers": [path_of(layer)]}]))
+    return tree.tar()
+
+
+def combine(paths, epoch):
+    """Returns an OCI image layout with one multi-architecture image. `paths` are results of archive()."""
+    tree, manifests = Tree(epoch), []
+    for path in paths:
+        with tarfile.open(path) as single:
+            for member in single:
+                if member.isfile() and member.name.startswith(("blobs/", "oci-layout")):
+                    tree.add_file(member.name, single.extractfile(member).read())
+            manifest, = json.load(single.extractfile("index.json"))["manifests"]
+        names = manifest.pop("annotations")
+        manifests.append(manifest)
+    index = add_blob(tree, "index.v1+json", index_of(manifests))
+    tree.add_file("index.json", index_of([{**index, "annotations": names}]))
     return tree.tar()

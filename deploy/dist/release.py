@@ -13,13 +13,12 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 import contents
+import glibc
 import image
 import sbom
 from tree import Tree, compress
 
 SOURCE = Path(__file__).parent.parent.parent
-# The tarball uses the machine's glibc. This is the version of Debian 12.
-OLDEST_GLIBC = (2, 36)
 
 
 class Release:
@@ -29,12 +28,13 @@ class Release:
         self.version = options.version
         self.epoch = int(os.environ["SOURCE_DATE_EPOCH"])
         self.timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(self.epoch))
-        self.architecture = contents.run("dpkg", "--print-architecture").strip()
+        self.architecture = options.architecture
         self.executable = scratch / "metastore"
-        contents.run("strip", "--remove-section=.comment", "-o", self.executable, options.executable)
-        self.libraries = contents.find_libraries(self.executable, options.dlopen)
+        contents.run(f"{options.triplet}-strip", "--remove-section=.comment", "-o", self.executable,
+                     options.executable)
+        self.libraries = contents.find_libraries(options.root, options.triplet, self.executable, options.dlopen)
         self.static_packages = [contents.source_package(directory) for directory in options.static]
-        self.tarball_libraries = [library for library in self.libraries if not library.is_glibc]
+        self.tarball_libraries = [library for library in self.libraries if not library.is_on_every_system]
         self.tarball_packages = sorted({*self.static_packages, *(library.package for library in self.tarball_libraries)})
         self.image_packages = sorted({*self.static_packages, *(library.package for library in self.libraries),
                                       contents.installed_package("ca-certificates")})
@@ -58,31 +58,34 @@ def write(path, data):
     return path
 
 
-def tarball_name(release):
-    """Returns the name without the extension. It states the required glibc if that is unusually new."""
+def tarball_name(release, files):
+    """Returns the name without the extension. It states the glibc that the ELF files need, if that is unusually new."""
     name = f"metastore-{release.version}-linux-{release.architecture}"
-    glibc = contents.required_glibc([release.executable, *(library.path for library in release.tarball_libraries)])
-    if glibc <= OLDEST_GLIBC:
+    required = glibc.required_by(files)
+    if required <= glibc.OLDEST:
         return name
-    version = ".".join(map(str, glibc))
-    print(f"warning: this tarball needs glibc {version}, so it does not run on Debian 12. To build the portable "
-          "tarball, run 'make dist' on Debian 12, or see deploy/docs/building.md.", file=sys.stderr)
+    version = ".".join(map(str, required))
+    print(f"warning: this tarball needs glibc {version}. To build the portable tarball, run 'make dist' on "
+          "Debian 12, or see deploy/docs/building.md.", file=sys.stderr)
     return f"{name}-glibc{version}"
 
 
 def write_tarball(release, prefix, directory):
     """Writes the tarball. prefix is the directory into which `make install` has installed."""
-    name = tarball_name(release)
+    # Unlike DT_RUNPATH, DT_RPATH also applies to the libraries' own dependencies. The loader resolves
+    # symbolic links before it expands $ORIGIN.
+    relocatable = release.executable.with_name("relocatable")
+    contents.run("patchelf", "--add-needed", glibc.SUPPLEMENT, "--output", relocatable, release.executable)
+    contents.run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib/metastore", relocatable)
+    libraries = [relocatable.with_name(library.name) for library in release.tarball_libraries]
+    for copy, library in zip(libraries, release.tarball_libraries):
+        copy.write_bytes(glibc.with_lower_requirement(library.path))
+    name = tarball_name(release, [relocatable, *libraries])
     tree = Tree(release.epoch)
     tree.add_copy(name, prefix)
-    # Unlike DT_RUNPATH, DT_RPATH also applies to the libraries' own dependencies, so the libraries
-    # need no change. The loader resolves symbolic links before it expands $ORIGIN.
-    relocatable = release.executable.with_name("relocatable")
-    contents.run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib/metastore",
-                 "--output", relocatable, release.executable)
     tree.add_file(f"{name}/bin/metastore", relocatable.read_bytes(), 0o755)
-    for library in release.tarball_libraries:
-        tree.add_file(f"{name}/lib/metastore/{library.name}", library.path.read_bytes())
+    for library in libraries:
+        tree.add_file(f"{name}/lib/metastore/{library.name}", library.read_bytes())
     for path, text in release.license_files(release.tarball_packages).items():
         tree.add_file(f"{name}/share/doc/metastore/{path}", text)
     return write(directory / f"{name}.tar.gz", compress(tree.tar()))
@@ -97,24 +100,37 @@ def write_all(release, options):
     artifacts[options.output / options.deb[0].name] = release.static_packages
     artifacts[write_tarball(release, options.prefix, options.output)] = release.tarball_packages
     artifacts[write_image(release, options.output)] = release.image_packages
-    bill = write(options.output / f"metastore-{release.version}-{release.architecture}.spdx.json",
-                 sbom.document(release, artifacts))
-    sums = (f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in sorted([*artifacts, bill]))
-    write(options.output / "SHA256SUMS", "".join(sums).encode())
+    write(options.output / f"metastore-{release.version}-{release.architecture}.spdx.json",
+          sbom.document(release, artifacts))
+
+
+def write_index(version, directory):
+    """Writes the files that cover all architectures."""
+    images = sorted(directory.glob(f"metastore-{version}-*.oci.tar"))
+    write(directory / f"metastore-{version}.oci.tar", image.combine(images, int(os.environ["SOURCE_DATE_EPOCH"])))
+    sums = (f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in sorted(directory.iterdir()))
+    write(directory / "SHA256SUMS", "".join(sums).encode())
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("what", choices=("all", "image", "image-root"),
-                        help="image-root is the image's root file system, for the Containerfile")
+    parser.add_argument("what", choices=("all", "image", "image-root", "index"),
+                        help="image-root is the image's root file system, for the Containerfile; "
+                             "index completes a release after all architectures")
     parser.add_argument("--version", required=True)
+    parser.add_argument("--architecture", required=True, help="amd64 or arm64")
+    parser.add_argument("--triplet", required=True, help="GNU name of the architecture")
+    parser.add_argument("--root", type=Path, required=True, help="root directory of the libraries")
     parser.add_argument("--executable", type=Path, required=True)
     parser.add_argument("--output", type=Path, required=True, help="directory for the results")
-    parser.add_argument("--dlopen", type=Path, action="append", default=[], help="library that is loaded at run time")
+    parser.add_argument("--dlopen", action="append", default=[], help="library that is loaded at run time")
     parser.add_argument("--static", type=Path, action="append", default=[], help="source of a statically linked library")
     parser.add_argument("--prefix", type=Path, help="installed tree for the tarball")
     parser.add_argument("--deb", type=Path, nargs="+", help="Debian packages, starting with the main one")
     options = parser.parse_args()
+    if options.what == "index":
+        write_index(options.version, options.output)
+        return
     with tempfile.TemporaryDirectory() as scratch:
         release = Release(options, Path(scratch))
         if options.what == "all":

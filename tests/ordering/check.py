@@ -60,7 +60,7 @@ def main():
         problems += [f"no bug is found without the barrier in {reference}" for reference in orders
                      if not has_bug(herd, template, orders | {reference: RELAXED})]
         print(f"FAIL {path.stem}: {'; '.join(problems)}" if problems else
-              f"ok   {path.stem}: holds, and fails without any one of its {len(orders)} barriers")
+              f"ok   {path.stem}: holds, and fails without each barrier ({len(orders)} tried)")
         has_failed |= bool(problems)
     return has_failed
 

@@ -44,16 +44,16 @@ expect_override renamed.a
 ar rcs original.a parser.o http1.o
 cc -o program main.o original.a
 expect_no_override "original.a defines phr_decode_chunked" original.a
-expect_no_override "does not load a shared libh2o-evloop"
+expect_no_override "does not load a shared libh2o-evloop" libh2o-evloop.so
 
 cc -shared -o libh2o-evloop.so parser.o http1.o
 link_shared strict.o
-expect_override
+expect_override libh2o-evloop.so
 link_shared hidden.o
-expect_no_override "does not export phr_decode_chunked"
+expect_no_override "does not export phr_decode_chunked" libh2o-evloop.so
 cc -shared -Wl,-Bsymbolic -o libh2o-evloop.so parser.o http1.o
 link_shared strict.o
-expect_no_override "does not look up phr_decode_chunked"
+expect_no_override "does not look up phr_decode_chunked" libh2o-evloop.so
 
 if ! command -v dpkg-source >/dev/null; then
     echo "SKIP: needs apt and dpkg-dev"
@@ -93,10 +93,17 @@ if ! unshare --mount true 2>/dev/null; then
     echo "SKIP: needs root and mount namespaces"
     exit 0
 fi
-printf '%s\n' ID=fedora VERSION_ID=42 'PRETTY_NAME="Fedora Linux 42"' >os-release
-# shellcheck disable=SC2016 # the inner shell expands $0
-expect_error "on Fedora Linux 42" env PKG_CONFIG_LIBDIR="$dir/none" unshare --mount sh -c \
-    'mount --bind os-release /etc/os-release && "$0" build no-such-package' "$deploy/install-deps.sh"
+# Usage: expect_missing PATTERN LINE-OF-OS-RELEASE...
+expect_missing() {
+    printf '%s\n' "${@:2}" >os-release
+    # shellcheck disable=SC2016 # the inner shell expands $0
+    expect_error "$1" env ROCKSDB=1 PKG_CONFIG_LIBDIR="$dir/none" unshare --mount sh -c \
+        'mount --bind os-release /etc/os-release && "$0" build no-such-package' "$deploy/install-deps.sh"
+}
+expect_missing "on Fedora Linux 42" ID=fedora VERSION_ID=42 'PRETTY_NAME="Fedora Linux 42"'
 grep -q "libsodium .*libsodium-dev" output
 grep -q "release tarball" output
+printf '%s\n' "Name: rocksdb" "Description: -" "Version: 6.11.4" >none/rocksdb.pc
+expect_missing "apt-get install.* no-such-package" ID=ubuntu ID_LIKE=debian VERSION_ID=22.04
+grep -q "rocksdb 7.8 or later (version 6.11.4" output
 echo "the build scripts report every error"

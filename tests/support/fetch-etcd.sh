@@ -14,7 +14,8 @@ mkdir -p "$(dirname "$1")"
 work=$(realpath "$(mktemp -d "$1.XXXXXX")")
 trap 'rm -rf "$work"' EXIT
 
-if ! "$(dirname "$0")/unpack-packages.sh" ${release:+"$release"} "$work/root" etcd-server etcd-client; then
+if ! "$(dirname "$0")/../../deploy/unpack-packages.sh" ${release:+--suite unstable} "$work/root" \
+    etcd-server etcd-client; then
     echo "fetch-etcd: to run the tests without the download, copy etcd and etcdctl to $1" >&2
     exit 1
 fi

@@ -9,7 +9,7 @@ mkdir -p "$(dirname "$1")"
 work=$(realpath "$(mktemp -d "$1.XXXXXX")")
 trap 'rm -rf "$work"' EXIT
 
-"$here/../../support/unpack-packages.sh" --unstable --depends '^golang-.*-(dev|go|src)$' "$work/root" \
+"$here/../../../deploy/unpack-packages.sh" --suite unstable --depends '^golang-.*-(dev|go|src)$' "$work/root" \
     golang-go golang-etcd-server-dev
 GOROOT="$work/root/usr/lib/go" GOPATH="$work/root/usr/share/gocode" GOCACHE="$work/cache" \
     GO111MODULE=off GOENV=off GOFLAGS='' GOTOOLCHAIN=local CGO_ENABLED=0 \

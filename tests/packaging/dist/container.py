@@ -21,13 +21,14 @@ ENGINES = ("memory", "rocksdb") if os.environ.get("ROCKSDB", "1") == "1" else ("
 # Podman's and CRI-O's default seccomp profile.
 SECCOMP_PROFILE = Path("/usr/share/containers/seccomp.json")
 TIMEOUT_S = 60
+NATIVE = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
 
 numbers = itertools.count()
 
 
-def dist_file(pattern):
-    """Returns the one file of the release whose name matches."""
-    path, = DIST.glob(pattern)
+def dist_file(pattern, architecture=NATIVE):
+    """Returns the one file of the release that is for the architecture, and whose name ends with the pattern."""
+    path, = DIST.glob(f"*{architecture}{pattern}")
     return path
 
 
@@ -45,9 +46,10 @@ def prepare_namespaces():
         run("umount", "/sys/fs/cgroup/unified")
 
 
-def unpack_image(directory):
+def unpack_image(directory, archive=None, architecture=NATIVE):
     """Unpacks the image with skopeo, which verifies the digests. Returns its root and its settings."""
-    run("skopeo", "--insecure-policy", "copy", f"oci-archive:{dist_file('*.oci.tar')}", f"dir:{directory}/image")
+    run("skopeo", "--insecure-policy", f"--override-arch={architecture}", "copy",
+        f"oci-archive:{archive or dist_file('*.oci.tar')}", f"dir:{directory}/image")
 
     def blob(descriptor):
         return directory / "image" / descriptor["digest"].removeprefix("sha256:")
@@ -63,11 +65,10 @@ def unpack_image(directory):
 def default_seccomp(without=()):
     """Returns the default profile for a container without capabilities, less the calls in `without`."""
     profile = json.loads(SECCOMP_PROFILE.read_text())
-    architecture = run("dpkg", "--print-architecture").strip()
     rules = []
     for rule in profile["syscalls"]:
         condition = rule.get("includes", {})
-        if not condition.get("caps") and architecture in condition.get("arches", [architecture]):
+        if not condition.get("caps") and NATIVE in condition.get("arches", [NATIVE]):
             rules.append({key: rule[key] for key in ("action", "args", "errnoRet") if rule.get(key)}
                          | {"names": [name for name in rule["names"] if name not in without]})
     return {"defaultAction": profile["defaultAction"], "defaultErrnoRet": profile["defaultErrnoRet"], "syscalls": rules}

@@ -1,4 +1,4 @@
-"""Checks the files of the release without running them."""
+"""Checks the files of the release without starting a node."""
 import io
 import json
 import platform
@@ -9,6 +9,9 @@ import unittest
 from pathlib import Path
 
 from container import DIST, dist_file, run, unpack_image
+
+ARCHITECTURES = [path.name.split("-")[2].split(".")[0] for path in DIST.glob("*.spdx.json")]
+MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 
 
 def image_layer():
@@ -22,7 +25,7 @@ class FilesTest(unittest.TestCase):
     def test_checksums_cover_every_file(self):
         checked = re.findall(r"(.*): OK", run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=DIST, env={"LC_ALL": "C"}))
         self.assertCountEqual([*checked, "SHA256SUMS"], [path.name for path in DIST.iterdir()])
-        self.assertEqual(len(checked), 5)
+        self.assertEqual(len(checked), 2 + 4 * len(ARCHITECTURES))
 
     def test_image_is_under_60_mb_even_when_unpacked(self):
         self.assertLess(sum(member.size for member in image_layer()), 60e6)
@@ -35,15 +38,28 @@ class FilesTest(unittest.TestCase):
             name = f"metastore:{image.name.split('-')[1]}"
             run("skopeo", "--insecure-policy", "copy", f"docker-archive:{image}:{name}", f"dir:{directory}/docker")
 
+    def test_every_architecture_loads_in_its_image_from_the_index(self):
+        index, = set(DIST.glob("*.oci.tar")) - set(DIST.glob("*-*-*.oci.tar"))
+        for architecture in ARCHITECTURES:
+            with self.subTest(architecture), tempfile.TemporaryDirectory() as directory:
+                root, _ = unpack_image(Path(directory), index, architecture)
+                run("tar", "-xf", dist_file("*.tar.gz", architecture), "--strip-components=1", "-C", directory)
+                run("dpkg-deb", "--extract", dist_file(".deb", architecture), directory)
+                for program in "root/usr/local/bin", "bin", "usr/bin":
+                    self.assertIn("cluster versions", run(f"qemu-{MACHINES[architecture]}-static", "-L", root,
+                                                          f"{directory}/{program}/metastore", "--version"))
+                self.assertRegex(run("dpkg-deb", "--field", dist_file(".deb", architecture), "Depends"),
+                                 r"libc6 \(>= .*liblmdb0")
+
     def test_name_of_the_tarball_states_a_newer_glibc(self):
-        tarball = dist_file("*.tar.gz")
-        with tempfile.TemporaryDirectory() as directory:
-            run("tar", "-xf", tarball, "--strip-components=1", "-C", directory)
-            symbols = run("objdump", "-T", f"{directory}/bin/metastore", *Path(directory).glob("lib/metastore/*.so*"))
-        minor = max(map(int, re.findall(r"UND.*GLIBC_2\.(\d+)", symbols)))
-        self.assertEqual(re.findall(r"glibc2\.(\d+)", tarball.name), [str(minor)] if minor > 36 else [])
-        if platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm":
-            self.assertLessEqual(minor, 36)
+        for tarball in DIST.glob("*.tar.gz"):
+            with tempfile.TemporaryDirectory() as directory:
+                run("tar", "-xf", tarball, "--strip-components=1", "-C", directory)
+                symbols = run("objdump", "-T", f"{directory}/bin/metastore", *Path(directory).glob("lib/metastore/*.so*"))
+            minor = max(map(int, re.findall(r"UND.*GLIBC_2\.(\d+)", symbols)))
+            self.assertEqual(re.findall(r"glibc2\.(\d+)", tarball.name), [str(minor)] if minor > 34 else [])
+            if platform.freedesktop_os_release().get("VERSION_CODENAME") == "bookworm":
+                self.assertLessEqual(minor, 34)
 
     def test_sbom_and_licenses_cover_every_library(self):
         sbom = json.loads(dist_file("*.spdx.json").read_text())
@@ -64,4 +80,4 @@ class FilesTest(unittest.TestCase):
             versions = run("dpkg-query", "--show", "--showformat=${Package} ${Version}\n", *installed)
             self.assertEqual(dict(map(str.split, versions.splitlines())), {name: listed[name] for name in installed})
             files = {Path(path).name for path in run("dpkg-query", "--listfiles", *installed).splitlines()}
-            self.assertLessEqual(set(libraries), files)
+            self.assertLessEqual(set(libraries), files | {"libarc4random.so"})

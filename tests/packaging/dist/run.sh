@@ -20,11 +20,16 @@ run_tests files_test.py
 if unshare --mount --net true 2>/dev/null; then
     # The containers use the standard ports of a private network, and their mounts end with the test.
     run_tests image_test.py unshare --mount --net
-    DEBIAN_13=$(mktemp -d)
-    export DEBIAN_13
-    trap 'rm -rf "$DEBIAN_13"' EXIT
-    "$here/../debian-root.sh" trixie "$DEBIAN_13"
-    run_tests tarball_test.py unshare --mount --net
+    roots=$(mktemp -d)
+    trap 'rm -rf "$roots"' EXIT
+    "$here/../debian-root.sh" trixie "$roots/new"
+    run_tests tarball_test.py env SYSTEM_ROOT="$roots/new" unshare --mount --net
+    if [ -n "$(find "$DIST" -name '*-glibc*')" ] || ! command -v micromamba >/dev/null; then
+        echo "SKIP: running the tarball with glibc 2.34 needs micromamba and a build on Debian 12"
+    else
+        "$here/../old-glibc-root.sh" "$roots/old"
+        run_tests tarball_test.py env SYSTEM_ROOT="$roots/old" unshare --mount --net
+    fi
 else
     echo "SKIP: running the image and the tarball in containers needs root"
 fi

@@ -1,4 +1,4 @@
-"""Runs the tarball in a minimal Debian 13, whose root directory DEBIAN_13 names."""
+"""Runs the tarball in a minimal system, whose root directory SYSTEM_ROOT names."""
 import os
 import re
 from pathlib import Path
@@ -6,11 +6,11 @@ from pathlib import Path
 from container import ENGINES, ContainerTest, dist_file, prepare_namespaces, run
 
 HOME = "/opt/any directory"
-GLIBC = r"/(ld-linux.*|libc\.so\.6|libm\.so\.6|libpthread\.so\.0|libresolv\.so\.2)$"
+GLIBC = r"/(ld-linux.*|libgcc_s\.so\.1|libc\.so\.6|libm\.so\.6|libpthread\.so\.0|libresolv\.so\.2)$"
 
 
 class TarballTest(ContainerTest):
-    root = Path(os.environ["DEBIAN_13"])
+    root = Path(os.environ["SYSTEM_ROOT"])
     settings = {"Env": ["PATH=/usr/local/bin:/usr/bin"], "WorkingDir": "/srv"}
 
     @classmethod
@@ -30,7 +30,7 @@ class TarballTest(ContainerTest):
                 self.assertEqual(container.execute("metastorectl", "get", "/first"), "1\n")
                 self.assertIn("etcd Version", container.execute("etcd", "--version"))
 
-                # Even a minimal system has some of the libraries, but only its glibc may be used.
+                # Even a minimal system has some of the libraries, but only its glibc and libgcc may be used.
                 maps = "".join(Path(f"/proc/{pid}/maps").read_text() for pid in container.workers().values())
                 libraries = set(re.findall(r" (/.*\.so[.\d]*)$", maps, re.MULTILINE))
                 self.assertEqual([path for path in libraries if HOME not in path and not re.search(GLIBC, path)], [])
