@@ -26,6 +26,7 @@ import comparison
 import growth
 import security
 import single
+import small
 import streams
 import tables
 import threads
@@ -33,7 +34,7 @@ from report import Results, machine, print_columns, print_table, rows_of, write_
 from servers import ETCD, BareH2o, Etcd, Metastore, etcd_version
 
 ONE_NODE = {**streams.PARTS, **single.PARTS}
-OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS}
+OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS, **small.PARTS}
 GOALS = single.with_cpu({**single.GOALS, **streams.GOALS, **security.GOALS, **cluster.GOALS})
 
 
@@ -111,9 +112,10 @@ def parse_arguments():
                         help="estimate etcd's time for the list from one page in N")
     parser.add_argument("--watches", type=int, default=single.MILLION,
                         help="number of idle watches for the part watch")
+    parser.add_argument("--minutes", type=int, default=60, help="duration of the part small")
     args = parser.parse_args()
     args.parts = names if args.parts == "all" else args.parts.split(",")
-    if not set(args.parts) <= set(names) or min(args.rounds, args.seconds, args.keys, args.watches) < 1:
+    if not set(args.parts) <= set(names) or min(args.rounds, args.seconds, args.keys, args.watches, args.minutes) < 1:
         parser.error("unknown part, or a number that is not positive")
     if not 1 <= args.sample_pages <= max(1, args.keys // 5000):
         parser.error("--sample-pages must be positive, and must leave at least 10 pages of 500 keys")

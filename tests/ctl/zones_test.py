@@ -48,6 +48,26 @@ class Zones(Case):
         self.restart(first)
         until(lambda: self.placements(first) == [("a", 0), ("b", 1), ("b", 9)])
 
+    def test_arbiter_keeps_either_of_two_sites_available(self):
+        east, west, arbiter = self.start_cluster(3, each=[
+            ["--zone=east", "--leader-priority=2"], ["--zone=west"], ["--zone=arbiter", "--leader-priority=0"]])
+        until(lambda: self.leader(arbiter) == 1 and list(self.survival(arbiter).values()) == [True] * 3)
+        self.kill(west)
+        self.ctl("--endpoints", east.url, "put", "/without-west", "1")
+
+        # Only the arbiter has that write now. It must lead until the other site has caught up.
+        self.kill(east)
+        west = self.restart(west)
+        until(lambda: self.leader(west) == 2)
+        self.assertEqual(self.raw("--endpoints", west.url, "get", "/without-west"), "1")
+        self.ctl("--endpoints", west.url, "put", "/without-east", "2")
+
+        east = self.restart(east)
+        until(lambda: self.leader(east) == 1)
+        self.kill(arbiter)
+        self.assertEqual(self.raw("--endpoints", east.url, "get", "/without-east"), "2")
+        self.ctl("--endpoints", east.url, "put", "/without-arbiter", "3")
+
     def test_single_member_with_priority_0_leads(self):
         self.env.update(METASTORE_ZONE="a", METASTORE_LEADER_PRIORITY="0")
         node, = self.start_cluster(1)
