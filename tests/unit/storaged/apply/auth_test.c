@@ -51,8 +51,9 @@ static struct ms_command op_command(struct machine *m, uint32_t user, const stru
 
 static struct ms_command attach(struct machine *m, uint32_t user, const char *key, uint64_t lease)
 {
-    const struct ms_op put = {
-        .kind = MS_OP_PUT, .range = {(const uint8_t *)key, 1}, .put.lease = lease};
+    const struct ms_op put = {.kind = MS_OP_PUT,
+                              .range = {.key = (const uint8_t *)key, .key_bytes = 1},
+                              .put.lease = lease};
 
     return op_command(m, user, &put);
 }
