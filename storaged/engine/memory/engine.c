@@ -203,7 +203,7 @@ static void memory_close(struct engine *base)
         memory_end_read(engine);
         ms_memdb_read_destroy(engine->read);
     }
-    memory_space_set_quota(&engine->space, NULL);
+    memory_space_fini(&engine->space);
     ms_memdb_close(engine->db);
     if (engine->env != NULL) {
         mdb_env_close(engine->env);

@@ -198,11 +198,10 @@ static int on_reader(const char *line, void *ctx)
     return 0;
 }
 
-static int count_free(const struct memory_space *space, struct free_pages *out, struct ms_err *err)
+static int count_free(struct memory_space *space, struct free_pages *out, struct ms_err *err)
 {
     size_t oldest = SIZE_MAX;
     MDB_cursor *cursor = NULL;
-    MDB_txn *txn = NULL;
     uint64_t usable = 0;
     uint64_t pages = 0;
     MDB_val key;
@@ -210,7 +209,8 @@ static int count_free(const struct memory_space *space, struct free_pages *out, 
     MDB_stat stat;
     int code;
 
-    code = mdb_txn_begin(space->env, NULL, MDB_RDONLY, &txn);
+    code = space->txn != NULL ? mdb_txn_renew(space->txn)
+                              : mdb_txn_begin(space->env, NULL, MDB_RDONLY, &space->txn);
     if (code != MDB_SUCCESS) {
         goto out;
     }
@@ -220,7 +220,7 @@ static int count_free(const struct memory_space *space, struct free_pages *out, 
      * Database 0 is LMDB's free list. The key is the id of the transaction that freed the pages,
      * and the value is a count followed by the page numbers.
      */
-    code = mdb_cursor_open(txn, 0, &cursor);
+    code = mdb_cursor_open(space->txn, 0, &cursor);
     if (code != MDB_SUCCESS) {
         goto out;
     }
@@ -246,8 +246,8 @@ out:
     if (cursor != NULL) {
         mdb_cursor_close(cursor);
     }
-    if (txn != NULL) {
-        mdb_txn_abort(txn);
+    if (space->txn != NULL) {
+        mdb_txn_reset(space->txn);
     }
     return code == MDB_SUCCESS
                ? MS_OK
@@ -371,5 +371,13 @@ void memory_space_set_quota(struct memory_space *space, struct memory_quota *quo
     space->quota = quota;
     if (quota != NULL) {
         quota->used_bytes += space->reserved_bytes;
+    }
+}
+
+void memory_space_fini(struct memory_space *space)
+{
+    memory_space_set_quota(space, NULL);
+    if (space->txn != NULL) {
+        mdb_txn_abort(space->txn);
     }
 }

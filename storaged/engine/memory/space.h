@@ -36,6 +36,11 @@ struct memory_quota {
 struct memory_space {
     /* The quota that reserved_bytes is charged to (borrowed), or NULL if there is no quota. */
     struct memory_quota *quota;
+    /*
+     * Reads the free list. It keeps its reader slot, because LMDB frees a slot with two unordered
+     * stores, one of which could overwrite what the slot's next owner has stored.
+     */
+    MDB_txn *txn;
     MDB_env *env;         /* Borrowed. */
     uint64_t limit_bytes; /* The store is full when used_bytes exceeds this limit. */
     uint64_t map_bytes;   /* Size of the memory map, which is the maximum file size. */
@@ -89,5 +94,8 @@ int memory_space_measure(struct memory_space *space, struct ms_err *err);
  * Pass NULL for no quota.
  */
 void memory_space_set_quota(struct memory_space *space, struct memory_quota *quota);
+
+/* Releases the quota and the reader slot. Call it before closing the environment. */
+void memory_space_fini(struct memory_space *space);
 
 #endif
