@@ -11,9 +11,29 @@ static void unwatch(void *doorbell)
     http_watch_destroy(doorbell);
 }
 
-static bool streams_have_space(void *server, size_t more_bytes)
+static bool streams_have_space(void *ctx, size_t more_bytes)
 {
-    return http_streams_have_space(server, more_bytes);
+    return http_streams_have_space(((const struct apid *)ctx)->http, more_bytes);
+}
+
+static void count_events(void *ctx, const struct watch_stream *stream,
+                         const struct watch_message *message)
+{
+    struct activity *activity = &((struct apid *)ctx)->activity;
+
+    for (size_t i = 0; i < message->count; i++) {
+        const struct ms_event *event = &message->events[i]->event;
+        const struct ms_kv *kv = &event->kv;
+        const size_t bytes = kv->key_bytes + kv->value_bytes +
+                             (message->has_prev && event->has_prev ? event->prev.value_bytes : 0);
+
+        if (activity_wants(activity, V3_MEASURE_EVENTS, bytes)) {
+            const struct activity_item item = {
+                stream->client, stream->user, {kv->key, kv->key_bytes}};
+
+            activity_record(activity, V3_MEASURE_EVENTS, bytes, &item);
+        }
+    }
 }
 
 /* Routes a request to the etcd v3 API, the web console or the REST API. */
@@ -99,7 +119,8 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
                                               .bytes_max = watches->bytes_max,
                                               .catch_up_bytes_max = watches->catch_up_bytes_max,
                                               .has_capacity = streams_have_space,
-                                              .ctx = apid->http},
+                                              .on_sending = count_events,
+                                              .ctx = apid},
                       &apid->watches, err);
     if (rc != MS_OK) {
         return rc;
@@ -114,9 +135,11 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     }
     apid->slow_log = (struct slow_log){.metrics = store->metrics, .auth = apid->auth};
     slow_log_set_threshold(&apid->slow_log, 0);
+    apid->activity = (struct activity){.auth = apid->auth, .store = apid->store};
     apid->rest = *rest;
     apid->rest.auth = apid->auth;
     apid->rest.slow_log = &apid->slow_log;
+    apid->rest.activity = &apid->activity;
     apid->rest.audit = apid->audit;
     apid->rest.store = apid->store;
     apid->rest.watches = apid->watches;
@@ -127,6 +150,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .auth = apid->auth,
         .audit = apid->audit,
         .slow_log = &apid->slow_log,
+        .activity = &apid->activity,
         .metrics = store->metrics,
         .status_page = store->status_page,
         .timeout_ms = rest->timeout_ms,
@@ -166,6 +190,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
     http_run(apid->http, wait_ms);
     now = ms_clock_now();
     store_check_outage(apid->store, now);
+    activity_pump(&apid->activity, now);
     auth_pump(apid->auth, now);
     v3_pump(&apid->v3, now);
     watch_pump(apid->watches, now);

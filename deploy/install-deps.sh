@@ -20,7 +20,7 @@ fail() {
 libraries="libuv1-dev:libuv libnghttp2-dev:libnghttp2 liblmdb-dev:lmdb libsodium-dev:libsodium
 libjansson-dev:jansson libxxhash-dev:libxxhash libzstd-dev:libzstd zlib1g-dev:zlib libinih-dev:inih
 libyaml-dev:yaml-0.1 libsystemd-dev:libsystemd libseccomp-dev:libseccomp libssl-dev:openssl
-libcrypt-dev:libcrypt"
+libcrypt-dev:libcrypt libcurl4-openssl-dev:libcurl libexpat1-dev:expat"
 [ "${ROCKSDB:-1}" = 0 ] || libraries="$libraries librocksdb-dev:rocksdb"
 
 os_release() {
@@ -57,7 +57,7 @@ for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
-libcurl4-openssl-dev python3-cryptography python3-etcd3gw tzdata dpkg-dev" ;;
+python3-cryptography python3-etcd3gw tzdata dpkg-dev" ;;
     deb) packages="$build dpkg-dev" ;;
     image) packages="$build python3 binutils ca-certificates" ;;
     dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;

@@ -33,6 +33,7 @@
     X(session, js, SCRIPT)  \
     X(store, js, SCRIPT)    \
     X(tree, js, SCRIPT)     \
+    X(usage, js, SCRIPT)    \
     X(users, js, SCRIPT)    \
     X(widgets, js, SCRIPT)
 

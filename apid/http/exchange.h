@@ -233,4 +233,7 @@ size_t http_unsent(struct http_exchange *exchange);
  */
 void http_end(struct http_exchange *exchange, const struct response *end);
 
+/* Returns the size of the chunks that were queued for the response since the previous call. */
+size_t http_take_streamed_bytes(struct http_exchange *exchange);
+
 #endif

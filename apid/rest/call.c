@@ -57,6 +57,19 @@ static void report_slow(const struct call *call, int status, uint64_t duration_n
     }
 }
 
+static void count_activity(const struct call *call, size_t response_bytes)
+{
+    const struct api_request *request = &call->request;
+    const size_t bytes = request->key_bytes + request->value_bytes + response_bytes;
+
+    if (call->method != NULL && activity_wants(call->rest->activity, V3_MEASURE_REQUESTS, bytes)) {
+        const struct activity_item item = {
+            call->exchange, call->user, {request->key, request->key_bytes}};
+
+        activity_record(call->rest->activity, V3_MEASURE_REQUESTS, bytes, &item);
+    }
+}
+
 void call_respond(const struct call *call, const struct response *original)
 {
     const struct rest *rest = call->rest;
@@ -78,6 +91,7 @@ void call_respond(const struct call *call, const struct response *original)
     if (slow_log_is_slow(rest->slow_log, duration_ns)) {
         report_slow(call, response.status, duration_ns);
     }
+    count_activity(call, response.body_bytes);
     http_respond(call->exchange, &response);
 }
 

@@ -15,6 +15,7 @@
 #include "apid/auth/auth.h"
 #include "apid/http/http.h"
 #include "apid/rest/request.h"
+#include "apid/slow/activity.h"
 #include "apid/slow/slow_log.h"
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
@@ -35,6 +36,7 @@ struct rest {
     struct auth *auth;
     struct audit *audit; /* NULL without --audit-log. */
     struct slow_log *slow_log;
+    struct activity *activity;
     struct ms_metrics *metrics;
     uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;

@@ -112,6 +112,7 @@ static void sample_status_page(struct ms_metrics *metrics, const struct ms_statu
         {MS_METRIC_HUNG_RAFTD, &page->supervisor.is_hung[MS_ROLE_RAFTD]},
         {MS_METRIC_HUNG_STORAGED, &page->supervisor.is_hung[MS_ROLE_STORAGED]},
         {MS_METRIC_HUNG_APID, &page->supervisor.is_hung[MS_ROLE_APID]},
+        {MS_METRIC_ARCHIVE_INTERVAL, &page->supervisor.archive_interval_s},
         {MS_METRIC_BACKUP_INTERVAL, &page->supervisor.backup_interval_s},
         {MS_METRIC_BACKUP_LAST_SUCCESS, &page->supervisor.backup_time_s},
         {MS_METRIC_BACKUP_LAST_SIZE, &page->supervisor.backup_size_bytes},
@@ -123,6 +124,7 @@ static void sample_status_page(struct ms_metrics *metrics, const struct ms_statu
     for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
         ms_metrics_set(metrics, gauges[i].metric, ms_status_get(gauges[i].value));
     }
+    ms_metrics_set(metrics, MS_METRIC_ARCHIVE_LAG, ms_status_page_archive_lag_s(page));
     ms_metrics_set(metrics, MS_METRIC_ALARM_NO_SPACE,
                    (alarms & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0);
     ms_metrics_set(metrics, MS_METRIC_ALARM_CORRUPT,

@@ -187,7 +187,7 @@ struct ms_key_range watch_range_of(const struct call *call)
         uint8_t *end = http_alloc(call->exchange, request->key_bytes + 1);
 
         range.end = end;
-        range.end_bytes = list_prefix_end(request->key, request->key_bytes, end);
+        range.end_bytes = ms_key_prefix_end(request->key, request->key_bytes, end);
     }
     return range;
 }

@@ -389,6 +389,7 @@ void audit_records_proposal(const struct store_call *call, const struct store_re
     case MS_COMMAND_LEASE_EXPIRE:
     case MS_COMMAND_LEASE_CHECKPOINT:
     case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_TIMESTAMP:
     case MS_COMMAND_STATE_CHECK:
         break; /* apid does not propose these commands. */
     }

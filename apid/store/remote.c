@@ -11,6 +11,7 @@
 
 #include "apid/store/private.h"
 #include "common/kv/events_page.h"
+#include "common/kv/size_scan.h"
 
 static struct store_read_request *request_of(struct inflight_op *inflight)
 {
@@ -94,6 +95,11 @@ static int send_read(struct ms_link *link, const struct store_read_request *req)
     }
     if (req->history != NULL) {
         return send_events(link, &body, &req->history->request);
+    }
+    if (req->sizes != NULL) {
+        body.kind = MS_STORE_READ_SIZES;
+        return ms_link_send_payload(link, MS_IPC_STORE_READ, &body, req->sizes,
+                                    sizeof(*req->sizes));
     }
     body.kind = MS_STORE_READ_LEASES;
     body.leases = *req->leases;
@@ -374,6 +380,11 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
     }
     if (req->op != NULL) {
         return on_op_result(store, req, result->code, body, body_bytes);
+    }
+    if (req->sizes != NULL) {
+        call_finish(&req->call, &(struct store_result){
+                                    .status = STORE_OK, .body = body, .body_bytes = body_bytes});
+        return true;
     }
     return req->history != NULL ? on_events(store, req, result->code, body, body_bytes)
                                 : on_leases(store, req, body, body_bytes);

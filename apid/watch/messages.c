@@ -220,6 +220,9 @@ static void send_events(struct watch_hub *hub, const struct message *message)
             .is_fragment = message->is_fragment || at + count < message->count,
         };
 
+        if (hub->options.on_sending != NULL) {
+            hub->options.on_sending(hub->options.ctx, stream, &part);
+        }
         stream->calls->on_events(stream->ctx, &part);
         at += count;
     }

@@ -262,6 +262,9 @@ struct watch_options {
      * later catch up from history.
      */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
+    /* Optional. Sees each batch of events before its stream does. */
+    void (*on_sending)(void *ctx, const struct watch_stream *stream,
+                       const struct watch_message *message);
     void *ctx;
 };
 

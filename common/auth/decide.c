@@ -266,6 +266,7 @@ static int check_command(struct check *check, const struct ms_command *command)
     case MS_COMMAND_LEASE_EXPIRE:
     case MS_COMMAND_LEASE_CHECKPOINT:
     case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_TIMESTAMP:
     case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_AUTH:
     case MS_COMMAND_IMPORT:

@@ -95,3 +95,15 @@ bool ms_clock_take_token(struct ms_instant *full_at, struct ms_instant now, uint
     *full_at = ms_clock_add_ms(now.ns > full_at->ns ? now : *full_at, interval_ms);
     return true;
 }
+
+const char *ms_clock_format_time(uint64_t time_s, char dst[static MS_CLOCK_TIME_BYTES])
+{
+    const time_t seconds = (time_t)time_s;
+    struct tm utc;
+
+    if (gmtime_r(&seconds, &utc) == NULL ||
+        strftime(dst, MS_CLOCK_TIME_BYTES, "%FT%TZ", &utc) == 0) {
+        dst[0] = '\0';
+    }
+    return dst;
+}

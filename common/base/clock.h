@@ -48,4 +48,9 @@ bool ms_clock_take_token(struct ms_instant *full_at, struct ms_instant now, uint
 /* Formats a duration compactly, such as "950ms", "12.3s" or "2h05m". */
 void ms_clock_format_duration(uint64_t ms, char dst[static MS_CLOCK_DURATION_BYTES]);
 
+#define MS_CLOCK_TIME_BYTES 32
+
+/* Formats a Unix time in UTC as in RFC 3339, such as "2026-11-21T10:04:00Z". Returns dst. */
+const char *ms_clock_format_time(uint64_t time_s, char dst[static MS_CLOCK_TIME_BYTES]);
+
 #endif

@@ -20,4 +20,9 @@ bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out);
  */
 size_t ms_decimal_format(uint64_t value, char *dst);
 
+#define MS_DECIMAL_SIZE_BYTES 16
+
+/* Formats a number of bytes compactly, such as "512B" or "1.5GiB". Returns dst. */
+const char *ms_decimal_format_size(uint64_t size_bytes, char dst[static MS_DECIMAL_SIZE_BYTES]);
+
 #endif

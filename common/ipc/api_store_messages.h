@@ -138,6 +138,8 @@ enum ms_store_read_kind {
      * payload and gets no response.
      */
     MS_STORE_READ_CANCEL = 4,
+    /* The payload is a cursor, and the response has its page (common/kv/size_scan.h). */
+    MS_STORE_READ_SIZES = 5,
 };
 
 /* STORE_READ: performs any read that STORE_GET does not cover. The response is STORE_RESULT. */

@@ -47,7 +47,7 @@ struct ms_alarm {
 /* What a member logs when it raises the NOSPACE alarm because of --quota-backend-bytes. */
 #define MS_ALARM_QUOTA_MESSAGE                                                          \
     "database space exceeded: raising the NOSPACE alarm; compact the history or raise " \
-    "--quota-backend-bytes, and then disarm the alarm"
+    "--quota-backend-bytes, and then disarm the alarm; metastorectl du shows what fills the store"
 
 /* Maximum number of active alarms. */
 #define MS_ALARMS_MAX 64

@@ -38,6 +38,8 @@ static uint32_t version_of_kind(const struct ms_command *command, struct ms_op_t
         return MS_CLUSTER_VERSION_1;
     case MS_COMMAND_STATE_CHECK:
         return MS_CLUSTER_VERSION_2;
+    case MS_COMMAND_TIMESTAMP:
+        return MS_CLUSTER_VERSION_3;
     case MS_COMMAND_IMPORT:
         return version_of_import(command);
     case MS_COMMAND_AUTH:

@@ -16,7 +16,8 @@
 #define MS_CLUSTER_VERSION_1 1u
 /* Released in 0.2.0. The commands of this version and their results must not change. */
 #define MS_CLUSTER_VERSION_2 2u
-/* Not released yet. Adds zones, leader priorities, standbys and separated RocksDB values. */
+/* Not released yet. Adds zones, leader priorities, standbys, timestamps and separated RocksDB
+ * values. */
 #define MS_CLUSTER_VERSION_3 3u
 
 /*

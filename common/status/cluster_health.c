@@ -41,6 +41,8 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
     node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);
     node->backup_size_bytes = ms_status_get(&page->supervisor.backup_size_bytes);
     node->backup_failures = ms_status_get(&page->supervisor.backup_failures);
+    node->archive_interval_s = ms_status_get(&page->supervisor.archive_interval_s);
+    node->archive_lag_s = ms_status_page_archive_lag_s(page);
 }
 
 const char *ms_cluster_state_name(enum ms_cluster_state state)
@@ -288,7 +290,9 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
         add_reason(out, MS_CLUSTER_UNAVAILABLE, "the CORRUPT alarm is active and blocks writes");
     }
     if (node->has_space_alarm) {
-        add_reason(out, MS_CLUSTER_UNAVAILABLE, "the NOSPACE alarm is active and blocks puts");
+        add_reason(
+            out, MS_CLUSTER_UNAVAILABLE,
+            "the NOSPACE alarm is active and blocks puts; metastorectl du shows what fills the store");
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
         explain_member(&raft->members[i], &tally, node->now, out);

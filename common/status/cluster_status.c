@@ -300,7 +300,9 @@ static bool build_backup(const struct ms_node_status *node, struct v3_arena *are
     *out->backup = (struct v3_backup_status){.interval_seconds = node->backup_interval_s,
                                              .last_success_seconds = node->backup_time_s,
                                              .last_size_bytes = node->backup_size_bytes,
-                                             .failures = node->backup_failures};
+                                             .failures = node->backup_failures,
+                                             .archive_interval_seconds = node->archive_interval_s,
+                                             .archive_lag_seconds = node->archive_lag_s};
     return true;
 }
 

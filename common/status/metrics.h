@@ -323,6 +323,10 @@ enum ms_metric_type {
       "Size of this member's newest scheduled backup in bytes, or 0 if it has none.")                                            \
     X(BACKUP_INTERVAL, APID, SAMPLED, "metastore_backup_interval_seconds", "",                                                   \
       "Time between scheduled backups in seconds, or 0 if backups are not scheduled.")                                           \
+    X(ARCHIVE_INTERVAL, APID, SAMPLED, "metastore_backup_archive_interval_seconds", "",                                          \
+      "Time between archive segments in seconds, or 0 if the log is not archived.")                                              \
+    X(ARCHIVE_LAG, APID, SAMPLED, "metastore_backup_archive_lag_seconds", "",                                                    \
+      "Seconds since this member's backups and archive last held every acknowledged write.")                                     \
     X(BACKUP_FAILURES, SUPERVISOR, COUNTER, "metastore_backup_failures_total", "",                                               \
       "Attempts to take a scheduled backup, or to delete old ones, that failed.")                                                \
     X(SLOW_REQUESTS, APID, COUNTER, "metastore_slow_requests_total", "",                                                         \

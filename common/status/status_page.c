@@ -10,6 +10,7 @@
  * Fences are avoided, because ThreadSanitizer does not support them.
  */
 #include "common/status/status_page.h"
+#include "common/base/clock.h"
 
 #include <inttypes.h>
 #include <stdatomic.h>
@@ -77,6 +78,15 @@ enum ms_outage ms_status_page_outage(const struct ms_status_page *page)
     const uint64_t outage = ms_status_get(&page->apids[0].outage);
 
     return outage < MS_OUTAGE_COUNT ? (enum ms_outage)outage : MS_OUTAGE_NONE;
+}
+
+uint64_t ms_status_page_archive_lag_s(const struct ms_status_page *page)
+{
+    const struct ms_instant archived_at = {ms_status_get(&page->supervisor.archived_at_ns)};
+
+    return ms_status_get(&page->supervisor.archive_interval_s) == 0
+               ? 0
+               : ms_clock_elapsed_ms(archived_at, ms_clock_now()) / 1000;
 }
 
 uint64_t ms_status_page_local_hold(const struct ms_status_page *page)

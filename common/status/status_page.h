@@ -180,6 +180,9 @@ struct ms_supervisor_status {
     struct ms_status_value backup_time_s;          /* Unix time of the newest scheduled backup */
     struct ms_status_value backup_size_bytes;
     struct ms_status_value backup_failures;
+    struct ms_status_value archive_interval_s; /* 0 if the log is not archived */
+    struct ms_status_value archived_at_ns;     /* read it with ms_status_page_archive_lag_s() */
+    struct ms_status_hold archive_hold;        /* not a revision, but the last archived log index */
 };
 
 struct ms_raftd_status {
@@ -259,6 +262,9 @@ void ms_status_page_unmap(struct ms_status_page *page);
  * apid. Returns MS_OUTAGE_NONE if there is none, or if apid has published an invalid value.
  */
 enum ms_outage ms_status_page_outage(const struct ms_status_page *page);
+
+/* Returns how long ago the archive last held every write, or 0 if the log is not archived. */
+uint64_t ms_status_page_archive_lag_s(const struct ms_status_page *page);
 
 /* Returns the oldest revision that an apid on this node still needs, or UINT64_MAX for none. */
 uint64_t ms_status_page_local_hold(const struct ms_status_page *page);

@@ -41,6 +41,8 @@ struct raftd_node_options {
     uint64_t incarnation_id;        /* Random id that this raftd process chose at startup. */
     uint64_t data_id;               /* Id of the data directory. */
     struct ms_instant now;
+    /* Returns the Unix time in milliseconds. If NULL, the node logs no timestamps. */
+    uint64_t (*wall_ms)(void);
     struct ms_status_page *page;  /* The status page, which is borrowed and must be writable. */
     struct ms_metrics *metrics;   /* Borrowed. */
     struct ms_token_page *tokens; /* Borrowed. */

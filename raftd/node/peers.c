@@ -147,6 +147,11 @@ static void on_message(void *ctx, const struct raft_message *message)
         raftd_flow_limit_in_flight(&node->flow, message->from);
     }
     accepted = may_step(node, message);
+    if (accepted && message->type == RAFT_MSG_PROP && message->entries.count > 0) {
+        const struct raft_entry *first = &message->entries.entries[0];
+
+        raftd_requests_log_time(&node->requests, first->data, first->len_bytes);
+    }
     if (accepted) {
         int rc = raft_step(node->env.raft, message);
 

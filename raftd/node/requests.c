@@ -5,6 +5,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/kv/command.h"
+#include "common/node/version.h"
 #include "raftd/api/proposals_rejected.h"
 
 void raftd_requests_init(struct raftd_requests *requests)
@@ -32,23 +33,54 @@ void raftd_requests_drain(struct raftd_requests *requests)
 /*
  * Proposes a command that metastore generated itself and that no client is waiting for. Dropping
  * such a command is safe, because its sender repeats the command for as long as it is needed.
+ * Returns false if the command was dropped.
  */
-static void propose_internal(struct raftd_requests *requests, const uint8_t *command,
+static bool propose_internal(struct raftd_requests *requests, const uint8_t *command,
                              size_t len_bytes)
 {
     struct raft_entry entry = {.type = RAFT_ENTRY_NORMAL, .len_bytes = len_bytes};
     uint8_t *bytes = NULL;
+    int rc;
 
     if (!raftd_has_core(requests->env) ||
         !disk_pressure_has_space(requests->disk, command, len_bytes) ||
         raft_buffer_create(&requests->env->options.alloc, len_bytes, &entry.owner, &bytes) !=
             MS_OK) {
-        return;
+        return false;
     }
     memcpy(bytes, command, len_bytes);
     entry.data = bytes;
-    (void)raft_propose(requests->env->raft, &entry, 1);
+    rc = raft_propose(requests->env->raft, &entry, 1);
     raft_buffer_release(entry.owner);
+    return rc == MS_OK;
+}
+
+void raftd_requests_log_time(struct raftd_requests *requests, const uint8_t *next,
+                             size_t next_bytes)
+{
+    const struct raftd_env *env = requests->env;
+    struct ms_command command;
+    uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.time_ms)];
+    struct raft_basic_status basic;
+    uint64_t now_ms;
+
+    if (env->options.wall_ms == NULL || !raftd_has_core(env) ||
+        requests->version->current < MS_CLUSTER_VERSION_3 ||
+        ms_command_is_bookkeeping(next, next_bytes)) {
+        return;
+    }
+    now_ms = env->options.wall_ms();
+    raft_basic_status(env->raft, &basic); /* env->basic lags by up to one iteration. */
+    if (basic.state != RAFT_STATE_LEADER ||
+        (basic.term == requests->timestamp_term && now_ms / 1000 == requests->timestamp_s)) {
+        return;
+    }
+    command = (struct ms_command){.kind = MS_COMMAND_TIMESTAMP, .time_ms = now_ms};
+    ms_command_encode(&command, bytes);
+    if (propose_internal(requests, bytes, sizeof(bytes))) {
+        requests->timestamp_term = basic.term;
+        requests->timestamp_s = now_ms / 1000;
+    }
 }
 
 int raftd_requests_handle_internal(struct raftd_requests *requests,
@@ -76,7 +108,8 @@ int raftd_requests_handle_internal(struct raftd_requests *requests,
         (proposal.from_any_member != 0 ||
          ((requests->env->basic.state == RAFT_STATE_LEADER || proposal.may_forward != 0) &&
           !requests->transfer->is_quarantined))) {
-        propose_internal(requests, command, message->payload_bytes);
+        raftd_requests_log_time(requests, command, message->payload_bytes);
+        (void)propose_internal(requests, command, message->payload_bytes);
     }
     return rc == MS_ECORRUPT ? MS_EPROTO : MS_OK;
 }
@@ -89,7 +122,7 @@ void raftd_requests_raise_version(struct raftd_requests *requests)
     command.cluster_version = cluster_version_run(requests->version, requests->env->now);
     if (command.cluster_version != 0 && requests->env->basic.state == RAFT_STATE_LEADER) {
         ms_command_encode(&command, bytes);
-        propose_internal(requests, bytes, sizeof(bytes));
+        (void)propose_internal(requests, bytes, sizeof(bytes));
     }
 }
 
@@ -157,8 +190,14 @@ int raftd_requests_handle_propose(struct raftd_requests *requests, struct api_cl
 void raftd_requests_submit(struct raftd_requests *requests)
 {
     size_t count = requests->proposals.count;
-    int rc = proposals_submit(&requests->proposals, requests->env->raft);
+    int rc;
 
+    if (count > 0) {
+        const struct raft_entry *first = &requests->proposals.entries[0];
+
+        raftd_requests_log_time(requests, first->data, first->len_bytes);
+    }
+    rc = proposals_submit(&requests->proposals, requests->env->raft);
     if (rc == MS_OK) {
         ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS, count);
         requests->proposals_at_risk = requests->proposals_at_risk || count > 0;

@@ -39,6 +39,9 @@ struct raftd_requests {
      * 0 if that message is not scheduled.
      */
     struct ms_instant repropose_at;
+    /* The term and the Unix time of the last timestamp that this node has logged. */
+    raft_term timestamp_term;
+    uint64_t timestamp_s;
 };
 
 /* Initializes the empty queues, without links to the apids. */
@@ -114,5 +117,12 @@ void raftd_requests_reject_forwarded(struct raftd_requests *requests,
  */
 int raftd_requests_handle_rejections(struct raftd_requests *requests, const uint8_t *data,
                                      size_t len_bytes);
+
+/*
+ * Call this right before proposing the command `next`. If this node is the leader, and the command
+ * is its first write in the current second, proposes a timestamp. The two share one sync.
+ */
+void raftd_requests_log_time(struct raftd_requests *requests, const uint8_t *next,
+                             size_t next_bytes);
 
 #endif

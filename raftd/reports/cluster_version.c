@@ -47,7 +47,7 @@ int cluster_version_check_command(struct cluster_version *version, const uint8_t
     uint32_t required;
 
     if (ms_command_decode(data, len_bytes, &command) != MS_OK ||
-        command.kind == MS_COMMAND_CLUSTER_VERSION) {
+        command.kind == MS_COMMAND_CLUSTER_VERSION || command.kind == MS_COMMAND_TIMESTAMP) {
         return MS_ECORRUPT;
     }
     required = ms_command_required_version(&command, &version->scratch);

@@ -252,6 +252,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_ALARM:
     case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_TIMESTAMP:
     case MS_COMMAND_AUTH: /* an operator must be able to log in to clear the alarm */
         changes = false;
         break;

@@ -80,6 +80,10 @@ static int dispatch_command(struct apply_step *step)
     case MS_COMMAND_CLUSTER_VERSION:
         rc = apply_cluster_version_command(step);
         break;
+    case MS_COMMAND_TIMESTAMP:
+        timeline_advance(&step->apply->timeline, step->index, step->command->time_ms);
+        rc = timeline_store(&step->apply->timeline, step->apply->engine, step->err);
+        break;
     case MS_COMMAND_AUTH:
         rc = apply_auth_command(step);
         break;

@@ -145,6 +145,7 @@ int apply_lease_command(struct apply_step *step)
     case MS_COMMAND_ALARM:
     case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_TIMESTAMP:
     case MS_COMMAND_AUTH:
     case MS_COMMAND_IMPORT:
         break;

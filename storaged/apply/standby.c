@@ -185,6 +185,7 @@ bool apply_standby_forbids(const struct apply_step *step)
     case MS_COMMAND_COMPACT:
     case MS_COMMAND_ALARM:
     case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_TIMESTAMP:
     case MS_COMMAND_STATE_CHECK:
         break;
     }

@@ -48,8 +48,3 @@ struct api_links_engine_info engine_info_of(const struct recovered *parts, node_
         .stale_floor = apply_has_unconfirmed_writes(parts->apply) ? log_end : 0,
     };
 }
-
-struct engine *engine_info_read_engine(struct engine *engine)
-{
-    return engine_needs_ipc_reads(engine) ? engine : NULL;
-}

@@ -18,7 +18,4 @@ struct api_links_engine_info engine_info_of(const struct recovered *parts, node_
 /* Returns true if the applied cluster configuration has no voter other than `self`. */
 bool engine_info_is_only_voter(struct engine *engine, node_id self);
 
-/* Returns `engine` if the apids send their reads to storaged, and NULL if they read it directly. */
-struct engine *engine_info_read_engine(struct engine *engine);
-
 #endif

@@ -20,6 +20,7 @@ enum node_event {
     NODE_EVENT_HASHED = 6,
     NODE_EVENT_STATE_KEPT = 7,
     NODE_EVENT_BACKUP = 8,
+    NODE_EVENT_SEGMENT = 9,
 };
 
 /* Adds a descriptor to the epoll set, with the tag `what`. Returns MS_EIO on failure. */

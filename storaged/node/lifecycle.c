@@ -66,6 +66,21 @@ static bool claim_snapshot(void *ctx, raft_index index, raft_term term)
 
 /* ---- startup and shutdown ---- */
 
+static int create_archiver(struct store_node *node, struct ms_err *err)
+{
+    struct archiver *archiver = &node->archiver;
+    const int rc = archiver_init(archiver, err);
+
+    archiver->options = (struct archiver_options){.config = node->options.config,
+                                                  .applier = node->applier,
+                                                  .store = node->parts.store,
+                                                  .log = node->log,
+                                                  .events = node->options.snapshot_events};
+    return rc == MS_OK ? node_events_watch(node->epoll_fd, archiver->thread.done_fd,
+                                           NODE_EVENT_SEGMENT, err)
+                       : rc;
+}
+
 static int create_parts(struct store_node *node, struct ms_err *err)
 {
     struct applier_options applier = {
@@ -156,7 +171,7 @@ static int create_parts(struct store_node *node, struct ms_err *err)
         rc = node_events_watch(node->epoll_fd, checkpointer_fd(node->checkpointer),
                                NODE_EVENT_SNAPSHOT, err);
     }
-    return rc;
+    return rc == MS_OK ? create_archiver(node, err) : rc;
 }
 
 /* Initializes the modules that own no resources and only connect those of create_parts(). */
@@ -270,7 +285,8 @@ int store_node_create(const struct store_node_options *options, struct store_nod
         goto out;
     }
     node->api.engine_info = engine_info_of(&node->parts, node->options.config->id);
-    node->api.reads.engine = engine_info_read_engine(node->parts.engine);
+    node->api.reads.engine = node->parts.engine;
+    node->api.reads.serves_keys = engine_needs_ipc_reads(node->parts.engine);
     rc = create_parts(node, err);
     if (rc != MS_OK) {
         goto out;
@@ -313,6 +329,7 @@ int store_node_fd(const struct store_node *node)
  */
 static void close_node(struct store_node *node, bool stopped, uint64_t checkpoint_ms)
 {
+    archiver_fini(&node->archiver);
     checker_destroy(node->checker);
     repair_destroy(node->repair);
     checkpointer_destroy(node->checkpointer);

@@ -116,7 +116,7 @@ static int switch_state(struct store_node *node, struct installer_outcome *built
                         built->is_file_deleted ? NULL : &built->file);
     rc = lease_expiry_switch(node->leases, built->engine, built->apply, err);
     engine_info = engine_info_of(&node->parts, node->options.config->id);
-    node->api.reads.engine = engine_info_read_engine(node->parts.engine);
+    node->api.reads.engine = node->parts.engine;
     reapply_config(node);
     checker_mark_copy(node->checker);
     checker_attach(node->checker);
@@ -488,6 +488,9 @@ static int process_events(struct store_node *node, struct ms_instant now, bool *
         case NODE_EVENT_BACKUP:
             api_backups_collect(&node->api.backups);
             break;
+        case NODE_EVENT_SEGMENT:
+            archiver_collect(&node->archiver);
+            break;
         case NODE_EVENT_INSTALLED:
             rc = install_result(node, install_collect(&node->install, err));
             break;
@@ -526,6 +529,7 @@ int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err
     }
     publisher_publish_store(&node->publisher);
     checkpointer_run(node->checkpointer, now);
+    archiver_run(&node->archiver, node->api.halt != MS_OUTAGE_NONE, now);
     node_update_write_limits(node, now);
     were_initialized = api_links_all_initialized(&node->api);
     rc = api_links_run(&node->api, applier_meta(node->applier)->applied, &more, err);
@@ -587,5 +591,9 @@ uint64_t store_node_tick_ms(const struct store_node *node)
 void store_node_take_snapshot(struct store_node *node,
                               const struct ms_control_take_snapshot *request)
 {
-    backup_router_request(&node->backups, request);
+    if (request->after_index != 0) {
+        archiver_request(&node->archiver, request);
+    } else {
+        backup_router_request(&node->backups, request);
+    }
 }

@@ -9,6 +9,7 @@
 
 #include "storaged/api/links.h"
 #include "storaged/applier/applier.h"
+#include "storaged/node/archiver.h"
 #include "storaged/node/backup_router.h"
 #include "storaged/node/install.h"
 #include "storaged/node/lease_expiry.h"
@@ -39,6 +40,7 @@ struct store_node {
 
     struct snapshot_requests snapshot_requests;
     struct backup_router backups;
+    struct archiver archiver;
     struct snapshot_outgoing *out;
     struct snapshot_incoming *in;
     struct installer *installer;

@@ -43,6 +43,10 @@
  *
  *   'F' file     0 1 name length, 1 4 data length, name, data; sorted by name, and consecutive
  *                items with the same name are parts of one file
+ *
+ * An archive segment has the engine name SNAPSHOT_ENGINE_SEGMENT. Its items are consecutive,
+ * committed log entries (log_suffix.h), and then the timeline (storaged/apply/timeline.h). The
+ * timeline and the header's index, term and revision describe the state after the last entry.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_FORMAT_H
 #define METASTORE_STORAGED_SNAPSHOT_FORMAT_H
@@ -60,6 +64,7 @@
 #define SNAPSHOT_ENGINE_NAME_BYTES  8
 
 #define SNAPSHOT_ENGINE_CHECKPOINT "sstfiles"
+#define SNAPSHOT_ENGINE_SEGMENT    "log"
 
 #define SNAPSHOT_TAG_RECORD 'R'
 #define SNAPSHOT_TAG_KEY    'K'

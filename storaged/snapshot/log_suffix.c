@@ -101,6 +101,34 @@ static int overwritten(struct ms_err *err)
                       "a leader overwrote the end of the log during the backup; try again");
 }
 
+static int write_up_to(struct suffix_writer *suffix_writer, struct log_store *log, raft_index last)
+{
+    int rc = MS_OK;
+
+    while (rc == MS_OK && suffix_writer->next <= last) {
+        const struct log_store_range range = {
+            .low = suffix_writer->next, .high = last + 1, .max_bytes = READ_BYTES};
+
+        rc = log_store_entries(log, &range, write_entry, suffix_writer, suffix_writer->err);
+        rc = rc == MS_OK ? suffix_writer->status : rc;
+    }
+    free(suffix_writer->value);
+    return rc;
+}
+
+int snapshot_log_suffix_write_applied(struct log_store *log,
+                                      const struct engine_snapshot_info *info, raft_index first,
+                                      const struct engine_sink *sink, struct ms_err *err)
+{
+    struct suffix_writer suffix_writer = {.sink = sink,
+                                          .committed = info->meta.applied,
+                                          .cluster_version = info->cluster_version,
+                                          .next = first,
+                                          .err = err};
+
+    return write_up_to(&suffix_writer, log, info->meta.applied);
+}
+
 int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
                               raft_index committed, const struct engine_sink *sink,
                               struct ms_err *err)
@@ -112,18 +140,11 @@ int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapsho
                                           .err = err};
     struct log_state before;
     struct log_state after;
-    int rc = MS_OK;
+    int rc;
 
     log_store_state(log, &before);
     suffix_writer.committed = MAX(committed, before.hard_state.commit);
-    while (rc == MS_OK && suffix_writer.next <= before.last_index) {
-        const struct log_store_range range = {
-            .low = suffix_writer.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
-
-        rc = log_store_entries(log, &range, write_entry, &suffix_writer, err);
-        rc = rc == MS_OK ? suffix_writer.status : rc;
-    }
-    free(suffix_writer.value);
+    rc = write_up_to(&suffix_writer, log, before.last_index);
     log_store_state(log, &after);
     return before.truncations == after.truncations ? rc : overwritten(err);
 }

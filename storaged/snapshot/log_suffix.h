@@ -54,6 +54,14 @@ int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapsho
                               raft_index committed, const struct engine_sink *sink,
                               struct ms_err *err);
 
+/*
+ * Writes the entries from `first` to the applied index in *info, for an archive segment. May be
+ * called from any thread. Returns any error from the log or the sink.
+ */
+int snapshot_log_suffix_write_applied(struct log_store *log,
+                                      const struct engine_snapshot_info *info, raft_index first,
+                                      const struct engine_sink *sink, struct ms_err *err);
+
 /* A decoded log suffix record. entry.data points into the record's value. */
 struct snapshot_log_suffix_entry {
     struct log_entry entry;

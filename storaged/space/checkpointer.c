@@ -1,12 +1,17 @@
 #include "storaged/space/checkpointer.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/log.h"
 #include "common/os/file.h"
 #include "storaged/repair/placeholder.h"
 #include "storaged/space/disk_budget.h"
 #include "storaged/space/history_compactor.h"
+
+/* Limits on the log that is kept for the archive: a size, and a part of the free disk space. */
+#define ARCHIVE_HOLD_BYTES_MAX (UINT64_C(1) << 30)
+#define ARCHIVE_HOLD_SHARE     8
 
 struct checkpointer {
     struct checkpointer_options options;
@@ -21,9 +26,39 @@ struct checkpointer {
     /* the index that the engine must flush before a follower's checkpoint is created, or 0 */
     raft_index checkpoint_index;
     struct history_compactor history;
+    /* the log compaction that waits for the archive; compact_index is 0 if there is none */
+    struct log_thread_snapshot_done deferred;
     struct ms_err corruption; /* see checkpointer_take_corruption(); status is MS_OK if none */
     bool paused;              /* true while a received snapshot is being installed */
 };
+
+/* Returns the last entry that the archive does not need. A full disk overrides the archive. */
+static raft_index archive_hold(const struct checkpointer *checkpointer)
+{
+    const struct disk_budget *budget = &checkpointer->budget;
+
+    return checkpointer->done.log_full || (budget->is_on_disk && budget->input.engine.memory_full)
+               ? UINT64_MAX
+               : ms_status_get_hold(&checkpointer->options.page->supervisor.archive_hold);
+}
+
+/* Passes a request to the log thread. Defers the removal of the entries that are not archived. */
+static void submit_compaction(struct checkpointer *checkpointer,
+                              struct log_thread_snapshot_done request)
+{
+    const struct checkpointer_options *options = &checkpointer->options;
+    const raft_index hold = archive_hold(checkpointer);
+
+    checkpointer->deferred.compact_index = 0;
+    if (hold < request.compact_index &&
+        log_store_disk_bytes(options->store, hold) <=
+            MIN(ARCHIVE_HOLD_BYTES_MAX,
+                snapshot_files_free_bytes(options->files) / ARCHIVE_HOLD_SHARE)) {
+        checkpointer->deferred = request;
+        request.compact_index = hold;
+    }
+    log_thread_snapshot_done(options->log, &request);
+}
 
 /*
  * Reports to the log thread that the state is durable up to `index`, and requests log compaction.
@@ -51,7 +86,7 @@ static void request_log_compaction(struct checkpointer *checkpointer, raft_index
         checkpointer->done.requested_compact_index = request.compact_index;
     }
     placeholder_save_summary(checkpointer->options.config, checkpointer->options.engine);
-    log_thread_snapshot_done(checkpointer->options.log, &request);
+    submit_compaction(checkpointer, request);
 }
 
 /*
@@ -357,6 +392,10 @@ void checkpointer_run(struct checkpointer *checkpointer, struct ms_instant now)
         refresh_newest(checkpointer);
     }
     disk_budget_update(&checkpointer->budget);
+    if (checkpointer->deferred.compact_index != 0 &&
+        checkpointer->deferred.compact_index <= archive_hold(checkpointer)) {
+        submit_compaction(checkpointer, checkpointer->deferred);
+    }
     run_history_compactor(checkpointer, now);
     backup_requested = backup_needs_snapshot(checkpointer, now);
     if (snapshot_job_busy(checkpointer->job)) {
@@ -504,6 +543,7 @@ static void publish_log_state(const struct checkpointer *checkpointer,
 bool checkpointer_pause(struct checkpointer *checkpointer)
 {
     checkpointer->paused = true;
+    checkpointer->deferred.compact_index = 0;
     snapshot_job_cancel(checkpointer->job);
     return !snapshot_job_busy(checkpointer->job);
 }

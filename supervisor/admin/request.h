@@ -29,6 +29,7 @@ struct admin_request {
     /* The code that sends this request to raftd fills in the request id and the deadline. */
     struct ms_control_member_request member;
     bool local; /* If true, a backup takes this node's data without contacting the leader. */
+    raft_index after_index; /* If not 0, the backup is an archive segment after this entry. */
 };
 
 #endif

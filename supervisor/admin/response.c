@@ -36,6 +36,11 @@ char *admin_response_snapshot(const struct ms_control_snapshot_taken *taken, boo
 {
     char text[160];
 
+    if (taken->first_index != 0) {
+        (void)snprintf(text, sizeof(text), "{\"first_index\":%" PRIu64 ",\"bytes\":%" PRIu64 "}",
+                       taken->first_index, taken->size_bytes);
+        return admin_response_text(text, "");
+    }
     (void)snprintf(text, sizeof(text),
                    json ? "{\"index\":%" PRIu64 ",\"term\":%" PRIu64 ",\"revision\":%" PRIu64
                           ",\"bytes\":%" PRIu64 "}"

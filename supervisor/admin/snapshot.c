@@ -22,6 +22,8 @@ static void take_snapshot(struct client *client, raft_index min_index)
     struct ms_control_take_snapshot message = {
         .request = ++admin->last_request,
         .min_index = min_index,
+        .after_index =
+            client->request.kind == ADMIN_REQUEST_BACKUP ? client->request.after_index : 0,
         .with_log = client->request.kind == ADMIN_REQUEST_BACKUP && client->request.local,
         .checks_space = client->request.kind == ADMIN_REQUEST_BACKUP && !client->request.local};
     struct ms_err err = {0};

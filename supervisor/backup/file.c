@@ -212,3 +212,24 @@ void backup_file_close(struct backup_file *file)
     ms_file_close(file->dir_fd);
     *file = (struct backup_file){.dir_fd = -1, .fd = -1};
 }
+
+int backup_file_make_subdir(const char *dir, const char *name, struct ms_err *err)
+{
+    const struct backup_file file = {.label = dir};
+    const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct stat parent;
+    int rc = MS_OK;
+
+    if (fd < 0 || fstat(fd, &parent) != 0 || mkdirat(fd, name, 0700) != 0) {
+        rc = errno == EEXIST ? MS_OK : set_error(&file, "cannot create a directory in", err);
+    } else {
+        /* Members that share `dir` can be different users. Not every file system has modes. */
+        const bool is_done = fchmodat(fd, name, parent.st_mode & (ACCESSPERMS | S_ISVTX), 0) == 0 ||
+                             errno == EPERM || errno == ENOTSUP || errno == ENOSYS;
+
+        rc = is_done && fsync(fd) == 0 ? MS_OK
+                                       : set_error(&file, "cannot create a directory in", err);
+    }
+    ms_file_close(fd);
+    return rc;
+}

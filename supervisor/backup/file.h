@@ -71,4 +71,8 @@ void backup_file_close(struct backup_file *file);
  */
 int backup_file_check_absent(const char *path, struct ms_err *err);
 
+/* Durably creates the directory `name` in `dir`, with the permissions of `dir`, unless it exists.
+ */
+int backup_file_make_subdir(const char *dir, const char *name, struct ms_err *err);
+
 #endif

@@ -1,5 +1,5 @@
 /*
- * The backup helper, a short-lived process that takes one scheduled backup for the supervisor.
+ * The backup helper, a short-lived process that writes one backup or archive segment.
  *
  * Only the helper accesses the backup directory, so a file system that hangs cannot block the node.
  * It gets the snapshot from the admin socket, as metastorectl does.
@@ -17,10 +17,17 @@
 #include "common/tls/cluster_key.h"
 #include "supervisor/backup/series.h"
 
-#define BACKUP_HELPER_NAME "backup"
+enum backup_helper_work {
+    BACKUP_HELPER_FIND, /* Reports the newest backup, and how far the archive continues it. */
+    BACKUP_HELPER_BACKUP,
+    BACKUP_HELPER_ARCHIVE,
+};
 
 struct backup_helper_request {
-    uint32_t only_finds; /* 1 to report the newest existing backup instead of taking one. */
+    uint32_t work; /* enum backup_helper_work */
+    /* For a segment: the last archived entry, and the size of the last backup. */
+    raft_index after_index;
+    uint64_t backup_bytes;
     char source[BACKUP_SOURCE_BYTES];
     struct ms_cluster_keys keys;
     struct ms_config config;
@@ -29,11 +36,10 @@ struct backup_helper_request {
 struct backup_helper_report {
     uint32_t is_last;    /* 1 in the final report. Earlier reports set no fields. */
     uint32_t has_backup; /* 1 if the next fields describe a backup, even if `err` is set. */
-    uint64_t time_s;     /* Unix time at which the backup was started. */
-    uint64_t revision;
-    uint64_t size_bytes;
+    struct backup_name file;
+    raft_index archived_index; /* Only for BACKUP_HELPER_FIND. */
     uint64_t deleted;
-    char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Unset if the request only_finds. */
+    char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;
 };
 

@@ -30,13 +30,21 @@
  */
 #define NAME_ATTEMPTS_MAX 16
 
+enum destination {
+    TO_FILE,
+    TO_STDOUT,
+    TO_S3,
+};
+
 struct backup_job {
     const struct backup_options *options;
     struct backup_result *result;
-    bool is_stdout;
+    enum destination destination;
     uint64_t done_bytes; /* done_bytes and total_bytes are sizes before encryption. */
     uint64_t total_bytes;
     struct backup_file file;
+    struct backup_dir dir; /* Also provides the S3 client for options->file. */
+    struct s3_upload upload;
     struct verifier verifier;
     struct backup_encoder encoder;
     char label[PATH_MAX];
@@ -63,38 +71,66 @@ static int write_stdout(const uint8_t *data, size_t len_bytes, struct ms_err *er
     return MS_OK;
 }
 
+/* Names the backup after its header. An upload needs the name before the backup is complete. */
+static void update_name(const struct backup_job *job)
+{
+    const struct ms_offline_response *info = &job->verifier.info;
+    struct backup_result *result = job->result;
+
+    result->file.cluster_id = info->cluster_id;
+    result->file.index = info->index;
+    result->file.revision = info->revision;
+    result->term = info->term;
+    if (job->options->dir != NULL && info->format != 0) {
+        (void)backup_dir_path(&job->dir, &result->file, result->path);
+    }
+}
+
 static int on_output(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
 {
     struct backup_job *job = ctx;
 
-    job->result->size_bytes += len_bytes;
-    job->result->has_output = job->is_stdout;
-    return job->is_stdout ? write_stdout(data, len_bytes, err)
-                          : backup_file_append(&job->file, data, len_bytes, err);
+    job->result->file.size_bytes += len_bytes;
+    switch (job->destination) {
+    case TO_STDOUT:
+        job->result->has_output = true;
+        return write_stdout(data, len_bytes, err);
+    case TO_S3:
+        update_name(job);
+        return s3_upload_write(&job->upload, data, len_bytes, err);
+    case TO_FILE:
+        break;
+    }
+    return backup_file_append(&job->file, data, len_bytes, err);
 }
 
 int backup_job_begin(struct backup_job *job, uint64_t size_bytes, struct ms_err *err)
 {
+    const uint64_t output_bytes = backup_encoder_size_bytes(&job->encoder, size_bytes);
+    int rc = MS_OK;
+
     job->total_bytes = size_bytes;
-    return job->is_stdout
-               ? verifier_start(&job->verifier, err)
-               : backup_file_reserve(&job->file,
-                                     backup_encoder_size_bytes(&job->encoder, size_bytes), err);
+    if (job->destination == TO_FILE) {
+        return backup_file_reserve(&job->file, output_bytes, err);
+    }
+    if (job->destination == TO_S3) {
+        rc = s3_upload_init(&job->upload, job->dir.s3, job->result->path, output_bytes, err);
+    }
+    return rc == MS_OK ? verifier_start(&job->verifier, err) : rc;
 }
 
 int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_bytes,
                      struct ms_err *err)
 {
     const struct backup_monitor *monitor = &job->options->monitor;
-    struct pollfd cancel = {.fd = monitor->cancel_fd, .events = POLLIN};
     int rc = MS_OK;
 
-    if (poll(&cancel, 1, 0) > 0) {
+    if (backup_is_canceled(monitor, 0)) {
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written");
     }
     monitor->progress(monitor->ctx, "writing", job->done_bytes, job->total_bytes);
     job->done_bytes += len_bytes;
-    if (job->is_stdout) {
+    if (job->destination != TO_FILE) {
         rc = verifier_write(&job->verifier, data, len_bytes, err);
     }
     return rc == MS_OK ? backup_encoder_write(&job->encoder, data, len_bytes, err) : rc;
@@ -115,23 +151,30 @@ static bool shares_disk_with_node(const struct backup_job *job, int snapshot_fd)
 
 /*
  * Returns MS_ENOSPC if the backup directory is on the node's disk and this backup would leave too
- * little space for the node's snapshots and log.
+ * little space for the node's snapshots and log. A segment must also leave space for a backup of
+ * twice the previous size, because only a new backup lets old segments be deleted.
  */
-static int check_node_space(const struct backup_job *job, int snapshot_fd, uint64_t size_bytes,
-                            struct ms_err *err)
+static int check_space(const struct backup_job *job, const struct backup_snapshot *snapshot,
+                       struct ms_err *err)
 {
+    const struct backup_options *options = job->options;
+    const uint64_t size_bytes = snapshot->size_bytes + 2 * options->backup_bytes;
     struct statvfs disk;
     uint64_t free_bytes;
     uint64_t node_bytes;
 
-    if (job->options->dir == NULL || !shares_disk_with_node(job, snapshot_fd) ||
+    if (options->dir == NULL || job->destination != TO_FILE ||
         fstatvfs(job->file.dir_fd, &disk) != 0 || disk.f_blocks == 0) {
         return MS_OK;
     }
     free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    node_bytes = NODE_SNAPSHOTS * size_bytes +
+    if (options->is_segment && free_bytes < size_bytes) {
+        return ms_err_set(err, MS_ENOSPC, ENOSPC, "the next backup needs the rest of %s",
+                          options->dir);
+    }
+    node_bytes = NODE_SNAPSHOTS * MAX(snapshot->size_bytes, options->backup_bytes) +
                  MIN(NODE_LOG_BYTES, (uint64_t)disk.f_blocks * disk.f_frsize / 2);
-    if (free_bytes >= size_bytes + node_bytes) {
+    if (free_bytes >= size_bytes + node_bytes || !shares_disk_with_node(job, snapshot->fd)) {
         return MS_OK;
     }
     return ms_err_set(err, MS_ENOSPC, 0,
@@ -143,52 +186,88 @@ static int check_node_space(const struct backup_job *job, int snapshot_fd, uint6
 
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)
 {
-    const struct backup_socket *node = ctx;
-    uint64_t size_bytes = 0;
-    int fd = -1;
-    int rc = backup_snapshot_open(node->path, node->is_local, &job->options->monitor, &fd,
-                                  &size_bytes, err);
+    struct backup_snapshot snapshot = {.fd = -1};
+    int rc = backup_snapshot_open(ctx, &job->options->monitor, &snapshot, err);
+    const uint64_t size_bytes = snapshot.size_bytes;
 
+    if (job->options->is_segment) {
+        job->result->file.sequence = snapshot.first_index;
+    }
     if (rc == MS_OK) {
-        rc = check_node_space(job, fd, size_bytes, err);
+        rc = check_space(job, &snapshot, err);
     }
     if (rc == MS_OK) {
         rc = backup_job_begin(job, size_bytes, err);
     }
     while (rc == MS_OK && job->done_bytes < size_bytes) {
         const size_t len_bytes = MIN(sizeof(job->buffer), size_bytes - job->done_bytes);
-        const ssize_t got = ms_file_read_at(fd, job->buffer, len_bytes, (off_t)job->done_bytes);
+        const ssize_t got =
+            ms_file_read_at(snapshot.fd, job->buffer, len_bytes, (off_t)job->done_bytes);
 
         rc = got == (ssize_t)len_bytes ? backup_job_write(job, job->buffer, len_bytes, err)
                                        : ms_err_set(err, MS_EIO, got < 0 ? errno : 0,
                                                     "cannot read all of the node's snapshot");
     }
-    ms_file_close(fd);
+    ms_file_close(snapshot.fd);
     return rc;
 }
 
 /* ---- the steps of a job ---------------------------------------------------------------------- */
 
+/* Gives a backup the next sequence number of its source. */
+static int choose_sequence(struct backup_job *job, struct ms_err *err)
+{
+    struct backup_name newest;
+    int rc = MS_OK;
+
+    if (!job->options->is_segment) {
+        rc = backup_series_find_newest(&job->dir, job->options->source, &newest, err);
+        job->result->file.sequence = newest.sequence + 1;
+    }
+    return rc;
+}
+
 static int open_in_dir(struct backup_job *job, struct ms_err *err)
 {
     const struct backup_options *options = job->options;
+    struct backup_name *name = &job->result->file;
     char stem[sizeof(BACKUP_NAME_PREFIX) + BACKUP_SOURCE_BYTES];
-    struct backup_name newest;
-    uint64_t size_bytes;
-    /*
-     * Fail early if the directory cannot be listed. It must be listed later to choose the backup's
-     * name.
-     */
-    const int rc =
-        backup_series_find_newest(options->dir, options->source, &newest, &size_bytes, err);
+    char archive[PATH_MAX];
+    int rc = choose_sequence(job, err);
 
-    if (rc != MS_OK) {
+    name->is_segment = options->is_segment;
+    (void)snprintf(name->source, sizeof(name->source), "%s", options->source);
+    (void)snprintf(job->label, sizeof(job->label), "the new %s in %s",
+                   options->is_segment ? "archive segment" : "backup", options->dir);
+    if (rc != MS_OK || job->destination == TO_S3) {
         return rc;
     }
-    backup_series_remove_partial(options->dir, options->source);
     (void)snprintf(stem, sizeof(stem), BACKUP_NAME_PREFIX "%s", options->source);
-    (void)snprintf(job->label, sizeof(job->label), "the new backup in %s", options->dir);
-    return backup_file_open_in(&job->file, options->dir, stem, job->label, err);
+    (void)snprintf(archive, sizeof(archive), "%s/" BACKUP_ARCHIVE_DIR, job->dir.path);
+    if (options->is_segment) {
+        rc = backup_file_make_subdir(options->dir, BACKUP_ARCHIVE_DIR, err);
+    } else {
+        backup_series_remove_partial(options->dir, options->source);
+        backup_series_remove_partial(archive, options->source);
+    }
+    return rc == MS_OK
+               ? backup_file_open_in(&job->file, options->is_segment ? archive : options->dir, stem,
+                                     job->label, err)
+               : rc;
+}
+
+static int check_object_absent(const struct backup_job *job, const char *url, struct ms_err *err)
+{
+    const int rc =
+        url[strlen(url) - 1] != '/'
+            ? s3_find(job->dir.s3, url, err)
+            : ms_err_set(err, MS_EINVAL, 0, "%s is a prefix; add a name, or use --backup-dir", url);
+
+    if (rc == MS_OK) {
+        return ms_err_set(err, MS_EEXIST, 0, "%s already exists; a backup never overwrites a file",
+                          url);
+    }
+    return rc == MS_ENOENT ? MS_OK : rc;
 }
 
 /*
@@ -197,27 +276,38 @@ static int open_in_dir(struct backup_job *job, struct ms_err *err)
  */
 static int open_destination(struct backup_job *job, struct ms_err *err)
 {
-    const char *path = job->options->file;
+    const struct backup_options *options = job->options;
+    const char *path = options->dir != NULL ? options->dir : options->file;
     int rc;
 
-    if (job->options->dir != NULL) {
-        return open_in_dir(job, err);
-    }
     (void)snprintf(job->label, sizeof(job->label), "%s", path != NULL ? path : "from the node");
-    (void)snprintf(job->result->path, sizeof(job->result->path), "%s", path != NULL ? path : "-");
     if (path == NULL) {
+        job->destination = TO_STDOUT;
+        job->result->path[0] = '-';
         return MS_OK;
+    }
+    job->destination = s3_is_url(path) ? TO_S3 : TO_FILE;
+    rc = backup_dir_open(&job->dir, path, &options->monitor, err);
+    if (rc != MS_OK || options->dir != NULL) {
+        return rc == MS_OK ? open_in_dir(job, err) : rc;
+    }
+    (void)snprintf(job->result->path, sizeof(job->result->path), "%s", path);
+    if (job->destination == TO_S3) {
+        return check_object_absent(job, path, err);
     }
     rc = backup_file_check_absent(path, err);
     return rc == MS_OK ? backup_file_open(&job->file, path, err) : rc;
 }
 
-static int finish_stdout(struct backup_job *job, struct ms_err *err)
+static int finish_stream(struct backup_job *job, struct ms_err *err)
 {
     int rc = verifier_finish(&job->verifier, err);
 
     if (rc == MS_OK) {
         rc = backup_encoder_finish(&job->encoder, err);
+    }
+    if (rc == MS_OK && job->destination == TO_S3) {
+        return s3_upload_finish(&job->upload, err);
     }
     /* Pipes, sockets and devices cannot be synced. */
     if (rc == MS_OK && fsync(STDOUT_FILENO) != 0 && errno != EINVAL && errno != EROFS) {
@@ -243,29 +333,19 @@ static int finish_file(struct backup_job *job, struct ms_err *err)
                                     cause.text);
 }
 
-static int publish_in_dir(struct backup_job *job, struct backup_name *name, struct ms_err *err)
+static int publish_in_dir(struct backup_job *job, struct ms_err *err)
 {
-    const struct backup_options *options = job->options;
-    struct backup_result *result = job->result;
-    char text[BACKUP_NAME_BYTES] = "";
+    char text[BACKUP_NAME_BYTES];
     int rc = MS_EEXIST;
 
     for (unsigned attempt = 0; rc == MS_EEXIST && attempt < NAME_ATTEMPTS_MAX; attempt++) {
-        uint64_t size_bytes;
-
-        rc = backup_series_find_newest(options->dir, options->source, name, &size_bytes, err);
-        if (rc != MS_OK) {
-            return rc;
+        rc = choose_sequence(job, err);
+        if (rc == MS_OK) {
+            update_name(job);
+            backup_name_format(&job->result->file, text);
+            rc = backup_file_publish(&job->file, text, err);
         }
-        (void)snprintf(name->source, sizeof(name->source), "%s", options->source);
-        name->cluster_id = job->verifier.info.cluster_id;
-        name->sequence++;
-        name->time_s = result->time_s;
-        name->revision = job->verifier.info.revision;
-        backup_name_format(name, text);
-        rc = backup_file_publish(&job->file, text, err);
     }
-    (void)snprintf(result->path, sizeof(result->path), "%s/%s", options->dir, text);
     return rc;
 }
 
@@ -273,22 +353,19 @@ static int finish(struct backup_job *job, struct ms_err *err)
 {
     const struct backup_options *options = job->options;
     struct backup_result *result = job->result;
-    struct backup_name name = {0};
-    int rc = job->is_stdout ? finish_stdout(job, err) : finish_file(job, err);
+    int rc = job->destination == TO_FILE ? finish_file(job, err) : finish_stream(job, err);
 
-    if (rc == MS_OK && !job->is_stdout) {
-        rc = options->dir != NULL ? publish_in_dir(job, &name, err)
+    if (rc == MS_OK && job->destination == TO_FILE) {
+        rc = options->dir != NULL ? publish_in_dir(job, err)
                                   : backup_file_publish(&job->file, NULL, err);
     }
     if (rc != MS_OK) {
         return rc;
     }
+    update_name(job);
     result->is_complete = true;
-    result->index = job->verifier.info.index;
-    result->term = job->verifier.info.term;
-    result->revision = job->verifier.info.revision;
     return options->dir != NULL && options->keep > 0
-               ? backup_series_prune(options->dir, &name, options->keep, &result->deleted, err)
+               ? backup_series_prune(&job->dir, &result->file, options->keep, &result->deleted, err)
                : MS_OK;
 }
 
@@ -300,13 +377,12 @@ int backup_job_run(const struct backup_options *options, backup_source_fn *sourc
     int rc;
 
     memset(result, 0, sizeof(*result));
-    result->time_s = ms_clock_wall_ms() / 1000;
+    result->file.time_s = ms_clock_wall_ms() / 1000;
     if (job == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the buffers for a backup");
     }
     job->options = options;
     job->result = result;
-    job->is_stdout = options->file == NULL && options->dir == NULL;
     job->file.dir_fd = -1;
     job->file.fd = -1;
     job->verifier.name = job->label;
@@ -327,6 +403,8 @@ int backup_job_run(const struct backup_options *options, backup_source_fn *sourc
     }
     verifier_stop(&job->verifier);
     backup_file_close(&job->file);
+    s3_upload_fini(&job->upload);
+    backup_dir_close(&job->dir);
     explicit_bzero(job, sizeof(*job));
     free(job);
     return rc;

@@ -1,11 +1,11 @@
 /*
- * Writes one backup. `metastorectl backup` and scheduled backups both use this module.
+ * Writes one backup or archive segment, for `metastorectl backup` and for the schedule.
  *
  * A backup file is written without a name, synced, read back from the disk and verified. Only then
  * does it get its name, and only then are old backups deleted.
  *
- * A backup to standard output cannot be read back, so it is verified while it is written. Its last
- * bytes are written only after the verification has succeeded.
+ * A backup to standard output or to S3 is not read back, but is verified while it is written. Its
+ * last bytes are written only after the verification has succeeded.
  *
  * Memory use does not depend on the size of the backup.
  */
@@ -17,12 +17,16 @@
 #include <stdint.h>
 
 #include "supervisor/backup/series.h"
+#include "supervisor/backup/snapshot.h"
 #include "supervisor/backup/verifier.h"
 
 /* All pointers are borrowed. With neither `file` nor `dir`, the backup goes to standard output. */
 struct backup_options {
-    const char *file;
+    const char *file; /* `file` and `dir` can be S3 URLs. */
     const char *dir;
+    bool is_segment; /* With `dir`, true if the source supplies an archive segment. */
+    /* For a segment, the size of the last backup. The disk must keep space for the next one. */
+    uint64_t backup_bytes;
     const char *source; /* With `dir`, the SOURCE part of the file name; see backup/series.h. */
     uint64_t keep;      /* With `dir`, the number of backups to keep, or 0 for all. */
     /* The node's --wal-dir, or NULL. A backup on the same disk leaves free space for the log. */
@@ -37,11 +41,8 @@ struct backup_result {
     bool is_complete;
     bool has_output; /* True if anything was written to standard output. */
     char path[PATH_MAX];
-    uint64_t time_s; /* Unix time at which the job started. */
-    uint64_t index;
+    struct backup_name file; /* Without `dir`, the source and the sequence are not set. */
     uint64_t term;
-    uint64_t revision;
-    uint64_t size_bytes;
     uint64_t deleted; /* Number of old backups that were deleted. */
 };
 
@@ -63,12 +64,6 @@ int backup_job_begin(struct backup_job *job, uint64_t size_bytes, struct ms_err 
 /* Adds the next bytes of the snapshot. */
 int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_bytes,
                      struct ms_err *err);
-
-/* The context of backup_from_socket(). */
-struct backup_socket {
-    const char *path;
-    bool is_local; /* True to take the node's data without contacting the leader. */
-};
 
 /*
  * A backup_source_fn that gets the snapshot from a node on this machine. ctx is a struct

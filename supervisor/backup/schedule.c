@@ -1,39 +1,27 @@
 #include "supervisor/backup/schedule.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/node/event.h"
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
-#include "supervisor/backup/helper.h"
-#include "supervisor/worker/offline.h"
-#include "supervisor/worker/process.h"
+#include "supervisor/backup/task.h"
 
 /* The delay after a failure doubles between these limits, but never exceeds the interval. */
 #define RETRY_MS_MIN UINT64_C(10000)
 #define RETRY_MS_MAX UINT64_C(900000)
 
-/*
- * The backup helper is killed if it makes no progress for one backup interval. That timeout is
- * clamped to the following limits.
- */
-#define STALL_MS_MIN UINT64_C(15000)
-#define STALL_MS_MAX UINT64_C(120000)
+#define ARCHIVE_RETRY_MS_MIN UINT64_C(1000)
 
-/* Time in which a canceled helper can remove its temporary file. */
-#define CANCEL_MS 1000
+/* Gaps cause at most this many backups per interval, so that they cannot displace all older ones.
+ */
+#define GAP_BACKUPS_PER_INTERVAL 4
 
 /*
  * After startup, a backup waits up to STARTUP_MS for the node to catch up with the leader. This
@@ -43,10 +31,22 @@
 #define STARTUP_MS 30000
 #define CHECK_MS   100
 
+struct archive {
+    struct backup_task *task;
+    uint64_t interval_ms; /* 0 if the log is not archived. */
+    uint64_t retry_ms;
+    /* The archive has the entries after start_index, up to end_index. Both are 0 until known. */
+    raft_index start_index;
+    raft_index end_index;
+    uint64_t cluster_id;
+    struct ms_instant next_gap_backup_at;
+};
+
 struct backup_schedule {
     struct backup_schedule_node node;
-    /* Fires when the next step is due, or at the deadline of a running helper. */
-    uv_timer_t timer;
+    struct backup_task *task;
+    struct archive archive;
+    struct backup_name newest; /* The newest backup, or zeros. */
     /* dir, key_file and interval_ms are the options as of the last reload. */
     char dir[MS_CONFIG_PATH_BYTES];
     char key_file[MS_CONFIG_PATH_BYTES];
@@ -63,175 +63,17 @@ struct backup_schedule {
      */
     struct ms_instant startup_ends_at;
     uint64_t retry_ms; /* Delay after the last failure, or 0 after a success. */
-
-    uv_poll_t *poll; /* Watches the helper's socket. NULL if no helper is running. */
-    struct offline helper;
-    struct ms_instant started_at;
-    bool is_canceled;
-    int stalled_pidfd; /* A helper that was killed and may not have exited yet, or -1. */
 };
 
-static void on_timer(uv_timer_t *timer);
-
-static void set_timer(struct backup_schedule *schedule, uint64_t delay_ms)
+static void start_helper(const struct backup_schedule *schedule, enum backup_helper_work work)
 {
-    if (schedule->is_stopped || (schedule->dir[0] == '\0' && schedule->poll == NULL)) {
-        (void)uv_timer_stop(&schedule->timer);
-    } else {
-        (void)uv_timer_start(&schedule->timer, on_timer, delay_ms, 0);
-    }
-}
-
-static uint64_t stall_ms(const struct backup_schedule *schedule)
-{
-    return MIN(MAX(schedule->interval_ms, STALL_MS_MIN), STALL_MS_MAX);
-}
-
-static bool exits_within(int pidfd, int timeout_ms)
-{
-    struct pollfd exited = {.fd = pidfd, .events = POLLIN};
-
-    return poll(&exited, 1, timeout_ms) > 0;
-}
-
-/* ---- outcomes -------------------------------------------------------------------------------- */
-
-static void count_failure(struct backup_schedule *schedule, const char *message,
-                          const struct ms_err *err)
-{
-    const struct ms_node_event event = {
-        .kind = MS_EVENT_BACKUP, .severity = MS_EVENT_ERROR, .cause = "failed"};
-    struct ms_status_value *failures = &schedule->node.status_page->supervisor.backup_failures;
-
-    ms_log_err(MS_LOG_ERROR, message, err);
-    ms_event_record(&event, "%s: %s", message, err->text);
-    ms_status_set(failures, ms_status_get(failures) + 1);
-    ms_metrics_add(schedule->node.metrics, MS_METRIC_BACKUP_FAILURES, 1);
-}
-
-static void retry_later(struct backup_schedule *schedule, const struct ms_err *err)
-{
-    count_failure(schedule, "scheduled backup failed", err);
-    schedule->retry_ms = MIN(MAX(2 * schedule->retry_ms, RETRY_MS_MIN), RETRY_MS_MAX);
-    set_timer(schedule, MIN(schedule->retry_ms, schedule->interval_ms));
-}
-
-static void set_newest(const struct backup_schedule *schedule, uint64_t time_s, uint64_t size_bytes)
-{
-    ms_status_set(&schedule->node.status_page->supervisor.backup_size_bytes, size_bytes);
-    ms_status_set(&schedule->node.status_page->supervisor.backup_time_s, time_s);
-}
-
-static void on_found(struct backup_schedule *schedule, const struct backup_helper_report *report)
-{
-    const uint64_t now_ms = ms_clock_wall_ms();
-    uint64_t age_ms = schedule->interval_ms;
-
-    schedule->must_find = false;
-    schedule->retry_ms = 0;
-    /*
-     * Schedule the next backup one interval after the newest backup. If there is no backup, or its
-     * timestamp is in the future so that its age is unknown, the next backup is due now.
-     */
-    if (report->has_backup && report->time_s <= now_ms / 1000) {
-        set_newest(schedule, report->time_s, report->size_bytes);
-        age_ms = MIN(age_ms, now_ms - report->time_s * 1000);
-    }
-    set_timer(schedule, schedule->interval_ms - age_ms);
-}
-
-static void on_written(struct backup_schedule *schedule, const struct backup_helper_report *report)
-{
-    const uint64_t duration_ms = ms_clock_elapsed_ms(schedule->started_at, ms_clock_now());
-
-    schedule->retry_ms = 0;
-    set_newest(schedule, report->time_s, report->size_bytes);
-    ms_log(MS_LOG_INFO, "wrote and verified a scheduled backup", MS_F_STR("file", report->path),
-           MS_F_U64("revision", report->revision), MS_F_U64("bytes", report->size_bytes),
-           MS_F_U64("duration_ms", duration_ms), MS_F_U64("deleted", report->deleted));
-    if (report->err.status != MS_OK) {
-        count_failure(schedule, "failed to delete old backups", &report->err);
-    }
-    /* Pause for at least half an interval, so that slow backups do not run continuously. */
-    set_timer(schedule, schedule->interval_ms - MIN(duration_ms, schedule->interval_ms / 2));
-}
-
-/* ---- the helper ------------------------------------------------------------------------------ */
-
-static void free_handle(uv_handle_t *handle)
-{
-    free(handle);
-}
-
-/* Kills the helper without waiting for it. lifecycle_reap() reaps the process. */
-static void end_helper(struct backup_schedule *schedule)
-{
-    if (schedule->poll != NULL) {
-        uv_close((uv_handle_t *)schedule->poll, free_handle);
-        schedule->poll = NULL;
-    }
-    (void)process_signal(schedule->helper.pidfd, SIGKILL, NULL);
-    (void)close(schedule->helper.pidfd);
-    (void)close(schedule->helper.fd);
-}
-
-static void finish(struct backup_schedule *schedule, const struct backup_helper_report *report)
-{
-    end_helper(schedule);
-    if (schedule->is_canceled) {
-        schedule->must_find = true;
-        set_timer(schedule, 0);
-    } else if (schedule->must_find && report->err.status == MS_OK) {
-        on_found(schedule, report);
-    } else if (!schedule->must_find && report->has_backup) {
-        on_written(schedule, report);
-    } else {
-        retry_later(schedule, &report->err);
-    }
-}
-
-static void on_readable(uv_poll_t *handle, int status, int events)
-{
-    struct backup_schedule *schedule = handle->data;
-    struct backup_helper_report report;
-    const ssize_t got = recv(schedule->helper.fd, &report, sizeof(report), MSG_DONTWAIT);
-
-    (void)events;
-    if (got < 0 && status == 0 && (errno == EAGAIN || errno == EINTR)) {
-        return;
-    }
-    if (got != (ssize_t)sizeof(report)) {
-        report = (struct backup_helper_report){.is_last = 1};
-        (void)ms_err_set(&report.err, MS_EPEER, 0, "the backup process (pid %d) died",
-                         (int)schedule->helper.pid);
-    }
-    if (report.is_last) {
-        finish(schedule, &report);
-    } else if (!schedule->is_canceled) {
-        set_timer(schedule, stall_ms(schedule));
-    }
-}
-
-static void on_deadline(struct backup_schedule *schedule)
-{
-    struct backup_helper_report report = {.is_last = 1};
-
-    if (!schedule->is_canceled) {
-        schedule->stalled_pidfd = fcntl(schedule->helper.pidfd, F_DUPFD_CLOEXEC, 0);
-    }
-    (void)ms_err_set(&report.err, MS_ETIMEDOUT, 0,
-                     "the backup made no progress for %" PRIu64
-                     " seconds; check that the file system of %s responds",
-                     stall_ms(schedule) / 1000, schedule->dir);
-    finish(schedule, &report);
-}
-
-static int send_request(const struct backup_schedule *schedule, struct ms_err *err)
-{
-    struct backup_helper_request request = {.only_finds = schedule->must_find,
-                                            .keys = schedule->keys,
-                                            .config = *schedule->node.config};
-    int rc = MS_OK;
+    const bool is_segment = work == BACKUP_HELPER_ARCHIVE;
+    struct backup_helper_request request = {
+        .work = work,
+        .after_index = is_segment ? schedule->archive.end_index : 0,
+        .backup_bytes = is_segment ? schedule->newest.size_bytes : 0,
+        .keys = schedule->keys,
+        .config = *schedule->node.config};
 
     /*
      * request.source becomes part of each backup's name, and identifies the series of backups.
@@ -240,67 +82,9 @@ static int send_request(const struct backup_schedule *schedule, struct ms_err *e
      */
     (void)snprintf(request.source, sizeof(request.source), "m%" PRIu64 ".%08" PRIx32,
                    schedule->node.config->id, (uint32_t)schedule->node.datadir->data_id);
-    if (send(schedule->helper.fd, &request, sizeof(request), MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot send a request to the backup process");
-    }
+    backup_task_start(is_segment ? schedule->archive.task : schedule->task, &request);
     explicit_bzero(&request.keys, sizeof(request.keys));
-    return rc;
 }
-
-static int watch_helper(struct backup_schedule *schedule, struct ms_err *err)
-{
-    uv_poll_t *handle = malloc(sizeof(*handle));
-    int rc =
-        handle != NULL ? uv_poll_init(schedule->node.loop, handle, schedule->helper.fd) : UV_ENOMEM;
-
-    if (rc == 0) {
-        handle->data = schedule;
-        schedule->poll = handle;
-        rc = uv_poll_start(handle, UV_READABLE, on_readable);
-    } else {
-        free(handle);
-    }
-    return rc == 0 ? MS_OK : ms_err_set(err, MS_EIO, -rc, "cannot watch the backup process");
-}
-
-static int start_helper(struct backup_schedule *schedule, struct ms_err *err)
-{
-    int rc;
-
-    /* A process in an uninterruptible sleep survives SIGKILL. Do not let such processes pile up. */
-    if (schedule->stalled_pidfd >= 0 && !exits_within(schedule->stalled_pidfd, 0)) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the previous backup process is still blocked; check that the file "
-                          "system of %s responds",
-                          schedule->dir);
-    }
-    ms_file_close(schedule->stalled_pidfd);
-    schedule->stalled_pidfd = -1;
-    rc =
-        offline_start_helper(schedule->node.program_fd, BACKUP_HELPER_NAME, &schedule->helper, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    schedule->started_at = ms_clock_now();
-    schedule->is_canceled = false;
-    rc = send_request(schedule, err);
-    if (rc == MS_OK) {
-        rc = watch_helper(schedule, err);
-    }
-    if (rc != MS_OK) {
-        end_helper(schedule);
-    }
-    return rc;
-}
-
-static void cancel_helper(struct backup_schedule *schedule)
-{
-    schedule->is_canceled = true;
-    (void)shutdown(schedule->helper.fd, SHUT_WR);
-    set_timer(schedule, CANCEL_MS);
-}
-
-/* ---- the schedule ---------------------------------------------------------------------------- */
 
 static bool is_starting(struct backup_schedule *schedule)
 {
@@ -317,23 +101,223 @@ static bool is_starting(struct backup_schedule *schedule)
     return ms_clock_now().ns < schedule->startup_ends_at.ns;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void record_failure(const char *message, const struct ms_err *err)
 {
-    struct backup_schedule *schedule = timer->data;
-    struct ms_err err = {0};
+    const struct ms_node_event event = {
+        .kind = MS_EVENT_BACKUP, .severity = MS_EVENT_ERROR, .cause = "failed"};
 
-    if (schedule->poll != NULL) {
-        on_deadline(schedule);
-    } else if (!schedule->must_find && is_starting(schedule)) {
-        set_timer(schedule, CHECK_MS);
-    } else if (!schedule->must_find && schedule->key_err.status != MS_OK) {
-        retry_later(schedule, &schedule->key_err);
-    } else if (start_helper(schedule, &err) != MS_OK) {
-        retry_later(schedule, &err);
+    ms_log_err(MS_LOG_ERROR, message, err);
+    ms_event_record(&event, "%s: %s", message, err->text);
+}
+
+/* ---- the archive ----------------------------------------------------------------------------- */
+
+/* Records where the archive ends, and lets storaged compact the log up to there. */
+static void set_archive_end(struct backup_schedule *schedule, raft_index index)
+{
+    schedule->archive.end_index = index;
+    ms_status_set_hold(&schedule->node.status_page->supervisor.archive_hold,
+                       schedule->archive.interval_ms != 0 ? index : UINT64_MAX);
+}
+
+/* Records that every write that was acknowledged age_ms ago can be restored. */
+static void set_archive_lag(const struct backup_schedule *schedule, uint64_t age_ms)
+{
+    ms_status_set(&schedule->node.status_page->supervisor.archived_at_ns,
+                  ms_clock_now().ns - age_ms * MS_CLOCK_NS_PER_MS);
+}
+
+/* Returns true if the archive does not reach back to the newest backup, and requests another. */
+static bool check_gap(struct backup_schedule *schedule)
+{
+    struct archive *archive = &schedule->archive;
+    const bool has_gap = archive->start_index > schedule->newest.index ||
+                         archive->cluster_id != schedule->newest.cluster_id;
+
+    if (has_gap && !schedule->must_find && !backup_task_is_running(schedule->task) &&
+        ms_clock_take_token(&archive->next_gap_backup_at, ms_clock_now(),
+                            schedule->interval_ms / GAP_BACKUPS_PER_INTERVAL,
+                            GAP_BACKUPS_PER_INTERVAL)) {
+        backup_task_schedule(schedule->task, 0);
+    }
+    return has_gap;
+}
+
+static void on_segment_done(void *ctx, const struct backup_helper_report *report,
+                            uint64_t duration_ms)
+{
+    struct backup_schedule *schedule = ctx;
+    struct archive *archive = &schedule->archive;
+    struct ms_err gap;
+
+    if (report == NULL) {
+        backup_task_schedule(archive->task, 0);
+        return;
+    }
+    if (!report->has_backup) {
+        /* Repeated failures would displace all other events. */
+        if (archive->retry_ms == 0) {
+            record_failure("cannot archive the log", &report->err);
+        } else {
+            ms_log_err(MS_LOG_WARN, "still cannot archive the log", &report->err);
+        }
+        archive->retry_ms =
+            MAX(MIN(2 * archive->retry_ms, archive->interval_ms), ARCHIVE_RETRY_MS_MIN);
+        backup_task_schedule(archive->task, archive->retry_ms);
+        return;
+    }
+    if (report->file.sequence != archive->end_index + 1) {
+        archive->start_index = report->file.sequence - 1;
+        (void)ms_err_set(&gap, MS_ECOMPACTED, 0,
+                         "entries %" PRIu64 " to %" PRIu64
+                         " could not be kept; a full backup follows",
+                         archive->end_index + 1, archive->start_index);
+        record_failure("the archive has a gap", &gap);
+    }
+    archive->retry_ms = 0;
+    archive->cluster_id = report->file.cluster_id;
+    set_archive_end(schedule, report->file.index);
+    if (!check_gap(schedule)) {
+        set_archive_lag(schedule, duration_ms);
+    }
+    backup_task_schedule(archive->task,
+                         archive->interval_ms - MIN(duration_ms, archive->interval_ms));
+}
+
+static void on_segment_due(void *ctx)
+{
+    struct backup_schedule *schedule = ctx;
+    const struct archive *archive = &schedule->archive;
+    const struct ms_status_page *page = schedule->node.status_page;
+
+    if (schedule->is_stopped || archive->interval_ms == 0 || archive->end_index == 0 ||
+        schedule->key_err.status != MS_OK) {
+        return;
+    }
+    if (is_starting(schedule)) {
+        backup_task_schedule(archive->task, CHECK_MS);
+    } else if (ms_status_get(&page->storaged.applied) != archive->end_index) {
+        start_helper(schedule, BACKUP_HELPER_ARCHIVE);
     } else {
-        set_timer(schedule, stall_ms(schedule));
+        if (!check_gap(schedule) && ms_status_page_outage(page) == MS_OUTAGE_NONE) {
+            set_archive_lag(schedule, 0);
+        }
+        backup_task_schedule(archive->task, archive->interval_ms);
     }
 }
+
+/* Starts to archive the entries after `index`, which the newest backup leads to, if not yet done.
+ */
+static void begin_archive(struct backup_schedule *schedule, raft_index index)
+{
+    struct archive *archive = &schedule->archive;
+
+    if (archive->end_index == 0) {
+        archive->start_index = schedule->newest.index;
+        archive->cluster_id = schedule->newest.cluster_id;
+        set_archive_end(schedule, index);
+        backup_task_schedule(archive->task, 0);
+    }
+}
+
+/* ---- full backups ---------------------------------------------------------------------------- */
+
+static void count_failure(struct backup_schedule *schedule, const char *message,
+                          const struct ms_err *err)
+{
+    struct ms_status_value *failures = &schedule->node.status_page->supervisor.backup_failures;
+
+    record_failure(message, err);
+    ms_status_set(failures, ms_status_get(failures) + 1);
+    ms_metrics_add(schedule->node.metrics, MS_METRIC_BACKUP_FAILURES, 1);
+}
+
+static void retry_later(struct backup_schedule *schedule, const struct ms_err *err)
+{
+    count_failure(schedule, "scheduled backup failed", err);
+    schedule->retry_ms = MIN(MAX(2 * schedule->retry_ms, RETRY_MS_MIN), RETRY_MS_MAX);
+    backup_task_schedule(schedule->task, MIN(schedule->retry_ms, schedule->interval_ms));
+}
+
+static void set_newest(struct backup_schedule *schedule, const struct backup_name *file)
+{
+    schedule->newest = *file;
+    ms_status_set(&schedule->node.status_page->supervisor.backup_size_bytes, file->size_bytes);
+    ms_status_set(&schedule->node.status_page->supervisor.backup_time_s, file->time_s);
+}
+
+static void on_found(struct backup_schedule *schedule, const struct backup_helper_report *report)
+{
+    const uint64_t now_ms = ms_clock_wall_ms();
+    uint64_t age_ms = schedule->interval_ms;
+
+    schedule->must_find = false;
+    schedule->retry_ms = 0;
+    /*
+     * Schedule the next backup one interval after the newest backup. If there is no backup, or its
+     * timestamp is in the future so that its age is unknown, the next backup is due now.
+     */
+    if (report->has_backup && report->file.time_s <= now_ms / 1000) {
+        set_newest(schedule, &report->file);
+        begin_archive(schedule, report->archived_index);
+        age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
+    }
+    backup_task_schedule(schedule->task, schedule->interval_ms - age_ms);
+}
+
+static void on_written(struct backup_schedule *schedule, const struct backup_helper_report *report,
+                       uint64_t duration_ms)
+{
+    schedule->retry_ms = 0;
+    set_newest(schedule, &report->file);
+    begin_archive(schedule, report->file.index);
+    ms_log(MS_LOG_INFO, "wrote and verified a scheduled backup", MS_F_STR("file", report->path),
+           MS_F_U64("revision", report->file.revision), MS_F_U64("bytes", report->file.size_bytes),
+           MS_F_U64("duration_ms", duration_ms), MS_F_U64("deleted", report->deleted));
+    if (report->err.status != MS_OK) {
+        count_failure(schedule, "failed to delete old backups", &report->err);
+    }
+    /* Pause for at least half an interval, so that slow backups do not run continuously. */
+    backup_task_schedule(schedule->task,
+                         schedule->interval_ms - MIN(duration_ms, schedule->interval_ms / 2));
+}
+
+static void on_backup_done(void *ctx, const struct backup_helper_report *report,
+                           uint64_t duration_ms)
+{
+    struct backup_schedule *schedule = ctx;
+
+    if (report == NULL) {
+        schedule->must_find = true;
+        backup_task_schedule(schedule->task, 0);
+    } else if (schedule->must_find && report->err.status == MS_OK) {
+        on_found(schedule, report);
+    } else if (!schedule->must_find && report->has_backup) {
+        on_written(schedule, report, duration_ms);
+    } else {
+        retry_later(schedule, &report->err);
+    }
+}
+
+static void on_backup_due(void *ctx)
+{
+    struct backup_schedule *schedule = ctx;
+
+    if (schedule->is_stopped || schedule->dir[0] == '\0') {
+        return;
+    }
+    if (schedule->must_find) {
+        start_helper(schedule, BACKUP_HELPER_FIND);
+    } else if (is_starting(schedule)) {
+        backup_task_schedule(schedule->task, CHECK_MS);
+    } else if (schedule->key_err.status != MS_OK) {
+        retry_later(schedule, &schedule->key_err);
+    } else {
+        start_helper(schedule, BACKUP_HELPER_BACKUP);
+    }
+}
+
+/* ---- options --------------------------------------------------------------------------------- */
 
 /* Reads the backup key file. Sets *has_changed if the previous keys were replaced or dropped. */
 static int load_keys(struct backup_schedule *schedule, bool *has_changed, struct ms_err *err)
@@ -363,6 +347,21 @@ static int load_keys(struct backup_schedule *schedule, bool *has_changed, struct
     return rc;
 }
 
+static void configure_archive(struct backup_schedule *schedule, bool has_new_dir)
+{
+    struct archive *archive = &schedule->archive;
+
+    if (has_new_dir || archive->interval_ms == 0) {
+        set_archive_lag(schedule, 0);
+    }
+    archive->interval_ms =
+        schedule->dir[0] != '\0' ? schedule->node.config->backup_archive_interval_ms : 0;
+    ms_status_set(&schedule->node.status_page->supervisor.archive_interval_s,
+                  archive->interval_ms / 1000);
+    set_archive_end(schedule, has_new_dir ? 0 : archive->end_index);
+    backup_task_schedule(archive->task, 0);
+}
+
 static int configure(struct backup_schedule *schedule, struct ms_err *err)
 {
     const struct ms_config *config = schedule->node.config;
@@ -376,17 +375,17 @@ static int configure(struct backup_schedule *schedule, struct ms_err *err)
     ms_status_set(&schedule->node.status_page->supervisor.backup_interval_s,
                   schedule->interval_ms / 1000);
     if (has_new_dir) {
-        set_newest(schedule, 0, 0);
-        ms_file_close(schedule->stalled_pidfd);
-        schedule->stalled_pidfd = -1;
+        set_newest(schedule, &(struct backup_name){0});
     }
-    if (schedule->poll != NULL) {
-        if (has_new_dir || has_new_key) {
-            cancel_helper(schedule);
-        }
-    } else if (has_new_dir || has_new_interval || schedule->retry_ms != 0) {
+    if (has_new_dir || has_new_key) {
+        backup_task_cancel(schedule->task);
+        backup_task_cancel(schedule->archive.task);
+    }
+    configure_archive(schedule, has_new_dir);
+    if (!backup_task_is_running(schedule->task) &&
+        (has_new_dir || has_new_interval || schedule->retry_ms != 0)) {
         schedule->must_find = true;
-        set_timer(schedule, 0);
+        backup_task_schedule(schedule->task, 0);
     }
     return rc;
 }
@@ -395,15 +394,21 @@ int backup_schedule_create(const struct backup_schedule_node *node, struct backu
                            struct ms_err *err)
 {
     struct backup_schedule *schedule = calloc(1, sizeof(*schedule));
+    const struct backup_task_options backups = {node->loop, node->program_fd, on_backup_due,
+                                                on_backup_done, schedule};
+    const struct backup_task_options segments = {node->loop, node->program_fd, on_segment_due,
+                                                 on_segment_done, schedule};
 
-    if (schedule == NULL) {
+    if (schedule != NULL) {
+        schedule->task = backup_task_create(&backups);
+        schedule->archive.task = schedule->task != NULL ? backup_task_create(&segments) : NULL;
+    }
+    if (schedule == NULL || schedule->archive.task == NULL) {
+        backup_schedule_destroy(schedule);
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the backup schedule");
     }
     schedule->node = *node;
-    schedule->stalled_pidfd = -1;
     schedule->startup_ends_at = ms_clock_add_ms(ms_clock_now(), STARTUP_MS);
-    (void)uv_timer_init(node->loop, &schedule->timer); /* uv_timer_init() cannot fail. */
-    schedule->timer.data = schedule;
     *out = schedule;
     return configure(schedule, err);
 }
@@ -429,34 +434,19 @@ int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err)
 
 void backup_schedule_stop(struct backup_schedule *schedule)
 {
-    if (schedule == NULL) {
-        return;
+    if (schedule != NULL) {
+        schedule->is_stopped = true;
+        backup_task_cancel(schedule->task);
+        backup_task_cancel(schedule->archive.task);
     }
-    schedule->is_stopped = true;
-    (void)uv_timer_stop(&schedule->timer);
-    if (schedule->poll != NULL) {
-        cancel_helper(schedule);
-    }
-}
-
-static void free_schedule(uv_handle_t *timer)
-{
-    struct backup_schedule *schedule = timer->data;
-
-    explicit_bzero(schedule, sizeof(*schedule));
-    free(schedule);
 }
 
 void backup_schedule_destroy(struct backup_schedule *schedule)
 {
-    if (schedule == NULL) {
-        return;
+    if (schedule != NULL) {
+        backup_task_destroy(schedule->task);
+        backup_task_destroy(schedule->archive.task);
+        explicit_bzero(schedule, sizeof(*schedule));
+        free(schedule);
     }
-    backup_schedule_stop(schedule);
-    if (schedule->poll != NULL) {
-        (void)exits_within(schedule->helper.pidfd, CANCEL_MS);
-        end_helper(schedule);
-    }
-    ms_file_close(schedule->stalled_pidfd);
-    uv_close((uv_handle_t *)&schedule->timer, free_schedule);
 }

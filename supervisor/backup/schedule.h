@@ -1,7 +1,7 @@
 /*
- * Scheduled backups. This module decides when a backup is due, runs the backup helper
- * (supervisor/backup/helper.h), and reports the outcome in the log and the metrics. It never
- * touches the backup directory or the data.
+ * Scheduled backups. This module decides when a backup or an archive segment is due, runs the
+ * backup helper (supervisor/backup/helper.h), and reports the outcome in the log and the metrics.
+ * It never touches the backup directory or the data.
  *
  * The backup directory is the only persistent state. At startup, the time in the name of the newest
  * backup tells when the next one is due. From then on, the schedule uses a monotonic clock.

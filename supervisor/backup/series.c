@@ -6,10 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
@@ -33,8 +35,10 @@ void backup_name_format(const struct backup_name *name, char dst[static BACKUP_N
         (void)strftime(when, sizeof(when), TIME_FORMAT, &fields);
     }
     (void)snprintf(dst, BACKUP_NAME_BYTES,
-                   BACKUP_NAME_PREFIX "%016" PRIx64 "-%s-%08" PRIu64 "-%s-r%" PRIu64 ".backup",
-                   name->cluster_id, name->source, name->sequence, when, name->revision);
+                   BACKUP_NAME_PREFIX "%016" PRIx64 "-%s-%08" PRIu64 "-%s-i%" PRIu64 "-r%" PRIu64
+                                      ".%s",
+                   name->cluster_id, name->source, name->sequence, when, name->index,
+                   name->revision, name->is_segment ? "log" : "backup");
 }
 
 bool backup_name_parse(const char *text, struct backup_name *out)
@@ -47,13 +51,16 @@ bool backup_name_parse(const char *text, struct backup_name *out)
 
     /* sscanf() is lenient, so the parsed name is formatted again below and compared with text. */
     if (sscanf(text,
-               BACKUP_NAME_PREFIX "%16" SCNx64 "-%39[a-z0-9.]-%18" SCNu64 "-%16[0-9TZ]-r%19" SCNu64,
-               &name.cluster_id, name.source, &name.sequence, when, &name.revision) != 5 ||
+               BACKUP_NAME_PREFIX "%16" SCNx64 "-%39[a-z0-9.]-%18" SCNu64 "-%16[0-9TZ]-i%19" SCNu64
+                                  "-r%19" SCNu64,
+               &name.cluster_id, name.source, &name.sequence, when, &name.index,
+               &name.revision) != 6 ||
         strptime(when, TIME_FORMAT, &fields) == NULL) {
         return false;
     }
     time_s = timegm(&fields);
     name.time_s = (uint64_t)time_s;
+    name.is_segment = strcmp(text + strlen(text) - strlen(".log"), ".log") == 0;
     backup_name_format(&name, canonical);
     if (time_s < 0 || name.sequence == 0 || strcmp(canonical, text) != 0) {
         return false;
@@ -62,126 +69,234 @@ bool backup_name_parse(const char *text, struct backup_name *out)
     return true;
 }
 
-/* Advances to the next backup of `source`. A file that cannot be examined sets dir->error. */
-static bool next_backup(struct ms_dir *dir, const char *source, struct backup_name *name,
-                        struct stat *st)
+bool backup_name_same_series(const struct backup_name *a, const struct backup_name *b)
 {
-    while (ms_dir_next(dir)) {
-        if (!backup_name_parse(dir->name, name) || strcmp(name->source, source) != 0) {
+    return a->cluster_id == b->cluster_id && strcmp(a->source, b->source) == 0;
+}
+
+const char *backup_name_series(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES])
+{
+    (void)snprintf(dst, BACKUP_NAME_BYTES, "%016" PRIx64 "-%s", name->cluster_id, name->source);
+    return dst;
+}
+
+/* ---- listing ---- */
+
+int backup_dir_open(struct backup_dir *dir, const char *path, const struct backup_monitor *monitor,
+                    struct ms_err *err)
+{
+    size_t len_bytes = strlen(path);
+
+    memset(dir, 0, sizeof(*dir));
+    if (len_bytes >= sizeof(dir->path)) {
+        return ms_err_set(err, MS_EINVAL, 0, "the name of the backup directory is too long");
+    }
+    while (len_bytes > 1 && path[len_bytes - 1] == '/') {
+        len_bytes--;
+    }
+    memcpy(dir->path, path, len_bytes);
+    return s3_is_url(path) ? s3_create(monitor, &dir->s3, err) : MS_OK;
+}
+
+void backup_dir_close(struct backup_dir *dir)
+{
+    s3_destroy(dir->s3);
+    free(dir->files);
+}
+
+const char *backup_dir_path(const struct backup_dir *dir, const struct backup_name *name,
+                            char dst[static PATH_MAX])
+{
+    char text[BACKUP_NAME_BYTES];
+
+    backup_name_format(name, text);
+    (void)snprintf(dst, PATH_MAX, "%s/%s%s", dir->path,
+                   name->is_segment ? BACKUP_ARCHIVE_DIR "/" : "", text);
+    return dst;
+}
+
+/* Lists either the backups or the segments. */
+struct listing {
+    struct backup_dir *dir;
+    bool is_archive;
+    char prefix[BACKUP_NAME_BYTES];
+};
+
+static int add_file(void *ctx, const char *text, uint64_t size_bytes, struct ms_err *err)
+{
+    const struct listing *listing = ctx;
+    struct backup_dir *dir = listing->dir;
+    struct backup_name name;
+
+    if (!backup_name_parse(text, &name) || name.is_segment != listing->is_archive) {
+        return MS_OK;
+    }
+    if (dir->count == BACKUP_LIST_MAX ||
+        MS_ARRAY_RESERVE(&dir->files, &dir->capacity, dir->count + 1) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "%s has too many files to list", dir->path);
+    }
+    name.size_bytes = size_bytes;
+    dir->files[dir->count++] = name;
+    return MS_OK;
+}
+
+static int list_local(struct listing *listing, const char *path, struct ms_err *err)
+{
+    struct ms_dir entries = ms_dir_open(AT_FDCWD, path);
+    int rc = MS_OK;
+
+    if (entries.error == ENOENT) {
+        return listing->is_archive
+                   ? MS_OK
+                   : ms_err_set(err, MS_EIO, 0,
+                                "backup directory %s does not exist; create or mount it", path);
+    }
+    while (rc == MS_OK && ms_dir_next(&entries)) {
+        struct stat st;
+
+        if (strncmp(entries.name, listing->prefix, strlen(listing->prefix)) != 0) {
             continue;
         }
-        if (fstatat(dir->fd, dir->name, st, AT_SYMLINK_NOFOLLOW) == 0) {
-            if (S_ISREG(st->st_mode)) {
-                return true;
-            }
+        if (fstatat(entries.fd, entries.name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+            rc = S_ISREG(st.st_mode) ? add_file(listing, entries.name, (uint64_t)st.st_size, err)
+                                     : MS_OK;
         } else if (errno != ENOENT) {
-            dir->error = errno;
-            return false;
+            rc = ms_err_set(err, MS_EIO, errno, "cannot read backup directory %s", path);
         }
     }
-    return false;
+    return ms_dir_close(&entries, rc, path, err);
 }
 
-static int close_dir(struct ms_dir *dir, int rc, const char *path, struct ms_err *err)
+static int list(struct backup_dir *dir, const char *series, bool is_archive, struct ms_err *err)
 {
-    const int error = dir->error;
+    struct listing listing = {.dir = dir, .is_archive = is_archive};
+    const char *below = is_archive ? "/" BACKUP_ARCHIVE_DIR : "";
+    char path[PATH_MAX];
 
-    if (rc == MS_OK && error != 0) {
-        rc = ms_err_set(err, MS_EIO, error, "cannot read backup directory %s", path);
+    (void)snprintf(listing.prefix, sizeof(listing.prefix), BACKUP_NAME_PREFIX "%.100s", series);
+    if (dir->s3 != NULL) {
+        (void)snprintf(path, sizeof(path), "%s%s/%s", dir->path, below, listing.prefix);
+        return s3_list(dir->s3, path, add_file, &listing, err);
     }
-    return ms_dir_close(dir, rc, path, err);
+    (void)snprintf(path, sizeof(path), "%s%s", dir->path, below);
+    return list_local(&listing, path, err);
 }
 
-int backup_series_find_newest(const char *dir, const char *source, struct backup_name *out,
-                              uint64_t *size_bytes, struct ms_err *err)
+static int compare_names(const void *left, const void *right)
 {
-    struct ms_dir entries = ms_dir_open(AT_FDCWD, dir);
-    struct backup_name name;
-    struct stat st;
+    const struct backup_name *a = left;
+    const struct backup_name *b = right;
+    int order = ms_array_compare_u64(&a->cluster_id, &b->cluster_id);
+
+    order = order != 0 ? order : strcmp(a->source, b->source);
+    order = order != 0 ? order : a->is_segment - b->is_segment;
+    order = order != 0 ? order : ms_array_compare_u64(&a->sequence, &b->sequence);
+    return order != 0 ? order : ms_array_compare_u64(&a->index, &b->index);
+}
+
+int backup_dir_list(struct backup_dir *dir, const char *series, bool with_segments,
+                    struct ms_err *err)
+{
+    int rc;
+
+    dir->count = 0;
+    rc = list(dir, series, false, err);
+    if (rc == MS_OK && with_segments) {
+        rc = list(dir, series, true, err);
+    }
+    if (dir->count > 0) {
+        qsort(dir->files, dir->count, sizeof(*dir->files), compare_names);
+    }
+    return rc;
+}
+
+/* ---- one series ---- */
+
+int backup_series_find_newest(struct backup_dir *dir, const char *source, struct backup_name *out,
+                              struct ms_err *err)
+{
+    const int rc = backup_dir_list(dir, "", false, err);
 
     *out = (struct backup_name){0};
-    *size_bytes = 0;
-    if (entries.error == ENOENT) {
-        return ms_err_set(err, MS_EIO, 0, "backup directory %s does not exist; create or mount it",
-                          dir);
-    }
-    while (next_backup(&entries, source, &name, &st)) {
-        if (name.sequence > out->sequence) {
-            *out = name;
-            *size_bytes = (uint64_t)st.st_size;
+    for (size_t i = 0; i < dir->count; i++) {
+        if (strcmp(dir->files[i].source, source) == 0 && dir->files[i].sequence > out->sequence) {
+            *out = dir->files[i];
         }
     }
-    return close_dir(&entries, MS_OK, dir, err);
+    return rc;
 }
 
-/*
- * Finds the next backup in `dir` that precedes `newest` in the same series, and sets *sequence to
- * its sequence number. Skips backups with a higher revision than `newest`.
- */
-static bool next_older(struct ms_dir *dir, const struct backup_name *newest, uint64_t *sequence)
+const struct backup_name *backup_series_follow(const struct backup_dir *dir,
+                                               const struct backup_name *backup)
 {
-    struct backup_name name;
-    struct stat st;
+    const struct backup_name *last = backup;
 
-    while (next_backup(dir, newest->source, &name, &st)) {
-        if (name.cluster_id == newest->cluster_id && name.sequence < newest->sequence &&
-            name.revision <= newest->revision) {
-            *sequence = name.sequence;
-            return true;
+    for (size_t i = 0; i < dir->count; i++) {
+        const struct backup_name *file = &dir->files[i];
+
+        if (file->is_segment && file->sequence <= last->index + 1 && file->index > last->index &&
+            backup_name_same_series(file, backup)) {
+            last = file;
         }
     }
-    return false;
+    return last;
 }
 
-/* Finds the lowest sequence number to keep, or 0 if the series has fewer than `keep` backups. */
-static int find_oldest_kept(const char *dir, const struct backup_name *newest, uint64_t keep,
-                            uint64_t *out, struct ms_err *err)
+static int delete_file(const struct backup_dir *dir, const struct backup_name *name,
+                       struct ms_err *err)
 {
-    uint64_t *kept = calloc(keep, sizeof(*kept)); /* The highest numbers, in descending order. */
-    struct ms_dir entries;
-    uint64_t sequence;
+    char path[PATH_MAX];
 
-    if (kept == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while listing %s", dir);
+    (void)backup_dir_path(dir, name, path);
+    if (dir->s3 != NULL) {
+        return s3_delete(dir->s3, path, err);
     }
-    kept[0] = newest->sequence;
-    entries = ms_dir_open(AT_FDCWD, dir);
-    while (next_older(&entries, newest, &sequence)) {
-        for (uint64_t i = keep - 1; i > 0 && kept[i] < sequence; i--) {
-            kept[i] = kept[i - 1] < sequence ? kept[i - 1] : sequence;
-        }
-    }
-    *out = kept[keep - 1];
-    free(kept);
-    return close_dir(&entries, MS_OK, dir, err);
+    return unlink(path) == 0 || errno == ENOENT
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot delete old backup %s", path);
 }
 
-int backup_series_prune(const char *dir, const struct backup_name *newest, uint64_t keep,
+static bool replaces(const struct backup_name *newest, const struct backup_name *file)
+{
+    return !file->is_segment && backup_name_same_series(file, newest) &&
+           file->sequence < newest->sequence && file->revision <= newest->revision;
+}
+
+int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest, uint64_t keep,
                         uint64_t *deleted, struct ms_err *err)
 {
-    struct ms_dir entries;
-    uint64_t oldest_kept = 0;
-    uint64_t sequence;
-    int rc = find_oldest_kept(dir, newest, keep, &oldest_kept, err);
+    char series[BACKUP_NAME_BYTES];
+    uint64_t oldest_index = newest->index; /* Of the backups that are kept. */
+    uint64_t count = 1;
+    int rc = backup_dir_list(dir, backup_name_series(newest, series), true, err);
 
     *deleted = 0;
     if (rc != MS_OK) {
         return rc;
     }
-    entries = ms_dir_open(AT_FDCWD, dir);
-    while (next_older(&entries, newest, &sequence)) {
-        if (sequence >= oldest_kept) {
+    for (size_t i = 0; i < dir->count; i++) {
+        count += replaces(newest, &dir->files[i]);
+    }
+    /* One protected file must not fill the disk. With S3, each failure could take long. */
+    for (size_t i = 0; i < dir->count && (rc == MS_OK || dir->s3 == NULL); i++) {
+        const struct backup_name *file = &dir->files[i];
+
+        if (!backup_name_same_series(file, newest)) {
             continue;
         }
-        if (unlinkat(entries.fd, entries.name, 0) == 0) {
-            ++*deleted;
-        } else if (errno != ENOENT) {
-            rc =
-                ms_err_set(err, MS_EIO, errno, "cannot delete old backup %s/%s", dir, entries.name);
+        if (file->is_segment ? file->index > oldest_index
+                             : !replaces(newest, file) || count-- <= keep) {
+            oldest_index = MIN(oldest_index, file->index);
+        } else if (delete_file(dir, file, err) == MS_OK) {
+            *deleted += !file->is_segment;
+        } else {
+            rc = MS_EIO;
         }
     }
-    return close_dir(&entries, rc, dir, err);
+    return rc;
 }
+
+/* ---- temporary files ---- */
 
 /* Recognizes ".metastore-SOURCE-RANDOM.part", and sets *is_own if SOURCE is `source`. */
 static bool is_partial(const char *name, const char *source, bool *is_own)

@@ -1,9 +1,13 @@
 /*
- * Names, finds and deletes the backups in a --backup-dir. A backup is named
+ * Names, lists and deletes the files in a --backup-dir, which is a directory or an S3 prefix:
  *
- *   metastore-CLUSTER-SOURCE-SEQUENCE-TIME-rREVISION.backup
+ *   metastore-CLUSTER-SOURCE-SEQUENCE-TIME-iINDEX-rREVISION.backup
+ *   archive/metastore-CLUSTER-SOURCE-FIRST-TIME-iINDEX-rREVISION.log
  *
- * A series is the set of backups with one cluster id and one source. Each writer deletes only from
+ * The second is an archive segment, with the log entries from FIRST to INDEX. Every write that was
+ * acknowledged before TIME is at or before the entry INDEX.
+ *
+ * A series is the set of files with one cluster id and one source. Each writer deletes only from
  * its own series, so members and clusters can share a directory. The sequence number orders a
  * series. The time does not, because the clock may jump. Only regular files with exactly such a
  * name count as backups.
@@ -13,23 +17,33 @@
 #ifndef METASTORE_SUPERVISOR_BACKUP_SERIES_H
 #define METASTORE_SUPERVISOR_BACKUP_SERIES_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "supervisor/backup/s3.h"
 
 #define BACKUP_SOURCE_BYTES 40
-#define BACKUP_NAME_BYTES   160
+#define BACKUP_NAME_BYTES   192
 
 /* Start of the name of every backup. */
 #define BACKUP_NAME_PREFIX "metastore-"
 
+#define BACKUP_ARCHIVE_DIR "archive"
+
+/* Maximum number of files in a list: a year of archiving by three members. */
+#define BACKUP_LIST_MAX 10000000
+
 struct backup_name {
     uint64_t cluster_id;
     char source[BACKUP_SOURCE_BYTES]; /* Lowercase letters, digits and dots. */
-    uint64_t sequence;                /* Starts at 1. */
+    uint64_t sequence;                /* Starts at 1. For a segment, this is FIRST. */
     uint64_t time_s;                  /* Unix time at which the backup was started. */
+    uint64_t index;
     uint64_t revision;
+    bool is_segment;
+    uint64_t size_bytes; /* Not part of the name; set in a list. */
 };
 
 /* Writes the file name to dst. */
@@ -38,24 +52,64 @@ void backup_name_format(const struct backup_name *name, char dst[static BACKUP_N
 /* Parses a file name. Returns false unless backup_name_format() would write exactly this text. */
 bool backup_name_parse(const char *text, struct backup_name *out);
 
-/*
- * Finds the backup with the highest sequence number among those written by `source`, regardless of
- * their cluster id. Outputs its parsed name and its size, or zeros if there is no such backup.
- * Returns MS_EIO if the directory cannot be read.
- */
-int backup_series_find_newest(const char *dir, const char *source, struct backup_name *out,
-                              uint64_t *size_bytes, struct ms_err *err);
+/* Returns true if both files belong to one series. */
+bool backup_name_same_series(const struct backup_name *a, const struct backup_name *b);
+
+/* Writes "CLUSTER-SOURCE" to dst, and returns dst. */
+const char *backup_name_series(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES]);
+
+/* An open --backup-dir. */
+struct backup_dir {
+    char path[PATH_MAX - 2 * BACKUP_NAME_BYTES]; /* Without a trailing slash. */
+    struct s3 *s3;                               /* NULL for a local directory. */
+    /* The last list, sorted by series, with a series' backups first, and then by sequence. */
+    struct backup_name *files;
+    size_t count;
+    size_t capacity;
+};
+
+/* Does no I/O yet. Returns MS_EINVAL or an error of s3_create(). Always call backup_dir_close(). */
+int backup_dir_open(struct backup_dir *dir, const char *path, const struct backup_monitor *monitor,
+                    struct ms_err *err);
+
+/* Frees the list and the client. Accepts a zeroed struct. */
+void backup_dir_close(struct backup_dir *dir);
+
+/* Writes the path or URL of a file to dst, and returns dst. */
+const char *backup_dir_path(const struct backup_dir *dir, const struct backup_name *name,
+                            char dst[static PATH_MAX]);
 
 /*
- * Deletes the oldest backups in the series of `newest`, so that `keep` remain. `keep` must be
- * positive. *deleted receives the number of deleted backups. If a deletion fails, the function
- * continues, and returns MS_EIO at the end.
+ * Lists the files of the series whose "CLUSTER-SOURCE" starts with `series`. Returns MS_EIO,
+ * MS_ENOMEM, or an error of s3_list().
+ */
+int backup_dir_list(struct backup_dir *dir, const char *series, bool with_segments,
+                    struct ms_err *err);
+
+/*
+ * Finds the backup with the highest sequence number among those written by `source`, regardless of
+ * their cluster id. *out is zeroed if there is none. Fails like backup_dir_list().
+ */
+int backup_series_find_newest(struct backup_dir *dir, const char *source, struct backup_name *out,
+                              struct ms_err *err);
+
+/*
+ * Returns the last segment in the list that its series' archive reaches from `backup` without a
+ * gap, or `backup` if there is none.
+ */
+const struct backup_name *backup_series_follow(const struct backup_dir *dir,
+                                               const struct backup_name *backup);
+
+/*
+ * Deletes the oldest backups in the series of `newest`, so that `keep` remain, and then the
+ * segments that precede all remaining backups. `keep` must be positive. *deleted receives the
+ * number of deleted backups. If a deletion fails, the function returns MS_EIO.
  *
  * Only backups that are older than `newest` are deleted. An older backup is still kept if its
  * revision is higher than that of `newest`. The cluster's revision has then gone backward, so that
  * backup may hold data that the cluster has lost.
  */
-int backup_series_prune(const char *dir, const struct backup_name *newest, uint64_t keep,
+int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest, uint64_t keep,
                         uint64_t *deleted, struct ms_err *err);
 
 /*

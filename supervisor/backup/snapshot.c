@@ -1,6 +1,7 @@
 #include "supervisor/backup/snapshot.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <jansson.h>
 #include <poll.h>
 #include <stdio.h>
@@ -97,28 +98,35 @@ static int send_command(const char *socket_path, const struct backup_monitor *mo
 
 /* ---- requests ------------------------------------------------------------------------------- */
 
-int backup_snapshot_open(const char *socket_path, bool is_local,
-                         const struct backup_monitor *monitor, int *out_fd, uint64_t *size_bytes,
-                         struct ms_err *err)
+int backup_snapshot_open(const struct backup_socket *node, const struct backup_monitor *monitor,
+                         struct backup_snapshot *out, struct ms_err *err)
 {
     struct response response = {.fd = -1};
-    int rc = send_command(socket_path, monitor,
-                          is_local ? "--json backup --descriptor --local\n"
-                                   : "--json backup --descriptor\n",
-                          &response, err);
-    json_t *info = rc == MS_OK ? json_loads(response.text, 0, NULL) : NULL;
-    const json_int_t bytes = json_integer_value(json_object_get(info, "bytes"));
+    json_int_t first_index = 0;
+    json_int_t bytes = 0;
+    char line[64];
+    json_t *info;
+    int rc;
 
-    json_decref(info);
-    if (rc == MS_OK && (bytes <= 0 || response.fd < 0)) {
+    if (node->after_index != 0) {
+        (void)snprintf(line, sizeof(line), "--json archive %" PRIu64 "\n", node->after_index);
+    } else {
+        (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
+                       node->is_local ? " --local" : "");
+    }
+    rc = send_command(node->path, monitor, line, &response, err);
+    info = json_loads(response.text, 0, NULL);
+    if (rc == MS_OK &&
+        (json_unpack(info, "{s:I, s?I}", "bytes", &bytes, "first_index", &first_index) != 0 ||
+         bytes <= 0 || response.fd < 0)) {
         rc = ms_err_set(err, MS_EPROTO, 0, "invalid response from the node");
     }
+    json_decref(info);
     if (rc != MS_OK) {
         ms_file_close(response.fd);
         return rc;
     }
-    *out_fd = response.fd;
-    *size_bytes = (uint64_t)bytes;
+    *out = (struct backup_snapshot){response.fd, (uint64_t)bytes, (raft_index)first_index};
     return MS_OK;
 }
 

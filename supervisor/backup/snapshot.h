@@ -11,13 +11,24 @@
 
 #define BACKUP_SNAPSHOT_TEXT_BYTES 4096
 
+struct backup_socket {
+    const char *path;
+    bool is_local;          /* True to take the node's data without contacting the leader. */
+    raft_index after_index; /* If not 0, requests the archive segment after this entry. */
+};
+
+struct backup_snapshot {
+    int fd; /* Owned by the caller. */
+    uint64_t size_bytes;
+    raft_index first_index; /* The first entry of a segment. */
+};
+
 /*
  * Requests a snapshot through the admin socket, and waits for it without a time limit. The snapshot
- * contains every acknowledged write, unless is_local is true. The caller owns *out_fd.
+ * contains every acknowledged write, unless node->is_local is true.
  */
-int backup_snapshot_open(const char *socket_path, bool is_local,
-                         const struct backup_monitor *monitor, int *out_fd, uint64_t *size_bytes,
-                         struct ms_err *err);
+int backup_snapshot_open(const struct backup_socket *node, const struct backup_monitor *monitor,
+                         struct backup_snapshot *out, struct ms_err *err);
 
 /*
  * Makes the node take a snapshot of its own state, and waits for it without a time limit. Stores

@@ -9,16 +9,8 @@
 #include <stdint.h>
 
 #include "common/tls/cluster_key.h"
+#include "supervisor/backup/monitor.h"
 #include "supervisor/worker/offline.h"
-
-/* Receives the progress of a long operation on a backup, and can cancel the operation. */
-struct backup_monitor {
-    /* Is called whenever the operation has advanced. total_bytes is 0 if it is unknown. */
-    void (*progress)(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes);
-    void *ctx;
-    /* The operation fails with MS_EAGAIN once this borrowed descriptor is readable. May be -1. */
-    int cancel_fd;
-};
 
 /* The caller zeroes the struct, and then sets the first three fields, which are borrowed. */
 struct verifier {

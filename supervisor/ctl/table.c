@@ -8,6 +8,7 @@
 #include "supervisor/ctl/events.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
+#include "supervisor/ctl/usage.h"
 
 #define ANY                ARGUMENTS_MAX
 #define READ_OPTIONS       (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
@@ -65,6 +66,17 @@ const struct ctl_command ctl_commands[] = {
      "Compacted versions are not shown. To restore an old version:\n  metastorectl get /a "
      "--revision 7 -o raw >old && metastorectl put /a <old\n",
      .run_data = ctl_history},
+    {{"du", NULL, 0, 1, "du [PREFIX]",
+      .options =
+          OPTIONS_DATA | OPTION(LIMIT) | OPTION(FILE) | OPTIONS_POINT | OPTION(BACKUP_KEY_FILE)},
+     "show the prefixes and keys that take the most space",
+     "--file accepts everything that restore does.\n"
+     "  metastorectl du /registry/ --file etcd-snapshot.db\n",
+     .run_data = ctl_du},
+    {{"top", NULL, 0, 1, "top [PREFIX]", .options = OPTIONS_DATA | OPTION(LIMIT) | OPTION(BY)},
+     "show the busiest prefixes, keys and clients",
+     "Covers the last minute on all --endpoints. Large numbers are estimates.\n",
+     .run_data = ctl_top},
     {{"txn", NULL, 0, 0, "txn", .options = OPTIONS_DATA},
      "run a transaction read from standard input",
      "If all conditions are true, the \"then\" operations run. Otherwise the \"else\"\n"
@@ -232,25 +244,33 @@ const struct ctl_command ctl_commands[] = {
      "  metastorectl events --kind election --since 10:00 --until 10:10\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},
+    {{"backup", "list", 1, 1, "backup list DIR", .options = OPTION(JSON)},
+     "show the backups, and what can be restored",
+     .run = ctl_backup_list},
     {{"backup", NULL, 0, 1, "backup FILE|-|--backup-dir DIR",
       .options = OPTIONS_NODE_OR_DATA | OPTION(LOCAL) | OPTION(BACKUP_DIR) | OPTION(BACKUP_KEEP) |
                  OPTION(BACKUP_KEY_FILE)},
      "write and verify a backup of the current data",
      "FILE must not exist yet, and - is standard output. With --endpoints, the backup\n"
      "is downloaded, which requires the root role.\n"
+     "FILE and DIR can be s3://BUCKET/NAME, with settings from the AWS_* variables.\n"
      "  metastorectl backup -e db1:9121,db2:9121 --backup-dir /backups --backup-keep 7\n",
      .run = ctl_backup,
      .run_data = ctl_backup_remote},
 
-    {{"restore", NULL, 1, ANY, "restore FILE|DIR/N...",
-      .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(NODE_DIR) | OPTION(NAME) |
-                 OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN) |
-                 OPTION(STORAGE) | OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) |
-                 OPTION(KEEP_REVISION) | OPTION(SALVAGE) | OPTION(WAL_DIR) | OPTION(BUMP_REVISION) |
+    {{"restore", NULL, 1, ANY, "restore FILE|DIR...",
+      .options = OPTIONS_POINT | OPTION(DRY_RUN) | OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) |
+                 OPTION(NODE_DIR) | OPTION(NAME) | OPTION(INITIAL_CLUSTER) |
+                 OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN) | OPTION(STORAGE) |
+                 OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) | OPTION(KEEP_REVISION) |
+                 OPTION(SALVAGE) | OPTION(WAL_DIR) | OPTION(BUMP_REVISION) |
                  OPTION(MARK_COMPACTED) | OPTION(SKIP_HASH_CHECK) | OPTION(MEMORY_MAP_SIZE) |
                  OPTION(WRITE_OUT) | OPTION(ETCD_WAL_DIR) | OPTION(SHRINK_CLUSTER) |
                  OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "create a new --data-dir from a backup or from etcd",
+     "From a --backup-dir, restores the newest state, or the one that --to-time or\n"
+     "--to-revision selects. TIME is in UTC, and has the forms that events accepts.\n"
+     "  metastorectl restore s3://bucket/prod --to-time 10:04 --data-dir restored\n\n"
      "The source may also be the data directory of a surviving member. If several\n"
      "sources are given, the one with the most up-to-date log is used. A corrupt\n"
      "source is an error. With --salvage, the readable parts of all sources are\n"

@@ -11,11 +11,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <fcntl.h>
 #include <sodium.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/os/file.h"
+#include "common/os/shm.h"
 #include "supervisor/datadir/outdated.h"
 #include "supervisor/etcd/command.h"
 #include "supervisor/etcd/data_files.h"
@@ -139,6 +141,25 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
     return MS_OK;
 }
 
+/* Gives all apids the same memory for their samples. It holds keys, so nobody else maps it. */
+static int make_activity_page(struct supervisor *s, struct ms_err *err)
+{
+    int fd = -1;
+    int rc = ms_shm_create("metastore-activity", MS_STORED_ACTIVITY_BYTES, "", 0, &fd, err);
+
+    for (size_t i = 0; rc == MS_OK && i < s->workers.count; i++) {
+        int *stored = &s->workers.workers[i].stored_fds[MS_STORED_ACTIVITY];
+
+        if (s->workers.workers[i].role->role == MS_ROLE_APID) {
+            *stored = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+            rc = *stored >= 0 ? MS_OK
+                              : ms_err_set(err, MS_EIO, errno, "cannot share the activity page");
+        }
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
 static int make_pages(struct supervisor *s, struct ms_err *err)
 {
     int rc;
@@ -152,7 +173,7 @@ static int make_pages(struct supervisor *s, struct ms_err *err)
         return rc;
     }
     s->metrics = ms_metrics_slot(s->metrics_page, MS_ROLE_SUPERVISOR, 0);
-    return MS_OK;
+    return make_activity_page(s, err);
 }
 
 static sigset_t blocked_signals(void)

@@ -20,7 +20,7 @@ class BackupCase(ApiCase):
         return pathlib.Path(self.dir, name)
 
     def files(self):
-        return sorted(os.listdir(self.backups))
+        return sorted(set(os.listdir(self.backups)) - {"archive"})
 
     def create_key(self, name):
         self.path(name).touch(0o600)

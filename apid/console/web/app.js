@@ -13,6 +13,7 @@ import {account, askToLogIn} from './login.js';
 import {monitor} from './monitor.js';
 import {openOverview} from './overview.js';
 import {session} from './session.js';
+import {openUsage} from './usage.js';
 import {openUsers} from './users.js';
 import {badge, icon, notice, toast} from './widgets.js';
 
@@ -25,6 +26,7 @@ const SCREENS = [
     {name: 'overview', title: 'Overview', icon: 'overview', open: openOverview},
     {name: 'keys', title: 'Keys', icon: 'key', open: openKeys},
     {name: 'leases', title: 'Leases', icon: 'clock', open: openLeases},
+    {name: 'usage', title: 'Usage', icon: 'usage', open: openUsage},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},
     {name: 'events', title: 'Events', icon: 'events', open: openEvents},
     {name: 'users', title: 'Users', icon: 'user', open: openUsers},

@@ -17,6 +17,9 @@ const STATES = {
 /** The last backup counts as overdue when it is this many intervals old. */
 const OVERDUE_INTERVALS = 2;
 
+/** The archive counts as overdue when its lag exceeds its interval by this much. */
+const ARCHIVE_OVERDUE_S = 60;
+
 /** Only the title is a live region, because the reasons contain times that change every second. */
 const panel = ({tone, title}, ...body) =>
     h('section.notice.health', {class: tone, 'aria-label': 'Cluster health'},
@@ -34,6 +37,14 @@ export function lastBackup(metrics) {
     }
     return [`${duration(age)} ago, ${size(metrics.sum('backup_last_size_bytes'))} `,
         interval > 0 && age > OVERDUE_INTERVALS * interval && badge('overdue', 'bad')];
+}
+
+/** Describes how far this node's archive is behind, or returns false if it does not archive. */
+function archiveLag(metrics) {
+    const [lag, interval] = ['lag', 'interval'].map((name) => metrics.sum(`backup_archive_${name}_seconds`));
+
+    return interval > 0 &&
+        [`${duration(lag)} behind `, lag > interval + ARCHIVE_OVERDUE_S && badge('overdue', 'bad')];
 }
 
 function toleranceOf({state, voters, tolerance}) {
@@ -59,6 +70,7 @@ function facts({self, leader, health, metrics}) {
         'Healthy voters': unknown || `${health.healthyVoters} of ${health.voters}`,
         'Leader': leader ? `node ${leader}` : unknown || 'none',
         [`Last backup on node ${self}`]: lastBackup(metrics),
+        ...archiveLag(metrics) && {'Archive': archiveLag(metrics)},
     };
 
     return h('div.bar.facts',

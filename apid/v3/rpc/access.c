@@ -54,6 +54,8 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_CLUSTER_STATUS] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_ALARM] = {.need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_EVENTS] = {.need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_DISK_USAGE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_TOP] = {.need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_STATUS] = {.need = MS_NEED_ANY_USER},
 
     [V3_CALL_AUTH_STATUS] = {.need = MS_NEED_ANY_USER, .is_login_optional = true},

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "apid/auth/auth.h"
+#include "apid/slow/activity.h"
 #include "apid/slow/slow_log.h"
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
@@ -35,6 +36,7 @@ struct v3 {
     struct auth *auth;
     struct audit *audit; /* NULL without --audit-log. */
     struct slow_log *slow_log;
+    struct activity *activity;
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     const struct ms_event_page *event_page; /* NULL without a supervisor. */
@@ -68,6 +70,7 @@ struct v3 {
     /* Lower bound on the deadlines of all long-lived calls, or 0 if none of them has a deadline. */
     struct ms_instant earliest_deadline;
     struct ms_instant costly_bucket; /* See access_admit_costly(). */
+    size_t size_scans;               /* Number of DiskUsage calls in progress. */
     size_t renewals;                 /* Number of lease renewals in progress. */
     /* True once apid has started shutting down. Long-lived calls are then ended. */
     bool is_draining;

@@ -74,6 +74,7 @@ static bool new_learner_serves(const struct rpc *rpc)
     case V3_CALL_STATUS:
     case V3_CALL_SNAPSHOT:
     case V3_CALL_EVENTS:
+    case V3_CALL_TOP:
     case V3_CALL_HEALTH_CHECK:
     case V3_CALL_HEALTH_WATCH:
     case V3_CALL_REFLECT:
@@ -176,6 +177,8 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
         rpc_end(rpc, V3_INVALID_ARGUMENT,
                 rc == MS_EAGAIN ? "unexpected end of the request" : err.text);
     } else {
+        rpc->is_counted = true;
+        rpc->message_bytes = len_bytes - text->len_bytes;
         serve(rpc);
     }
 }

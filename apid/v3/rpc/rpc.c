@@ -62,8 +62,28 @@ static void release_request_buffer(struct rpc *rpc)
     rpc->request_buffer = NULL;
 }
 
+static void count_activity(const struct rpc *rpc)
+{
+    const enum v3_call_id id = rpc->reply.call->id;
+    /* The watch hub counts the events of a watch, each for its own key. */
+    const size_t bytes = rpc->message_bytes +
+                         (id != V3_CALL_WATCH ? http_take_streamed_bytes(rpc->reply.exchange) : 0);
+
+    if (activity_wants(rpc->v3->activity, V3_MEASURE_REQUESTS, bytes)) {
+        const struct ms_key_range keys = request_keys_of(id, rpc->request);
+        const struct activity_item item = {
+            rpc->reply.exchange, rpc->user, {keys.key, keys.key_bytes}};
+
+        activity_record(rpc->v3->activity, V3_MEASURE_REQUESTS, bytes, &item);
+    }
+}
+
 void rpc_release_request(struct rpc *rpc)
 {
+    if (rpc->is_counted) {
+        rpc->is_counted = false;
+        count_activity(rpc);
+    }
     if (rpc->on_request_end != NULL) {
         rpc->on_request_end(rpc);
     }
@@ -151,6 +171,7 @@ void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *respo
     if (!rpc_is_long_lived(rpc->reply.call)) {
         ms_metrics_observe_request(rpc->v3->metrics, route, duration_ns);
     }
+    rpc->message_bytes += response->body_bytes;
     rpc_release(rpc);
     if (has_sent) {
         http_end(exchange, response);
@@ -348,6 +369,15 @@ void rpc_read_outline(struct rpc *rpc, rpc_next *next)
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
 {
     read(rpc, &(struct store_read_request){.op = NULL}, next);
+}
+
+void rpc_read_sizes(struct rpc *rpc, const struct ms_size_cursor *cursor, bool serializable,
+                    rpc_next *next)
+{
+    if (!rpc->has_client_deadline) {
+        rpc->started = ms_clock_now();
+    }
+    read(rpc, &(struct store_read_request){.sizes = cursor, .serializable = serializable}, next);
 }
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)

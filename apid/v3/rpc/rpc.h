@@ -99,6 +99,8 @@ struct rpc {
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
     size_t decompressed_bytes;
+    bool is_counted;      /* The current request is valid, and counts as activity when it ends. */
+    size_t message_bytes; /* Size of the current request and of its unary response. */
     size_t charged_bytes; /* What the current request has passed to http_add_decoded_bytes(). */
     struct ms_queue_node stream; /* Node in v3->streams, the queue of long-lived calls. */
     /* Node in v3->decompress_waiters, the queue of RPCs that wait to decompress a request. */
@@ -153,6 +155,10 @@ void rpc_read_outline(struct rpc *rpc, rpc_next *next);
  * function was called.
  */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
+
+/* Reads the page of sizes at `cursor`, which is borrowed. Each page has a timeout of its own. */
+void rpc_read_sizes(struct rpc *rpc, const struct ms_size_cursor *cursor, bool serializable,
+                    rpc_next *next);
 
 /* Executes the lease query in rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);

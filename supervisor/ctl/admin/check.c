@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -24,24 +25,19 @@
 #include "supervisor/backup/verifier.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"
-#include "supervisor/ctl/cli/progress.h"
-#include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/admin/restore_point.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/outdated.h"
-#include "supervisor/worker/offline.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
 struct check {
     bool json;
     bool corrupt;
-    int signal_fd;
-    struct offline offline;
-    struct progress progress;
-    struct ms_cluster_keys keys; /* From --backup-key-file. */
+    struct restore_source_env env;
     struct ms_offline_request request;
     struct ms_offline_response event;
     json_t *nodes;    /* With --json, the results for all nodes. */
@@ -77,7 +73,7 @@ static void show(struct check *check, uint32_t state, const char *part, const ch
                  const char *text)
 {
     check->corrupt = check->corrupt || state == MS_OFFLINE_CORRUPT;
-    progress_end(&check->progress);
+    progress_end(&check->env.progress);
     if (!check->json) {
         (void)printf(ROW, part, name, state_name(state), text);
         return;
@@ -105,7 +101,7 @@ static void on_progress(void *ctx, const struct ms_offline_response *event)
 {
     struct check *check = ctx;
 
-    progress_show(&check->progress, event->text, event->done_bytes, event->total_bytes);
+    progress_show(&check->env.progress, event->text, event->done_bytes, event->total_bytes);
 }
 
 static void on_finding(void *ctx, const struct ms_offline_response *event)
@@ -119,13 +115,13 @@ static int run_request(struct check *check, enum ms_offline_work work, int file_
     const struct offline_events events = {.progress = on_progress,
                                           .finding = on_finding,
                                           .ctx = check,
-                                          .signal_fd = check->signal_fd};
+                                          .signal_fd = check->env.monitor.cancel_fd};
     int rc;
 
     check->request.work = (uint32_t)work;
-    progress_begin(&check->progress);
-    rc = offline_run(&check->offline, &check->request, file_fd, &events, &check->event, err);
-    progress_end(&check->progress);
+    progress_begin(&check->env.progress);
+    rc = offline_run(&check->env.offline, &check->request, file_fd, &events, &check->event, err);
+    progress_end(&check->env.progress);
     return rc;
 }
 
@@ -198,40 +194,45 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
 
 static int check_encrypted(struct check *check, int fd, struct ms_err *err)
 {
-    const struct backup_monitor monitor = {progress_callback, &check->progress, check->signal_fd};
-    struct verifier verifier = {.name = check->request.file, .monitor = &monitor};
+    struct verifier verifier = {.name = check->request.file, .monitor = &check->env.monitor};
     int rc;
 
-    progress_begin(&check->progress);
-    rc = verifier_check_file(&verifier, fd, &check->keys, err);
-    progress_end(&check->progress);
+    progress_begin(&check->env.progress);
+    rc = verifier_check_file(&verifier, fd, &check->env.keys, err);
+    progress_end(&check->env.progress);
     check->event = verifier.info;
     return rc;
 }
 
-static int check_backup(struct check *check, const char *path, struct ms_err *err)
+/* Checks a backup or a segment. `row` is its name in a backup directory, or NULL. */
+static int check_backup(struct check *check, const char *path, const char *row, int fd,
+                        struct ms_err *err)
 {
     const struct ms_offline_response *event = &check->event;
     struct ms_err fault = {0};
     char log[64] = "";
     char text[320];
-    int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
     int rc;
 
-    if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
-    }
     (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
-    rc = check->keys.count > 0 || backup_is_encrypted(fd)
+    rc = check->env.keys.count > 0 || backup_is_encrypted(fd)
              ? check_encrypted(check, fd, &fault)
              : run_request(check, MS_OFFLINE_CHECK_FILE, fd, &fault);
-    (void)close(fd);
     if (rc != MS_OK && rc != MS_ECORRUPT) {
         return ms_err_set(err, rc, 0, "%s", fault.text);
     }
-    begin_rows(check, path);
+    if (row == NULL) {
+        begin_rows(check, path);
+        row = ".";
+    }
     if (rc == MS_ECORRUPT) {
-        show(check, MS_OFFLINE_CORRUPT, "backup", ".", fault.text);
+        show(check, MS_OFFLINE_CORRUPT, "backup", row, fault.text);
+        return MS_OK;
+    }
+    if (event->is_segment != 0) {
+        (void)snprintf(text, sizeof(text), "up to index %" PRIu64 ", revision %" PRIu64,
+                       event->index, event->revision);
+        show(check, MS_OFFLINE_OK, "segment", row, text);
         return MS_OK;
     }
     if (event->last_index > event->index) {
@@ -242,20 +243,19 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
                    " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64 "%s",
                    event->index, event->term, event->revision, event->keys, log, event->format,
                    event->engine[0] != '\0' ? ", from " : "", event->engine, event->cluster_id,
-                   check->keys.count > 0 ? ", encrypted" : "");
-    show(check, MS_OFFLINE_OK, "backup", ".", text);
+                   check->env.keys.count > 0 ? ", encrypted" : "");
+    show(check, MS_OFFLINE_OK, "backup", row, text);
     return MS_OK;
 }
 
 /*
- * Checks the etcd data at `path`. Returns MS_ENOENT, and prints nothing, if `path` does not hold
- * etcd data.
+ * Checks the etcd data at request.file, which the user knows as `path`. Returns MS_ENOENT, and
+ * prints nothing, if it is not etcd data.
  */
 static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 {
     int rc;
 
-    (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
     (void)snprintf(check->request.scratch_dir, sizeof(check->request.scratch_dir), "%s",
                    ms_file_temporary_dir());
     rc = run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, -1, err);
@@ -267,6 +267,46 @@ static int check_etcd(struct check *check, const char *path, struct ms_err *err)
     if (rc == MS_ECORRUPT) {
         show(check, MS_OFFLINE_CORRUPT, MS_OFFLINE_PART_ETCD, ".", err->text);
         return MS_OK;
+    }
+    return rc;
+}
+
+/* Checks a local backup, or any S3 object. `row` is as for check_backup(). */
+static int check_file(struct check *check, const char *path, const char *row, struct ms_err *err)
+{
+    int fd = -1;
+    int rc = restore_source_fetch(&check->env, path, &fd, err);
+
+    if (rc == MS_OK) {
+        restore_source_name_descriptor(&check->request, fd);
+        rc = s3_is_url(path) && row == NULL && check->env.keys.count == 0
+                 ? check_etcd(check, path, err)
+                 : MS_ENOENT;
+        rc = rc == MS_ENOENT ? check_backup(check, path, row, fd, err) : rc;
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
+/* Checks every file in a --backup-dir, and notes the gaps in the archive. */
+static int check_backup_dir(struct check *check, const struct backup_dir *dir, struct ms_err *err)
+{
+    raft_index end = 0; /* How far the series reaches from its first backup. */
+    char path[PATH_MAX];
+    int rc = MS_OK;
+
+    begin_rows(check, dir->path);
+    for (size_t i = 0; rc == MS_OK && i < dir->count; i++) {
+        const struct backup_name *file = &dir->files[i];
+        const char *row = backup_dir_path(dir, file, path) + strlen(dir->path) + 1;
+
+        end = i > 0 && backup_name_same_series(file, file - 1) ? end : file->index;
+        if (file->is_segment && file->sequence > end + 1) {
+            show(check, MS_OFFLINE_NOTICE, "segment", row,
+                 "the entries before this segment are missing");
+        }
+        end = file->is_segment ? MAX(end, file->index) : end;
+        rc = check_file(check, path, row, err);
     }
     return rc;
 }
@@ -336,17 +376,18 @@ static int check_path(struct check *check, const char *path, struct ms_err *err)
      * If a backup key was given, accept only an encrypted backup file. Any other input could have
      * been forged without the key.
      */
-    if (check->keys.count > 0) {
+    if (check->env.keys.count > 0) {
         return S_ISREG(st.st_mode)
-                   ? check_backup(check, absolute, err)
+                   ? check_file(check, absolute, NULL, err)
                    : ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", path);
     }
+    memcpy(check->request.file, absolute, strlen(absolute) + 1);
     rc = check_etcd(check, absolute, err);
     if (rc != MS_ENOENT) {
         return rc;
     }
     if (S_ISREG(st.st_mode)) {
-        return check_backup(check, absolute, err);
+        return check_file(check, absolute, NULL, err);
     }
     node_dir = layout_node_dir(absolute, member);
     return is_node_dir(node_dir) ? check_node_dir(check, node_dir, err)
@@ -374,24 +415,25 @@ static int print_result(struct check *check, struct ms_err *err)
     return MS_OK;
 }
 
-static int run(struct check *check, const char *path, struct ms_err *err)
+static int run(struct check *check, const struct arguments *arguments, struct ms_err *err)
 {
-    int rc = ctl_signals_open(&check->signal_fd, err);
+    const char *path = arguments->operands[0];
+    struct backup_dir dir = {.count = 0};
+    int rc = restore_source_init(&check->env, arguments, ms_file_temporary_dir(), err);
 
-    if (rc == MS_OK) {
-        rc = offline_start(&check->offline, err);
+    rc = rc == MS_OK ? restore_point_list(&check->env, path, &dir, err) : rc;
+    if (rc == MS_OK && dir.count > 0) {
+        rc = check_backup_dir(check, &dir, err);
+    } else if (rc == MS_OK) {
+        rc = s3_is_url(path) ? check_file(check, path, NULL, err) : check_path(check, path, err);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = check_path(check, path, err);
-    offline_stop(&check->offline);
+    backup_dir_close(&dir);
+    restore_source_fini(&check->env);
     return rc == MS_OK ? print_result(check, err) : rc;
 }
 
 int ctl_check(const struct arguments *arguments)
 {
-    const char *key_file = arguments->text[OPTION_BACKUP_KEY_FILE];
     struct check *check;
     struct ms_err err = {0};
     bool corrupt;
@@ -407,17 +449,11 @@ int ctl_check(const struct arguments *arguments)
         (void)snprintf(check->request.etcd_wal_dir, sizeof(check->request.etcd_wal_dir), "%s",
                        arguments->text[OPTION_ETCD_WAL_DIR]);
     }
-    check->signal_fd = -1;
     check->nodes = json_array();
-    rc = key_file != NULL ? backup_keys_load(key_file, false, &check->keys, &err) : MS_OK;
-    if (rc == MS_OK) {
-        rc = run(check, arguments->operands[0], &err);
-    }
-    explicit_bzero(&check->keys, sizeof(check->keys));
+    rc = run(check, arguments, &err);
     corrupt = check->corrupt;
     json_decref(check->findings);
     json_decref(check->nodes);
-    ms_file_close(check->signal_fd);
     free(check);
     if (rc != MS_OK) {
         return ctl_failure(&err);

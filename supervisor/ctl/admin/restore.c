@@ -17,16 +17,12 @@
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
 #include "common/os/file.h"
-#include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_config.h"
 #include "supervisor/ctl/admin/restore_members.h"
-#include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/admin/restore_point.h"
 #include "supervisor/ctl/admin/restore_target.h"
-#include "supervisor/ctl/cli/progress.h"
-#include "supervisor/ctl/cli/signals.h"
-#include "supervisor/worker/offline.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60
@@ -37,10 +33,8 @@ struct restore {
     struct ms_config config; /* Configuration of the new node. */
     struct restore_target target;
     struct source source;
-    struct ms_cluster_keys keys; /* From --backup-key-file. */
-    int signal_fd;
-    struct offline offline;
-    struct progress progress;
+    struct restore_point point;
+    struct restore_source_env env;
     struct ms_offline_request request;
     struct ms_offline_response event;
 };
@@ -63,59 +57,18 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 
 /* ---- restoring ------------------------------------------------------------------------------- */
 
-static void on_progress(void *ctx, const struct ms_offline_response *event)
-{
-    struct restore *restore = ctx;
-
-    progress_show(&restore->progress, event->text, event->done_bytes, event->total_bytes);
-}
-
-/*
- * Reports corrupt files in the data directory that is being restored from. The restore continues
- * without those files. Also reports the warnings about etcd's data.
- */
-static void on_finding(void *ctx, const struct ms_offline_response *event)
-{
-    struct restore *restore = ctx;
-
-    if (event->state == MS_OFFLINE_CORRUPT) {
-        progress_end(&restore->progress);
-        (void)fprintf(stderr, "corrupt: %s: %s\n", event->name, event->text);
-    } else if (event->state == MS_OFFLINE_NOTICE &&
-               strcmp(event->part, MS_OFFLINE_PART_ETCD) == 0) {
-        progress_end(&restore->progress);
-        (void)fprintf(stderr, "warning: %s\n", event->text);
-    }
-}
-
-static int run_request(void *ctx, const struct ms_offline_request *request, int fd,
-                       struct ms_offline_response *done, struct ms_err *err)
-{
-    struct restore *restore = ctx;
-    const struct offline_events events = {.progress = on_progress,
-                                          .finding = on_finding,
-                                          .ctx = restore,
-                                          .signal_fd = restore->signal_fd};
-    int rc;
-
-    progress_begin(&restore->progress);
-    rc = offline_run(&restore->offline, request, fd, &events, done, err);
-    progress_end(&restore->progress);
-    return rc;
-}
-
 /*
  * Warns if the system clock is earlier than the modification time of the restore source or of this
  * executable. A restored cluster derives its new revisions from the current time, so a clock that
  * is behind could make it reuse revisions of the old cluster.
  */
-static void warn_if_clock_behind(const struct source *source)
+static void warn_if_clock_behind(const struct restore *restore)
 {
     const time_t limit = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
     struct stat file;
 
-    if (((source->is_decrypted ? stat(source->name, &file) : fstat(source->fd, &file)) == 0 &&
-         file.st_mtime > limit) ||
+    if ((time_t)restore->point.newest_time_s > limit ||
+        (stat(restore->source.name, &file) == 0 && file.st_mtime > limit) ||
         (stat("/proc/self/exe", &file) == 0 && file.st_mtime > limit)) {
         (void)fprintf(stderr,
                       "warning: this machine's clock is behind, so revisions from an earlier "
@@ -129,21 +82,10 @@ static void warn_if_clock_behind(const struct source *source)
  */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
-    const struct restore_source_env work = {
-        .run = run_request,
-        .ctx = restore,
-        .scratch_dir = restore->config.node_dir,
-        .salvages = arguments_has(restore->arguments, OPTION_SALVAGE),
-        .skips_hash_check = arguments_has(restore->arguments, OPTION_SKIP_HASH_CHECK),
-        .keys = &restore->keys,
-        .signal_fd = restore->signal_fd,
-        .etcd_wal_dir = arguments_has(restore->arguments, OPTION_ETCD_WAL_DIR)
-                            ? restore->arguments->text[OPTION_ETCD_WAL_DIR]
-                            : NULL};
-    int rc;
+    int rc = restore_point_open(&restore->env, restore->arguments->operands,
+                                (int)restore->arguments->operand_count, &restore->source,
+                                &restore->point, err);
 
-    rc = restore_source_open_best(&work, restore->arguments->operands,
-                                  (int)restore->arguments->operand_count, &restore->source, err);
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
                         "--cluster must list only one member when restoring from the data dir "
@@ -165,7 +107,7 @@ static int open_source(struct restore *restore, struct ms_err *err)
                               "cluster ids and cannot form a cluster\n");
     }
     if (rc == MS_OK && !arguments_has(restore->arguments, OPTION_KEEP_REVISION)) {
-        warn_if_clock_behind(&restore->source);
+        warn_if_clock_behind(restore);
     }
     return rc;
 }
@@ -197,24 +139,33 @@ static int write_data(struct restore *restore, struct ms_err *err)
     request->min_revision = min_revision(restore);
     request->keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
     if (rc == MS_OK) {
-        rc = run_request(restore, request, restore->source.fd, &restore->event, err);
+        rc = restore_source_run(&restore->env, request, restore->source.fd, &restore->event, err);
     }
     return rc == MS_OK ? restore_target_commit(&restore->target, err) : rc;
 }
 
 static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
-    int rc = restore_target_open(&restore->target, &restore->config, err);
+    int rc = restore_source_init(&restore->env, restore->arguments, restore->config.node_dir, err);
+    const bool has_target = rc == MS_OK;
 
-    if (rc == MS_OK) {
-        rc = offline_start(&restore->offline, err);
+    rc = rc == MS_OK ? restore_target_open(&restore->target, &restore->config, err) : rc;
+    rc = rc == MS_OK ? open_source(restore, err) : rc;
+    rc = rc == MS_OK ? write_data(restore, err) : rc;
+    restore_source_fini(&restore->env);
+    if (has_target) {
+        restore_target_close(&restore->target, rc);
     }
-    if (rc == MS_OK) {
-        rc = open_source(restore, err);
-        rc = rc == MS_OK ? write_data(restore, err) : rc;
-        offline_stop(&restore->offline);
-    }
-    restore_target_close(&restore->target, rc);
+    return rc;
+}
+
+static int dry_run(struct restore *restore, struct ms_err *err)
+{
+    int rc = restore_source_init(&restore->env, restore->arguments, ms_file_temporary_dir(), err);
+
+    rc = rc == MS_OK ? open_source(restore, err) : rc;
+    restore_source_fini(&restore->env);
+    restore->event = restore->source.info;
     return rc;
 }
 
@@ -291,43 +242,79 @@ static void warn_about_reused_revisions(const struct restore *restore)
     }
 }
 
-static int report(const struct restore *restore, struct ms_err *err)
+static int print_json(const struct restore *restore, const char *cluster)
 {
     const struct ms_offline_response *event = &restore->event;
+    const struct ms_offline_response *source = &restore->source.info;
+    const struct restore_point *point = &restore->point;
+    json_t *info =
+        json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "source", ctl_json_name(restore->source.name),
+                  "index", (json_int_t)event->index, "last_index", (json_int_t)event->last_index,
+                  "term", (json_int_t)event->term, "revision", (json_int_t)event->revision, "keys",
+                  (json_int_t)event->keys);
+    int done = 0;
+
+    if (!arguments_has(restore->arguments, OPTION_DRY_RUN)) {
+        done |= json_object_update_new(
+            info, json_pack("{s:I, s:o, s:s}", "id", (json_int_t)restore->config.id, "dir",
+                            ctl_json_name(restore->config.node_dir), "cluster_id", cluster));
+    }
+    if (point->base[0] != '\0') {
+        done |= json_object_update_new(
+            info, json_pack("{s:o, s:I, s:I}", "base", ctl_json_name(point->base), "segments",
+                            (json_int_t)point->segments, "last_write_seconds",
+                            (json_int_t)point->last_write_s));
+    }
+    if (arguments_has(restore->arguments, OPTION_SALVAGE)) {
+        done |= json_object_set_new(info, "salvage",
+                                    json_pack("{s:I, s:b}", "last_lost_index",
+                                              (json_int_t)last_lost_index(source), "is_end_unknown",
+                                              source->salvage.is_uncertain != 0));
+    }
+    done = done == 0 ? ctl_json_print(info) : done;
+    json_decref(info);
+    return done;
+}
+
+static int print_text(const struct restore *restore, const char *cluster)
+{
+    const struct ms_offline_response *event = &restore->event;
+    const struct restore_point *point = &restore->point;
+    char when[MS_CLOCK_TIME_BYTES];
+
+    if (point->base[0] != '\0' &&
+        printf("base backup: %s\narchive segments: %" PRIu64 "\nlast write: %s\n", point->base,
+               point->segments,
+               point->last_write_s != 0 ? ms_clock_format_time(point->last_write_s, when)
+                                        : "unknown") < 0) {
+        return -1;
+    }
+    if (arguments_has(restore->arguments, OPTION_DRY_RUN)) {
+        return printf("would restore index %" PRIu64 ", revision %" PRIu64 ", %" PRIu64 " keys%s\n",
+                      event->index, event->revision, event->keys,
+                      event->last_index > event->index ? ", and the log entries that follow" : "");
+    }
+    return event->last_index > event->index
+               ? print_recovered_entries(restore, cluster)
+               : printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", "
+                        "revision %" PRIu64 ", %" PRIu64 " keys, new cluster id %s\n",
+                        restore->config.id, restore->config.node_dir, event->index, event->term,
+                        event->revision, event->keys, cluster);
+}
+
+static int report(const struct restore *restore, struct ms_err *err)
+{
     const char *write_out = restore->arguments->text[OPTION_WRITE_OUT];
     char cluster[32];
-    json_t *info;
     int done;
 
     warn_about_reused_revisions(restore);
-    (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, event->cluster_id);
+    (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, restore->event.cluster_id);
     if (arguments_has(restore->arguments, OPTION_JSON) ||
         (write_out != NULL && strcmp(write_out, "json") == 0)) {
-        info = json_pack(
-            "{s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:s}", "id", (json_int_t)restore->config.id,
-            "dir", ctl_json_name(restore->config.node_dir), "source",
-            ctl_json_name(restore->source.name), "index", (json_int_t)event->index, "last_index",
-            (json_int_t)event->last_index, "term", (json_int_t)event->term, "revision",
-            (json_int_t)event->revision, "keys", (json_int_t)event->keys, "cluster_id", cluster);
-        if (info != NULL && arguments_has(restore->arguments, OPTION_SALVAGE) &&
-            json_object_set_new(info, "salvage",
-                                json_pack("{s:I, s:b}", "last_lost_index",
-                                          (json_int_t)last_lost_index(&restore->source.info),
-                                          "is_end_unknown",
-                                          restore->source.info.salvage.is_uncertain != 0)) != 0) {
-            json_decref(info);
-            info = NULL;
-        }
-        done = ctl_json_print(info);
-        json_decref(info);
+        done = print_json(restore, cluster);
     } else {
-        done = event->last_index > event->index
-                   ? print_recovered_entries(restore, cluster)
-                   : printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", "
-                            "revision %" PRIu64 ", %" PRIu64 " keys, new cluster id %s\n",
-                            restore->config.id, restore->config.node_dir, event->index, event->term,
-                            event->revision, event->keys, cluster);
-        done = done >= 0 ? print_missing(restore) : done;
+        done = print_text(restore, cluster) >= 0 ? print_missing(restore) : -1;
     }
     if (done < 0 || fflush(stdout) != 0) {
         return ms_err_set(err, MS_EIO, errno,
@@ -343,15 +330,9 @@ static int run(struct restore *restore, struct ms_err *err)
     if (rc == MS_OK) {
         rc = check_build(&restore->config, err);
     }
-    if (rc == MS_OK && arguments_has(restore->arguments, OPTION_BACKUP_KEY_FILE)) {
-        rc = backup_keys_load(restore->arguments->text[OPTION_BACKUP_KEY_FILE], false,
-                              &restore->keys, err);
-    }
     if (rc == MS_OK) {
-        rc = ctl_signals_open(&restore->signal_fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = build_data_dir(restore, err);
+        rc = arguments_has(restore->arguments, OPTION_DRY_RUN) ? dry_run(restore, err)
+                                                               : build_data_dir(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;
 }
@@ -367,7 +348,7 @@ int ctl_restore(const struct arguments *arguments)
     struct ms_err err = {0};
     int rc;
 
-    if ((arguments->given & (OPTION(DATA_DIR) | OPTION(NODE_DIR))) == 0 &&
+    if ((arguments->given & (OPTION(DATA_DIR) | OPTION(NODE_DIR) | OPTION(DRY_RUN))) == 0 &&
         !restore_config_is_for_etcd(arguments)) {
         return arguments_usage_error(arguments, "--data-dir is required");
     }
@@ -395,11 +376,8 @@ int ctl_restore(const struct arguments *arguments)
     restore->arguments = arguments;
     restore->token = token;
     restore->source.fd = -1;
-    restore->signal_fd = -1;
     rc = run(restore, &err);
     ms_file_close(restore->source.fd);
-    ms_file_close(restore->signal_fd);
-    explicit_bzero(&restore->keys, sizeof(restore->keys));
     free(restore);
     if (rc == MS_EUSAGE) {
         return arguments_usage_error(arguments, err.text);

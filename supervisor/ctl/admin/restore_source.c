@@ -19,11 +19,80 @@
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 
-/* Creates a temporary file in dir. The file is unlinked, so it disappears when it is closed. */
-static int open_scratch(const char *dir, int *out, struct ms_err *err)
+int restore_source_init(struct restore_source_env *env, const struct arguments *arguments,
+                        const char *scratch_dir, struct ms_err *err)
 {
-    *out = ms_file_open_temporary(dir);
-    return *out >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", dir);
+    const char *key_file = arguments->text[OPTION_BACKUP_KEY_FILE];
+    int rc;
+
+    *env = (struct restore_source_env){
+        .arguments = arguments,
+        .scratch_dir = scratch_dir,
+        .salvages = arguments_has(arguments, OPTION_SALVAGE),
+        .monitor = {progress_callback, &env->progress, .cancel_fd = -1}};
+    progress_begin(&env->progress);
+    rc = key_file != NULL ? backup_keys_load(key_file, false, &env->keys, err) : MS_OK;
+    rc = rc == MS_OK ? ctl_signals_open(&env->monitor.cancel_fd, err) : rc;
+    return rc == MS_OK ? offline_start(&env->offline, err) : rc;
+}
+
+void restore_source_fini(struct restore_source_env *env)
+{
+    progress_end(&env->progress);
+    if (env->offline.pid != 0) {
+        offline_stop(&env->offline);
+    }
+    s3_destroy(env->s3);
+    ms_file_close(env->monitor.cancel_fd);
+    explicit_bzero(&env->keys, sizeof(env->keys));
+}
+
+static void on_progress(void *ctx, const struct ms_offline_response *event)
+{
+    struct restore_source_env *env = ctx;
+
+    progress_show(&env->progress, event->text, event->done_bytes, event->total_bytes);
+}
+
+/*
+ * Reports corrupt files in the data directory that is being restored from. The restore continues
+ * without those files. Also reports the warnings about etcd's data.
+ */
+static void on_finding(void *ctx, const struct ms_offline_response *event)
+{
+    struct restore_source_env *env = ctx;
+
+    if (event->state == MS_OFFLINE_CORRUPT) {
+        progress_end(&env->progress);
+        (void)fprintf(stderr, "corrupt: %s: %s\n", event->name, event->text);
+    } else if (event->state == MS_OFFLINE_NOTICE &&
+               strcmp(event->part, MS_OFFLINE_PART_ETCD) == 0) {
+        progress_end(&env->progress);
+        (void)fprintf(stderr, "warning: %s\n", event->text);
+    }
+}
+
+int restore_source_run(struct restore_source_env *env, const struct ms_offline_request *request,
+                       int fd, struct ms_offline_response *done, struct ms_err *err)
+{
+    const struct offline_events events = {.progress = on_progress,
+                                          .finding = on_finding,
+                                          .ctx = env,
+                                          .signal_fd = env->monitor.cancel_fd};
+    int rc;
+
+    progress_begin(&env->progress);
+    rc = offline_run(&env->offline, request, fd, &events, done, err);
+    progress_end(&env->progress);
+    return rc;
+}
+
+int restore_source_scratch(const struct restore_source_env *env, int *out_fd, struct ms_err *err)
+{
+    *out_fd = ms_file_open_temporary(env->scratch_dir);
+    return *out_fd >= 0
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", env->scratch_dir);
 }
 
 /* Infers a directory's options from its files. Returns false if it has no files of storaged. */
@@ -43,7 +112,7 @@ static bool infer_identity(const char *node_dir, struct datadir_info *out)
 }
 
 /* Describes the data directory `name` in *request. The caller must close *lock_fd. */
-static int open_directory(const struct restore_source_env *env, const char *name,
+static int open_directory(struct restore_source_env *env, const char *name,
                           struct ms_offline_request *request, int *lock_fd, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
@@ -74,40 +143,40 @@ static int open_directory(const struct restore_source_env *env, const char *name
  * Converts a data directory to a backup in a temporary file. The directory is locked during the
  * conversion.
  */
-static int extract(const struct restore_source_env *env, struct ms_offline_request *request,
+static int extract(struct restore_source_env *env, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
     int lock_fd;
     int rc = open_directory(env, source->name, request, &lock_fd, err);
 
     if (rc == MS_OK) {
-        rc = open_scratch(env->scratch_dir, &source->fd, err);
+        rc = restore_source_scratch(env, &source->fd, err);
     }
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
-        rc = env->run(env->ctx, request, source->fd, &source->info, err);
+        rc = restore_source_run(env, request, source->fd, &source->info, err);
     }
     ms_file_close(lock_fd);
     return rc;
 }
 
 /* Converts etcd's data to a backup in a temporary file. */
-static int convert_etcd(const struct restore_source_env *env, struct ms_offline_request *request,
+static int convert_etcd(struct restore_source_env *env, struct ms_offline_request *request,
                         struct source *source, struct ms_err *err)
 {
-    const int rc = open_scratch(env->scratch_dir, &source->fd, err);
+    const int rc = restore_source_scratch(env, &source->fd, err);
 
     request->work = MS_OFFLINE_READ_ETCD;
-    request->skips_hash_check = env->skips_hash_check;
-    if (env->etcd_wal_dir != NULL) {
+    request->skips_hash_check = arguments_has(env->arguments, OPTION_SKIP_HASH_CHECK);
+    if (env->arguments->text[OPTION_ETCD_WAL_DIR] != NULL) {
         (void)snprintf(request->etcd_wal_dir, sizeof(request->etcd_wal_dir), "%s",
-                       env->etcd_wal_dir);
+                       env->arguments->text[OPTION_ETCD_WAL_DIR]);
     }
-    return rc == MS_OK ? env->run(env->ctx, request, source->fd, &source->info, err) : rc;
+    return rc == MS_OK ? restore_source_run(env, request, source->fd, &source->info, err) : rc;
 }
 
 struct decryption {
-    const struct restore_source_env *env;
+    struct restore_source_env *env;
     int fd; /* The temporary file, or -1 until the first bytes have been decrypted. */
     struct progress progress;
     uint64_t done_bytes;
@@ -119,10 +188,11 @@ static int on_plaintext(void *ctx, const uint8_t *data, size_t len_bytes, struct
     struct decryption *decryption = ctx;
     const char *dir = decryption->env->scratch_dir;
 
-    if (ctl_signals_pending(decryption->env->signal_fd)) {
+    if (backup_is_canceled(&decryption->env->monitor, 0)) {
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
     }
-    if (decryption->fd < 0 && open_scratch(dir, &decryption->fd, err) != MS_OK) {
+    if (decryption->fd < 0 &&
+        restore_source_scratch(decryption->env, &decryption->fd, err) != MS_OK) {
         return MS_EIO;
     }
     if (!ms_file_write_at(decryption->fd, data, len_bytes, (off_t)decryption->done_bytes)) {
@@ -134,23 +204,76 @@ static int on_plaintext(void *ctx, const uint8_t *data, size_t len_bytes, struct
     return MS_OK;
 }
 
-/* Replaces source->fd with a temporary file that holds its plaintext. */
-static int decrypt(const struct restore_source_env *env, struct source *source, struct ms_err *err)
+int restore_source_decrypt(struct restore_source_env *env, const char *name, int *fd,
+                           struct ms_err *err)
 {
     struct decryption decryption = {.env = env, .fd = -1};
     const struct backup_sink sink = {.write = on_plaintext, .ctx = &decryption};
     struct stat st;
     int rc;
 
-    if (fstat(source->fd, &st) == 0) {
+    if (env->keys.count == 0 && !backup_is_encrypted(*fd)) {
+        return MS_OK;
+    }
+    if (fstat(*fd, &st) == 0) {
         decryption.total_bytes = (uint64_t)st.st_size;
     }
     progress_begin(&decryption.progress);
-    rc = backup_decode(source->fd, source->name, env->keys, sink, err);
+    rc = backup_decode(*fd, name, &env->keys, sink, err);
     progress_end(&decryption.progress);
-    (void)close(source->fd);
-    source->fd = decryption.fd;
-    source->is_decrypted = true;
+    (void)close(*fd);
+    *fd = decryption.fd;
+    return rc;
+}
+
+int restore_source_fetch(struct restore_source_env *env, const char *name, int *fd,
+                         struct ms_err *err)
+{
+    if (s3_is_url(name)) {
+        int rc = restore_source_scratch(env, fd, err);
+
+        rc = rc == MS_OK && env->s3 == NULL ? s3_create(&env->monitor, &env->s3, err) : rc;
+        progress_begin(&env->progress);
+        rc = rc == MS_OK ? s3_download(env->s3, name, *fd, err) : rc;
+        progress_end(&env->progress);
+        return rc == MS_ENOENT
+                   ? ms_err_set(err, MS_EINVAL, 0,
+                                "%s is neither an object nor a prefix with backups", name)
+                   : rc;
+    }
+    *fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
+    if (*fd >= 0) {
+        return MS_OK;
+    }
+    return errno == EISNAM || errno == EISDIR
+               ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
+               : ms_err_set(err, errno == ENOENT || errno == EACCES ? MS_EINVAL : MS_EIO, errno,
+                            "cannot open %s", name);
+}
+
+void restore_source_name_descriptor(struct ms_offline_request *request, int fd)
+{
+    (void)snprintf(request->file, sizeof(request->file), "/proc/%d/fd/%d", (int)getpid(), fd);
+}
+
+/* Converts the source if it is etcd's data, and otherwise leaves it alone. */
+static int try_etcd(struct restore_source_env *env, struct ms_offline_request *request,
+                    struct source *source, struct ms_err *err)
+{
+    const int downloaded_fd = source->fd;
+    int rc;
+
+    if (downloaded_fd >= 0) {
+        restore_source_name_descriptor(request, downloaded_fd);
+    }
+    request->work = MS_OFFLINE_RECOGNIZE_ETCD;
+    rc = restore_source_run(env, request, -1, &source->info, err);
+    if (rc != MS_OK) {
+        return rc == MS_ENOENT ? MS_OK : rc;
+    }
+    source->is_etcd = true;
+    rc = convert_etcd(env, request, source, err);
+    ms_file_close(downloaded_fd);
     return rc;
 }
 
@@ -158,53 +281,50 @@ static int decrypt(const struct restore_source_env *env, struct source *source, 
  * Opens the source as a backup file and sets source->fd. If the source is etcd's data or a
  * directory, first converts it to a backup. A salvage converts its directories later, together.
  */
-static int open_backup(const struct restore_source_env *env, struct ms_offline_request *request,
+static int open_backup(struct restore_source_env *env, struct ms_offline_request *request,
                        struct source *source, struct ms_err *err)
 {
     const char *name = source->name;
     struct stat st;
+    int rc = s3_is_url(name) ? restore_source_fetch(env, name, &source->fd, err) : MS_OK;
 
     /*
      * Accept etcd's data or a data directory only if no backup key was given. These sources are not
      * encrypted, so someone without the key could have forged them.
      */
-    if (env->keys->count == 0) {
-        int rc;
-
-        request->work = MS_OFFLINE_RECOGNIZE_ETCD;
-        rc = env->run(env->ctx, request, -1, &source->info, err);
-        if (rc != MS_ENOENT) {
-            source->is_etcd = true;
-            return rc == MS_OK ? convert_etcd(env, request, source, err) : rc;
+    if (rc == MS_OK && env->keys.count == 0) {
+        rc = try_etcd(env, request, source, err);
+        if (rc != MS_OK || source->is_etcd) {
+            return rc;
         }
-        source->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
+        source->is_dir = source->fd < 0 && stat(name, &st) == 0 && S_ISDIR(st.st_mode);
         if (source->is_dir) {
             return env->salvages ? MS_OK : extract(env, request, source, err);
         }
     }
-    source->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
-    if (source->fd < 0) {
-        return errno == EISNAM || errno == EISDIR
-                   ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
-                   : ms_err_set(err, errno == ENOENT || errno == EACCES ? MS_EINVAL : MS_EIO, errno,
-                                "cannot open %s", name);
-    }
-    return env->keys->count > 0 || backup_is_encrypted(source->fd) ? decrypt(env, source, err)
-                                                                   : MS_OK;
+    rc = rc == MS_OK && source->fd < 0 ? restore_source_fetch(env, name, &source->fd, err) : rc;
+    return rc == MS_OK ? restore_source_decrypt(env, name, &source->fd, err) : rc;
 }
 
-/* Verifies the backup in source->fd, and fills in source->info. */
-static int verify(const struct restore_source_env *env, struct ms_offline_request *request,
-                  struct source *source, struct ms_err *err)
+int restore_source_verify(struct restore_source_env *env, struct ms_offline_request *request,
+                          struct source *source, struct ms_err *err)
 {
+    int rc;
+
     request->work = MS_OFFLINE_CHECK_FILE;
-    return lseek(source->fd, 0, SEEK_SET) == 0
-               ? env->run(env->ctx, request, source->fd, &source->info, err)
-               : ms_err_set(err, MS_EIO, errno, "cannot read %s", source->name);
+    (void)snprintf(request->file, sizeof(request->file), "%s", source->name);
+    rc = lseek(source->fd, 0, SEEK_SET) == 0
+             ? restore_source_run(env, request, source->fd, &source->info, err)
+             : ms_err_set(err, MS_EIO, errno, "cannot read %s", source->name);
+    return rc == MS_OK && source->info.is_segment != 0
+               ? ms_err_set(err, MS_EINVAL, 0,
+                            "%s is an archive segment; name the whole backup directory instead",
+                            source->name)
+               : rc;
 }
 
 /* Opens one backup file or data directory as a restore source, and verifies all of its contents. */
-static int open_source(const struct restore_source_env *env, struct ms_offline_request *request,
+static int open_source(struct restore_source_env *env, struct ms_offline_request *request,
                        const char *name, struct source *out, struct ms_err *err)
 {
     int rc;
@@ -214,7 +334,7 @@ static int open_source(const struct restore_source_env *env, struct ms_offline_r
     rc = open_backup(env, request, out, err);
     /* The conversion of etcd's data has already verified it. */
     if (rc == MS_OK && out->fd >= 0 && !out->is_etcd) {
-        rc = verify(env, request, out, err);
+        rc = restore_source_verify(env, request, out, err);
     }
     if (rc != MS_OK) {
         ms_file_close(out->fd);
@@ -272,7 +392,7 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
 
 /* The state of restore_source_open_best(). */
 struct selection {
-    const struct restore_source_env *env;
+    struct restore_source_env *env;
     struct ms_offline_request request;
     struct source next;
     struct source best;
@@ -298,7 +418,7 @@ static int consider_next(struct selection *selection, struct ms_err *err)
 /* Passes selection->next, a directory or a backup, to the helper's salvage. */
 static int add_to_salvage(struct selection *selection, struct ms_err *err)
 {
-    const struct restore_source_env *env = selection->env;
+    struct restore_source_env *env = selection->env;
     const struct source *next = &selection->next;
     struct ms_offline_response done;
     int rc = MS_OK;
@@ -310,7 +430,7 @@ static int add_to_salvage(struct selection *selection, struct ms_err *err)
                             &selection->lock_fds[selection->lock_count++], err);
     }
     selection->request.work = MS_OFFLINE_ADD_SALVAGE_SOURCE;
-    return rc == MS_OK ? env->run(env->ctx, &selection->request, next->fd, &done, err) : rc;
+    return rc == MS_OK ? restore_source_run(env, &selection->request, next->fd, &done, err) : rc;
 }
 
 static int add_source(struct selection *selection, const char *name, struct ms_err *err)
@@ -343,21 +463,21 @@ static int add_source(struct selection *selection, const char *name, struct ms_e
 /* Turns what is readable in the directories into one more source. */
 static int salvage_directories(struct selection *selection, struct ms_err *err)
 {
-    const struct restore_source_env *env = selection->env;
+    struct restore_source_env *env = selection->env;
     struct source *next = &selection->next;
     int rc;
 
     *next = (struct source){.name = selection->directories, .fd = -1, .is_dir = true};
     (void)snprintf(selection->request.file, sizeof(selection->request.file), "%s", next->name);
     selection->request.work = MS_OFFLINE_SALVAGE;
-    rc = open_scratch(env->scratch_dir, &next->fd, err);
+    rc = restore_source_scratch(env, &next->fd, err);
     if (rc == MS_OK) {
-        rc = env->run(env->ctx, &selection->request, next->fd, &next->info, err);
+        rc = restore_source_run(env, &selection->request, next->fd, &next->info, err);
     }
     if (rc == MS_OK) {
         selection->known.stored = next->info.salvage.stored;
         selection->known.is_uncertain |= next->info.salvage.is_uncertain;
-        rc = verify(env, &selection->request, next, err);
+        rc = restore_source_verify(env, &selection->request, next, err);
     }
     if (rc != MS_OK) {
         ms_file_close(next->fd);
@@ -366,7 +486,7 @@ static int salvage_directories(struct selection *selection, struct ms_err *err)
     return consider_next(selection, err);
 }
 
-int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
+int restore_source_open_best(struct restore_source_env *env, char *const names[], int count,
                              struct source *out, struct ms_err *err)
 {
     struct selection *selection = calloc(1, sizeof(*selection) + (size_t)count * sizeof(int));

@@ -103,10 +103,11 @@ static bool print_json(const struct command *command, FILE *out)
 {
     const struct backup_result *result = &command->result;
     json_t *deleted = command->options.dir != NULL ? message_number(result->deleted) : NULL;
-    json_t *info = json_pack("{s:I, s:I, s:I, s:I, s:o, s:o*}", "index", (json_int_t)result->index,
-                             "term", (json_int_t)result->term, "revision",
-                             (json_int_t)result->revision, "bytes", (json_int_t)result->size_bytes,
-                             "file", ctl_json_name(result->path), "deleted", deleted);
+    json_t *info =
+        json_pack("{s:I, s:I, s:I, s:I, s:o, s:o*}", "index", (json_int_t)result->file.index,
+                  "term", (json_int_t)result->term, "revision", (json_int_t)result->file.revision,
+                  "bytes", (json_int_t)result->file.size_bytes, "file", ctl_json_name(result->path),
+                  "deleted", deleted);
     const bool is_printed = json_dumpf(info, out, JSON_COMPACT) == 0 && fputc('\n', out) != EOF;
 
     json_decref(info);
@@ -118,8 +119,8 @@ static bool print_text(const struct backup_result *result, FILE *out)
     return fprintf(out,
                    "%s: index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
                    " bytes\n",
-                   result->path, result->index, result->term, result->revision,
-                   result->size_bytes) >= 0 &&
+                   result->path, result->file.index, result->term, result->file.revision,
+                   result->file.size_bytes) >= 0 &&
            (result->deleted == 0 ||
             fprintf(out, "old backups deleted: %" PRIu64 "\n", result->deleted) >= 0);
 }

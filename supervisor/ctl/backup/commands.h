@@ -12,4 +12,7 @@ int ctl_backup(const struct arguments *arguments);
 /* Runs `backup` through the client API. */
 data_command_fn ctl_backup_remote;
 
+/* Runs `backup list`, and returns the exit status. */
+int ctl_backup_list(const struct arguments *arguments);
+
 #endif

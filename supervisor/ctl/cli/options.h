@@ -43,6 +43,12 @@ enum option_id {
     OPTION_ONCE,
     OPTION_INTERVAL,
     OPTION_FORCE,
+    OPTION_FILE,
+    OPTION_BY,
+    OPTION_TO_TIME,
+    OPTION_TO_REVISION,
+    OPTION_SERIES,
+    OPTION_DRY_RUN,
     OPTION_DATA_DIR,
     OPTION_ID,
     OPTION_CLUSTER,
@@ -106,6 +112,8 @@ _Static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options
 #define OPTIONS_SOURCE                                                           \
     (OPTION(FROM) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) | OPTION(FROM_KEY) | \
      OPTION(FROM_USER) | OPTION(FROM_PASSWORD) | OPTION(FROM_PASSWORD_FILE))
+/* Options that select a state in a backup directory. */
+#define OPTIONS_POINT (OPTION(TO_TIME) | OPTION(TO_REVISION) | OPTION(SERIES))
 /* Options of `import --from`. */
 #define OPTIONS_MIGRATE (OPTIONS_SOURCE | OPTION(FROM_PREFIX) | OPTION(REPLACE) | OPTION(ONCE))
 

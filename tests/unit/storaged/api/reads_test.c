@@ -93,6 +93,7 @@ static void world_init(struct world *world)
     MUST(create_rocks(world->dir, &world->engine, err));
     MUST(apply_create(world->engine, &world->apply, err));
     world->reads.engine = world->engine;
+    world->reads.serves_keys = true;
     link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &world->local, &world->remote);
 }
 

@@ -272,6 +272,7 @@ static inline enum ms_result_code reference_execute(struct reference *reference,
         reference_alarm(reference, command);
         return MS_RESULT_OK;
     case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_TIMESTAMP:
     case MS_COMMAND_AUTH:
     case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_IMPORT:

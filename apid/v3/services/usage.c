@@ -1,0 +1,102 @@
+/*
+ * The calls DiskUsage and Top, which show what fills the store and what loads this member.
+ */
+#include "apid/v3/rpc/access.h"
+#include "apid/v3/rpc/requests.h"
+#include "apid/v3/services/services.h"
+#include "common/kv/size_scan.h"
+
+/* Further DiskUsage calls are rejected as too many requests. */
+#define SIZE_SCANS_MAX 4
+
+struct size_scan {
+    struct ms_usage usage;
+    struct ms_size_cursor cursor;
+    uint8_t range_end[MS_KEY_BYTES_MAX];
+};
+
+static void respond(struct rpc *rpc, struct ms_usage *usage, uint64_t revision)
+{
+    struct v3_usage_response response = {.header = rpc_header(rpc, revision)};
+
+    if (ms_usage_report(usage, &rpc->arena, &response) == MS_OK) {
+        rpc_respond(rpc, &response);
+    } else {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    }
+}
+
+void v3_admin_top(struct rpc *rpc)
+{
+    struct ms_usage usage;
+
+    ms_usage_init(&usage, rpc->request);
+    activity_collect(rpc->v3->activity, rpc->user, &usage);
+    respond(rpc, &usage, 0);
+    ms_usage_fini(&usage);
+}
+
+static void end_scan(struct rpc *rpc)
+{
+    struct size_scan *scan = rpc->state;
+
+    rpc->v3->size_scans--;
+    ms_usage_fini(&scan->usage);
+}
+
+static void on_page(struct rpc *rpc, const struct store_result *result)
+{
+    struct size_scan *scan = rpc->state;
+    struct store_result denial;
+
+    if (!store_authorize_range(rpc->v3->store, rpc->user, &rpc->op.range, &denial)) {
+        rpc_reject(rpc, v3_error_of_denial(&denial));
+    } else if (ms_size_scan_add(&scan->usage, result->body, result->body_bytes, &scan->cursor) !=
+               MS_OK) {
+        rpc_reject(rpc, v3_error_of_store(STORE_FAILED));
+    } else if (scan->cursor.phase != MS_SIZE_DONE) {
+        rpc_read_sizes(rpc, &scan->cursor, true, on_page);
+    } else {
+        respond(rpc, &scan->usage, scan->cursor.revision);
+    }
+}
+
+static void on_permitted(struct rpc *rpc, const struct store_result *result)
+{
+    struct size_scan *scan = rpc->state;
+
+    (void)result;
+    if (rpc->v3->size_scans == SIZE_SCANS_MAX) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    rpc->v3->size_scans++;
+    rpc->on_request_end = end_scan;
+    ms_usage_init(&scan->usage, rpc->request);
+    ms_size_scan_begin(&scan->cursor, scan->usage.request.prefix);
+    http_detect_disconnect(rpc->reply.exchange);
+    rpc_read_sizes(rpc, &scan->cursor, false, on_page);
+}
+
+void v3_admin_disk_usage(struct rpc *rpc)
+{
+    const struct v3_span prefix = ((const struct v3_usage_request *)rpc->request)->prefix;
+    const struct v3_span first =
+        prefix.len_bytes > 0 ? prefix : (struct v3_span){(const uint8_t *)"", 1};
+    struct size_scan *scan;
+
+    if (prefix.len_bytes > MS_KEY_BYTES_MAX) {
+        rpc_end(rpc, V3_INVALID_ARGUMENT, "the prefix is longer than any key");
+        return;
+    }
+    scan = rpc_alloc_state(rpc, sizeof(*scan));
+    if (scan != NULL) {
+        rpc->op = (struct ms_op){.kind = MS_OP_RANGE,
+                                 .range = {.key = first.data,
+                                           .key_bytes = first.len_bytes,
+                                           .end = scan->range_end,
+                                           .end_bytes = ms_key_prefix_end(
+                                               first.data, prefix.len_bytes, scan->range_end)}};
+        access_require_op(rpc, on_permitted);
+    }
+}

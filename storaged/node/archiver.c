@@ -1,0 +1,171 @@
+#include "storaged/node/archiver.h"
+
+#include <inttypes.h>
+#include <sys/statvfs.h>
+
+#include "common/os/file.h"
+#include "storaged/disk/io.h"
+#include "storaged/snapshot/format.h"
+#include "storaged/snapshot/log_suffix.h"
+
+/* A segment may take at most this part of the free disk space. */
+#define FREE_SPACE_SHARE 4
+
+static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
+{
+    struct archiver *archiver = ctx;
+
+    if (atomic_load(&archiver->thread.cancel)) {
+        return ms_err_set(err, MS_EAGAIN, 0, "storaged is stopping");
+    }
+    if (!ms_file_write_at(archiver->fd, data, len_bytes, (off_t)archiver->taken.size_bytes)) {
+        return DISK_IO_ERROR(err, "cannot write an archive segment in the data directory");
+    }
+    archiver->taken.size_bytes += len_bytes;
+    return MS_OK;
+}
+
+static raft_index choose_first_index(const struct archiver *archiver)
+{
+    const raft_index after = archiver->request.after_index;
+    struct log_state log;
+    struct statvfs disk;
+
+    log_store_state(archiver->options.store, &log);
+    if (after + 1 < log.first_index ||
+        (fstatvfs(archiver->fd, &disk) == 0 &&
+         log_store_disk_bytes(archiver->options.store, after) >
+             (uint64_t)disk.f_bavail * disk.f_frsize / FREE_SPACE_SHARE)) {
+        return archiver->info.meta.applied + 1;
+    }
+    return after + 1;
+}
+
+static void write_segment(void *ctx)
+{
+    struct archiver *archiver = ctx;
+    const struct snapshot_output output = {.write = write_out, .ctx = archiver};
+    struct ms_err *err = &archiver->err;
+    struct snapshot_writer *writer = NULL;
+    struct engine_sink sink;
+    uint64_t content_bytes;
+    int rc = snapshot_writer_create(&output, &writer, err);
+
+    archiver->taken.first_index = choose_first_index(archiver);
+    if (rc == MS_OK) {
+        snapshot_writer_sink(writer, &sink);
+        rc = snapshot_writer_begin(writer, &archiver->info, SNAPSHOT_ENGINE_SEGMENT, err);
+    }
+    if (rc == MS_OK) {
+        rc = snapshot_log_suffix_write_applied(archiver->options.store, &archiver->info,
+                                               archiver->taken.first_index, &sink, err);
+    }
+    if (rc == MS_OK) {
+        rc = timeline_export(&archiver->timeline, &sink, err);
+    }
+    err->status = rc == MS_OK ? snapshot_writer_finish(writer, &content_bytes, err) : rc;
+    snapshot_writer_destroy(writer);
+}
+
+int archiver_init(struct archiver *archiver, struct ms_err *err)
+{
+    return ms_work_thread_init_normal_priority(&archiver->thread, write_segment, archiver, err);
+}
+
+void archiver_fini(struct archiver *archiver)
+{
+    ms_work_thread_fini(&archiver->thread);
+    if (archiver->thread.busy) {
+        ms_file_close(archiver->fd);
+    }
+}
+
+void archiver_request(struct archiver *archiver, const struct ms_control_take_snapshot *request)
+{
+    const struct snapshot_requests_events *events = &archiver->options.events;
+    struct ms_err err;
+
+    if (archiver->has_request) {
+        (void)ms_err_set(&err, MS_EBUSY, 0, "another archive segment is being written");
+        events->failed(events->ctx, request->request, &err);
+        return;
+    }
+    archiver->has_request = true;
+    archiver->request = *request;
+}
+
+static int start(struct archiver *archiver, struct ms_err *err)
+{
+    const struct ms_store_meta *meta = applier_meta(archiver->options.applier);
+    const struct apply *apply = applier_state_machine(archiver->options.applier);
+    struct engine_snapshot_info *info = &archiver->info;
+    const int rc =
+        engine_conf(applier_engine(archiver->options.applier), info->conf, &info->conf_bytes, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (meta->applied < archiver->request.after_index) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "the archive reaches entry %" PRIu64
+                          ", but the cluster's log ends at entry %" PRIu64
+                          "; if the data directory is an older copy, use another --backup-dir",
+                          archiver->request.after_index, meta->applied);
+    }
+    archiver->fd = ms_file_open_temporary(archiver->options.config->node_dir);
+    if (archiver->fd < 0) {
+        return DISK_IO_ERROR(err, "cannot create an archive segment in the data directory");
+    }
+    info->meta = (struct ms_store_meta){
+        .applied = meta->applied, .applied_term = meta->applied_term, .revision = meta->revision};
+    info->cluster_version = apply_cluster_version(apply);
+    archiver->timeline = *apply_timeline(apply);
+    archiver->taken = (struct ms_control_snapshot_taken){.request = archiver->request.request,
+                                                         .index = meta->applied,
+                                                         .term = meta->applied_term,
+                                                         .revision = meta->revision};
+    ms_work_thread_start(&archiver->thread);
+    return MS_OK;
+}
+
+void archiver_run(struct archiver *archiver, bool is_halted, struct ms_instant now)
+{
+    const struct snapshot_requests_events *events = &archiver->options.events;
+    struct ms_err *err = &archiver->err;
+    int rc = MS_OK;
+
+    if (!archiver->has_request || archiver->thread.busy) {
+        return;
+    }
+    if (is_halted) {
+        rc = ms_err_set(err, MS_EUNAVAILABLE, 0,
+                        "this member cannot serve its data; see its status");
+    } else if (applier_meta(archiver->options.applier)->applied >= archiver->request.min_index) {
+        rc = start(archiver, err);
+    } else if (now.ns >= archiver->request.deadline_ns) {
+        rc = ms_err_set(err, MS_ETIMEDOUT, 0, "this node has not caught up with the leader");
+    }
+    if (rc != MS_OK) {
+        archiver->has_request = false;
+        events->failed(events->ctx, archiver->request.request, err);
+    }
+}
+
+void archiver_collect(struct archiver *archiver)
+{
+    const struct snapshot_requests_events *events = &archiver->options.events;
+
+    if (!ms_work_thread_collect(&archiver->thread)) {
+        return;
+    }
+    archiver->has_request = false;
+    if (archiver->err.status == MS_OK) {
+        events->taken(events->ctx, &archiver->taken, archiver->fd);
+    } else {
+        events->failed(events->ctx, archiver->request.request, &archiver->err);
+    }
+    if (archiver->err.status == MS_ECORRUPT) {
+        log_thread_report_corruption(archiver->options.log, &archiver->err);
+    }
+    ms_file_close(archiver->fd);
+}

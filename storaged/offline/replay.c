@@ -1,0 +1,261 @@
+#include "storaged/offline/replay.h"
+
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "common/kv/command.h"
+#include "common/os/file.h"
+#include "storaged/apply/timeline.h"
+#include "storaged/disk/io.h"
+#include "storaged/engine/memory/engine.h"
+#include "storaged/offline/saved_state.h"
+#include "storaged/snapshot/log_suffix.h"
+#include "storaged/snapshot/writer.h"
+
+/* The state can grow to twice this size. Its file is sparse, so only address space is reserved. */
+#define ENGINE_LIMIT_BYTES (UINT64_C(64) << 30)
+
+/* Number of changes that one step of physical compaction examines. */
+#define COMPACT_BUDGET 4096
+
+/* One pass over a file. */
+struct pass {
+    struct replay *replay;
+    int fd;
+    const char *name;
+    uint64_t size_bytes;
+    struct engine_sink sink;
+    struct snapshot_summary summary;
+    /* While a segment is checked: where its entries lead, and where it says that they do. */
+    raft_index index;
+    struct timeline computed;
+    struct timeline recorded;
+};
+
+static bool on_progress(void *ctx, uint64_t read_bytes)
+{
+    const struct pass *pass = ctx;
+    const struct check_events *events = &pass->replay->events;
+
+    events->progress(events->ctx, pass->summary.is_segment ? "replaying" : "loading", read_bytes,
+                     pass->size_bytes);
+    return true;
+}
+
+static int on_header(void *ctx, const struct snapshot_summary *summary, struct engine_sink *next,
+                     struct ms_err *err)
+{
+    const struct pass *pass = ctx;
+    const bool wants_segment = pass->replay->apply != NULL;
+
+    *next = pass->sink;
+    return summary->is_segment == wants_segment
+               ? MS_OK
+               : ms_err_set(err, MS_ECORRUPT, 0, "%s is not %s", pass->name,
+                            wants_segment ? "an archive segment" : "a backup");
+}
+
+static int run_pass(struct pass *pass, struct ms_err *err)
+{
+    struct snapshot_source source = {.fd = pass->fd, .on_progress = on_progress, .ctx = pass};
+    const struct snapshot_input input = {
+        .read = snapshot_source_read, .ctx = &source, .name = pass->name};
+    const struct snapshot_verify_options options = {
+        .input = &input, .on_header = on_header, .ctx = pass};
+
+    pass->size_bytes = (uint64_t)lseek(pass->fd, 0, SEEK_END);
+    return lseek(pass->fd, 0, SEEK_SET) == 0 ? snapshot_verify(&options, &pass->summary, err)
+                                             : DISK_IO_ERROR(err, "cannot read %s", pass->name);
+}
+
+static void update_position(struct replay *replay)
+{
+    struct ms_store_meta meta;
+
+    engine_meta(replay->engine, &meta);
+    replay->position =
+        (struct ms_offline_replay){.index = meta.applied,
+                                   .revision = meta.revision,
+                                   .time_s = apply_timeline(replay->apply)->time_ms / 1000,
+                                   .is_at_target = meta.revision == replay->target.revision};
+}
+
+static bool is_too_late(const struct replay *replay, uint64_t time_s)
+{
+    return replay->target.time_s != 0 && time_s >= replay->target.time_s;
+}
+
+int replay_begin(struct replay *replay, const struct ms_offline_request *request, int fd,
+                 struct ms_err *err)
+{
+    struct pass pass = {.replay = replay, .fd = fd, .name = request->file};
+    char directory[MS_CONFIG_PATH_BYTES];
+    int rc = saved_state_make_scratch(request->scratch_dir, directory, err);
+
+    replay_fini(replay);
+    replay->target = request->target;
+    if (rc == MS_OK) {
+        rc = memory_engine_create(directory, ENGINE_LIMIT_BYTES, &replay->engine, err);
+        saved_state_remove_scratch(directory); /* The open files last as long as the engine. */
+    }
+    rc = rc == MS_OK ? engine_install_begin(replay->engine, &pass.sink, err) : rc;
+    rc = rc == MS_OK ? run_pass(&pass, err) : rc;
+    rc = rc == MS_OK ? engine_install_finish(replay->engine, &pass.summary.info, err) : rc;
+    rc = rc == MS_OK ? apply_create(replay->engine, &replay->apply, err) : rc;
+    if (rc == MS_OK) {
+        update_position(replay);
+        if (!is_too_late(replay, replay->position.time_s)) {
+            return MS_OK;
+        }
+        rc = ms_err_set(err, MS_ERANGE, 0, "%s has writes after the target", pass.name);
+    }
+    replay_fini(replay);
+    return rc;
+}
+
+/* Returns the time in an entry, or 0 if the entry is not a timestamp. */
+static uint64_t time_ms_of(const struct log_entry *entry)
+{
+    struct ms_command command;
+
+    return ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK ? command.time_ms
+                                                                                : 0;
+}
+
+static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                        size_t value_bytes, struct ms_err *err)
+{
+    struct pass *pass = ctx;
+    struct snapshot_log_suffix_entry found;
+    int rc;
+
+    if (!snapshot_log_suffix_is_record(name)) {
+        return timeline_decode(&pass->recorded, name, name_bytes, value, value_bytes, err);
+    }
+    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err);
+    if (rc == MS_OK && found.entry.index == pass->index + 1) {
+        const uint64_t time_ms = time_ms_of(&found.entry);
+
+        pass->index++;
+        if (time_ms != 0) {
+            timeline_advance(&pass->computed, pass->index, time_ms);
+        }
+    }
+    return rc;
+}
+
+/* Entries are applied one at a time, because only applying one reveals its revision. */
+static int apply_one(struct replay *replay, const struct log_entry *from, struct ms_err *err)
+{
+    const struct apply_entry entry = {.index = from->index,
+                                      .term = from->term,
+                                      .type = from->type,
+                                      .data = from->data,
+                                      .len_bytes = from->data_bytes};
+    const uint64_t before = replay->position.revision;
+    struct apply_result result;
+    size_t result_count;
+    const int rc = apply_entries(replay->apply, &entry, 1, &result, &result_count, err);
+
+    update_position(replay);
+    if (rc == MS_OK && replay->target.revision != 0 &&
+        replay->position.revision > replay->target.revision) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "the cluster was never at revision %" PRIu64 ": it went from %" PRIu64
+                          " to %" PRIu64,
+                          replay->target.revision, before, replay->position.revision);
+    }
+    return rc;
+}
+
+static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                        size_t value_bytes, struct ms_err *err)
+{
+    struct replay *replay = ctx;
+    struct snapshot_log_suffix_entry found;
+    int rc;
+
+    if (replay->position.is_at_target || !snapshot_log_suffix_is_record(name)) {
+        return MS_OK;
+    }
+    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err);
+    if (rc != MS_OK || found.entry.index <= replay->position.index) {
+        return rc;
+    }
+    replay->position.is_at_target = is_too_late(replay, time_ms_of(&found.entry) / 1000);
+    return replay->position.is_at_target ? MS_OK : apply_one(replay, &found.entry, err);
+}
+
+int replay_segment(struct replay *replay, int fd, const char *name, struct ms_err *err)
+{
+    struct pass pass = {.replay = replay,
+                        .fd = fd,
+                        .name = name,
+                        .sink = {.record = check_record, .ctx = &pass},
+                        .index = replay->position.index,
+                        .computed = *apply_timeline(replay->apply)};
+    const struct ms_store_meta *end = &pass.summary.info.meta;
+    int rc = run_pass(&pass, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (pass.index == replay->position.index || pass.index != end->applied ||
+        pass.computed.hash != pass.recorded.hash) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "%s does not continue the log after entry %" PRIu64
+                          "; it was renamed, or another copy of the cluster wrote it",
+                          name, replay->position.index);
+    }
+    pass.sink = (struct engine_sink){.record = apply_record, .ctx = replay};
+    rc = run_pass(&pass, err);
+    if (rc == MS_OK && replay->position.index == end->applied &&
+        replay->position.revision != end->revision) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0,
+                        "replaying %s gives revision %" PRIu64 ", but the cluster had %" PRIu64,
+                        name, replay->position.revision, end->revision);
+    }
+    for (bool more = true; rc == MS_OK && more;) {
+        rc = engine_compact_step(replay->engine, COMPACT_BUDGET, &more, err);
+    }
+    if (rc != MS_OK) {
+        replay_fini(replay);
+    }
+    return rc;
+}
+
+static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
+{
+    struct pass *pass = ctx;
+    const struct check_events *events = &pass->replay->events;
+
+    if (!ms_file_write_at(pass->fd, data, len_bytes, (off_t)pass->size_bytes)) {
+        return DISK_IO_ERROR(err, "cannot save the replayed state");
+    }
+    pass->size_bytes += len_bytes;
+    events->progress(events->ctx, "saving", pass->size_bytes, 0);
+    return MS_OK;
+}
+
+int replay_end(struct replay *replay, int fd, struct ms_err *err)
+{
+    struct pass pass = {.replay = replay, .fd = fd};
+    const struct snapshot_output output = {.write = write_out, .ctx = &pass};
+    struct engine_snapshot *snapshot = NULL;
+    uint64_t content_bytes;
+    int rc = engine_snapshot_begin(replay->engine, &snapshot, err);
+
+    if (rc == MS_OK) {
+        rc = snapshot_writer_run(replay->engine, snapshot, NULL, &output, &content_bytes, err);
+        engine_snapshot_end(replay->engine, snapshot);
+    }
+    replay_fini(replay);
+    return rc;
+}
+
+void replay_fini(struct replay *replay)
+{
+    apply_destroy(replay->apply);
+    engine_close(replay->engine);
+    *replay = (struct replay){.events = replay->events};
+}

@@ -1,0 +1,523 @@
+#include "supervisor/backup/s3.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <openssl/evp.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/timerfd.h>
+
+#include "common/base/base64.h"
+#include "common/base/clock.h"
+#include "common/base/decimal.h"
+#include "common/os/file.h"
+#include "supervisor/backup/s3_settings.h"
+
+#define SCHEME "s3://"
+
+/* The limits of S3. The first two include the NUL. */
+#define BUCKET_BYTES 64
+#define KEY_BYTES    1025
+#define PARTS_MAX    10000
+
+#define PART_BYTES          ((size_t)8 << 20)
+#define ETAG_BYTES_MAX      128
+#define MANIFEST_LINE_BYTES (ETAG_BYTES_MAX + 64)
+#define PAGE_TOKEN_BYTES    2048
+#define PAGES_MAX           100000
+#define QUERY_BYTES         (3 * (KEY_BYTES + PAGE_TOKEN_BYTES) + 128)
+
+/* The settings are loaded again after this time, before temporary credentials can expire. */
+#define REFRESH_MS 120000
+
+/* Time limit for deleting the parts of an unfinished upload. */
+#define ABORT_S 2
+
+#define WRITER_HEADER "x-amz-meta-writer"
+
+struct s3 {
+    struct s3_http http;
+    struct s3_settings settings;
+    struct ms_instant refresh_at;
+};
+
+/* One call of the S3 API. Only the first three fields are required. */
+struct call {
+    const char *verb; /* For error messages. */
+    const char *method;
+    const char *url;
+    bool is_for_bucket;
+    /* libcurl 7.88 signs the query as it is, so it must be sorted, with a "=" after every name. */
+    const char *query;
+    const char *range;
+    const char *writer;
+    bool is_exclusive; /* True to fail if the object exists. */
+    bool is_slow;
+    const void *body;
+    size_t body_bytes;
+};
+
+bool s3_is_url(const char *path)
+{
+    return strncmp(path, SCHEME, strlen(SCHEME)) == 0;
+}
+
+int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_err *err)
+{
+    struct s3 *s3 = calloc(1, sizeof(*s3));
+    int rc;
+
+    if (s3 == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate an S3 client");
+    }
+    s3->http.monitor = monitor;
+    rc = s3_http_init(&s3->http, err);
+    if (rc != MS_OK) {
+        s3_destroy(s3);
+        return rc;
+    }
+    *out = s3;
+    return MS_OK;
+}
+
+void s3_destroy(struct s3 *s3)
+{
+    if (s3 != NULL) {
+        s3_http_fini(&s3->http);
+        explicit_bzero(s3, sizeof(*s3));
+        free(s3);
+    }
+}
+
+/* ---- requests ---- */
+
+/* Splits a URL. Returns its key, or NULL if the URL is invalid. */
+static const char *split(const char *url, char bucket[static BUCKET_BYTES])
+{
+    int end = 0;
+
+    if (sscanf(url, SCHEME "%63[A-Za-z0-9._-]%n", bucket, &end) != 1 || url[end] != '/' ||
+        url[end + 1] == '\0' || strlen(url + end + 1) >= KEY_BYTES) {
+        return NULL;
+    }
+    return url + end + 1;
+}
+
+/* Returns the HTTP URL for a call, which the caller must free, or NULL if memory is exhausted. */
+static char *locate(const struct s3_settings *settings, const char *bucket, const char *key,
+                    const char *query)
+{
+    const size_t endpoint_bytes = strlen(settings->endpoint);
+    char base[sizeof(settings->endpoint) + BUCKET_BYTES];
+    char path[3 * KEY_BYTES];
+    char *url;
+
+    if (endpoint_bytes > 0) {
+        (void)snprintf(base, sizeof(base), "%s%s%s", settings->endpoint,
+                       settings->endpoint[endpoint_bytes - 1] == '/' ? "" : "/", bucket);
+    } else if (strchr(bucket, '.') != NULL) {
+        /* The wildcard in Amazon's certificate does not match a name with a dot. */
+        (void)snprintf(base, sizeof(base), "https://s3.%s.amazonaws.com/%s", settings->region,
+                       bucket);
+    } else {
+        (void)snprintf(base, sizeof(base), "https://%s.s3.%s.amazonaws.com", bucket,
+                       settings->region);
+    }
+    s3_http_escape(key, "/", path);
+    return asprintf(&url, "%s/%s%s%s", base, path, query != NULL ? "?" : "",
+                    query != NULL ? query : "") >= 0
+               ? url
+               : NULL;
+}
+
+static int send_signed(struct s3 *s3, const struct call *call, const char *url, struct ms_err *err)
+{
+    uint8_t digest[EVP_MAX_MD_SIZE];
+    unsigned digest_bytes;
+    char sha256[2 * EVP_MAX_MD_SIZE + 1];
+    char md5[MS_BASE64_ENCODED_BYTES(EVP_MAX_MD_SIZE) + 1] = "";
+    const struct s3_http_request request = {
+        .method = call->method,
+        .url = url,
+        .headers = {{"Content-MD5", md5},
+                    {"Content-Type", call->body != NULL ? "application/octet-stream" : NULL},
+                    {"If-None-Match", call->is_exclusive ? "*" : NULL},
+                    {"Range", call->range},
+                    {"x-amz-content-sha256", sha256},
+                    {WRITER_HEADER, call->writer},
+                    {"x-amz-security-token", s3->settings.token}},
+        .body = call->body,
+        .body_bytes = call->body_bytes,
+        .key_id = s3->settings.key_id,
+        .secret = s3->settings.secret,
+        .region = s3->settings.region,
+        .is_slow = call->is_slow,
+    };
+
+    if (url == NULL ||
+        EVP_Digest(call->body, call->body_bytes, digest, &digest_bytes, EVP_sha256(), NULL) != 1) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    (void)sodium_bin2hex(sha256, sizeof(sha256), digest, digest_bytes);
+    /* Some servers check only the MD5. It is omitted if OpenSSL's configuration forbids it. */
+    if (call->body_bytes > 0 &&
+        EVP_Digest(call->body, call->body_bytes, digest, &digest_bytes, EVP_md5(), NULL) == 1) {
+        md5[ms_base64_encode(digest, digest_bytes, md5)] = '\0';
+    }
+    return s3_http_send(&s3->http, &request, err);
+}
+
+static int invoke(struct s3 *s3, const struct call *call, struct ms_err *err)
+{
+    char bucket[BUCKET_BYTES];
+    const char *key = split(call->url, bucket);
+    struct ms_err cause;
+    int rc = MS_OK;
+
+    s3->http.status = 0;
+    if (key == NULL) {
+        return ms_err_set(err, MS_EINVAL, 0, "%s is not a URL of the form s3://BUCKET/NAME",
+                          call->url);
+    }
+    if (ms_clock_now().ns >= s3->refresh_at.ns) {
+        rc = s3_settings_load(&s3->settings, &s3->http, &cause);
+        s3->refresh_at = ms_clock_add_ms(ms_clock_now(), rc == MS_OK ? REFRESH_MS : 0);
+    }
+    if (rc == MS_OK) {
+        char *url = locate(&s3->settings, bucket, call->is_for_bucket ? "" : key, call->query);
+
+        rc = send_signed(s3, call, url, &cause);
+        free(url);
+    }
+    /* A listing's prefix ends in a part of a name, which means nothing to the user. */
+    return rc == MS_OK
+               ? MS_OK
+               : ms_err_set(err, rc, 0, "cannot %s %.*s: %s", call->verb,
+                            (int)(strrchr(call->url, call->is_for_bucket ? '/' : '\0') - call->url),
+                            call->url, cause.text);
+}
+
+static int reject_response(const char *url, struct ms_err *err)
+{
+    return ms_err_set(err, MS_EIO, 0,
+                      "the response for %s is invalid; check that the endpoint is an S3 server",
+                      url);
+}
+
+static void set_activity(struct s3 *s3, const char *activity, uint64_t done_bytes,
+                         uint64_t total_bytes)
+{
+    s3->http.activity = activity;
+    s3->http.done_bytes = done_bytes;
+    s3->http.total_bytes = total_bytes;
+}
+
+/* ---- reading and deleting ---- */
+
+struct listing {
+    s3_visitor *visit;
+    void *ctx;
+    char name[KEY_BYTES];
+    uint64_t size_bytes;
+    bool is_complete;
+};
+
+static int on_element(void *ctx, const char *element, const char *text, struct ms_err *err)
+{
+    struct listing *listing = ctx;
+
+    if (strcmp(element, "Key") == 0) {
+        const char *slash = strrchr(text, '/');
+
+        (void)snprintf(listing->name, sizeof(listing->name), "%s",
+                       slash != NULL ? slash + 1 : text);
+    } else if (strcmp(element, "Size") == 0) {
+        listing->size_bytes = strtoull(text, NULL, 10);
+    } else if (strcmp(element, "IsTruncated") == 0) {
+        listing->is_complete = strcmp(text, "false") == 0;
+    } else if (strcmp(element, "Contents") == 0) {
+        return listing->visit(listing->ctx, listing->name, listing->size_bytes, err);
+    }
+    return MS_OK;
+}
+
+int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, struct ms_err *err)
+{
+    struct listing listing = {.visit = visit, .ctx = ctx};
+    char token[PAGE_TOKEN_BYTES];
+    char query[QUERY_BYTES] = "";
+    char bucket[BUCKET_BYTES];
+    const char *key = split(prefix, bucket);
+    const struct call call = {"list", "GET", prefix, .is_for_bucket = true, .query = query};
+    char *end = query;
+
+    set_activity(s3, "listing", 0, 0);
+    for (unsigned page = 0; page < PAGES_MAX; page++) {
+        int rc;
+
+        s3_http_escape(key != NULL ? key : "", "",
+                       stpcpy(end, "delimiter=%2F&list-type=2&prefix="));
+        rc = invoke(s3, &call, err);
+        rc = rc == MS_OK ? s3_xml_parse(s3->http.body, on_element, &listing, err) : rc;
+        if (rc != MS_OK || listing.is_complete) {
+            return rc;
+        }
+        if (!s3_xml_find(s3->http.body, "NextContinuationToken", token, sizeof(token))) {
+            break;
+        }
+        s3_http_escape(token, "", stpcpy(query, "continuation-token="));
+        end = stpcpy(query + strlen(query), "&");
+    }
+    return reject_response(prefix, err);
+}
+
+/* Reads up to len_bytes into s3->http.body, and sets *size_bytes to the size of the object. */
+static int read_range(struct s3 *s3, const char *url, uint64_t offset, size_t len_bytes,
+                      uint64_t *size_bytes, struct ms_err *err)
+{
+    char range[64];
+    const struct call call = {"read", "GET", url, .range = range};
+    const char *total;
+    int rc;
+
+    (void)snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64, offset,
+                   offset + len_bytes - 1);
+    rc = invoke(s3, &call, err);
+    /* Status 416 means that the object is empty, and 200 that the response has all of it. */
+    if (offset == 0 && (s3->http.status == 416 || (rc == MS_OK && s3->http.status == 200))) {
+        s3->http.body_bytes = rc == MS_OK ? s3->http.body_bytes : 0;
+        *size_bytes = s3->http.body_bytes;
+        return MS_OK;
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    total = strchr(s3_http_header(&s3->http, "Content-Range"), '/');
+    return total != NULL && ms_decimal_parse(total + 1, strlen(total + 1), size_bytes) &&
+                   s3->http.body_bytes == MIN(len_bytes, *size_bytes - offset)
+               ? MS_OK
+               : reject_response(url, err);
+}
+
+/* This is not a HEAD request, because the response to that does not say why it has failed. */
+int s3_find(struct s3 *s3, const char *url, struct ms_err *err)
+{
+    uint64_t size_bytes;
+
+    return read_range(s3, url, 0, 1, &size_bytes, err);
+}
+
+int s3_download(struct s3 *s3, const char *url, int fd, struct ms_err *err)
+{
+    uint64_t size_bytes = 0;
+    uint64_t offset = 0;
+    int rc;
+
+    do {
+        set_activity(s3, "downloading", offset, size_bytes);
+        rc = read_range(s3, url, offset, PART_BYTES, &size_bytes, err);
+        if (rc == MS_OK &&
+            !ms_file_write_at(fd, s3->http.body, s3->http.body_bytes, (off_t)offset)) {
+            rc = ms_err_set(err, MS_EIO, errno, "cannot write a temporary copy of %s", url);
+        }
+        offset += s3->http.body_bytes;
+    } while (rc == MS_OK && offset < size_bytes);
+    return rc;
+}
+
+int s3_delete(struct s3 *s3, const char *url, struct ms_err *err)
+{
+    const struct call call = {"delete", "DELETE", .url = url};
+    int rc;
+
+    set_activity(s3, "deleting", 0, 0);
+    rc = invoke(s3, &call, err);
+    return rc == MS_ENOENT ? MS_OK : rc;
+}
+
+/* ---- uploading ---- */
+
+int s3_upload_init(struct s3_upload *upload, struct s3 *s3, const char *url, uint64_t total_bytes,
+                   struct ms_err *err)
+{
+    const size_t part_bytes = MAX(PART_BYTES, total_bytes / PARTS_MAX + 1);
+    uint8_t random[sizeof(upload->writer) / 2];
+
+    *upload =
+        (struct s3_upload){.s3 = s3,
+                           .url = url,
+                           .total_bytes = total_bytes,
+                           .part = malloc(part_bytes),
+                           .part_bytes = part_bytes,
+                           .manifest = calloc(total_bytes / part_bytes + 2, MANIFEST_LINE_BYTES)};
+    if (upload->part == NULL || upload->manifest == NULL || sodium_init() < 0) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the buffers for an upload");
+    }
+    randombytes_buf(random, sizeof(random));
+    (void)sodium_bin2hex(upload->writer, sizeof(upload->writer), random, sizeof(random));
+    return MS_OK;
+}
+
+static int begin_multipart(struct s3_upload *upload, struct ms_err *err)
+{
+    const struct call call = {
+        "upload", "POST", upload->url, .query = "uploads=", .writer = upload->writer, .body = ""};
+    const int rc = invoke(upload->s3, &call, err);
+    char id[S3_UPLOAD_ID_BYTES];
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (!s3_xml_find(upload->s3->http.body, "UploadId", id, sizeof(id))) {
+        return reject_response(upload->url, err);
+    }
+    s3_http_escape(id, "", upload->id);
+    (void)stpcpy(upload->manifest, "<CompleteMultipartUpload>");
+    return MS_OK;
+}
+
+static int send_part(struct s3_upload *upload, struct ms_err *err)
+{
+    const uint64_t number = upload->sent_bytes / upload->part_bytes + 1;
+    char query[QUERY_BYTES];
+    const struct call call = {"upload",
+                              "PUT",
+                              upload->url,
+                              .query = query,
+                              .body = upload->part,
+                              .body_bytes = upload->used_bytes};
+    const char *etag;
+    int rc;
+
+    set_activity(upload->s3, "writing", upload->sent_bytes, upload->total_bytes);
+    rc = number == 1 ? begin_multipart(upload, err) : MS_OK;
+    (void)snprintf(query, sizeof(query), "partNumber=%" PRIu64 "&uploadId=%s", number, upload->id);
+    rc = rc == MS_OK ? invoke(upload->s3, &call, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    etag = s3_http_header(&upload->s3->http, "ETag");
+    if (etag[0] == '\0' || strlen(etag) > ETAG_BYTES_MAX) {
+        return reject_response(upload->url, err);
+    }
+    (void)snprintf(upload->manifest + strlen(upload->manifest), MANIFEST_LINE_BYTES,
+                   "<Part><PartNumber>%" PRIu64 "</PartNumber><ETag>%s</ETag></Part>", number,
+                   etag);
+    upload->sent_bytes += upload->used_bytes;
+    upload->used_bytes = 0;
+    return MS_OK;
+}
+
+int s3_upload_write(struct s3_upload *upload, const uint8_t *data, size_t len_bytes,
+                    struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    if (len_bytes > upload->total_bytes - upload->sent_bytes - upload->used_bytes) {
+        return ms_err_set(err, MS_EPROTO, 0, "the backup is larger than announced");
+    }
+    while (rc == MS_OK && len_bytes > 0) {
+        const size_t taken_bytes = MIN(len_bytes, upload->part_bytes - upload->used_bytes);
+
+        memcpy(upload->part + upload->used_bytes, data, taken_bytes);
+        upload->used_bytes += taken_bytes;
+        data += taken_bytes;
+        len_bytes -= taken_bytes;
+        rc = len_bytes > 0 ? send_part(upload, err) : MS_OK;
+    }
+    return rc;
+}
+
+static int create_object(struct s3_upload *upload, struct call *call, struct ms_err *err)
+{
+    struct s3 *s3 = upload->s3;
+    uint64_t size_bytes = 0;
+    struct ms_err cause;
+    int rc = invoke(s3, call, err);
+
+    if (s3->http.status == 501) {
+        call->is_exclusive = false; /* The server does not implement conditional writes. */
+        rc = invoke(s3, call, err);
+    }
+    /* These two errors can mean that an earlier attempt succeeded, and its response was lost. */
+    if (rc != MS_OK && s3->http.status != 404 && s3->http.status != 412) {
+        return rc;
+    }
+    if (read_range(s3, upload->url, 0, 1, &size_bytes, &cause) != MS_OK) {
+        return rc != MS_OK
+                   ? rc
+                   : ms_err_set(err, cause.status, 0, "cannot verify the upload: %s", cause.text);
+    }
+    if (rc != MS_OK && strcmp(s3_http_header(&s3->http, WRITER_HEADER), upload->writer) != 0) {
+        return ms_err_set(err, MS_EEXIST, 0, "%s already exists", upload->url);
+    }
+    upload->id[0] = '\0';
+    return size_bytes == upload->total_bytes
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, 0, "%s has %" PRIu64 " bytes instead of %" PRIu64,
+                            upload->url, size_bytes, upload->total_bytes);
+}
+
+int s3_upload_finish(struct s3_upload *upload, struct ms_err *err)
+{
+    struct call call = {"upload",
+                        "PUT",
+                        upload->url,
+                        .writer = upload->writer,
+                        .is_exclusive = true,
+                        .body = upload->part,
+                        .body_bytes = upload->used_bytes};
+    char query[QUERY_BYTES];
+
+    if (upload->sent_bytes > 0) {
+        const int rc = send_part(upload, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        (void)snprintf(query, sizeof(query), "uploadId=%s", upload->id);
+        (void)stpcpy(upload->manifest + strlen(upload->manifest), "</CompleteMultipartUpload>");
+        call = (struct call){"upload",
+                             "POST",
+                             upload->url,
+                             .query = query,
+                             .is_exclusive = true,
+                             .is_slow = true,
+                             .body = upload->manifest,
+                             .body_bytes = strlen(upload->manifest)};
+    }
+    set_activity(upload->s3, "writing", upload->sent_bytes, upload->total_bytes);
+    return create_object(upload, &call, err);
+}
+
+/* The upload may have been canceled, so a timer takes the place of the monitor's descriptor. */
+static void abort_multipart(const struct s3_upload *upload)
+{
+    const struct itimerspec limit = {.it_value.tv_sec = ABORT_S};
+    struct s3_http *http = &upload->s3->http;
+    const struct backup_monitor *original = http->monitor;
+    struct backup_monitor timed = *original;
+    char query[QUERY_BYTES];
+    const struct call call = {"abort", "DELETE", upload->url, .query = query};
+
+    (void)snprintf(query, sizeof(query), "uploadId=%s", upload->id);
+    timed.cancel_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (timerfd_settime(timed.cancel_fd, 0, &limit, NULL) == 0) {
+        http->monitor = &timed;
+        (void)invoke(upload->s3, &call, NULL); /* The caller reports why the upload has failed. */
+        http->monitor = original;
+    }
+    ms_file_close(timed.cancel_fd);
+}
+
+void s3_upload_fini(struct s3_upload *upload)
+{
+    if (upload->id[0] != '\0') {
+        abort_multipart(upload);
+    }
+    free(upload->part);
+    free(upload->manifest);
+}

@@ -1,0 +1,355 @@
+#include "supervisor/ctl/admin/restore_point.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/os/file.h"
+#include "supervisor/admin/events.h"
+
+/* Tolerated difference between the clocks of two members. */
+#define CLOCK_SLACK_S 60
+
+#define LIST_HINT "\"metastorectl backup list\" shows what can be restored"
+
+struct search {
+    struct restore_source_env *env;
+    struct restore_point *point;
+    struct backup_dir dir;
+    /* The part of dir.files that belongs to the chosen cluster and has not been tried. */
+    struct backup_name *files;
+    size_t count;
+    struct ms_offline_target target;
+    char target_text[MS_CLOCK_TIME_BYTES];
+    /* Without a later entry, the state at this index counts as the target. */
+    raft_index sufficient_index;
+    struct ms_offline_request request;
+    struct ms_offline_response response;
+};
+
+int restore_point_list(struct restore_source_env *env, const char *path, struct backup_dir *dir,
+                       struct ms_err *err)
+{
+    int rc = backup_dir_open(dir, path, &env->monitor, err);
+
+    /* Reading one object must not need the permission to list the bucket. */
+    if (rc == MS_OK && dir->s3 != NULL && strchr(dir->path + strlen("s3://"), '/') != NULL) {
+        rc = s3_find(dir->s3, dir->path, err);
+        if (rc == MS_OK) {
+            return MS_OK;
+        }
+        rc = rc == MS_EAGAIN ? rc : MS_OK;
+    }
+    rc = rc == MS_OK ? backup_dir_list(dir, "", true, err) : rc;
+    progress_end(&env->progress);
+    if (rc == MS_OK || (!s3_is_url(path) && dir->count == 0)) {
+        return MS_OK;
+    }
+    return rc == MS_EAGAIN ? rc : MS_EINVAL;
+}
+
+static int read_target(struct search *search, struct ms_err *err)
+{
+    const struct arguments *arguments = search->env->arguments;
+    const char *when = arguments->text[OPTION_TO_TIME];
+    struct ms_offline_target *target = &search->target;
+    uint64_t time_ms = 0;
+
+    if (when != NULL &&
+        (admin_events_parse_time(when, ms_clock_wall_ms(), &time_ms) != MS_OK || time_ms < 1000)) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "--to-time must be a time such as 10:04, 10m or 2026-11-21T10:04:30Z");
+    }
+    *target = (struct ms_offline_target){.time_s = time_ms / 1000,
+                                         .revision = arguments->number[OPTION_TO_REVISION]};
+    if (target->time_s != 0) {
+        (void)ms_clock_format_time(target->time_s, search->target_text);
+    } else if (target->revision != 0) {
+        (void)snprintf(search->target_text, sizeof(search->target_text), "revision %" PRIu64,
+                       target->revision);
+    } else {
+        (void)snprintf(search->target_text, sizeof(search->target_text), "the newest state");
+    }
+    return MS_OK;
+}
+
+/* ---- choosing the cluster ---- */
+
+/* Returns true if the name of a backup allows that the target is at or after its state. */
+static bool may_be_base(const struct search *search, const struct backup_name *file)
+{
+    const struct ms_offline_target *target = &search->target;
+
+    return !file->is_segment && (target->time_s == 0 || file->time_s <= target->time_s) &&
+           (target->revision == 0 || file->revision <= target->revision);
+}
+
+static bool reaches_target(const struct search *search, const struct backup_name *file)
+{
+    return file->time_s >= search->target.time_s && file->revision >= search->target.revision;
+}
+
+/* Removes the files that --series excludes. */
+static void filter_series(struct backup_dir *dir, const char *wanted)
+{
+    char series[BACKUP_NAME_BYTES];
+    size_t kept = 0;
+
+    for (size_t i = 0; i < dir->count; i++) {
+        if (strncmp(backup_name_series(&dir->files[i], series), wanted, strlen(wanted)) == 0) {
+            dir->files[kept++] = dir->files[i];
+        }
+    }
+    dir->count = kept;
+}
+
+static int reject_ambiguity(const struct search *search, const struct backup_name *a,
+                            const struct backup_name *b, struct ms_err *err)
+{
+    char series[2][BACKUP_NAME_BYTES];
+
+    return ms_err_set(
+        err, MS_EINVAL, 0,
+        "several clusters have written to %s, such as %s and %s; choose one with --series; " LIST_HINT,
+        search->dir.path, backup_name_series(a, series[0]), backup_name_series(b, series[1]));
+}
+
+/*
+ * Clusters that were created with the same options have the same ID. They show as one member with
+ * two data directories. This happens when a cluster loses all its disks and starts again, empty.
+ */
+static int check_one_cluster(const struct search *search, struct ms_err *err)
+{
+    for (size_t i = 1; i < search->count; i++) {
+        const struct backup_name *a = &search->files[i - 1];
+        const struct backup_name *b = &search->files[i];
+
+        if (!backup_name_same_series(a, b) &&
+            strncmp(a->source, b->source, strcspn(a->source, ".") + 1) == 0) {
+            return reject_ambiguity(search, a, b, err);
+        }
+    }
+    return MS_OK;
+}
+
+static int choose_cluster(struct search *search, struct ms_err *err)
+{
+    struct backup_name *files = search->dir.files;
+    bool any_has_base = false;
+    size_t end = 0;
+
+    for (size_t first = 0; first < search->dir.count; first = end) {
+        bool has_base = false;
+        bool has_end = false;
+
+        for (; end < search->dir.count && files[end].cluster_id == files[first].cluster_id; end++) {
+            has_base |= may_be_base(search, &files[end]);
+            has_end |= reaches_target(search, &files[end]);
+        }
+        any_has_base |= has_base;
+        if (has_base && has_end && search->files != NULL) {
+            return reject_ambiguity(search, search->files, &files[first], err);
+        }
+        if (has_base && has_end) {
+            search->files = &files[first];
+            search->count = end - first;
+        }
+    }
+    if (search->files != NULL) {
+        return check_one_cluster(search, err);
+    }
+    return ms_err_set(
+        err, MS_ERANGE, 0, "cannot restore %s: %s %s; " LIST_HINT, search->target_text,
+        any_has_base ? "that is after the end of the archive in" : "there is no earlier backup in",
+        search->dir.path);
+}
+
+/* Returns the end of the first file that was written after the target time, or of the last file. */
+static raft_index find_sufficient_index(const struct search *search)
+{
+    raft_index lowest = UINT64_MAX;
+    raft_index highest = 0;
+
+    for (size_t i = 0; i < search->count; i++) {
+        if (reaches_target(search, &search->files[i])) {
+            lowest = MIN(lowest, search->files[i].index);
+            highest = MAX(highest, search->files[i].index);
+        }
+    }
+    if (search->target.revision != 0) {
+        return UINT64_MAX;
+    }
+    return search->target.time_s != 0 ? lowest : highest;
+}
+
+/* ---- replaying ---- */
+
+/* Returns the value of a file as the next step: the higher the better, and 0 if it does not fit. */
+static uint64_t rank(const struct search *search, const struct backup_name *file)
+{
+    const raft_index index = search->response.replay.index;
+
+    if (index != 0) {
+        return file->is_segment && file->sequence <= index + 1 && file->index > index ? file->index
+                                                                                      : 0;
+    }
+    return may_be_base(search, file) ? file->index : 0;
+}
+
+/* Removes the best next file from the list, and writes its path. Returns false if there is none. */
+static bool take_next(struct search *search, char path[static PATH_MAX])
+{
+    struct backup_name *best = NULL;
+
+    for (size_t i = 0; i < search->count; i++) {
+        if (rank(search, &search->files[i]) > (best != NULL ? rank(search, best) : 0)) {
+            best = &search->files[i];
+        }
+    }
+    if (best != NULL) {
+        (void)backup_dir_path(&search->dir, best, path);
+        *best = search->files[--search->count];
+    }
+    return best != NULL;
+}
+
+/* Passes one file to the helper. A file that is unusable but has changed nothing is skipped. */
+static int apply_file(struct search *search, enum ms_offline_work work, const char *path,
+                      struct ms_err *err)
+{
+    const bool is_base = work == MS_OFFLINE_REPLAY_BASE;
+    int fd = -1;
+    int rc = restore_source_fetch(search->env, path, &fd, err);
+
+    search->request.work = work;
+    (void)snprintf(search->request.file, sizeof(search->request.file), "%.*s",
+                   (int)sizeof(search->request.file) - 1, path);
+    rc = rc == MS_OK ? restore_source_decrypt(search->env, path, &fd, err) : rc;
+    rc = rc == MS_OK ? restore_source_run(search->env, &search->request, fd, &search->response, err)
+                     : rc;
+    ms_file_close(fd);
+    search->point->segments += rc == MS_OK && !is_base;
+    if ((rc == MS_ECORRUPT || rc == MS_EINVAL || (rc == MS_EPERM && !is_base)) &&
+        (is_base || search->response.replay.index != 0)) {
+        (void)fprintf(stderr, "warning: %s\n", err->text);
+        return MS_OK;
+    }
+    return rc == MS_ERANGE && is_base ? MS_OK : rc;
+}
+
+/* Checks that the timestamps can be trusted to have stopped the replay at the right entry. */
+static int check_timestamps(const struct search *search, uint64_t base_revision, struct ms_err *err)
+{
+    const struct ms_offline_replay *replay = &search->response.replay;
+
+    if (replay->time_s == 0 && replay->revision != base_revision) {
+        return ms_err_set(
+            err, MS_ERANGE, 0,
+            "cannot restore %s: the log has no times before cluster version 3; use --to-revision",
+            search->target_text);
+    }
+    for (size_t i = 0; i < search->count; i++) {
+        const struct backup_name *file = &search->files[i];
+
+        if (file->is_segment && file->index > replay->index &&
+            file->time_s + CLOCK_SLACK_S < search->target.time_s) {
+            return ms_err_set(err, MS_ERANGE, 0,
+                              "cannot restore %s: after revision %" PRIu64
+                              ", the clocks of the leader and of %s disagree; use --to-revision",
+                              search->target_text, replay->revision, file->source);
+        }
+    }
+    return MS_OK;
+}
+
+static int replay_to_target(struct search *search, struct ms_err *err)
+{
+    const struct ms_offline_replay *replay = &search->response.replay;
+    struct progress progress;
+    uint64_t base_revision;
+    char path[PATH_MAX];
+    int rc = MS_OK;
+
+    while (rc == MS_OK && replay->index == 0) {
+        rc = take_next(search, search->point->base)
+                 ? apply_file(search, MS_OFFLINE_REPLAY_BASE, search->point->base, err)
+                 : ms_err_set(err, MS_ERANGE, 0,
+                              "cannot restore %s: there is no valid earlier backup in %s",
+                              search->target_text, search->dir.path);
+    }
+    base_revision = replay->revision;
+    progress_begin(&progress);
+    while (rc == MS_OK && !replay->is_at_target && take_next(search, path)) {
+        rc = apply_file(search, MS_OFFLINE_REPLAY_SEGMENT, path, err);
+        progress_show_count(&progress, "replaying", search->point->segments, 0, "segments");
+    }
+    progress_end(&progress);
+    if (rc == MS_OK && !replay->is_at_target && replay->index < search->sufficient_index) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "cannot restore %s: the archive segment with entry %" PRIu64
+                          " is missing or corrupt; --to-revision %" PRIu64
+                          " restores what precedes it",
+                          search->target_text, replay->index + 1, replay->revision);
+    }
+    search->point->last_write_s = replay->time_s;
+    return rc == MS_OK && search->target.time_s != 0 ? check_timestamps(search, base_revision, err)
+                                                     : rc;
+}
+
+static int open_state(struct search *search, struct source *source, struct ms_err *err)
+{
+    struct restore_source_env *env = search->env;
+    struct ms_offline_request *request = &search->request;
+    const char *series = env->arguments->text[OPTION_SERIES];
+    int rc;
+
+    for (size_t i = 0; i < search->dir.count; i++) {
+        search->point->newest_time_s =
+            MAX(search->point->newest_time_s, search->dir.files[i].time_s);
+    }
+    filter_series(&search->dir, series != NULL ? series : "");
+    if (search->dir.count == 0) {
+        return ms_err_set(err, MS_EINVAL, 0, "%s has no such series; " LIST_HINT, source->name);
+    }
+    rc = choose_cluster(search, err);
+    search->sufficient_index = find_sufficient_index(search);
+    request->target = search->target;
+    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
+    rc = rc == MS_OK ? replay_to_target(search, err) : rc;
+    rc = rc == MS_OK ? restore_source_scratch(env, &source->fd, err) : rc;
+    request->work = MS_OFFLINE_REPLAY_END;
+    rc = rc == MS_OK ? restore_source_run(env, request, source->fd, &search->response, err) : rc;
+    return rc == MS_OK ? restore_source_verify(env, request, source, err) : rc;
+}
+
+int restore_point_open(struct restore_source_env *env, char *const names[], int count,
+                       struct source *source, struct restore_point *point, struct ms_err *err)
+{
+    struct search *search = calloc(1, sizeof(*search));
+    int rc;
+
+    *source = (struct source){.name = names[0], .fd = -1};
+    memset(point, 0, sizeof(*point));
+    if (search == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    search->env = env;
+    search->point = point;
+    rc = read_target(search, err);
+    rc = rc == MS_OK && count == 1 ? restore_point_list(env, names[0], &search->dir, err) : rc;
+    if (rc == MS_OK && search->dir.count > 0) {
+        /* The cluster has probably used revisions after the end of its archive. */
+        rc = arguments_forbid(env->arguments, OPTION(KEEP_REVISION) | OPTION(SALVAGE),
+                              "a backup directory", err);
+        rc = rc == MS_OK ? open_state(search, source, err) : rc;
+    } else if (rc == MS_OK) {
+        rc = arguments_forbid(env->arguments, OPTIONS_POINT,
+                              "a source that is not a directory or S3 prefix with backups", err);
+        rc = rc == MS_OK ? restore_source_open_best(env, names, count, source, err) : rc;
+    }
+    backup_dir_close(&search->dir);
+    free(search);
+    return rc;
+}
