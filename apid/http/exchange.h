@@ -75,6 +75,9 @@ void *http_attached_to_connection(const struct http_exchange *exchange);
 /* If the request came through a Unix-domain socket, identifies its sender and returns true. */
 bool http_client_process(const struct http_exchange *exchange, struct ucred *out);
 
+/* Returns a small number that no other open connection has, or 0 if `exchange` is NULL. */
+uint32_t http_connection_number(const struct http_exchange *exchange);
+
 /* Returns the address from which the request came. */
 struct http_address http_client_address(const struct http_exchange *exchange);
 

@@ -9,6 +9,7 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/http2_stream.h"
+#include "apid/http/turns.h"
 #include "apid/http/untrusted.h"
 #include "common/base/clock.h"
 
@@ -20,14 +21,15 @@
 /*
  * Input is passed to libnghttp2 in slices of this size. Input frames can trigger output, such as
  * acknowledgments, and libnghttp2 limits how much output it queues. The output is therefore
- * collected after each slice.
+ * collected after each slice. A connection's turn can end only between slices.
  */
-#define READ_BYTES 16384
-/* An untrusted connection's turn can end only between slices, so its slices hold few requests. */
+#define READ_BYTES 2048
+/* The slices of an untrusted connection hold only a few requests. */
 #define UNTRUSTED_READ_BYTES 256
 
-#define CREDIT_PER_S   1000
-#define CHECK_EVERY_MS 2000
+#define QUEUED_ACKS_MAX 16384
+#define CREDIT_PER_S    1000
+#define CHECK_EVERY_MS  2000
 
 /* libnghttp2's default rate limit for RST_STREAM frames from a client (CVE-2023-44487). */
 #define RESETS_BURST 1000
@@ -60,7 +62,7 @@ static void destroy(struct http2_connection *connection)
      */
     connection->base->protocol = connection->server->protocols[0];
     connection->base->protocol_state = NULL;
-    untrusted_cancel_turn(connection->base);
+    turns_cancel(connection->base);
     h2o_socket_close(connection->base->socket);
     free(connection);
 }
@@ -144,7 +146,8 @@ static bool receive(struct http2_connection *connection)
 {
     h2o_socket_t *socket = connection->base->socket;
     const bool is_limited = untrusted_is_limited(connection->base);
-    const struct ms_instant began = is_limited ? ms_clock_now() : (struct ms_instant){0};
+    const struct ms_instant began =
+        is_limited || socket->input->size > READ_BYTES ? ms_clock_now() : (struct ms_instant){0};
     const size_t slice_bytes = is_limited ? UNTRUSTED_READ_BYTES : READ_BYTES;
     size_t done_bytes = 0;
     bool has_turn = true;
@@ -169,8 +172,8 @@ static bool receive(struct http2_connection *connection)
              */
             start_writing(connection);
         }
-        has_turn = !untrusted_is_limited(connection->base) ||
-                   untrusted_may_continue(connection->base, began);
+        has_turn = (done_bytes == socket->input->size && !untrusted_is_limited(connection->base)) ||
+                   turns_may_continue(connection->base, began);
     }
     h2o_buffer_consume(&socket->input, done_bytes);
     if (!has_turn || is_stalled(connection) || connection->credit < 0) {
@@ -460,7 +463,7 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
      * closes the connection without sending a GOAWAY. http2_charge() protects against floods of
      * acknowledgments instead.
      */
-    nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
+    nghttp2_option_set_max_outbound_ack(option, QUEUED_ACKS_MAX);
     /*
      * Raise the rate limit for stream resets, because a legitimate client can cancel all its
      * streams at once.

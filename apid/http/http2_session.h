@@ -65,7 +65,7 @@ struct http2_connection {
     uint8_t *writing;           /* Buffer that is being written to the socket, or NULL. */
     struct ms_instant write_at; /* Start time of the current write. */
     /* The server has stopped reading from the socket until the client reads the pending output, or
-     * until the turn of an untrusted connection. */
+     * until the connection's next turn. */
     bool is_paused;
     /* Total buffered body bytes of this connection's requests, complete or not. */
     size_t body_bytes;

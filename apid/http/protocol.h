@@ -89,7 +89,7 @@ struct http_protocol {
     void (*abort)(struct http_connection *connection);
     /* Returns the memory of the connection's requests, other than the socket's input buffer. */
     size_t (*held_bytes)(const struct http_connection *connection);
-    /* Processes more input after untrusted_may_continue() has failed. NULL if that is not used. */
+    /* Processes more input after turns_may_continue() has failed. NULL if that is not used. */
     void (*resume)(struct http_connection *connection);
 
     /* Enforces the timeouts of all the protocol's connections, and adds their memory to `usage`. */

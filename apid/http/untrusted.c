@@ -10,10 +10,6 @@
 #include "apid/http/framing.h"
 #include "apid/http/protocol.h"
 
-/* Length of one connection's turn, and of all repeated turns in one event loop iteration. */
-#define TURN_NS  100000
-#define TURNS_NS 2000000
-
 /*
  * A connection is not closed for a new one until it has had this long to log in. New connections
  * wait in the listen backlog meanwhile.
@@ -65,13 +61,6 @@ void untrusted_remove(struct http_connection *connection)
         ms_queue_remove(&connection->untrusted_node);
         untrusted->count--;
         untrusted->bytes -= connection->charged_bytes;
-    }
-}
-
-void untrusted_cancel_turn(struct http_connection *connection)
-{
-    if (ms_queue_is_linked(&connection->turn_node)) {
-        ms_queue_remove(&connection->turn_node);
     }
 }
 
@@ -139,21 +128,6 @@ void untrusted_measure(struct http_connection *connection)
             (is_within_handshake_message(connection) ? HANDSHAKE_MESSAGE_BYTES : 0);
     connection->server->untrusted.bytes += bytes - connection->charged_bytes;
     connection->charged_bytes = bytes;
-}
-
-bool untrusted_may_continue(struct http_connection *connection, struct ms_instant turn_began)
-{
-    struct http_server *server = connection->server;
-
-    untrusted_measure(connection);
-    if (server->untrusted.bytes <= server->options.untrusted_bytes_max &&
-        ms_clock_elapsed_ns(turn_began, ms_clock_now()) < TURN_NS) {
-        return true;
-    }
-    if (!ms_queue_is_linked(&connection->turn_node)) {
-        ms_queue_append(&server->untrusted.turns, &connection->turn_node);
-    }
-    return false;
 }
 
 /* ---- eviction ---- */
@@ -234,8 +208,6 @@ void untrusted_pump(struct http_server *server)
     const struct http_options *options = &server->options;
     const size_t bytes_max = options->untrusted_bytes_max;
     struct http_untrusted *untrusted = &server->untrusted;
-    struct http_connection *next;
-    struct ms_instant began;
 
     untrusted->is_enforced =
         options->requires_credentials != NULL && options->requires_credentials(options->ctx);
@@ -251,15 +223,4 @@ void untrusted_pump(struct http_server *server)
     if (untrusted->is_enforced && untrusted->bytes > bytes_max) {
         evict(server, SIZE_MAX, bytes_max - bytes_max / EVICTED_SHARE, 0);
     }
-    if (ms_queue_is_empty(&untrusted->turns)) {
-        return;
-    }
-    began = ms_clock_now();
-    while ((next = MS_QUEUE_FIRST(&untrusted->turns, struct http_connection, turn_node)) != NULL &&
-           (!untrusted->is_enforced || untrusted->bytes <= bytes_max) &&
-           ms_clock_elapsed_ns(began, ms_clock_now()) < TURNS_NS) {
-        ms_queue_remove(&next->turn_node);
-        next->protocol->resume(next);
-    }
-    server->has_responded = true; /* More turns are due, or their output must be sent. */
 }

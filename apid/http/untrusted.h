@@ -42,22 +42,10 @@ void untrusted_offer_credentials(struct http_exchange *exchange);
 /* Updates the memory that an untrusted connection is charged for. */
 void untrusted_measure(struct http_connection *connection);
 
-/*
- * Returns true if an untrusted connection may process more input in the turn that began at
- * turn_began. Otherwise the caller must stop reading, and its protocol's `resume` is called later.
- */
-bool untrusted_may_continue(struct http_connection *connection, struct ms_instant turn_began);
-
-/* Cancels a pending call of `resume`. The protocol must do this before it closes the connection. */
-void untrusted_cancel_turn(struct http_connection *connection);
-
 /* Closes some untrusted connections, so that new clients can connect. */
 void untrusted_evict_for_new(struct http_server *server);
 
-/*
- * Enforces the memory budget, and gives waiting connections their next turn. Call it once per event
- * loop iteration, outside the callbacks of libh2o.
- */
+/* Enforces the memory budget. Call it once per loop iteration, outside the callbacks of libh2o. */
 void untrusted_pump(struct http_server *server);
 
 #endif

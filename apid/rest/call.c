@@ -254,6 +254,7 @@ struct store_call call_to_store_call(const struct call *call, store_done *done, 
                                .ctx = ctx,
                                .origin = call->origin,
                                .client = call->exchange,
+                               .flow = http_connection_number(call->exchange),
                                .trace = call->trace,
                                .deadline = ms_clock_add_ms(call->started, call->rest->timeout_ms)};
 }

@@ -7,13 +7,29 @@
 
 #include "apid/store/private.h"
 
+/* The last 1/RESERVED_SHARE of each limit is for flows with fewer than FEW_CALLS pending calls. */
+#define RESERVED_SHARE 8
+#define FEW_CALLS      16
+
+static bool has_space(const struct store *store, uint32_t flow, size_t bytes)
+{
+    size_t bytes_max = store->options.calls_bytes_max;
+    size_t calls_max = STORE_CALLS_MAX;
+
+    if (store->calls_by_flow[flow] >= FEW_CALLS) {
+        bytes_max -= bytes_max / RESERVED_SHARE;
+        calls_max -= calls_max / RESERVED_SHARE;
+    }
+    return store->calls_bytes + bytes <= bytes_max && store->deadlines.count < calls_max;
+}
+
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
                 size_t bytes)
 {
     assert(call->store == NULL);
     call->timer.key = call->deadline.ns;
-    if (bytes > store->options.calls_bytes_max - store->calls_bytes ||
-        store->deadlines.count == STORE_CALLS_MAX ||
+    call->flow %= FAIR_QUEUE_FLOWS;
+    if (!has_space(store, call->flow, bytes) ||
         ms_heap_add(&store->deadlines, &call->timer) != MS_OK) {
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return false;
@@ -22,6 +38,7 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
     call->kind = kind;
     call->bytes = bytes;
     store->calls_bytes += bytes;
+    store->calls_by_flow[call->flow]++;
     return true;
 }
 
@@ -41,6 +58,7 @@ void call_unlink(struct store_call *call)
     call->kind->detach(call);
     ms_heap_remove(&store->deadlines, &call->timer);
     store->calls_bytes -= call->bytes;
+    store->calls_by_flow[call->flow]--;
     call->store = NULL;
 }
 

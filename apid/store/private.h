@@ -20,7 +20,7 @@
  *   call.c         admission, deadlines and completion of calls
  *   audit_records.c  describes the outcomes of calls in the audit log
  *
- * inflight, barrier and outage are standalone data structures that do no I/O.
+ * inflight, fair_queue, barrier and outage are standalone data structures that do no I/O.
  */
 #ifndef METASTORE_APID_STORE_PRIVATE_H
 #define METASTORE_APID_STORE_PRIVATE_H
@@ -83,7 +83,7 @@ struct store {
     bool is_draining;
 
     struct inflight proposals;
-    size_t proposal_count;         /* number of entries in `proposals` */
+    size_t proposal_count;         /* includes those that wait in `shares` */
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
     /* true if storaged has reported that the storage engine is full */
     bool is_full;
@@ -135,6 +135,9 @@ struct store {
     /* ids of ended backups whose BACKUP_END has not been sent yet */
     uint64_t backups_ended[STORE_BACKUPS_MAX];
     size_t backups_ended_count;
+
+    struct fair_queue shares;
+    uint16_t calls_by_flow[FAIR_QUEUE_FLOWS];
 };
 
 /* Records a revision that a client is about to see. See store_known_revision(). */

@@ -11,6 +11,13 @@
  */
 #include "apid/store/private.h"
 #include "common/kv/import.h"
+#include <sys/param.h>
+
+/* In the fair queue, an operation on one key costs 1, and so does each COST_BYTES of a command. */
+#define COST_BYTES   256
+#define COMMAND_COST 3
+#define RANGE_COST   32
+#define SMALL_COST   32
 
 static struct store_proposal *proposal_of(struct inflight_op *inflight)
 {
@@ -19,8 +26,13 @@ static struct store_proposal *proposal_of(struct inflight_op *inflight)
 
 static void detach(struct store_call *call)
 {
+    struct store_proposal *proposal = (struct store_proposal *)call;
+
     call->store->proposal_count--;
-    inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->inflight);
+    fair_queue_remove(&call->store->shares, &proposal->share);
+    if (proposal->inflight.seq != 0) {
+        inflight_remove(&call->store->proposals, &proposal->inflight);
+    }
 }
 
 static bool extend(struct store_call *call, struct ms_instant now)
@@ -111,6 +123,47 @@ static bool grows_store(const struct store_proposal *proposal)
            (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
 }
 
+static size_t cost_of_ops(const struct ms_op *ops, size_t count)
+{
+    size_t cost = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (ops[i].kind == MS_OP_TXN) {
+            const size_t success = cost_of_ops(ops[i].txn.success.ops, ops[i].txn.success.count);
+            const size_t failure = cost_of_ops(ops[i].txn.failure.ops, ops[i].txn.failure.count);
+
+            cost += MAX(success, failure);
+        } else {
+            cost += ops[i].range.end_bytes > 0 ? RANGE_COST : 1;
+        }
+    }
+    return cost;
+}
+
+/*
+ * Three kinds of proposal cost nothing, and so never wait: a renewal, whose lease could expire, one
+ * that must not fail, and a small one that is its connection's only call.
+ */
+static uint32_t cost_of(const struct store *store, const struct store_proposal *proposal)
+{
+    const struct ms_command *command = &proposal->command;
+    const size_t cost = COMMAND_COST +
+                        (command->kind == MS_COMMAND_OP ? cost_of_ops(proposal->op, 1) : 1) +
+                        (command->value_bytes + command->body_bytes) / COST_BYTES;
+
+    return command->kind == MS_COMMAND_LEASE_RENEW || proposal->on_overdue != NULL ||
+                   (cost <= SMALL_COST && store->calls_by_flow[proposal->call.flow] == 1)
+               ? 0
+               : (uint32_t)cost;
+}
+
+static void admit(struct store *store, struct fair_item *share)
+{
+    /* This cannot fail, because the table has space for all STORE_CALLS_MAX pending calls. */
+    (void)inflight_add(&store->proposals,
+                       &MS_CONTAINER_OF(share, struct store_proposal, share)->inflight);
+}
+
 static void start(struct store *store, struct store_call *call)
 {
     struct store_proposal *proposal = (struct store_proposal *)call;
@@ -146,12 +199,11 @@ static void start(struct store *store, struct store_call *call)
                     command->value_bytes + command->body_bytes + proposal->held_bytes)) {
         return;
     }
-    /*
-     * This cannot fail, because the table has space for STORE_CALLS_MAX entries, the maximum number
-     * of pending calls.
-     */
-    (void)inflight_add(&store->proposals, &proposal->inflight);
     store->proposal_count++;
+    proposal->share = (struct fair_item){.flow = call->flow, .cost = cost_of(store, proposal)};
+    if (fair_queue_add(&store->shares, &proposal->share)) {
+        admit(store, &proposal->share);
+    }
     proposals_send(store);
 }
 
@@ -240,7 +292,11 @@ static int send_one(struct store *store, struct store_proposal *proposal)
 void proposals_send(struct store *store)
 {
     struct store_proposal *proposal;
+    struct fair_item *share;
 
+    while ((share = fair_queue_admit(&store->shares)) != NULL) {
+        admit(store, share);
+    }
     while ((proposal = proposal_of(inflight_next_unsent(&store->proposals))) != NULL) {
         int rc = send_one(store, proposal);
 
@@ -398,6 +454,8 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
      * Otherwise a copy might be in the Raft log, so keep waiting for the result or the deadline.
      */
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
+        /* The proposals behind this one must also learn that there is no leader. */
+        fair_queue_remove(&store->shares, &proposal->share);
         if (rejected->reason != MS_REJECTED_NO_LEADER || !call_park(&proposal->call)) {
             call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
         }

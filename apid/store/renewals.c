@@ -33,6 +33,7 @@ static struct store_call step_of(struct store_renewal *renewal, store_done *done
                                .ctx = renewal,
                                .deadline = renewal->call.deadline,
                                .client = renewal->call.client,
+                               .flow = renewal->call.flow,
                                .waits_for_leader = renewal->call.waits_for_leader};
 }
 

@@ -29,6 +29,7 @@ void store_pump(struct store *store, struct ms_instant now)
     ms_link_flush(&store->storaged.link);
     ms_metrics_set(metrics, MS_METRIC_API_INFLIGHT, store->deadlines.count);
     ms_metrics_set(metrics, MS_METRIC_PROPOSALS_PENDING, store->proposal_count);
+    ms_metrics_set(metrics, MS_METRIC_PROPOSALS_QUEUED, store->shares.waiting_count);
     ms_metrics_set(metrics, MS_METRIC_RING_PROPOSE, ms_link_backlog_bytes(&store->raftd.link));
 }
 
@@ -99,6 +100,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     reads_init(store);
     holds_init(store);
     if (ms_heap_reserve(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
+        fair_queue_init(&store->shares) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->lease_times, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->remote, STORE_CALLS_MAX) != MS_OK) {
@@ -135,6 +137,7 @@ void store_destroy(struct store *store)
     ms_result_writer_fini(&store->payload_copy);
     inflight_fini(&store->remote);
     inflight_fini(&store->lease_times);
+    fair_queue_fini(&store->shares);
     inflight_fini(&store->proposals);
     ms_heap_fini(&store->deadlines);
     free(store);

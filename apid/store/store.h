@@ -25,6 +25,7 @@
 
 #include "apid/audit/audit.h"
 #include "apid/store/barrier.h"
+#include "apid/store/fair_queue.h"
 #include "apid/store/inflight.h"
 #include "apid/store/trace.h"
 #include "common/auth/decide.h"
@@ -119,6 +120,7 @@ struct store_call {
     const struct audit_origin *origin;
     struct http_exchange *client; /* for store_current_user(), or NULL */
     struct store_trace *trace;    /* the trace of the request that makes the call, or NULL */
+    uint32_t flow; /* a small number for the client's connection; flows get equal shares */
     /*
      * If false, a call that needs a leader fails with STORE_NO_LEADER once there has been none for
      * an election timeout. If true, it fails with that status only at its deadline.
@@ -158,7 +160,8 @@ struct store_proposal {
      */
     void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */
-    struct inflight_op inflight;
+    struct fair_item share;
+    struct inflight_op inflight; /* in its table once `share` is admitted */
     bool exceeds_quota; /* if true, the NOSPACE alarm is proposed in place of the command */
 };
 

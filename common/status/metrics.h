@@ -250,6 +250,8 @@ enum ms_metric_type {
       "Number of large Range, RangeStream and Txn responses that are being sent in pages.")                                      \
     X(PROPOSALS_PENDING, APID, GAUGE, "etcd_server_proposals_pending", "",                                                       \
       "Number of client writes that this node has proposed and that have no result yet.")                                        \
+    X(PROPOSALS_QUEUED, APID, GAUGE, "metastore_proposals_queued", "",                                                           \
+      "Number of pending writes that wait for their connection's turn, because the node is saturated.")                          \
     X(PROPOSALS_FAILED, APID, COUNTER, "etcd_server_proposals_failed_total", "",                                                 \
       "Total number of client writes that this node proposed and that were dropped, timed out or were canceled.")                \
     X(GRPC_BYTES_SENT, APID, COUNTER, "etcd_network_client_grpc_sent_bytes_total", "",                                           \

@@ -23,6 +23,7 @@ import time
 
 import cluster
 import comparison
+import floods
 import growth
 import security
 import single
@@ -34,7 +35,7 @@ from report import Results, machine, print_columns, print_table, rows_of, write_
 from servers import ETCD, BareH2o, Etcd, Metastore, etcd_version
 
 ONE_NODE = {**streams.PARTS, **single.PARTS}
-OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS, **small.PARTS}
+OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS, **small.PARTS, **floods.PARTS}
 GOALS = single.with_cpu({**single.GOALS, **streams.GOALS, **security.GOALS, **cluster.GOALS})
 
 

@@ -5,6 +5,7 @@
  *
  *   fill         Writes all keys, in transactions.
  *   put, range   Writes or reads one key per call, in a scattered order.
+ *   txn          Writes up to 128 keys per call.
  *   kubernetes   Updates one key per call as kube-apiserver does, while the prefix is watched.
  *   paced        Sends `rate` Puts per second, until a second line arrives on stdin.
  *   list         Reads all keys at one revision, in pages of `page` keys.
@@ -185,30 +186,48 @@ static void on_counted(struct grpc_call *call, const void *response)
     completed++;
 }
 
-static uint64_t run_fill(void)
+/* Writes the keys from `number` on in one transaction. Returns the first key that did not fit. */
+static uint64_t send_batch(uint64_t client, uint64_t number,
+                           void (*on_response)(struct grpc_call *, const void *))
 {
     static uint8_t keys[TXN_OPS_MAX][KEY_BYTES];
     static struct v3_put_request puts[TXN_OPS_MAX];
     static struct v3_request_op ops[TXN_OPS_MAX];
+    struct v3_txn_request txn = {.success.items = ops};
 
+    for (size_t i = 0;
+         i < TXN_OPS_MAX && i * options.value_bytes < TXN_BYTES && number < options.keys; i++) {
+        puts[i] =
+            (struct v3_put_request){.key = make_key(keys[i], number++), .value = next_value()};
+        ops[txn.success.count++] =
+            (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &puts[i]};
+    }
+    send_call(client, V3_CALL_TXN, &txn, on_response);
+    return number;
+}
+
+static uint64_t run_fill(void)
+{
     start_measurement();
     for (uint64_t number = 0; number < options.keys;) {
-        struct v3_txn_request txn = {.success.items = ops};
-
-        for (size_t i = 0;
-             i < TXN_OPS_MAX && i * options.value_bytes < TXN_BYTES && number < options.keys; i++) {
-            puts[i] =
-                (struct v3_put_request){.key = make_key(keys[i], number++), .value = next_value()};
-            ops[txn.success.count++] =
-                (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &puts[i]};
-        }
-        send_call(sent, V3_CALL_TXN, &txn, on_counted);
+        number = send_batch(sent, number, on_counted);
         while (sent - completed >= options.calls) {
             grpc_wait();
         }
     }
     wait_for_responses();
     return options.keys;
+}
+
+static void send_txn(uint64_t client)
+{
+    (void)send_batch(client, sent * SCATTER % options.keys, on_returned);
+}
+
+static uint64_t run_txn(void)
+{
+    run_clients(send_txn);
+    return completed;
 }
 
 /* ---- an open loop ---------------------------------------------------------------------------- */
@@ -537,12 +556,12 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         uint64_t (*run)(void); /* Returns the number of operations. */
-    } workloads[] = {{"fill", run_fill},    {"put", run_put},
-                     {"range", run_range},  {"kubernetes", run_kubernetes},
-                     {"paced", run_paced},  {"list", run_list},
-                     {"idle", run_idle},    {"fanout", run_fanout},
-                     {"grant", run_grant},  {"renew", run_renew},
-                     {"backup", run_backup}};
+    } workloads[] = {{"fill", run_fill},     {"put", run_put},
+                     {"range", run_range},   {"kubernetes", run_kubernetes},
+                     {"paced", run_paced},   {"list", run_list},
+                     {"idle", run_idle},     {"fanout", run_fanout},
+                     {"grant", run_grant},   {"renew", run_renew},
+                     {"backup", run_backup}, {"txn", run_txn}};
 
     /* Reusing the buffers of large messages avoids page faults, which would slow the client. */
     (void)mallopt(M_MMAP_THRESHOLD, 32 << 20);

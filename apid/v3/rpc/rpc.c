@@ -288,6 +288,7 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
                                .ctx = rpc,
                                .origin = rpc->origin,
                                .client = rpc->reply.exchange,
+                               .flow = http_connection_number(rpc->reply.exchange),
                                .trace = &rpc->trace,
                                .waits_for_leader = rpc->waits_for_leader,
                                .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};

@@ -158,6 +158,7 @@ void v3_lease_keep_alive(struct rpc *rpc)
                             .ctx = renewal,
                             .origin = rpc->origin,
                             .client = rpc->reply.exchange,
+                            .flow = http_connection_number(rpc->reply.exchange),
                             .waits_for_leader = rpc->waits_for_leader,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
     renewal->request.lease = (uint64_t)request->id;

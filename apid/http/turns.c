@@ -1,0 +1,65 @@
+#include "apid/http/turns.h"
+
+#include "apid/http/protocol.h"
+#include "apid/http/untrusted.h"
+
+/* Length of one connection's turn, and of all turns of one queue in an event loop iteration. */
+#define TURN_NS  100000
+#define TURNS_NS 2000000
+
+static bool has_memory(const struct http_server *server, const struct ms_queue *queue)
+{
+    return queue == &server->turns || !server->untrusted.is_enforced ||
+           server->untrusted.bytes <= server->options.untrusted_bytes_max;
+}
+
+bool turns_may_continue(struct http_connection *connection, struct ms_instant turn_began)
+{
+    struct http_server *server = connection->server;
+    const struct ms_instant now = ms_clock_now();
+    struct ms_queue *queue = &server->turns;
+
+    if (untrusted_is_limited(connection)) {
+        untrusted_measure(connection);
+        queue = &server->untrusted.turns;
+    } else if (ms_queue_is_empty(queue) && ms_clock_elapsed_ns(http_now(server), now) < TURNS_NS) {
+        return true; /* Every turn costs a write, so there are none until the server is busy. */
+    }
+    if (has_memory(server, queue) && ms_clock_elapsed_ns(turn_began, now) < TURN_NS) {
+        return true;
+    }
+    if (!ms_queue_is_linked(&connection->turn_node)) {
+        ms_queue_append(queue, &connection->turn_node);
+    }
+    return false;
+}
+
+void turns_cancel(struct http_connection *connection)
+{
+    if (ms_queue_is_linked(&connection->turn_node)) {
+        ms_queue_remove(&connection->turn_node);
+    }
+}
+
+static void serve(struct http_server *server, struct ms_queue *queue)
+{
+    struct http_connection *next;
+    struct ms_instant began;
+
+    if (ms_queue_is_empty(queue)) {
+        return;
+    }
+    began = ms_clock_now();
+    while ((next = MS_QUEUE_FIRST(queue, struct http_connection, turn_node)) != NULL &&
+           has_memory(server, queue) && ms_clock_elapsed_ns(began, ms_clock_now()) < TURNS_NS) {
+        ms_queue_remove(&next->turn_node);
+        next->protocol->resume(next);
+    }
+    server->has_responded = true; /* More turns are due, or their output must be sent. */
+}
+
+void turns_pump(struct http_server *server)
+{
+    serve(server, &server->turns);
+    serve(server, &server->untrusted.turns);
+}
