@@ -212,6 +212,13 @@ test-slow: deps
 	@if unshare -m true 2>/dev/null; then set -- env MS_TEST_MOUNTS=1 unshare -m; fi && \
 	    "$$@" python3 -B -m unittest discover -v -s tests/ctl -p '*_slow.py' $(if $(T),-k '$(T)')
 
+# Runs backups, archiving and restores against MinIO. T selects tests by name.
+.PHONY: test-backup
+test-backup: deps
+	@$(MAKE) $(BUILDING) all
+	@minio=$$(tests/backup/minio.sh) && MINIO=$$minio PYTHONPATH=tests/ctl \
+	    python3 -B -m unittest discover -v -s tests/backup -p '*_test.py' $(if $(T),-k '$(T)')
+
 # Runs clusters across emulated data centers. T selects one scenario; T=latency prints tables.
 ZONES_SECONDS ?= 600
 .PHONY: test-zones

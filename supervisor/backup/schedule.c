@@ -255,9 +255,10 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
     schedule->retry_ms = 0;
     /*
      * Schedule the next backup one interval after the newest backup. If there is no backup, or its
-     * timestamp is in the future so that its age is unknown, the next backup is due now.
+     * timestamp is in the future so that its age is unknown, the next backup is due now. The
+     * archive cannot continue a backup without an index, so that one does not count either.
      */
-    if (report->has_backup && report->file.time_s <= now_ms / 1000) {
+    if (report->has_backup && report->file.index != 0 && report->file.time_s <= now_ms / 1000) {
         set_newest(schedule, &report->file);
         begin_archive(schedule, report->archived_index);
         age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);

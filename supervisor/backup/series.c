@@ -29,16 +29,19 @@ void backup_name_format(const struct backup_name *name, char dst[static BACKUP_N
 {
     const time_t time_s = (time_t)name->time_s;
     char when[TIME_BYTES] = "";
+    char index[sizeof("-i18446744073709551615")] = "";
     struct tm fields;
 
     if (gmtime_r(&time_s, &fields) != NULL) {
         (void)strftime(when, sizeof(when), TIME_FORMAT, &fields);
     }
+    if (name->index != 0) {
+        (void)snprintf(index, sizeof(index), "-i%" PRIu64, name->index);
+    }
     (void)snprintf(dst, BACKUP_NAME_BYTES,
-                   BACKUP_NAME_PREFIX "%016" PRIx64 "-%s-%08" PRIu64 "-%s-i%" PRIu64 "-r%" PRIu64
-                                      ".%s",
-                   name->cluster_id, name->source, name->sequence, when, name->index,
-                   name->revision, name->is_segment ? "log" : "backup");
+                   BACKUP_NAME_PREFIX "%016" PRIx64 "-%s-%08" PRIu64 "-%s%s-r%" PRIu64 ".%s",
+                   name->cluster_id, name->source, name->sequence, when, index, name->revision,
+                   name->is_segment ? "log" : "backup");
 }
 
 bool backup_name_parse(const char *text, struct backup_name *out)
@@ -51,10 +54,9 @@ bool backup_name_parse(const char *text, struct backup_name *out)
 
     /* sscanf() is lenient, so the parsed name is formatted again below and compared with text. */
     if (sscanf(text,
-               BACKUP_NAME_PREFIX "%16" SCNx64 "-%39[a-z0-9.]-%18" SCNu64 "-%16[0-9TZ]-i%19" SCNu64
-                                  "-r%19" SCNu64,
-               &name.cluster_id, name.source, &name.sequence, when, &name.index,
-               &name.revision) != 6 ||
+               BACKUP_NAME_PREFIX "%16" SCNx64 "-%39[a-z0-9.]-%18" SCNu64 "-%16[0-9TZ]-i%19" SCNu64,
+               &name.cluster_id, name.source, &name.sequence, when, &name.index) < 4 ||
+        sscanf(strrchr(text, '-'), "-r%19" SCNu64, &name.revision) != 1 ||
         strptime(when, TIME_FORMAT, &fields) == NULL) {
         return false;
     }
@@ -286,7 +288,7 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
         }
         if (file->is_segment ? file->index > oldest_index
                              : !replaces(newest, file) || count-- <= keep) {
-            oldest_index = MIN(oldest_index, file->index);
+            oldest_index = file->index != 0 ? MIN(oldest_index, file->index) : oldest_index;
         } else if (delete_file(dir, file, err) == MS_OK) {
             *deleted += !file->is_segment;
         } else {

@@ -40,7 +40,7 @@ struct backup_name {
     char source[BACKUP_SOURCE_BYTES]; /* Lowercase letters, digits and dots. */
     uint64_t sequence;                /* Starts at 1. For a segment, this is FIRST. */
     uint64_t time_s;                  /* Unix time at which the backup was started. */
-    uint64_t index;
+    uint64_t index;                   /* 0 for a backup of 0.2.0, whose name has none. */
     uint64_t revision;
     bool is_segment;
     uint64_t size_bytes; /* Not part of the name; set in a list. */

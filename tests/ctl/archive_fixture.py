@@ -138,7 +138,7 @@ class Scenarios:
         for second, wanted in expected.items():
             self.assertEqual(self.plan(key, "--to-time", iso(second))["revision"], wanted)
         self.assertEqual(self.plan(key)["revision"], revision)
-        self.assertIn("2 keys", self.ctl("check", self.store, key))
+        self.assertRegex(self.ctl("check", self.store, key), f"segment .* ok .* revision {revision}")
         self.assertFalse(any(b"MSSNAP" in self.load(name) for name in self.stored()))
         self.rejects("no earlier backup", key, "--to-time=1h")
         self.rejects("after the end of the archive", key, "--to-time", iso(time.time() + 60))

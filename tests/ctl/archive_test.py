@@ -1,8 +1,13 @@
 """Tests of archiving to a directory, and of point-in-time restore."""
+import os
+import pathlib
+import re
 import shutil
 
-from archive_fixture import LAG, ArchiveCase, Scenarios
-from fixture import USAGE, until
+from archive_fixture import LAG, ArchiveCase, Scenarios, iso, next_second
+from fixture import CTL, USAGE, free_ports, until
+
+GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/backup.md"
 
 
 class Directory(Scenarios, ArchiveCase):
@@ -17,7 +22,7 @@ class Directory(Scenarios, ArchiveCase):
         return revision
 
     def test_an_outage_leaves_no_gap(self):
-        self.start("--snapshot-catchup-entries=1")
+        self.start("--snapshot-catch-up-entries=1")
         self.archived(self.put("k"))
         away = self.backups.rename(self.path("away"))
         revision = self.compact_log()
@@ -31,7 +36,7 @@ class Directory(Scenarios, ArchiveCase):
         until(lambda: self.metric(LAG) < 3)
 
     def test_a_full_backup_closes_a_gap(self):
-        self.start("--snapshot-catchup-entries=1")
+        self.start("--snapshot-catch-up-entries=1")
         before = self.archived(self.put("k"))
         self.node = self.restart(self.node, "--backup-archive-interval=0")
         self.compact_log()
@@ -65,3 +70,40 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual(self.plan("--series", lost["series"])["keys"], 1)
         for options in (["--to-time=noon"], ["--to-time=1m", "--to-revision=1"], ["--keep-revision"]):
             self.ctl("restore", self.store, "--dry-run", *options, status=USAGE)
+
+    def test_backups_with_the_names_of_the_first_release_are_restored_and_pruned(self):
+        self.start("--backup-archive-interval=0", "--backup-interval=1s")
+        revision = self.archived(self.put("k"))
+        self.kill(self.node)
+        for name in self.files():
+            (self.backups / name).rename(self.backups / re.sub(r"-i\d+", "", name))
+        old = self.files()
+        self.assertEqual(self.plan()["base"], str(self.backups / old[-1]))
+        for name in old:
+            if name.endswith(f"-r{revision}.backup"):
+                self.save(name, b"corrupt")
+        self.rejects("missing or corrupt")
+        self.node = self.restart(self.node, "--backup-archive-interval=1s", "--backup-interval=1h", "--backup-keep=1")
+        until(lambda: not set(old) & set(self.files()))
+        self.archived(self.put("k"))
+
+    def test_the_guide_brings_back_a_deleted_prefix(self):
+        self.start()
+        earlier = self.put("/app/a", "old")
+        second = next_second()
+        last = self.put("/app/a", "new")
+        self.ctl("del", "--prefix", "/app/")
+        self.archived(self.put("/other", "later"))
+        text = GUIDE.read_text(encoding="utf-8").split("### Bringing back a deleted prefix")[1].split("\n#")[0]
+        values = {"s3://bucket/prod": self.store, "10:04": iso(second), "8101": earlier + 1, "8126": last,
+                  "--limit 100": "--limit 2", **dict(zip(("9131", "9031"), free_ports(2)))}
+        text = re.sub("|".join(values), lambda match: str(values[match[0]]), text)
+        self.env.update(PATH=os.path.dirname(CTL) + os.pathsep + self.env["PATH"])
+        output = ""
+        for line in "".join(re.findall(r"```sh\n(.*?)```", text, re.S)).strip().splitlines():
+            if line.endswith("&"):
+                self.start_server(*self.node_command(*line.split()[1:-1]))
+            else:
+                output += self.execute("bash", "-o", "pipefail", "-c", line)
+        self.assertRegex(output, f"(?s)revision {earlier},.*{last + 1} +delete +/app/a")
+        self.assertEqual([self.raw("get", key) for key in ("/app/a", "/other")], ["new", "later"])

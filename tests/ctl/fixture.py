@@ -264,10 +264,13 @@ class ApiCase(Case):
         connection.request(method, path, body, headers | ({"Authorization": "Basic " + b64(user)} if user else {}))
         response = connection.getresponse()
         self.assertEqual(response.status if status else response.status // 100, status or 2, path)
+        response.connection = connection
         return response
 
     def send(self, *args, **options):
-        return self.open(*args, **options).read()
+        response = self.open(*args, **options)
+        with contextlib.closing(response.connection):
+            return response.read()
 
     def call(self, path, login=None, status=None, **fields):
         return json.loads(self.send("POST", "/v3/" + path, json.dumps(fields), login, status))

@@ -2,7 +2,7 @@
 import collections
 import random
 
-from fixture import CTL, FAILED, STORAGES, USAGE, ApiCase, as_export, b64, needs_etcd
+from fixture import FAILED, STORAGES, USAGE, ApiCase, as_export, b64, needs_etcd
 
 
 def names(rows):
@@ -19,7 +19,7 @@ class Usage(ApiCase):
                          for _ in range(4000)}
                 history.update({key: len(key + live[key]) for key in batch if key in live})
                 live |= batch
-                self.ctl("import", "--overwrite", stdin=as_export(batch.items()))
+                self.ctl("import", stdin=as_export(batch.items()))
             self.ctl("del", "--prefix", "/b/1/")
             history.update({key: len(2 * key + live.pop(key)) for key in list(live) if key.startswith("/b/1/")})
             self.ctl("backup", f"backup{number}")
@@ -61,7 +61,7 @@ class Usage(ApiCase):
                 connection.getresponse().read()
         self.ctl("put", "/large/key", stdin="v" * 500_000)
         revision = self.call("kv/put", key=b64("/watched/key"))["header"]["revision"]
-        self.spawn(CTL, "watch", "/watched/key", f"--rev={revision}").line()
+        self.ctl("watch", "/watched/", f"--since={revision}", "--limit=1")
         for measure, prefix in (("bytes", "/large/"), ("events", "/watched/"), ("requests", "/hot/")):
             report, = self.json("top", f"--by={measure}")
             self.assertEqual([report[part][0]["name"] for part in ("prefixes", "keys", "clients")],

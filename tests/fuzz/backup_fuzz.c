@@ -1,6 +1,7 @@
 /*
- * Fuzzes the decryption of backups and the parser for their file names. A fuzzer cannot forge a
- * checksum, so the input also describes a change to a valid backup, which must then be rejected.
+ * Fuzzes the decryption of backups, and the parsers for their file names and for S3 responses. A
+ * fuzzer cannot forge a checksum, so the input also describes a change to a valid backup, which
+ * must then be rejected.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include "common/base/le.h"
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
+#include "supervisor/backup/s3_xml.h"
 #include "supervisor/backup/series.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -81,9 +83,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int fd = memfd_create("backup", MFD_CLOEXEC);
     char *text = strndup((const char *)data, size);
     struct backup_name name;
+    char code[16];
 
     require(fd >= 0 && text != NULL);
     require(!backup_name_parse(text, &name) || name.sequence > 0);
+    require(s3_xml_find(text, "Code", code, sizeof(code)) ? strlen(code) < sizeof(code)
+                                                          : code[0] == '\0');
     (void)append(&fd, data, size, NULL);
     require(decode(fd) != MS_OK);
     if (size >= 8) {

@@ -300,7 +300,7 @@ static int check_backup_dir(struct check *check, const struct backup_dir *dir, s
         const struct backup_name *file = &dir->files[i];
         const char *row = backup_dir_path(dir, file, path) + strlen(dir->path) + 1;
 
-        end = i > 0 && backup_name_same_series(file, file - 1) ? end : file->index;
+        end = end != 0 && backup_name_same_series(file, file - 1) ? end : file->index;
         if (file->is_segment && file->sequence > end + 1) {
             show(check, MS_OFFLINE_NOTICE, "segment", row,
                  "the entries before this segment are missing");

@@ -23,8 +23,9 @@ struct search {
     size_t count;
     struct ms_offline_target target;
     char target_text[MS_CLOCK_TIME_BYTES];
-    /* Without a later entry, the state at this index counts as the target. */
+    /* Without a later entry, a state with this index and this revision counts as the target. */
     raft_index sufficient_index;
+    uint64_t sufficient_revision;
     struct ms_offline_request request;
     struct ms_offline_response response;
 };
@@ -166,22 +167,22 @@ static int choose_cluster(struct search *search, struct ms_err *err)
         search->dir.path);
 }
 
-/* Returns the end of the first file that was written after the target time, or of the last file. */
-static raft_index find_sufficient_index(const struct search *search)
+/* Finds the end of the first file that was written after the target time, or of the last file. */
+static void find_sufficient_state(struct search *search)
 {
-    raft_index lowest = UINT64_MAX;
-    raft_index highest = 0;
+    const struct ms_offline_target *target = &search->target;
 
-    for (size_t i = 0; i < search->count; i++) {
-        if (reaches_target(search, &search->files[i])) {
-            lowest = MIN(lowest, search->files[i].index);
-            highest = MAX(highest, search->files[i].index);
+    search->sufficient_index = target->time_s != 0 || target->revision != 0 ? UINT64_MAX : 0;
+    for (size_t i = 0; i < search->count && target->revision == 0; i++) {
+        const struct backup_name *file = &search->files[i];
+
+        if (target->time_s == 0) {
+            search->sufficient_index = MAX(search->sufficient_index, file->index);
+            search->sufficient_revision = MAX(search->sufficient_revision, file->revision);
+        } else if (reaches_target(search, file) && file->index != 0) {
+            search->sufficient_index = MIN(search->sufficient_index, file->index);
         }
     }
-    if (search->target.revision != 0) {
-        return UINT64_MAX;
-    }
-    return search->target.time_s != 0 ? lowest : highest;
 }
 
 /* ---- replaying ---- */
@@ -195,7 +196,10 @@ static uint64_t rank(const struct search *search, const struct backup_name *file
         return file->is_segment && file->sequence <= index + 1 && file->index > index ? file->index
                                                                                       : 0;
     }
-    return may_be_base(search, file) ? file->index : 0;
+    /* The revision and the sequence number order the backups that have no index. */
+    return may_be_base(search, file)
+               ? file->revision + (file->index != 0 ? file->index : file->sequence)
+               : 0;
 }
 
 /* Removes the best next file from the list, and writes its path. Returns false if there is none. */
@@ -286,7 +290,9 @@ static int replay_to_target(struct search *search, struct ms_err *err)
         progress_show_count(&progress, "replaying", search->point->segments, 0, "segments");
     }
     progress_end(&progress);
-    if (rc == MS_OK && !replay->is_at_target && replay->index < search->sufficient_index) {
+    if (rc == MS_OK && !replay->is_at_target &&
+        (replay->index < search->sufficient_index ||
+         replay->revision < search->sufficient_revision)) {
         return ms_err_set(err, MS_ERANGE, 0,
                           "cannot restore %s: the archive segment with entry %" PRIu64
                           " is missing or corrupt; --to-revision %" PRIu64
@@ -314,7 +320,7 @@ static int open_state(struct search *search, struct source *source, struct ms_er
         return ms_err_set(err, MS_EINVAL, 0, "%s has no such series; " LIST_HINT, source->name);
     }
     rc = choose_cluster(search, err);
-    search->sufficient_index = find_sufficient_index(search);
+    find_sufficient_state(search);
     request->target = search->target;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
     rc = rc == MS_OK ? replay_to_target(search, err) : rc;

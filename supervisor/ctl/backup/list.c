@@ -30,7 +30,8 @@ static bool next_window(const struct backup_dir *dir, size_t *position, struct w
         }
         if (out->first == NULL) {
             *out = (struct window){.first = file, .last = backup_series_follow(dir, file)};
-        } else if (!backup_name_same_series(file, out->first) || file->index > out->last->index) {
+        } else if (!backup_name_same_series(file, out->first) || file->index == 0 ||
+                   file->index > out->last->index) {
             break;
         } else if (file->index == out->last->index && file->time_s > out->last->time_s) {
             out->last = file; /* Nothing was written in between. */
