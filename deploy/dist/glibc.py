@@ -1,7 +1,7 @@
 """Makes Debian 12's libraries load with the older glibc of RHEL 9 and Ubuntu 22.04.
 
-libstdc++ and libcrypt need glibc 2.36 only for arc4random(). The tarball has that function in a
-library of its own (arc4random.c), and its copies of the two libraries ask for an older version.
+libstdc++, libcrypt and Expat need glibc 2.36 only for arc4random(). The tarball has that function in
+a library of its own (arc4random.c), and its copies of these libraries ask for an older version.
 """
 import re
 
