@@ -46,6 +46,7 @@ logFormat: text
 # deploy/docs/zones.md shows how to give each member its own zone and leader priority.
 extraArgs: []
 # More environment variables, volumes and mounts for the members, in the format of a pod.
+# They also apply to a restore from S3.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -85,8 +86,24 @@ tls:
     issuerRef: {}
     duration: 2160h
 
-# A CronJob that writes verified backups to a volume of its own.
 backup:
+  # Each member writes backups to S3, and archives its log there. Of the other values under backup,
+  # only keep and keySecret apply to this.
+  s3:
+    # For example: s3://bucket/prod
+    url: ""
+    # Time between the full backups of a member.
+    interval: 1h
+    # The next four values also apply to a restore.
+    # A Secret whose entries become environment variables: AWS_ACCESS_KEY_ID and
+    # AWS_SECRET_ACCESS_KEY. Leave it empty to use the identity of serviceAccountName.
+    credentialsSecret: ""
+    region: ""
+    # For a service other than Amazon S3, for example: https://minio.example.com:9000
+    endpoint: ""
+    # A Secret with the entry ca.crt, which replaces the public CAs.
+    caSecret: ""
+  # If true, a CronJob writes verified backups to a volume of its own.
   enabled: false
   schedule: "17 * * * *"
   timeZone: ""
@@ -117,8 +134,15 @@ backup:
 
 # Creates the cluster from a backup. It needs replicaCount 1 and an empty volume.
 restore:
-  # The path of the backup in the volume. An encrypted backup needs backup.keySecret.
+  # The path of the backup in the volume, or the s3:// URL of a prefix or of one backup. An encrypted
+  # backup needs backup.keySecret.
   file: ""
+  # From a prefix, the newest state is restored, unless one of these two values selects another.
+  # The time has the form 2026-11-21T10:04:30Z.
+  toTime: ""
+  toRevision: ""
+  # Selects a series of backups, if several clusters have written to the prefix.
+  series: ""
   # The claim that holds the file. The default is the claim of the backup CronJob.
   existingClaim: ""
 

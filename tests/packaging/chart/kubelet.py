@@ -184,7 +184,8 @@ class Pod(threading.Thread):
         return api.call("GET", f"{CORE}/configmaps/{reference['name']}")["data"][reference["key"]]
 
     def launch(self, spec):
-        variables = {}
+        variables = {name: value.decode() for source in spec.get("envFrom", [])
+                     for name, value in read_secret(source["secretRef"]["name"]).items()}
 
         def expand(text):
             return re.sub(r"\$\((\w+)\)", lambda match: variables.get(match[1], match[0]), text)
@@ -192,7 +193,7 @@ class Pod(threading.Thread):
         for entry in spec.get("env", []):
             variables[entry["name"]] = (self.variable(entry["valueFrom"]) if "valueFrom" in entry
                                         else expand(entry.get("value", "")))
-        assert self.spec["enableServiceLinks"] is False and "envFrom" not in spec
+        assert self.spec["enableServiceLinks"] is False
         security = self.security | spec["securityContext"]
         limit = spec["resources"].get("limits", {}).get("memory")
         self.container = Container(

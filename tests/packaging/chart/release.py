@@ -130,19 +130,20 @@ def uninstall():
     assert not failures, failures
 
 
-def restore(values):
+def restore(values, **target):
     """Follows the guide: deletes the cluster, restores the last backup into one member, and adds two more."""
     uninstall()
     kubectl("delete", "persistentvolumeclaims",
             f"--selector=app.kubernetes.io/instance={NAME},app.kubernetes.io/component=member")
-    assert api.names(f"{CORE}/persistentvolumeclaims") == [f"{NAME}-backup"]
+    assert api.names(f"{CORE}/persistentvolumeclaims") == [f"{NAME}-backup"] * values["backup"]["enabled"]
     State.load = None
-    helm("install", NAME, CHART, *WAIT, f"--set=replicaCount=1,restore.file={State.backup_file}", values=values)
+    helm("install", NAME, CHART, *WAIT, f"--set=replicaCount=1,restore.file={State.backup_file}",
+         values=values | {"restore": target})
     State.size = 1
     wait_for("the Service has an endpoint", client.addresses)
     State.load = Load(client, State.backed_up)
     verify()
-    upgrade("restore.file=", "replicaCount=3")
+    upgrade("restore.file=", "replicaCount=3", *(f"restore.{name}=" for name in target))
     kubectl("rollout", "status", f"statefulset/{NAME}")
     State.size = 3
     return verify()

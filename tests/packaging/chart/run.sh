@@ -2,7 +2,7 @@
 # Usage: run.sh BUILD ENGINES [SCENARIO...]
 #
 # Tests the Helm chart and the Compose file with the image in BUILD/dist. The scenarios are values,
-# plain, secure and compose. The secure scenario uses the last of ENGINES, and the others the first.
+# plain, secure, s3 and compose. The secure scenario uses the last of ENGINES, the others the first.
 # KUBE_BIN names a directory with helm, docker-compose, kubectl, kube-apiserver, kube-scheduler and
 # kube-controller-manager. If it is not set, micromamba installs these programs below build/.
 set -eu
@@ -10,14 +10,15 @@ here=$(realpath "$(dirname "$0")")
 build=$(realpath "$1")
 engines=${2% }
 shift 2
-[ $# -gt 0 ] || set -- values plain secure compose
+[ $# -gt 0 ] || set -- values plain secure s3 compose
 
 if [ "$(id -u)" -ne 0 ]; then
     echo "SKIP: test-chart needs root, because it runs containers under several user ids"
     exit 0
 fi
 KUBE_BIN=$("$here/../../kubernetes/programs.sh" kubernetes-helm docker-compose)
-export KUBE_BIN DIST="$build/dist" PYTHONPATH="$here/../../kubernetes:$here/../dist"
+MINIO=$("$here/../../backup/minio.sh")
+export KUBE_BIN MINIO DIST="$build/dist" PYTHONPATH="$here/../../kubernetes:$here/../dist"
 
 status=0
 for scenario in "$@"; do

@@ -6,6 +6,7 @@ from control_plane import CHART, CORE, api, attempt, define_third_party_kinds, h
 from harness import BUILD, main, run, wait_for
 
 TLS = "tls.client.enabled=true,tls.client.existingSecret=server"
+RESTORE = "replicaCount=1,restore.file=s3://bucket/prod"
 
 # Each pair is an argument of --set and a part of the error message.
 BAD_VALUES = (
@@ -37,6 +38,14 @@ BAD_VALUES = (
     ("backup.schedule=hourly", "schedule"),
     ("backup.user=root", "must be set together"),
     ("restore.file=a.backup", "needs replicaCount 1"),
+    ("restore.file=s3://bucket/prod", "needs replicaCount 1"),
+    ("backup.s3.url=bucket/prod", "url"),
+    ("backup.s3.endpoint=minio:9000", "endpoint"),
+    ("backup.s3.url=s3://bucket,extraArgs={--backup-dir=/x}", "must not contain --backup-dir"),
+    ("restore.toRevision=5", "needs restore.file"),
+    (f"{RESTORE},restore.toRevision=0", "toRevision"),
+    (f"{RESTORE},restore.toTime=10m", "a relative time"),
+    (f"{RESTORE},restore.toTime=2026-11-21T10:04:30Z,restore.toRevision=5", "set only one"),
 )
 
 # Each pair is an argument of --set and a part of the notes.
@@ -50,6 +59,8 @@ WARNINGS = (
 
 CERT_MANAGER = {"client": {"enabled": True, "requireCertificate": True}, "peer": {"enabled": True},
                 "certManager": {"enabled": True}}
+S3 = {"url": "s3://bucket/prod", "credentialsSecret": "s3", "region": "eu-west-1", "endpoint": "https://s3.test",
+      "caSecret": "s3-ca"}
 GOOD_VALUES = {
     "defaults": {},
     "minimal": {"replicaCount": 1, "persistence": {"enabled": False}, "podDisruptionBudget": {"enabled": False},
@@ -58,6 +69,13 @@ GOOD_VALUES = {
                 "affinity": None, "extraHosts": None, "commonLabels": None, "podLabels": None},
     "cert-manager": {"tls": CERT_MANAGER, "clusterKey": {"enabled": False}, "backup": {"enabled": True}},
     "restore": {"replicaCount": 1, "restore": {"file": "a.backup"}, "backup": {"enabled": True, "keySecret": "key"}},
+    "s3": {"backup": {"s3": S3, "keySecret": "key"}},
+    "s3-restore": {"replicaCount": 1, "backup": {"s3": S3, "keySecret": "key"},
+                   "restore": {"file": S3["url"], "toRevision": 1234567890123, "series": "0a1b"},
+                   "extraEnv": [{"name": "AWS_WEB_IDENTITY_TOKEN_FILE", "value": "/identity/token"}],
+                   "extraVolumes": [{"name": "identity", "projected": {"sources": [
+                       {"serviceAccountToken": {"path": "token"}}]}}],
+                   "extraVolumeMounts": [{"name": "identity", "mountPath": "/identity"}]},
     "a-release-with-the-longest-name-that-helm-does-accept": {"replicaCount": 7, "backup": {"enabled": True}},
     "everything": {
         "replicaCount": 5, "storage": "rocksdb", "bootstrap": False, "clusterDomain": "example.test",
@@ -102,6 +120,15 @@ def bad_values_fail():
     return f"{len(BAD_VALUES)} are rejected with an explanation"
 
 
+def restore_from_s3():
+    manifest = helm("template", "db", CHART, values=GOOD_VALUES["s3-restore"])
+    container = manifest.partition("initContainers:")[2].partition("containers:")[0]
+    for text in ("--to-revision=1234567890123\n", "--series=0a1b", "AWS_WEB_IDENTITY_TOKEN_FILE", "mountPath: /identity"):
+        assert text in container, text
+    assert "--backup-dir" not in manifest and "claimName" not in manifest
+    return "gets its target and identity, needs no claim, and suspends backups"
+
+
 def startup():
     start_api_server()
     define_third_party_kinds()
@@ -137,4 +164,4 @@ def server_side_apply():
     return f"{len(GOOD_VALUES)} releases are accepted, and so are the pods of their {len(workloads)} workloads"
 
 
-main(lint, bad_values_fail, startup, risky_values_warn, server_side_apply)
+main(lint, bad_values_fail, restore_from_s3, startup, risky_values_warn, server_side_apply)

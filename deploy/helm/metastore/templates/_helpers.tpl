@@ -129,7 +129,7 @@ securityContext:
 {{- end }}
 
 {{/*
-Each of the following three templates returns a map from volume names to Secrets. The volume NAME is
+Each of the following four templates returns a map from volume names to Secrets. The volume NAME is
 mounted at /etc/metastore/NAME, and holds the entries of the Secret that "keys" lists.
 */}}
 {{- define "metastore.peerSecrets" -}}
@@ -151,6 +151,13 @@ server-tls: {secret: {{ include "metastore.clientSecret" . | quote }}, keys: [tl
 {{- define "metastore.backupKeySecrets" -}}
 {{- with .Values.backup.keySecret }}
 backup-key: {secret: {{ quote . }}, keys: [backup.key]}
+{{- end }}
+{{- end }}
+
+{{- define "metastore.s3Secrets" -}}
+{{ include "metastore.backupKeySecrets" . }}
+{{- with .Values.backup.s3.caSecret }}
+s3-ca: {secret: {{ quote . }}, keys: [ca.crt]}
 {{- end }}
 {{- end }}
 
@@ -183,6 +190,25 @@ backup-key: {secret: {{ quote . }}, keys: [backup.key]}
 - --peer-tls-ca=/etc/metastore/peer-tls/ca.crt
 {{- /* The same CA may also sign the certificates of clients. */}}
 - --peer-tls-allowed-names=*.{{ include "metastore.domain" . }}
+{{- end }}
+{{- end }}
+
+{{- define "metastore.s3Env" -}}
+{{- with .Values.backup.s3.region }}
+- {name: AWS_REGION, value: {{ quote . }}}
+{{- end }}
+{{- with .Values.backup.s3.endpoint }}
+- {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
+{{- end }}
+{{- if .Values.backup.s3.caSecret }}
+- {name: AWS_CA_BUNDLE, value: /etc/metastore/s3-ca/ca.crt}
+{{- end }}
+{{- end }}
+
+{{- define "metastore.s3EnvFrom" -}}
+{{- with .Values.backup.s3.credentialsSecret }}
+envFrom:
+  - secretRef: {name: {{ quote . }}}
 {{- end }}
 {{- end }}
 

@@ -5,6 +5,15 @@
 {{- $host := printf "$(POD_NAME).%s" (include "metastore.domain" .) }}
 {{- $nodeDir := "/var/lib/metastore/data" }}
 
+{{- $restore := .Values.restore }}
+{{- $restoresFromS3 := hasPrefix "s3://" (default "" $restore.file) }}
+{{- $restoreSecrets := include (ternary "metastore.s3Secrets" "metastore.backupKeySecrets" $restoresFromS3) . }}
+{{- /* A restore leaves the prefix unchanged, so that it can be repeated with another target. */}}
+{{- $writesToS3 := and .Values.backup.s3.url (not $restore.file) }}
+{{- if $writesToS3 }}
+{{- $secrets = print $secrets (include "metastore.s3Secrets" .) }}
+{{- end }}
+
 {{- $required := list }}
 {{- $preferred := list }}
 {{- range $scope, $key := dict "node" "kubernetes.io/hostname" "zone" "topology.kubernetes.io/zone" }}
@@ -59,14 +68,23 @@ spec:
       topologySpreadConstraints:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if .Values.restore.file }}
+      {{- if $restore.file }}
       initContainers:
         - name: restore
           {{- include "metastore.containerSettings" . | nindent 10 }}
           command: [/usr/local/bin/metastorectl]
           args:
             - restore
-            - {{ printf "/backup/%s" .Values.restore.file | quote }}
+            - {{ print (ternary "" "/backup/" $restoresFromS3) $restore.file | quote }}
+            {{- with $restore.toTime }}
+            - --to-time={{ . }}
+            {{- end }}
+            {{- with $restore.toRevision }}
+            - --to-revision={{ ternary . (int64 .) (kindIs "string" .) }}
+            {{- end }}
+            {{- with $restore.series }}
+            - {{ print "--series=" . | quote }}
+            {{- end }}
             - --node-dir={{ $nodeDir }}
             - --name={{ $name }}-0
             - --initial-cluster={{ include "metastore.members" . }}
@@ -74,12 +92,27 @@ spec:
             {{- if .Values.backup.keySecret }}
             - --backup-key-file=/etc/metastore/backup-key/backup.key
             {{- end }}
+          {{- if $restoresFromS3 }}
+          {{- include "metastore.s3EnvFrom" . | indent 10 }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            {{- include "metastore.s3Env" . | indent 12 }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/metastore}
+            {{- if not $restoresFromS3 }}
             - {name: backup, mountPath: /backup, readOnly: true}
-            {{- include "metastore.secretMounts" (include "metastore.backupKeySecrets" .) | indent 12 }}
+            {{- else if .Values.extraVolumeMounts }}
+            {{- toYaml .Values.extraVolumeMounts | nindent 12 }}
+            {{- end }}
+            {{- include "metastore.secretMounts" $restoreSecrets | indent 12 }}
       {{- end }}
       containers:
         - name: metastore
@@ -105,9 +138,20 @@ spec:
             {{- if .Values.tls.client.requireCertificate }}
             - --tls-client-ca=/etc/metastore/server-tls/ca.crt
             {{- end }}
+            {{- if $writesToS3 }}
+            - {{ print "--backup-dir=" .Values.backup.s3.url | quote }}
+            - --backup-interval={{ .Values.backup.s3.interval }}
+            - --backup-keep={{ int .Values.backup.keep }}
+            {{- if .Values.backup.keySecret }}
+            - --backup-key-file=/etc/metastore/backup-key/backup.key
+            {{- end }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          {{- if $writesToS3 }}
+          {{- include "metastore.s3EnvFrom" . | indent 10 }}
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -128,6 +172,9 @@ spec:
             {{- if .Values.tls.client.requireCertificate }}
             - {name: METASTORE_CERT, value: /etc/metastore/server-tls/tls.crt}
             - {name: METASTORE_KEY, value: /etc/metastore/server-tls/tls.key}
+            {{- end }}
+            {{- if $writesToS3 }}
+            {{- include "metastore.s3Env" . | indent 12 }}
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -167,11 +214,13 @@ spec:
         - name: shm
           emptyDir: {medium: Memory, sizeLimit: {{ dig "limits" "memory" "" (default dict .Values.resources) | toJson }}}
         {{- include "metastore.secretVolumes" $secrets | indent 8 }}
-        {{- if .Values.restore.file }}
+        {{- if $restore.file }}
+        {{- if not $restoresFromS3 }}
         - name: backup
           persistentVolumeClaim:
-            claimName: {{ default (include "metastore.backupClaim" .) .Values.restore.existingClaim | quote }}
-        {{- include "metastore.secretVolumes" (include "metastore.backupKeySecrets" .) | indent 8 }}
+            claimName: {{ default (include "metastore.backupClaim" .) $restore.existingClaim | quote }}
+        {{- end }}
+        {{- include "metastore.secretVolumes" $restoreSecrets | indent 8 }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

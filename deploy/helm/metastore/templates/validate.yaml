@@ -60,10 +60,24 @@
 {{- if and .Values.restore.file (not .Values.persistence.enabled) }}
 {{- fail "restore.file needs persistence.enabled, or the restored data would be lost with the pod" }}
 {{- end }}
+{{- $restore := .Values.restore }}
+{{- /* A target that stayed in the release's values would silently apply to the next restore. */}}
+{{- range list "toTime" "toRevision" "series" }}
+{{- if and (get $restore .) (not $restore.file) }}
+{{- fail (printf "restore.%s needs restore.file; to end a restore, also pass --set restore.%s=" . .) }}
+{{- end }}
+{{- end }}
+{{- if and $restore.toTime $restore.toRevision }}
+{{- fail "restore.toTime and restore.toRevision contradict each other; set only one" }}
+{{- end }}
+{{- if and $restore.toTime (not (regexMatch `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$` (toString $restore.toTime))) }}
+{{- fail "restore.toTime must have the form 2026-11-21T10:04:30Z, because a relative time would depend on when the pod starts" }}
+{{- end }}
 
 {{- range .Values.extraArgs }}
 {{- $option := regexFind "^--[a-z-]+" . }}
-{{- if has $option (list "--id" "--cluster" "--name" "--initial-cluster" "--join" "--advertise-peer-urls" "--data-dir" "--node-dir" "--listen" "--port" "--listen-peer-urls" "--listen-metrics" "--storage" "--rocksdb") }}
+{{- $isS3Option := and $backup.s3.url (has $option (list "--backup-dir" "--backup-interval" "--backup-keep" "--backup-key-file")) }}
+{{- if or $isS3Option (has $option (list "--id" "--cluster" "--name" "--initial-cluster" "--join" "--advertise-peer-urls" "--data-dir" "--node-dir" "--listen" "--port" "--listen-peer-urls" "--listen-metrics" "--storage" "--rocksdb")) }}
 {{- fail (printf "extraArgs must not contain %s, because the chart derives that option from its values" $option) }}
 {{- end }}
 {{- end }}
