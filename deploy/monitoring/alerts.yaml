@@ -182,7 +182,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The NOSPACE alarm is active.
-          description: "Job {{ $labels.job }} rejects puts until the alarm is cleared."
+          description: >-
+            Job {{ $labels.job }} rejects puts until the alarm is cleared.
+            "metastorectl du" shows which keys use the space.
           runbook_url: deploy/docs/troubleshooting.md#the-quota-is-exceeded
 
       - alert: MetastoreDiskSpaceLow
@@ -260,6 +262,19 @@ groups:
           summary: There is no recent backup.
           description: "No member of job {{ $labels.job }} has written a backup for two intervals."
           runbook_url: deploy/docs/troubleshooting.md#backups-fail
+
+      # One member's archive is enough for a restore. A member that does not archive reports a lag of 0.
+      - alert: MetastoreArchiveLagging
+        expr: |
+          min by (job, namespace) (
+            metastore_backup_archive_lag_seconds and metastore_backup_archive_interval_seconds > 0
+          ) > 3 * min by (job, namespace) (metastore_backup_archive_interval_seconds > 0)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The log archive is more than three intervals behind.
+          description: "A restore of job {{ $labels.job }} would lose the writes of the last {{ $value | humanizeDuration }}."
+          runbook_url: deploy/docs/backup.md#continuous-archiving
 
   - name: metastore-standby
     rules:

@@ -403,6 +403,34 @@ tests:
         eval_time: 90m
         exp_samples: []
 
+  - name: archiving stops on one member, and later on the only other one that archives
+    interval: 1m
+    input_series:
+      - series: 'metastore_backup_archive_interval_seconds{job="db", instance="a"}'
+        values: 10x40
+      - series: 'metastore_backup_archive_lag_seconds{job="db", instance="a"}'
+        values: 0+60x40
+      - series: 'metastore_backup_archive_interval_seconds{job="db", instance="b"}'
+        values: 10x40
+      - series: 'metastore_backup_archive_lag_seconds{job="db", instance="b"}'
+        values: 9x19 60+60x20
+      - series: 'metastore_backup_archive_interval_seconds{job="db", instance="off"}'
+        values: 0x40
+      - series: 'metastore_backup_archive_lag_seconds{job="db", instance="off"}'
+        values: 0x40
+      - series: 'metastore_backup_archive_interval_seconds{job="hourly", instance="c"}'
+        values: 3600x40
+      - series: 'metastore_backup_archive_lag_seconds{job="hourly", instance="c"}'
+        values: 0+60x40
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 24m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 26m
+        exp_samples:
+          - {labels: '{alertname="MetastoreArchiveLagging"}', value: 1}
+
   - name: a mirror dies after an idle period
     interval: 1m
     input_series:
