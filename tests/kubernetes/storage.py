@@ -1,24 +1,16 @@
 """Checks the storage features that kube-apiserver and kube-controller-manager rely on, with one node."""
-import base64
 import http.client
 import json
 import os
 import signal
-import ssl
 import threading
 
-from harness import (DIR, METASTORE, METASTORECTL, STORE_ENVIRONMENT, ApiClient, kube, log, main, processes, run,
-                     start, stop, wait_for)
+from control_plane import api, config_map, create_credentials, restart_api_server, start_controllers
+from harness import DIR, METASTORE, METASTORECTL, STORE_ENVIRONMENT, log, main, run, start, stop, wait_for
 
 CONFIG_MAPS, EVENTS, SECRETS = (f"/api/v1/namespaces/default/{kind}" for kind in ("configmaps", "events", "secrets"))
 CACHE_FILLS = "apiserver_watch_cache_initializations_total"
 CACHE_READS = "apiserver_watch_cache_consistent_read_total"
-
-api = ApiClient("127.0.0.1", ssl._create_unverified_context(), {"Authorization": "Bearer token"})
-
-
-def config_map(name, size=12):
-    return {"metadata": {"name": name}, "data": {"v": base64.b64encode(os.urandom(size * 3 // 4)).decode()}}
 
 
 def event(name):
@@ -30,21 +22,8 @@ def protobuf_field(number, data):
     return bytes([number << 3 | 2, len(data) & 127 | 128, len(data) >> 7 & 127 | 128, len(data) >> 14]) + data
 
 
-def restart_api_server(*options):
-    if "kube-apiserver" in processes:
-        stop("kube-apiserver")
-    start("kube-apiserver", [
-        kube("kube-apiserver"), "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
-        "--advertise-address=192.0.2.1", f"--cert-dir={DIR}", "--authorization-mode=RBAC",
-        f"--token-auth-file={DIR}/tokens", "--service-cluster-ip-range=10.96.0.0/24", "--service-account-issuer=test",
-        f"--service-account-key-file={DIR}/key", f"--service-account-signing-key-file={DIR}/key", *options])
-    api.wait_until_ready()
-
-
 def startup():
-    run("openssl", "genrsa", "-out", f"{DIR}/key", "2048")
-    with open(f"{DIR}/tokens", "w") as file:
-        file.write("token,admin,1,system:masters\n")
+    create_credentials()
     start("metastore", METASTORE + [f"--data-dir={DIR}/data", "--watch-progress-notify-interval=5s"], STORE_ENVIRONMENT)
     restart_api_server()
     assert api.call("GET", "/livez/etcd") == api.call("GET", "/readyz/etcd-readiness") == "ok"
@@ -119,14 +98,7 @@ def kill_worker(worker):
 
 
 def controllers():
-    with open(f"{DIR}/kubeconfig", "w") as file:
-        json.dump({"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
-                   "clusters": [{"name": "c", "cluster": {"server": "https://127.0.0.1:6443",
-                                                          "insecure-skip-tls-verify": True}}],
-                   "users": [{"name": "u", "user": {"token": "token"}}]}, file)
-    start("kube-controller-manager", [
-        kube("kube-controller-manager"), f"--kubeconfig={DIR}/kubeconfig", "--secure-port=0", "--kube-api-qps=500",
-        "--controllers=deployment,replicaset,namespace,serviceaccount"])
+    start_controllers()
     namespace = "/api/v1/namespaces/shop"
     api.call("POST", "/api/v1/namespaces", {"metadata": {"name": "shop"}})
     api.create_deployment("shop", 200)

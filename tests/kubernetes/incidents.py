@@ -1,0 +1,100 @@
+"""Recovers a deleted namespace from the archive, and finds the resource that floods the store."""
+import json
+import os
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from control_plane import api, config_map, create_credentials, restart_api_server, start_controllers
+from harness import DIR, ENGINE, METASTORE, METASTORECTL, STORE_ENVIRONMENT, main, run, start, stop, wait_for
+
+BACKUPS, DATA = f"{DIR}/backups", f"{DIR}/data"
+SHOP = "/api/v1/namespaces/shop"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
+COLLECTIONS = [DEPLOYMENTS, f"{SHOP}/pods", f"{SHOP}/configmaps"]
+ENDPOINT = "--endpoints=127.0.0.1:2379"
+PODS, FLOOD = 10, 400
+
+
+def ctl(*arguments):
+    return json.loads(run(METASTORECTL, "--json", *arguments))
+
+
+def start_store():
+    start("metastore", METASTORE + [f"--data-dir={DATA}"],
+          STORE_ENVIRONMENT | {"METASTORE_BACKUP_DIR": BACKUPS, "METASTORE_BACKUP_ARCHIVE_INTERVAL": "1s"})
+
+
+def wait_until_archived():
+    revision = int(api.version("/api/v1/namespaces"))
+    wait_for(f"revision {revision} is archived",
+             lambda: any(window["to_revision"] >= revision for window in ctl("backup", "list", BACKUPS)["restorable"]))
+    return revision
+
+
+def wait_for_pods(count):
+    wait_for(f"the deployment reports {count} pods",
+             lambda: api.call("GET", f"{DEPLOYMENTS}/web")["status"].get("replicas") == count, 180)
+
+
+def objects():
+    return [item for path in COLLECTIONS for item in api.call("GET", path)["items"]]
+
+
+def cached(path):
+    """Returns the objects in a watch cache, or None while it is being filled."""
+    with api.send("GET", f"{path}?resourceVersion=0") as response:
+        return json.load(response).get("items")
+
+
+def startup():
+    create_credentials()
+    os.mkdir(BACKUPS)
+    start_store()
+    restart_api_server()
+    start_controllers()
+    return f"revision {wait_until_archived()} is archived"
+
+
+def restore_deleted_namespace():
+    api.call("POST", "/api/v1/namespaces", {"metadata": {"name": "shop"}})
+    api.create_deployment("shop", PODS)
+    wait_for_pods(PODS)
+    api.call("POST", f"{SHOP}/configmaps", config_map("settings"))
+    before, second = objects(), int(time.time()) + 1
+    wait_for("the next second begins", lambda: time.time() > second + 0.02)  # The server's clock is coarse.
+    deleted_at = api.call("DELETE", SHOP)["metadata"]["deletionTimestamp"]
+    wait_for("the namespace is deleted", lambda: api.status("GET", SHOP) == 404)
+    assert objects() == []
+    last_revision = wait_until_archived()
+
+    # kube-apiserver and the controllers keep running, so they have to notice that their caches are wrong.
+    stop("metastore", signal.SIGTERM)
+    os.rename(DATA, f"{DATA}.old")
+    restored = ctl("restore", BACKUPS, f"--to-time={deleted_at}", "--name=default", f"--data-dir={DATA}",
+                   f"--storage={ENGINE}")
+    start_store()
+    api.wait_until_ready()
+    for path in COLLECTIONS:
+        wait_for(f"the watch cache of {path} is refilled", lambda: cached(path))
+    assert api.call("GET", SHOP)["status"]["phase"] == "Active"
+    assert objects() == before, "the restored objects differ"
+    changed = api.call("PATCH", f"{DEPLOYMENTS}/web", {"spec": {"replicas": PODS + 1}}, "application/merge-patch+json")
+    assert int(changed["metadata"]["resourceVersion"]) > last_revision, "a resource version was reused"
+    wait_for_pods(PODS + 1)
+    return f"{len(before)} objects are back from {restored['segments']} segments, and the controllers continue"
+
+
+def find_flood():
+    resource = "/registry/secrets/"
+    reports = [["du"], *(["top", f"--by={by}"] for by in ("requests", "bytes", "events"))]
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda i: api.call("POST", f"{SHOP}/secrets", config_map(f"flood{i}", 4000)), range(FLOOD)))
+    for report in reports:
+        found = ctl(ENDPOINT, *report)["subprefixes"][0], ctl(ENDPOINT, *report, resource)["prefixes"][0]
+        assert [row["name"] for row in found] == [resource, f"{resource}shop/"], (report, found)
+    assert ctl(ENDPOINT, "du", resource)["total"]["keys"] == FLOOD
+    return f"du and top name {resource} first, and then the namespace"
+
+
+main(startup, restore_deleted_namespace, find_flood)
