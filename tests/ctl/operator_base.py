@@ -41,6 +41,8 @@ class OperatorCase(Case):
         del self.env["METASTORE_ENDPOINTS"]
         self.history, self.numbers = History(), itertools.count(1)
         self.machines, self.journal = [], []
+        self.backup_dir = f"{self.dir}/scheduled"
+        os.mkdir(self.backup_dir)
         self.cluster = self.load = None
         self.retired = []  # (machine, the cluster that it has left or that has ended)
         self.repeatable = []  # (cluster, function) for commands that must have no effect if they run again
@@ -62,6 +64,10 @@ class OperatorCase(Case):
 
     def some(self, items):
         return self.random.sample(items, self.random.randint(1, len(items)))
+
+    def pick(self, items):
+        """Chooses from a list whose length depends on the timing, without an effect on later choices."""
+        return items[int(self.random.random() * len(items))]
 
     def pause(self, longest_s):
         """Lets a random time pass, so that the next action hits a random point of whatever is running."""

@@ -8,6 +8,7 @@ import random
 import shutil
 import socket
 import threading
+import time
 
 from fixture import NODE, TIMEOUT_S, b64, until
 from operator_model import Key, keys_of, require
@@ -47,6 +48,7 @@ class Machine:
         self.storage = case.random.choice(["memory", "rocksdb"][:1 + WITH_ROCKSDB])
         self.raft_log = case.random.choice(["wal", "rocksdb"][:1 + WITH_ROCKSDB])
         self.snapshot_count = case.random.choice([20, 200, 10000])
+        self.backup_interval = case.random.choice(["5s", "1m"])
         self.environment = {"METASTORE_WAL_DIR": f"{self.home}/wal"} if case.chance(0.2) else {}
         self.id = self.process = None
         self.is_voter = self.is_forced = self.has_assigned_id = self.looks_up_id = False
@@ -92,6 +94,8 @@ class Machine:
             METASTORE_RAFT_LOG=self.raft_log, METASTORE_MEMORY_DIR=f"{self.home}/memory",
             METASTORE_MEMORY_LIMIT="256M", METASTORE_SNAPSHOT_CATCH_UP_ENTRIES="10",
             METASTORE_LIVENESS_DEADLINE=f"{2 * TIMEOUT_S}s", METASTORE_MAX_LEARNERS="5",
+            METASTORE_BACKUP_DIR=self.case.backup_dir, METASTORE_BACKUP_INTERVAL=self.backup_interval,
+            METASTORE_BACKUP_ARCHIVE_INTERVAL="1s",
             METASTORE_REQUEST_TIMEOUT="20s" if self.looks_up_id else "2s", **self.environment)
         self.logs.append(self.process.log)
 
@@ -150,6 +154,7 @@ class Cluster:
         self.members, self.contents = members, contents
         self.id = None
         self.member_ids = set()  # of all past and present members
+        self.acknowledged_at = {}  # write -> Unix time
 
     def voters(self):
         return [member for member in self.members if member.is_voter]
@@ -179,6 +184,7 @@ class Cluster:
                                                    for key in keys_of(write)])
         if response:
             self.contents.acknowledge(write, int(response["header"]["revision"]))
+            self.acknowledged_at[write] = time.time()
         return bool(response)
 
     def read(self, machine, serializable=False):

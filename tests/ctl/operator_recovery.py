@@ -62,6 +62,8 @@ class RecoverySteps(OperatorCase):
                   "the restore to begin", pause_s=0)
             self.interrupt(process, 0.2)
             is_complete = self.finish(process) is not None
+            if not is_complete and sources == [self.backup_dir]:
+                self.count("(interrupted restore of the archive)")
             if self.chance(0.6):
                 early = Cluster([machine], contents.copy())
                 self.observe(machine, lambda: early.read(machine, serializable=True))
@@ -73,7 +75,8 @@ class RecoverySteps(OperatorCase):
     def restore(self, backup, *options):
         """Replaces the cluster, which has ended, with one that is restored from backups or data directories."""
         sources, contents = backup.sources, backup.contents.copy()
-        size = 1 if os.path.isdir(sources[0]) else self.random.choice([1, 3])
+        is_data_dir = os.path.isdir(sources[0]) and sources != [self.backup_dir]
+        size = 1 if is_data_dir else self.random.choice([1, 3])
         members = self.new_members(size, [member.peer_url for member in self.cluster.members if self.chance(0.7)])
         # Several members derive the cluster ID from the source and the peer URLs, so only a token can change it.
         inputs = (*sources, *options, *sorted(member.peer_url for member in members))

@@ -13,18 +13,18 @@ import sys
 import time
 import unittest
 
+from operator_archive import ArchiveSteps
 from operator_members import MemberSteps
-from operator_recovery import RecoverySteps
 
 # A run takes these steps in random order.
 STEPS = ["add", "add", "promote", "remove", "replace", "replace", "boot_old_machine", "boot_old_machine",
          "repeat_old_commands", "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup",
          "restore_backup", "move", "restore_survivors", "force_new_cluster", "force_new_cluster", "mirror",
-         "fail_over", "switch_over", "lose_log"]
+         "fail_over", "switch_over", "lose_log", "restore_newest", "restore_to_revision", "restore_to_time", "measure"]
 LOG_TAIL_LINES = 25
 
 
-class Operator(MemberSteps, RecoverySteps):
+class Operator(MemberSteps, ArchiveSteps):
     def __init__(self, seed, totals):
         super().__init__("operate")
         self.seed, self.totals, self.random = seed, totals, random.Random(seed)
