@@ -32,6 +32,7 @@ class DeniedError extends ServerError {
             'kv/range': 'may not read this data',
             'watch': 'may not read this data',
             'kv/txn': 'needs read and write permission for this key and the other keys of its lease',
+            'admin/du': 'may not read all keys with this prefix. Enter a longer prefix',
             'lease/timetolive': 'may not read all keys of this lease',
             'lease/revoke': 'may not write all keys of this lease',
         }[path] ?? 'needs the root role for this';

@@ -23,7 +23,7 @@ const VIEWS = {
 };
 
 const numberOf = (row, field) => Number(row[field] ?? 0);
-const linkTo = (screen, key, text = showKey(key)) => h('a', {href: `#${screen}:${toUrl(key)}`}, text);
+const linkTo = (screen, key) => h('a', {href: `#${screen}:${toUrl(key)}`}, showKey(key));
 
 /** A row's share of the total. The history is drawn in a second color. */
 function shareBar(row, total, fields) {
@@ -37,10 +37,13 @@ function shareBar(row, total, fields) {
         h('span', `${Math.round(first + second)}%`));
 }
 
-function report({total = {}, prefixes = [], keys = [], clients = []}, {columns, bar, by}) {
+function report({total = {}, ...lists}, {columns, bar, by}) {
+    const [prefixes, keys, clients] = [lists.prefixes, lists.keys, lists.clients]
+        .map((rows = []) => rows.filter((row) => bar.some((field) => numberOf(row, field) > 0)));
     const cells = (row) => Object.values(columns).map(([field, format]) => format(numberOf(row, field)));
-    const legend = !by && h('span.legend.muted', h('span.accent', 'live'), h('span.warn', 'history'));
-    const list = (title, name, rows, show) => rows.length > 0 && card(title, legend,
+    const legend = () =>
+        !by && h('span.legend.muted', h('span.accent', 'live'), h('span.warn', 'history'));
+    const list = (title, name, rows, show) => rows.length > 0 && card(title, legend(),
         table([name, 'Share', ...Object.keys(columns)],
             rows.map((row) => [show(atob(row.name)), shareBar(row, total, bar), ...cells(row)])));
     const most = by ? 'Busiest' : 'Largest';
@@ -48,6 +51,9 @@ function report({total = {}, prefixes = [], keys = [], clients = []}, {columns, 
     return [
         h('dl.tiles', Object.keys(columns).map((name, i) =>
             tile(name, cells(total)[i], by ? 'on this node, in the last minute' : 'with this prefix'))),
+        keys.length + prefixes.length === 0 && h('p.card.muted', by
+            ? 'No key with this prefix had such activity in the last minute.'
+            : 'There are no keys with this prefix.'),
         list(`${most} prefixes`, 'Prefix', prefixes, (name) => linkTo('usage', name)),
         list(`${most} clients`, 'Client', clients, showKey),
         list(`${most} keys`, 'Key', keys, (name) => linkTo('keys', name)),
@@ -69,6 +75,7 @@ export function openUsage(element, signal) {
 
         chosen = name;
         render(views, choice('View', Object.keys(VIEWS), name, show));
+        render(failure);
         render(content, h('p.muted', 'Measuring…'));
         do {
             try {
