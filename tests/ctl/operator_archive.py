@@ -118,5 +118,6 @@ class ArchiveSteps(RecoverySteps):
         for _ in range(20):
             cluster.commit()
         report = self.succeed("-e", cluster.endpoints(), "top")
-        names = [{row["name"] for row in report[part]} for part in ("prefixes", "clients")]
-        require(names == [{"/write/"}, {"127.0.0.1"}], "top is wrong", report)
+        prefixes, clients = ({row["name"] for row in report[part]} for part in ("prefixes", "clients"))
+        # The watch of a mirror also gets the events of /slot/.
+        require(prefixes - {"/slot/"} == {"/write/"} and clients == {"127.0.0.1"}, "top is wrong", report)
