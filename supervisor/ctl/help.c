@@ -44,6 +44,10 @@ int ctl_manual_end(void)
 
 static const char *group_of(const struct ctl_command *command)
 {
+    /* A subcommand, such as `backup list`, is listed with the plain command that follows it. */
+    if (ctl_command_sibling(command) == command + 1 && command[1].syntax.subcommand == NULL) {
+        command++;
+    }
     if (command->run_data != NULL) {
         return command->run != NULL
                    ? "Cluster commands (over the admin socket, or to any node with --endpoints)"

@@ -186,6 +186,8 @@ Test(certificates, revocation_rejects_new_connections_and_closes_open_ones)
                                   "openssl crl -outform DER -out next; mv next revoked"),
                  0);
     wait_for_log("closing a TLS connection", 1);
+    /* The first request may still go to the closed connection. The second opens a new one. */
+    ASSERT_STATUS(http_get(bob, "/k", &response), 0);
     ASSERT_STATUS(http_get(bob, "/k", &response), 0);
     wait_for_log("TLS handshake failed", 1);
     cr_assert_geq(count_in_log("reason=\"certificate revoked\""), 2);

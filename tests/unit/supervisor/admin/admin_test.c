@@ -238,6 +238,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "events [--since TIME]",
                                         "snapshot",
                                         "backup --descriptor [--local]",
+                                        "archive INDEX",
                                         "auth reset-root HASH",
                                         "stop",
                                         "help"};
