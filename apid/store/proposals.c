@@ -9,9 +9,10 @@
  *   - it has been waiting for a leader, and there is one now, or
  *   - this member is a follower and has had no result for an election timeout.
  */
+#include <sys/param.h>
+
 #include "apid/store/private.h"
 #include "common/kv/import.h"
-#include <sys/param.h>
 
 /* In the fair queue, an operation on one key costs 1, and so does each COST_BYTES of a command. */
 #define COST_BYTES   256
@@ -123,6 +124,11 @@ static bool grows_store(const struct store_proposal *proposal)
            (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
 }
 
+static size_t cost_of_range(const struct ms_key_range *range)
+{
+    return range->end_bytes > 0 ? RANGE_COST : 1;
+}
+
 static size_t cost_of_ops(const struct ms_op *ops, size_t count)
 {
     size_t cost = 0;
@@ -133,8 +139,11 @@ static size_t cost_of_ops(const struct ms_op *ops, size_t count)
             const size_t failure = cost_of_ops(ops[i].txn.failure.ops, ops[i].txn.failure.count);
 
             cost += MAX(success, failure);
+            for (size_t j = 0; j < ops[i].txn.compare_count; j++) {
+                cost += cost_of_range(&ops[i].txn.compares[j].range);
+            }
         } else {
-            cost += ops[i].range.end_bytes > 0 ? RANGE_COST : 1;
+            cost += cost_of_range(&ops[i].range);
         }
     }
     return cost;
