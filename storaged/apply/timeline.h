@@ -1,22 +1,27 @@
 /*
  * The timeline: what the state remembers of the timestamps in the log.
  *
- * The newest timestamp tells when the state was last written. The hash of all timestamps tells
- * apart two logs that have the same cluster ID and indexes, such as those of a cluster and of an
- * older copy that was started again. A point-in-time restore needs both.
+ * The newest timestamp tells when the state was last written. The first one tells apart two
+ * clusters that have the same ID. The hash of all timestamps tells apart a cluster and an older
+ * copy of it that was started again. It is a sum, so the entries of an archive segment and the hash
+ * at its end reveal the hash at its start.
  *
- * The record ENGINE_RECORD_TIMELINE holds the two fields as little-endian numbers.
+ * The record ENGINE_RECORD_TIMELINE holds the three fields as little-endian numbers.
  */
 #ifndef METASTORE_STORAGED_APPLY_TIMELINE_H
 #define METASTORE_STORAGED_APPLY_TIMELINE_H
 
 #include "storaged/engine/engine.h"
 
-/* Both fields are 0 until the first timestamp. */
+/* All fields are 0 until the first timestamp. The times are Unix times. */
 struct timeline {
-    uint64_t time_ms; /* Unix time */
+    uint64_t time_ms;
     uint64_t hash;
+    uint64_t origin_ms;
 };
+
+/* Returns the time in an encoded command, or 0 if the command is not a timestamp. */
+uint64_t timeline_time_of(const uint8_t *data, size_t len_bytes);
 
 /* Adds the timestamp of the entry at `index`. */
 void timeline_advance(struct timeline *timeline, raft_index index, uint64_t time_ms);

@@ -1,6 +1,5 @@
 #include "storaged/node/archiver.h"
 
-#include <inttypes.h>
 #include <sys/statvfs.h>
 
 #include "common/os/file.h"
@@ -32,7 +31,7 @@ static raft_index choose_first_index(const struct archiver *archiver)
     struct statvfs disk;
 
     log_store_state(archiver->options.store, &log);
-    if (after + 1 < log.first_index ||
+    if (after + 1 < log.first_index || after > archiver->info.meta.applied ||
         (fstatvfs(archiver->fd, &disk) == 0 &&
          log_store_disk_bytes(archiver->options.store, after) >
              (uint64_t)disk.f_bavail * disk.f_frsize / FREE_SPACE_SHARE)) {
@@ -104,13 +103,6 @@ static int start(struct archiver *archiver, struct ms_err *err)
 
     if (rc != MS_OK) {
         return rc;
-    }
-    if (meta->applied < archiver->request.after_index) {
-        return ms_err_set(err, MS_ERANGE, 0,
-                          "the archive reaches entry %" PRIu64
-                          ", but the cluster's log ends at entry %" PRIu64
-                          "; if the data directory is an older copy, use another --backup-dir",
-                          archiver->request.after_index, meta->applied);
     }
     archiver->fd = ms_file_open_temporary(archiver->options.config->node_dir);
     if (archiver->fd < 0) {

@@ -3,8 +3,8 @@
  * helper.
  *
  * A segment is an unnamed file. It is written on a thread of its own, so that it never waits for a
- * snapshot. If the requested entries are compacted or do not fit on the disk, the segment is empty.
- * The helper then knows that the archive has a gap.
+ * snapshot. If the requested entries are not in the log or do not fit on the disk, the segment is
+ * empty. The helper then knows that it does not continue the archive.
  */
 #ifndef METASTORE_STORAGED_NODE_ARCHIVER_H
 #define METASTORE_STORAGED_NODE_ARCHIVER_H

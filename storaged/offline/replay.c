@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "common/kv/command.h"
 #include "common/os/file.h"
 #include "storaged/apply/timeline.h"
 #include "storaged/disk/io.h"
@@ -26,10 +25,9 @@ struct pass {
     uint64_t size_bytes;
     struct engine_sink sink;
     struct snapshot_summary summary;
-    /* While a segment is checked: where its entries lead, and where it says that they do. */
+    /* While a segment is checked: where its entries lead. */
     raft_index index;
     struct timeline computed;
-    struct timeline recorded;
 };
 
 static bool on_progress(void *ctx, uint64_t read_bytes)
@@ -113,15 +111,6 @@ int replay_begin(struct replay *replay, const struct ms_offline_request *request
     return rc;
 }
 
-/* Returns the time in an entry, or 0 if the entry is not a timestamp. */
-static uint64_t time_ms_of(const struct log_entry *entry)
-{
-    struct ms_command command;
-
-    return ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK ? command.time_ms
-                                                                                : 0;
-}
-
 static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                         size_t value_bytes, struct ms_err *err)
 {
@@ -130,11 +119,11 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
     int rc;
 
     if (!snapshot_log_suffix_is_record(name)) {
-        return timeline_decode(&pass->recorded, name, name_bytes, value, value_bytes, err);
+        return MS_OK;
     }
     rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err);
     if (rc == MS_OK && found.entry.index == pass->index + 1) {
-        const uint64_t time_ms = time_ms_of(&found.entry);
+        const uint64_t time_ms = timeline_time_of(found.entry.data, found.entry.data_bytes);
 
         pass->index++;
         if (time_ms != 0) {
@@ -182,7 +171,9 @@ static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const
     if (rc != MS_OK || found.entry.index <= replay->position.index) {
         return rc;
     }
-    replay->position.is_at_target = is_too_late(replay, time_ms_of(&found.entry) / 1000);
+    replay->position.next_time_s =
+        timeline_time_of(found.entry.data, found.entry.data_bytes) / 1000;
+    replay->position.is_at_target = is_too_late(replay, replay->position.next_time_s);
     return replay->position.is_at_target ? MS_OK : apply_one(replay, &found.entry, err);
 }
 
@@ -201,7 +192,7 @@ int replay_segment(struct replay *replay, int fd, const char *name, struct ms_er
         return rc;
     }
     if (pass.index == replay->position.index || pass.index != end->applied ||
-        pass.computed.hash != pass.recorded.hash) {
+        pass.computed.hash != pass.summary.timeline.hash) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "%s does not continue the log after entry %" PRIu64
                           "; it was renamed, or another copy of the cluster wrote it",

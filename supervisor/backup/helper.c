@@ -1,7 +1,12 @@
 #include "supervisor/backup/helper.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -9,6 +14,7 @@
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
 #include "common/ipc/fds.h"
+#include "common/os/file.h"
 #include "common/sandbox/sandbox.h"
 #include "supervisor/backup/job.h"
 #include "supervisor/worker/process.h"
@@ -39,23 +45,73 @@ static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64
     }
 }
 
+/* The data directory's random id gives a new series to a member that has lost its data. */
+static const char *format_source(const struct backup_helper_request *request, uint32_t branch,
+                                 char dst[static BACKUP_SOURCE_BYTES])
+{
+    /* With a precision of 0, the number 0 has no digits. */
+    (void)snprintf(dst, BACKUP_SOURCE_BYTES, "m%" PRIu64 ".%08" PRIx32 "%s%.0" PRIu32,
+                   request->config.id, request->data_id, branch != 0 ? "." : "", branch);
+    return dst;
+}
+
+/* Reads the last file of the archive. If that fails, the archive needs a new backup. */
+static void read_end(const struct backup_helper_request *request,
+                     const struct backup_monitor *monitor, const struct backup_dir *dir,
+                     struct backup_helper_report *report)
+{
+    char path[PATH_MAX];
+    struct verifier verifier = {
+        .name = backup_dir_path(dir, backup_series_follow(dir, &report->file), path),
+        .monitor = monitor,
+        .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
+    const int fd = dir->s3 != NULL ? ms_file_open_temporary(request->config.node_dir)
+                                   : ms_file_open(AT_FDCWD, path, O_RDONLY);
+
+    if (fd < 0) {
+        (void)ms_err_set(&report->end_err, MS_EIO, errno, "cannot read %s", path);
+        return;
+    }
+    report->has_backup =
+        (dir->s3 == NULL || s3_download(dir->s3, path, fd, &report->end_err) == MS_OK) &&
+        verifier_check_file(&verifier, fd, &request->keys, &report->end_err) == MS_OK;
+    if (report->has_backup) {
+        report->end = (struct backup_position){verifier.info.cluster_id, verifier.info.index,
+                                               verifier.info.end_hash};
+    }
+    ms_file_close(fd);
+}
+
 static int find_newest(const struct backup_helper_request *request,
                        const struct backup_monitor *monitor, struct backup_helper_report *report)
 {
+    char source[BACKUP_SOURCE_BYTES];
     char series[BACKUP_NAME_BYTES];
     struct backup_dir dir;
     int rc = backup_dir_open(&dir, request->config.backup_dir, monitor, &report->err);
 
-    if (rc == MS_OK) {
-        rc = backup_series_find_newest(&dir, request->source, &report->file, &report->err);
+    rc = rc == MS_OK ? backup_dir_list(&dir, "", false, &report->err) : rc;
+    report->branch = request->branch;
+    for (size_t i = 0; i < dir.count; i++) {
+        const uint32_t branch = backup_name_branch(&dir.files[i]);
+
+        if (strcmp(dir.files[i].source, format_source(request, branch, source)) == 0) {
+            report->branch = MAX(report->branch, branch);
+        }
     }
+    (void)format_source(request, report->branch, source);
+    rc = rc == MS_OK ? backup_series_find_newest(&dir, source, &report->file, &report->err) : rc;
     if (rc == MS_OK && dir.s3 == NULL) {
-        backup_series_remove_partial(dir.path, request->source);
+        backup_series_remove_partial(dir.path, source);
     }
-    if (rc == MS_OK && report->file.sequence != 0) {
-        report->has_backup = true;
+    /* The archive cannot continue a backup without an index. */
+    report->has_backup = rc == MS_OK && report->file.index != 0;
+    if (report->has_backup && request->config.backup_archive_interval_ms != 0 &&
+        request->after.index == 0) {
         rc = backup_dir_list(&dir, backup_name_series(&report->file, series), true, &report->err);
-        report->archived_index = backup_series_follow(&dir, &report->file)->index;
+        if (rc == MS_OK) {
+            read_end(request, monitor, &dir, report);
+        }
     }
     backup_dir_close(&dir);
     return rc;
@@ -66,23 +122,29 @@ static int take_backup(const struct backup_helper_request *request,
 {
     const struct ms_config *config = &request->config;
     const bool is_segment = request->work == BACKUP_HELPER_ARCHIVE;
+    char source[BACKUP_SOURCE_BYTES];
     const struct backup_options options = {
         .dir = config->backup_dir,
         .is_segment = is_segment,
         .backup_bytes = request->backup_bytes,
-        .source = request->source,
+        .after = request->after,
+        .source = format_source(request, request->branch, source),
         .keep = is_segment ? 0 : config->backup_keep,
         .wal_dir = config->wal_dir[0] != '\0' ? config->wal_dir : NULL,
         .keys = &request->keys,
         .is_sandboxed = config->sandbox == MS_SANDBOX_ON,
         .monitor = *monitor,
     };
-    struct backup_socket node = {.path = config->admin_socket, .after_index = request->after_index};
+    struct backup_socket node = {.path = config->admin_socket,
+                                 .after_index = is_segment ? request->after.index : 0};
     struct backup_result result;
     const int rc = backup_job_run(&options, backup_from_socket, &node, &result, &report->err);
 
     report->has_backup = result.is_complete;
     report->file = result.file;
+    report->end =
+        (struct backup_position){result.file.cluster_id, result.file.index, result.end_hash};
+    report->has_diverged = result.has_diverged;
     report->deleted = result.deleted;
     (void)snprintf(report->path, sizeof(report->path), "%.*s", (int)sizeof(report->path) - 1,
                    result.path);

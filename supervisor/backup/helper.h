@@ -15,7 +15,7 @@
 
 #include "common/config/config.h"
 #include "common/tls/cluster_key.h"
-#include "supervisor/backup/series.h"
+#include "supervisor/backup/job.h"
 
 enum backup_helper_work {
     BACKUP_HELPER_FIND, /* Reports the newest backup, and how far the archive continues it. */
@@ -24,11 +24,11 @@ enum backup_helper_work {
 };
 
 struct backup_helper_request {
-    uint32_t work; /* enum backup_helper_work */
-    /* For a segment: the last archived entry, and the size of the last backup. */
-    raft_index after_index;
-    uint64_t backup_bytes;
-    char source[BACKUP_SOURCE_BYTES];
+    uint32_t work;                /* enum backup_helper_work */
+    struct backup_position after; /* The end of the archive, or zeros if that is not known. */
+    uint64_t backup_bytes;        /* For a segment, the size of the last backup. */
+    uint32_t data_id;
+    uint32_t branch; /* For BACKUP_HELPER_FIND, the lowest branch that may be continued. */
     struct ms_cluster_keys keys;
     struct ms_config config;
 };
@@ -37,10 +37,13 @@ struct backup_helper_report {
     uint32_t is_last;    /* 1 in the final report. Earlier reports set no fields. */
     uint32_t has_backup; /* 1 if the next fields describe a backup, even if `err` is set. */
     struct backup_name file;
-    raft_index archived_index; /* Only for BACKUP_HELPER_FIND. */
+    struct backup_position end; /* Of the new file, or of the archive that was found. */
+    uint32_t branch;            /* Only for BACKUP_HELPER_FIND. */
+    uint32_t has_diverged;
     uint64_t deleted;
     char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;
+    struct ms_err end_err; /* Why BACKUP_HELPER_FIND could not read the end of the archive. */
 };
 
 /* Entry point of the helper. Returns its exit status. */

@@ -81,6 +81,7 @@ static void update_name(const struct backup_job *job)
     result->file.index = info->index;
     result->file.revision = info->revision;
     result->term = info->term;
+    result->end_hash = info->end_hash;
     if (job->options->dir != NULL && info->format != 0) {
         (void)backup_dir_path(&job->dir, &result->file, result->path);
     }
@@ -299,10 +300,31 @@ static int open_destination(struct backup_job *job, struct ms_err *err)
     return rc == MS_OK ? backup_file_open(&job->file, path, err) : rc;
 }
 
+/* Rejects a verified segment that belongs to another history than the archive. */
+static int check_continuity(const struct backup_job *job, struct ms_err *err)
+{
+    const struct backup_position *after = &job->options->after;
+    const struct ms_offline_response *info = &job->verifier.info;
+
+    job->result->has_diverged =
+        job->options->is_segment && info->cluster_id == after->cluster_id &&
+        (info->index < after->index ||
+         (job->result->file.sequence == after->index + 1 && info->start_hash != after->hash));
+    return job->result->has_diverged
+               ? ms_err_set(err, MS_ERANGE, 0,
+                            "the cluster lacks archived writes up to entry %" PRIu64
+                            ", so it runs on an older copy of its data",
+                            after->index)
+               : MS_OK;
+}
+
 static int finish_stream(struct backup_job *job, struct ms_err *err)
 {
     int rc = verifier_finish(&job->verifier, err);
 
+    if (rc == MS_OK) {
+        rc = check_continuity(job, err);
+    }
     if (rc == MS_OK) {
         rc = backup_encoder_finish(&job->encoder, err);
     }
@@ -328,7 +350,7 @@ static int finish_file(struct backup_job *job, struct ms_err *err)
         return rc;
     }
     rc = verifier_check_file(&job->verifier, job->file.fd, job->options->keys, &cause);
-    return rc == MS_OK ? MS_OK
+    return rc == MS_OK ? check_continuity(job, err)
                        : ms_err_set(err, rc, 0, "cannot verify the backup, so it is discarded: %s",
                                     cause.text);
 }

@@ -20,11 +20,19 @@
 #include "supervisor/backup/snapshot.h"
 #include "supervisor/backup/verifier.h"
 
+/* The state at which a backup or a segment ends. */
+struct backup_position {
+    uint64_t cluster_id;
+    raft_index index;
+    uint64_t hash; /* Of the timeline (storaged/apply/timeline.h). */
+};
+
 /* All pointers are borrowed. With neither `file` nor `dir`, the backup goes to standard output. */
 struct backup_options {
     const char *file; /* `file` and `dir` can be S3 URLs. */
     const char *dir;
-    bool is_segment; /* With `dir`, true if the source supplies an archive segment. */
+    bool is_segment;              /* With `dir`, true if the source supplies an archive segment. */
+    struct backup_position after; /* For a segment, the end of the archive. */
     /* For a segment, the size of the last backup. The disk must keep space for the next one. */
     uint64_t backup_bytes;
     const char *source; /* With `dir`, the SOURCE part of the file name; see backup/series.h. */
@@ -39,10 +47,12 @@ struct backup_options {
 struct backup_result {
     /* True if the backup exists. The job can still have failed to delete old backups. */
     bool is_complete;
-    bool has_output; /* True if anything was written to standard output. */
+    bool has_output;   /* True if anything was written to standard output. */
+    bool has_diverged; /* True if the job failed because the log contradicts the archive. */
     char path[PATH_MAX];
     struct backup_name file; /* Without `dir`, the source and the sequence are not set. */
     uint64_t term;
+    uint64_t end_hash;
     uint64_t deleted; /* Number of old backups that were deleted. */
 };
 

@@ -1,7 +1,6 @@
 #include "supervisor/backup/schedule.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -19,8 +18,7 @@
 
 #define ARCHIVE_RETRY_MS_MIN UINT64_C(1000)
 
-/* Gaps cause at most this many backups per interval, so that they cannot displace all older ones.
- */
+/* Limits the backups that close gaps, so that they cannot displace all older ones. */
 #define GAP_BACKUPS_PER_INTERVAL 4
 
 /*
@@ -35,10 +33,11 @@ struct archive {
     struct backup_task *task;
     uint64_t interval_ms; /* 0 if the log is not archived. */
     uint64_t retry_ms;
-    /* The archive has the entries after start_index, up to end_index. Both are 0 until known. */
+    /* The archive has the entries after start_index, up to `end`. Both are 0 until known. */
     raft_index start_index;
-    raft_index end_index;
-    uint64_t cluster_id;
+    struct backup_position end;
+    /* True until the log was compared with an archive that was found. Backups wait for that. */
+    bool is_unchecked;
     struct ms_instant next_gap_backup_at;
 };
 
@@ -46,6 +45,7 @@ struct backup_schedule {
     struct backup_schedule_node node;
     struct backup_task *task;
     struct archive archive;
+    uint32_t branch;           /* See supervisor/backup/series.h. */
     struct backup_name newest; /* The newest backup, or zeros. */
     /* dir, key_file and interval_ms are the options as of the last reload. */
     char dir[MS_CONFIG_PATH_BYTES];
@@ -68,20 +68,15 @@ struct backup_schedule {
 static void start_helper(const struct backup_schedule *schedule, enum backup_helper_work work)
 {
     const bool is_segment = work == BACKUP_HELPER_ARCHIVE;
-    struct backup_helper_request request = {
-        .work = work,
-        .after_index = is_segment ? schedule->archive.end_index : 0,
-        .backup_bytes = is_segment ? schedule->newest.size_bytes : 0,
-        .keys = schedule->keys,
-        .config = *schedule->node.config};
+    struct backup_helper_request request = {.work = work,
+                                            .after = schedule->archive.end,
+                                            .data_id = (uint32_t)schedule->node.datadir->data_id,
+                                            .branch = schedule->branch,
+                                            .backup_bytes =
+                                                is_segment ? schedule->newest.size_bytes : 0,
+                                            .keys = schedule->keys,
+                                            .config = *schedule->node.config};
 
-    /*
-     * request.source becomes part of each backup's name, and identifies the series of backups.
-     * Include the data directory's random id, so that a member that has lost its data starts a new
-     * series. The id also separates two clusters that have the same cluster id.
-     */
-    (void)snprintf(request.source, sizeof(request.source), "m%" PRIu64 ".%08" PRIx32,
-                   schedule->node.config->id, (uint32_t)schedule->node.datadir->data_id);
     backup_task_start(is_segment ? schedule->archive.task : schedule->task, &request);
     explicit_bzero(&request.keys, sizeof(request.keys));
 }
@@ -113,11 +108,11 @@ static void record_failure(const char *message, const struct ms_err *err)
 /* ---- the archive ----------------------------------------------------------------------------- */
 
 /* Records where the archive ends, and lets storaged compact the log up to there. */
-static void set_archive_end(struct backup_schedule *schedule, raft_index index)
+static void set_archive_end(struct backup_schedule *schedule, struct backup_position end)
 {
-    schedule->archive.end_index = index;
+    schedule->archive.end = end;
     ms_status_set_hold(&schedule->node.status_page->supervisor.archive_hold,
-                       schedule->archive.interval_ms != 0 ? index : UINT64_MAX);
+                       schedule->archive.interval_ms != 0 ? end.index : UINT64_MAX);
 }
 
 /* Records that every write that was acknowledged age_ms ago can be restored. */
@@ -132,7 +127,7 @@ static bool check_gap(struct backup_schedule *schedule)
 {
     struct archive *archive = &schedule->archive;
     const bool has_gap = archive->start_index > schedule->newest.index ||
-                         archive->cluster_id != schedule->newest.cluster_id;
+                         archive->end.cluster_id != schedule->newest.cluster_id;
 
     if (has_gap && !schedule->must_find && !backup_task_is_running(schedule->task) &&
         ms_clock_take_token(&archive->next_gap_backup_at, ms_clock_now(),
@@ -141,6 +136,17 @@ static bool check_gap(struct backup_schedule *schedule)
         backup_task_schedule(schedule->task, 0);
     }
     return has_gap;
+}
+
+/* Stops all work, and looks again for the newest backup and the end of the archive. */
+static void start_over(struct backup_schedule *schedule)
+{
+    backup_task_cancel(schedule->task);
+    backup_task_cancel(schedule->archive.task);
+    set_archive_end(schedule, (struct backup_position){0});
+    schedule->archive.is_unchecked = false;
+    schedule->must_find = true;
+    backup_task_schedule(schedule->task, 0);
 }
 
 static void on_segment_done(void *ctx, const struct backup_helper_report *report,
@@ -152,6 +158,13 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
 
     if (report == NULL) {
         backup_task_schedule(archive->task, 0);
+        return;
+    }
+    archive->is_unchecked = false;
+    if (report->has_diverged) {
+        record_failure("beginning a new series of backups", &report->err);
+        schedule->branch++;
+        start_over(schedule);
         return;
     }
     if (!report->has_backup) {
@@ -166,17 +179,16 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
         backup_task_schedule(archive->task, archive->retry_ms);
         return;
     }
-    if (report->file.sequence != archive->end_index + 1) {
+    if (report->file.sequence != archive->end.index + 1) {
         archive->start_index = report->file.sequence - 1;
         (void)ms_err_set(&gap, MS_ECOMPACTED, 0,
                          "entries %" PRIu64 " to %" PRIu64
                          " could not be kept; a full backup follows",
-                         archive->end_index + 1, archive->start_index);
+                         archive->end.index + 1, archive->start_index);
         record_failure("the archive has a gap", &gap);
     }
     archive->retry_ms = 0;
-    archive->cluster_id = report->file.cluster_id;
-    set_archive_end(schedule, report->file.index);
+    set_archive_end(schedule, report->end);
     if (!check_gap(schedule)) {
         set_archive_lag(schedule, duration_ms);
     }
@@ -190,13 +202,14 @@ static void on_segment_due(void *ctx)
     const struct archive *archive = &schedule->archive;
     const struct ms_status_page *page = schedule->node.status_page;
 
-    if (schedule->is_stopped || archive->interval_ms == 0 || archive->end_index == 0 ||
+    if (schedule->is_stopped || archive->interval_ms == 0 || archive->end.index == 0 ||
         schedule->key_err.status != MS_OK) {
         return;
     }
     if (is_starting(schedule)) {
         backup_task_schedule(archive->task, CHECK_MS);
-    } else if (ms_status_get(&page->storaged.applied) != archive->end_index) {
+    } else if (archive->is_unchecked ||
+               ms_status_get(&page->storaged.applied) != archive->end.index) {
         start_helper(schedule, BACKUP_HELPER_ARCHIVE);
     } else {
         if (!check_gap(schedule) && ms_status_page_outage(page) == MS_OUTAGE_NONE) {
@@ -206,16 +219,14 @@ static void on_segment_due(void *ctx)
     }
 }
 
-/* Starts to archive the entries after `index`, which the newest backup leads to, if not yet done.
- */
-static void begin_archive(struct backup_schedule *schedule, raft_index index)
+/* Starts to archive after `end`, which the newest backup leads to, if not yet done. */
+static void begin_archive(struct backup_schedule *schedule, struct backup_position end)
 {
     struct archive *archive = &schedule->archive;
 
-    if (archive->end_index == 0) {
+    if (archive->end.index == 0) {
         archive->start_index = schedule->newest.index;
-        archive->cluster_id = schedule->newest.cluster_id;
-        set_archive_end(schedule, index);
+        set_archive_end(schedule, end);
         backup_task_schedule(archive->task, 0);
     }
 }
@@ -253,14 +264,19 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
 
     schedule->must_find = false;
     schedule->retry_ms = 0;
+    schedule->branch = report->branch;
+    if (report->end_err.status != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "the archive needs a new full backup", &report->end_err);
+    }
     /*
      * Schedule the next backup one interval after the newest backup. If there is no backup, or its
-     * timestamp is in the future so that its age is unknown, the next backup is due now. The
-     * archive cannot continue a backup without an index, so that one does not count either.
+     * timestamp is in the future so that its age is unknown, the next backup is due now.
      */
-    if (report->has_backup && report->file.index != 0 && report->file.time_s <= now_ms / 1000) {
+    if (report->has_backup && report->file.time_s <= now_ms / 1000) {
         set_newest(schedule, &report->file);
-        begin_archive(schedule, report->archived_index);
+        begin_archive(schedule, report->end);
+        schedule->archive.is_unchecked |=
+            report->end.index != 0 && schedule->key_err.status == MS_OK;
         age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
     }
     backup_task_schedule(schedule->task, schedule->interval_ms - age_ms);
@@ -271,7 +287,7 @@ static void on_written(struct backup_schedule *schedule, const struct backup_hel
 {
     schedule->retry_ms = 0;
     set_newest(schedule, &report->file);
-    begin_archive(schedule, report->file.index);
+    begin_archive(schedule, report->end);
     ms_log(MS_LOG_INFO, "wrote and verified a scheduled backup", MS_F_STR("file", report->path),
            MS_F_U64("revision", report->file.revision), MS_F_U64("bytes", report->file.size_bytes),
            MS_F_U64("duration_ms", duration_ms), MS_F_U64("deleted", report->deleted));
@@ -309,7 +325,7 @@ static void on_backup_due(void *ctx)
     }
     if (schedule->must_find) {
         start_helper(schedule, BACKUP_HELPER_FIND);
-    } else if (is_starting(schedule)) {
+    } else if (is_starting(schedule) || schedule->archive.is_unchecked) {
         backup_task_schedule(schedule->task, CHECK_MS);
     } else if (schedule->key_err.status != MS_OK) {
         retry_later(schedule, &schedule->key_err);
@@ -348,19 +364,22 @@ static int load_keys(struct backup_schedule *schedule, bool *has_changed, struct
     return rc;
 }
 
-static void configure_archive(struct backup_schedule *schedule, bool has_new_dir)
+/* Returns true if archiving was turned on or off. */
+static bool configure_archive(struct backup_schedule *schedule, bool has_new_dir)
 {
     struct archive *archive = &schedule->archive;
+    const bool was_off = archive->interval_ms == 0;
 
-    if (has_new_dir || archive->interval_ms == 0) {
+    if (has_new_dir || was_off) {
         set_archive_lag(schedule, 0);
     }
     archive->interval_ms =
         schedule->dir[0] != '\0' ? schedule->node.config->backup_archive_interval_ms : 0;
     ms_status_set(&schedule->node.status_page->supervisor.archive_interval_s,
                   archive->interval_ms / 1000);
-    set_archive_end(schedule, has_new_dir ? 0 : archive->end_index);
+    set_archive_end(schedule, archive->end);
     backup_task_schedule(archive->task, 0);
+    return was_off != (archive->interval_ms == 0);
 }
 
 static int configure(struct backup_schedule *schedule, struct ms_err *err)
@@ -377,14 +396,12 @@ static int configure(struct backup_schedule *schedule, struct ms_err *err)
                   schedule->interval_ms / 1000);
     if (has_new_dir) {
         set_newest(schedule, &(struct backup_name){0});
+        schedule->branch = 0;
     }
-    if (has_new_dir || has_new_key) {
-        backup_task_cancel(schedule->task);
-        backup_task_cancel(schedule->archive.task);
-    }
-    configure_archive(schedule, has_new_dir);
-    if (!backup_task_is_running(schedule->task) &&
-        (has_new_dir || has_new_interval || schedule->retry_ms != 0)) {
+    if (configure_archive(schedule, has_new_dir) || has_new_dir || has_new_key) {
+        start_over(schedule);
+    } else if (!backup_task_is_running(schedule->task) &&
+               (has_new_interval || schedule->retry_ms != 0)) {
         schedule->must_find = true;
         backup_task_schedule(schedule->task, 0);
     }

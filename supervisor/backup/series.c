@@ -76,6 +76,13 @@ bool backup_name_same_series(const struct backup_name *a, const struct backup_na
     return a->cluster_id == b->cluster_id && strcmp(a->source, b->source) == 0;
 }
 
+uint32_t backup_name_branch(const struct backup_name *name)
+{
+    uint32_t branch;
+
+    return sscanf(name->source, "%*[^.].%*[^.].%8" SCNu32, &branch) == 1 ? branch : 0;
+}
+
 const char *backup_name_series(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES])
 {
     (void)snprintf(dst, BACKUP_NAME_BYTES, "%016" PRIx64 "-%s", name->cluster_id, name->source);
@@ -159,7 +166,9 @@ static int list_local(struct listing *listing, const char *path, struct ms_err *
         if (strncmp(entries.name, listing->prefix, strlen(listing->prefix)) != 0) {
             continue;
         }
-        if (fstatat(entries.fd, entries.name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+        /* A restore would stop short if it ignored a link to the last segment. */
+        if (fstatat(entries.fd, entries.name, &st, listing->is_archive ? 0 : AT_SYMLINK_NOFOLLOW) ==
+            0) {
             rc = S_ISREG(st.st_mode) ? add_file(listing, entries.name, (uint64_t)st.st_size, err)
                                      : MS_OK;
         } else if (errno != ENOENT) {

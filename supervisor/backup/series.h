@@ -12,6 +12,10 @@
  * series. The time does not, because the clock may jump. Only regular files with exactly such a
  * name count as backups.
  *
+ * A member's SOURCE is "mID.DATA_ID". If the member finds that its log does not continue its
+ * series, the cluster was started from an older copy. It then begins the series
+ * "mID.DATA_ID.BRANCH".
+ *
  * All functions block, and may hang if the directory is on a network file system.
  */
 #ifndef METASTORE_SUPERVISOR_BACKUP_SERIES_H
@@ -54,6 +58,9 @@ bool backup_name_parse(const char *text, struct backup_name *out);
 
 /* Returns true if both files belong to one series. */
 bool backup_name_same_series(const struct backup_name *a, const struct backup_name *b);
+
+/* Returns the BRANCH in the source of a file, or 0 if there is none. */
+uint32_t backup_name_branch(const struct backup_name *name);
 
 /* Writes "CLUSTER-SOURCE" to dst, and returns dst. */
 const char *backup_name_series(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES]);

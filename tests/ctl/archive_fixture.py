@@ -2,6 +2,7 @@
 tests/backup with S3."""
 import os
 import random
+import shutil
 import signal
 import tempfile
 import time
@@ -164,6 +165,38 @@ class Scenarios:
             for duplicate in (name, name.replace("-m1.", "-m2.")):
                 self.save(duplicate, data)
             self.assertEqual(self.plan()["revision"], revisions[-1])
+
+    def test_an_older_copy_of_the_data_begins_a_new_series(self):
+        self.start()
+        data = self.path(self.node.socket).parent
+        self.kill(self.node)
+        self.execute("cp", "-a", data, "older")
+        self.node = self.restart(self.node)
+        self.archived([self.put("k", "0") for _ in range(10)][-1])
+        # The first copy's log is shorter than the archive. The second has overtaken it.
+        for branch, writes in ((1, 1), (2, 20)):
+            self.kill(self.node)
+            shutil.rmtree(data)
+            self.execute("cp", "-a", "older", data)
+            self.node = self.restart(self.node, f"--backup-dir={self.dir}/not-mounted")
+            for _ in range(writes):
+                self.put("k", str(branch))
+            self.kill(self.node)
+            self.node = self.restart(self.node, f"--backup-dir={self.store}")
+            until(lambda: len(self.windows()) == branch + 1, "a new series", 0.1)
+        self.assertIn("older copy", self.admin("events"))
+        self.rejects("several clusters")
+        for branch, window in enumerate(self.windows()):
+            self.restore("--series", window["series"])
+            self.assertEqual(self.raw("get", "k"), str(branch))
+
+    def test_encryption_can_be_turned_on_and_off(self):
+        key = self.create_key("key")
+        plain, = self.start()
+        for options in ([key], []):
+            self.kill(self.node)
+            self.node = self.restart(plain, *options)
+            self.assertEqual(self.archived(self.put("k")), self.plan(*options)["revision"])
 
     def test_two_clusters_share_a_prefix(self):
         self.start()

@@ -5,7 +5,7 @@ import re
 import shutil
 
 from archive_fixture import LAG, ArchiveCase, Scenarios, iso, next_second
-from fixture import CTL, USAGE, free_ports, until
+from fixture import CTL, FAILED, USAGE, free_ports, until
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/backup.md"
 
@@ -70,6 +70,52 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual(self.plan("--series", lost["series"])["keys"], 1)
         for options in (["--to-time=noon"], ["--to-time=1m", "--to-revision=1"], ["--keep-revision"]):
             self.ctl("restore", self.store, "--dry-run", *options, status=USAGE)
+
+    def test_origins_tell_a_replaced_member_from_a_cluster_with_the_same_id(self):
+        self.start()
+        self.archived(self.put("k"))
+        self.kill(self.node)
+        for name in self.stored():
+            for source in ("-m2.00000001", "-m2.00000002"):
+                self.save(re.sub(r"-m1\.\w+", source, name), self.load(name))
+            self.remove(name)
+        self.assertEqual(self.plan()["keys"], 1)
+        shutil.rmtree(self.path(self.node.socket).parent)
+        self.node = self.restart(self.node)
+        self.archived(self.put("a") and self.put("b"))
+        self.rejects("several clusters")
+
+    def test_a_time_is_ambiguous_while_another_cluster_is_idle(self):
+        busy, = self.start()
+        next_second()
+        self.start()
+        second = next_second()
+        self.archived(self.json("-e", busy.url, "put", "k", "v")[0]["revision"])
+        self.rejects("several clusters", "--to-time", iso(second))
+
+    def test_a_revision_excludes_the_later_users_in_a_backup(self):
+        self.start("--backup-interval=1s", "--backup-keep=1000")
+        revision, expected = self.put("k"), self.state()[1]
+        self.call("auth/user/add", name="later", options={"no_password": True})
+        count = len(self.files())
+        until(lambda: len(self.files()) >= count + 2 and any(f"-r{revision}." in name for name in self.segments()))
+        self.restore(f"--to-revision={revision}")
+        self.assertEqual(self.state()[1], expected)
+        for name in self.segments():
+            self.remove(name)
+        self.assertEqual(self.plan(f"--to-revision={revision}")["revision"], revision)
+        self.assertIn("not in the archive", self.stderr)
+
+    def test_check_finds_what_a_restore_would_miss(self):
+        self.start()
+        for _ in range(2):
+            self.archived(self.put("k"))
+        self.kill(self.node)
+        for name in (self.files()[0], self.segments()[0]):
+            (self.backups / name).rename(self.path("away"))
+            self.assertIn("before this segment are missing", self.ctl("check", self.store, status=FAILED))
+            self.path("away").rename(self.backups / name)
+        self.ctl("check", self.store)
 
     def test_backups_with_the_names_of_the_first_release_are_restored_and_pruned(self):
         self.start("--backup-archive-interval=0", "--backup-interval=1s")

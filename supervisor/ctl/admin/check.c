@@ -288,10 +288,11 @@ static int check_file(struct check *check, const char *path, const char *row, st
     return rc;
 }
 
-/* Checks every file in a --backup-dir, and notes the gaps in the archive. */
+/* Checks every file in a --backup-dir. A gap is corruption unless a later backup has closed it. */
 static int check_backup_dir(struct check *check, const struct backup_dir *dir, struct ms_err *err)
 {
-    raft_index end = 0; /* How far the series reaches from its first backup. */
+    raft_index end = 0;       /* How far the series reaches from its first backup. */
+    raft_index backed_up = 0; /* The index of its newest backup. */
     char path[PATH_MAX];
     int rc = MS_OK;
 
@@ -300,12 +301,15 @@ static int check_backup_dir(struct check *check, const struct backup_dir *dir, s
         const struct backup_name *file = &dir->files[i];
         const char *row = backup_dir_path(dir, file, path) + strlen(dir->path) + 1;
 
-        end = end != 0 && backup_name_same_series(file, file - 1) ? end : file->index;
+        if (end == 0 || !backup_name_same_series(file, file - 1)) {
+            end = backed_up = file->is_segment ? 0 : file->index;
+        }
         if (file->is_segment && file->sequence > end + 1) {
-            show(check, MS_OFFLINE_NOTICE, "segment", row,
-                 "the entries before this segment are missing");
+            show(check, file->sequence > backed_up + 1 ? MS_OFFLINE_CORRUPT : MS_OFFLINE_NOTICE,
+                 "segment", row, "the backup or the entries before this segment are missing");
         }
         end = file->is_segment ? MAX(end, file->index) : end;
+        backed_up = file->is_segment ? backed_up : file->index;
         rc = check_file(check, path, row, err);
     }
     return rc;

@@ -8,19 +8,19 @@
 
 #include "common/os/file.h"
 #include "supervisor/admin/events.h"
+#include "supervisor/ctl/admin/restore_history.h"
 
 /* Tolerated difference between the clocks of two members. */
 #define CLOCK_SLACK_S 60
-
-#define LIST_HINT "\"metastorectl backup list\" shows what can be restored"
 
 struct search {
     struct restore_source_env *env;
     struct restore_point *point;
     struct backup_dir dir;
-    /* The part of dir.files that belongs to the chosen cluster and has not been tried. */
-    struct backup_name *files;
-    size_t count;
+    size_t count; /* The first `count` files in `dir` have not been tried. */
+    /* A backup with the target revision can have later leases and users, so it is the last resort.
+     */
+    bool accepts_target_revision;
     struct ms_offline_target target;
     char target_text[MS_CLOCK_TIME_BYTES];
     /* Without a later entry, a state with this index and this revision counts as the target. */
@@ -76,97 +76,6 @@ static int read_target(struct search *search, struct ms_err *err)
     return MS_OK;
 }
 
-/* ---- choosing the cluster ---- */
-
-/* Returns true if the name of a backup allows that the target is at or after its state. */
-static bool may_be_base(const struct search *search, const struct backup_name *file)
-{
-    const struct ms_offline_target *target = &search->target;
-
-    return !file->is_segment && (target->time_s == 0 || file->time_s <= target->time_s) &&
-           (target->revision == 0 || file->revision <= target->revision);
-}
-
-static bool reaches_target(const struct search *search, const struct backup_name *file)
-{
-    return file->time_s >= search->target.time_s && file->revision >= search->target.revision;
-}
-
-/* Removes the files that --series excludes. */
-static void filter_series(struct backup_dir *dir, const char *wanted)
-{
-    char series[BACKUP_NAME_BYTES];
-    size_t kept = 0;
-
-    for (size_t i = 0; i < dir->count; i++) {
-        if (strncmp(backup_name_series(&dir->files[i], series), wanted, strlen(wanted)) == 0) {
-            dir->files[kept++] = dir->files[i];
-        }
-    }
-    dir->count = kept;
-}
-
-static int reject_ambiguity(const struct search *search, const struct backup_name *a,
-                            const struct backup_name *b, struct ms_err *err)
-{
-    char series[2][BACKUP_NAME_BYTES];
-
-    return ms_err_set(
-        err, MS_EINVAL, 0,
-        "several clusters have written to %s, such as %s and %s; choose one with --series; " LIST_HINT,
-        search->dir.path, backup_name_series(a, series[0]), backup_name_series(b, series[1]));
-}
-
-/*
- * Clusters that were created with the same options have the same ID. They show as one member with
- * two data directories. This happens when a cluster loses all its disks and starts again, empty.
- */
-static int check_one_cluster(const struct search *search, struct ms_err *err)
-{
-    for (size_t i = 1; i < search->count; i++) {
-        const struct backup_name *a = &search->files[i - 1];
-        const struct backup_name *b = &search->files[i];
-
-        if (!backup_name_same_series(a, b) &&
-            strncmp(a->source, b->source, strcspn(a->source, ".") + 1) == 0) {
-            return reject_ambiguity(search, a, b, err);
-        }
-    }
-    return MS_OK;
-}
-
-static int choose_cluster(struct search *search, struct ms_err *err)
-{
-    struct backup_name *files = search->dir.files;
-    bool any_has_base = false;
-    size_t end = 0;
-
-    for (size_t first = 0; first < search->dir.count; first = end) {
-        bool has_base = false;
-        bool has_end = false;
-
-        for (; end < search->dir.count && files[end].cluster_id == files[first].cluster_id; end++) {
-            has_base |= may_be_base(search, &files[end]);
-            has_end |= reaches_target(search, &files[end]);
-        }
-        any_has_base |= has_base;
-        if (has_base && has_end && search->files != NULL) {
-            return reject_ambiguity(search, search->files, &files[first], err);
-        }
-        if (has_base && has_end) {
-            search->files = &files[first];
-            search->count = end - first;
-        }
-    }
-    if (search->files != NULL) {
-        return check_one_cluster(search, err);
-    }
-    return ms_err_set(
-        err, MS_ERANGE, 0, "cannot restore %s: %s %s; " LIST_HINT, search->target_text,
-        any_has_base ? "that is after the end of the archive in" : "there is no earlier backup in",
-        search->dir.path);
-}
-
 /* Finds the end of the first file that was written after the target time, or of the last file. */
 static void find_sufficient_state(struct search *search)
 {
@@ -174,12 +83,12 @@ static void find_sufficient_state(struct search *search)
 
     search->sufficient_index = target->time_s != 0 || target->revision != 0 ? UINT64_MAX : 0;
     for (size_t i = 0; i < search->count && target->revision == 0; i++) {
-        const struct backup_name *file = &search->files[i];
+        const struct backup_name *file = &search->dir.files[i];
 
         if (target->time_s == 0) {
             search->sufficient_index = MAX(search->sufficient_index, file->index);
             search->sufficient_revision = MAX(search->sufficient_revision, file->revision);
-        } else if (reaches_target(search, file) && file->index != 0) {
+        } else if (file->time_s >= target->time_s && file->index != 0) {
             search->sufficient_index = MIN(search->sufficient_index, file->index);
         }
     }
@@ -196,10 +105,16 @@ static uint64_t rank(const struct search *search, const struct backup_name *file
         return file->is_segment && file->sequence <= index + 1 && file->index > index ? file->index
                                                                                       : 0;
     }
+    if (!restore_history_may_be_base(&search->target, file)) {
+        return 0;
+    }
+    if (file->revision == search->target.revision) {
+        return search->accepts_target_revision ? UINT64_MAX - file->index : 0;
+    }
     /* The revision and the sequence number order the backups that have no index. */
-    return may_be_base(search, file)
-               ? file->revision + (file->index != 0 ? file->index : file->sequence)
-               : 0;
+    return search->accepts_target_revision
+               ? 0
+               : file->revision + (file->index != 0 ? file->index : file->sequence);
 }
 
 /* Removes the best next file from the list, and writes its path. Returns false if there is none. */
@@ -208,13 +123,16 @@ static bool take_next(struct search *search, char path[static PATH_MAX])
     struct backup_name *best = NULL;
 
     for (size_t i = 0; i < search->count; i++) {
-        if (rank(search, &search->files[i]) > (best != NULL ? rank(search, best) : 0)) {
-            best = &search->files[i];
+        if (rank(search, &search->dir.files[i]) >= (best != NULL ? rank(search, best) : 1)) {
+            best = &search->dir.files[i];
         }
     }
     if (best != NULL) {
-        (void)backup_dir_path(&search->dir, best, path);
-        *best = search->files[--search->count];
+        const struct backup_name taken = *best;
+
+        (void)backup_dir_path(&search->dir, &taken, path);
+        *best = search->dir.files[--search->count];
+        search->dir.files[search->count] = taken;
     }
     return best != NULL;
 }
@@ -254,15 +172,17 @@ static int check_timestamps(const struct search *search, uint64_t base_revision,
             "cannot restore %s: the log has no times before cluster version 3; use --to-revision",
             search->target_text);
     }
-    for (size_t i = 0; i < search->count; i++) {
-        const struct backup_name *file = &search->files[i];
+    for (size_t i = 0; i < search->dir.count; i++) {
+        const struct backup_name *file = &search->dir.files[i];
 
+        /* This segment cannot have been written before the entry that ended the replay. */
         if (file->is_segment && file->index > replay->index &&
-            file->time_s + CLOCK_SLACK_S < search->target.time_s) {
-            return ms_err_set(err, MS_ERANGE, 0,
-                              "cannot restore %s: after revision %" PRIu64
-                              ", the clocks of the leader and of %s disagree; use --to-revision",
-                              search->target_text, replay->revision, file->source);
+            file->time_s + CLOCK_SLACK_S < MAX(replay->next_time_s, search->target.time_s)) {
+            return ms_err_set(
+                err, MS_ERANGE, 0,
+                "cannot restore %s: after revision %" PRIu64
+                ", a clock jumped, or those of the leader and of %s disagree; use --to-revision",
+                search->target_text, replay->revision, file->source);
         }
     }
     return MS_OK;
@@ -304,26 +224,44 @@ static int replay_to_target(struct search *search, struct ms_err *err)
                                                      : rc;
 }
 
+/* Replaces a replay that could not reach the target revision with a backup that has it. */
+static int load_target_revision(struct search *search, struct ms_err *err)
+{
+    const struct ms_err first_err = *err;
+    int rc;
+
+    search->accepts_target_revision = true;
+    search->response.replay.index = 0;
+    search->point->segments = 0;
+    rc = replay_to_target(search, err);
+    if (rc == MS_OK) {
+        (void)fprintf(
+            stderr,
+            "warning: the write of %s is not in the archive, so the leases and users are those of the first backup after it\n",
+            search->target_text);
+    } else if (rc == MS_ERANGE) {
+        *err = first_err;
+    }
+    return rc;
+}
+
 static int open_state(struct search *search, struct source *source, struct ms_err *err)
 {
     struct restore_source_env *env = search->env;
     struct ms_offline_request *request = &search->request;
-    const char *series = env->arguments->text[OPTION_SERIES];
     int rc;
 
     for (size_t i = 0; i < search->dir.count; i++) {
         search->point->newest_time_s =
             MAX(search->point->newest_time_s, search->dir.files[i].time_s);
     }
-    filter_series(&search->dir, series != NULL ? series : "");
-    if (search->dir.count == 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "%s has no such series; " LIST_HINT, source->name);
-    }
-    rc = choose_cluster(search, err);
+    rc = restore_history_choose(env, &search->dir, &search->target, search->target_text, err);
+    search->count = search->dir.count;
     find_sufficient_state(search);
     request->target = search->target;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
     rc = rc == MS_OK ? replay_to_target(search, err) : rc;
+    rc = rc == MS_ERANGE ? load_target_revision(search, err) : rc;
     rc = rc == MS_OK ? restore_source_scratch(env, &source->fd, err) : rc;
     request->work = MS_OFFLINE_REPLAY_END;
     rc = rc == MS_OK ? restore_source_run(env, request, source->fd, &search->response, err) : rc;
@@ -351,8 +289,14 @@ int restore_point_open(struct restore_source_env *env, char *const names[], int 
                               "a backup directory", err);
         rc = rc == MS_OK ? open_state(search, source, err) : rc;
     } else if (rc == MS_OK) {
-        rc = arguments_forbid(env->arguments, OPTIONS_POINT,
-                              "a source that is not a directory or S3 prefix with backups", err);
+        rc =
+            search->target.time_s != 0 || search->target.revision != 0 ||
+                    arguments_has(env->arguments, OPTION_SERIES)
+                ? ms_err_set(
+                      err, MS_EINVAL, 0,
+                      "a point in time needs one directory or S3 prefix with backups, and %s is none",
+                      names[0])
+                : MS_OK;
         rc = rc == MS_OK ? restore_source_open_best(env, names, count, source, err) : rc;
     }
     backup_dir_close(&search->dir);

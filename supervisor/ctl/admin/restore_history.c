@@ -1,0 +1,214 @@
+#include "supervisor/ctl/admin/restore_history.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/array.h"
+#include "common/os/file.h"
+#include "supervisor/backup/verifier.h"
+
+#define LIST_HINT "\"metastorectl backup list\" shows what can be restored"
+
+struct series {
+    const struct backup_name *files;
+    size_t count;
+    uint64_t first_time_s;
+    uint64_t last_time_s;
+    uint64_t origin_ms; /* The cluster's first timestamp, or 0 if it is not known. */
+    bool has_base;
+    bool reaches_target;
+    bool is_chosen;
+};
+
+struct survey {
+    struct backup_dir *dir;
+    const struct ms_offline_target *target;
+    struct series *series;
+    size_t count;
+    size_t capacity;
+};
+
+bool restore_history_may_be_base(const struct ms_offline_target *target,
+                                 const struct backup_name *file)
+{
+    return !file->is_segment && (target->time_s == 0 || file->time_s <= target->time_s) &&
+           (target->revision == 0 || file->revision <= target->revision);
+}
+
+/* --series is the start of a name. Only the full name selects a member's later branch. */
+static bool is_wanted(const struct backup_name *file, const char *wanted)
+{
+    char name[BACKUP_NAME_BYTES];
+
+    return wanted == NULL ||
+           (strncmp(backup_name_series(file, name), wanted, strlen(wanted)) == 0 &&
+            (strchr(wanted, '.') == NULL || backup_name_branch(file) == 0 ||
+             strcmp(name, wanted) == 0));
+}
+
+static int find_series(struct survey *survey, const char *wanted, struct ms_err *err)
+{
+    struct series *series = NULL;
+
+    for (size_t i = 0; i < survey->dir->count; i++) {
+        const struct backup_name *file = &survey->dir->files[i];
+
+        if (!is_wanted(file, wanted)) {
+            continue;
+        }
+        if (series == NULL || !backup_name_same_series(file, series->files)) {
+            if (MS_ARRAY_RESERVE(&survey->series, &survey->capacity, survey->count + 1) != MS_OK) {
+                return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+            }
+            series = &survey->series[survey->count++];
+            *series = (struct series){.files = file, .first_time_s = file->time_s};
+        }
+        series->count++;
+        series->last_time_s = MAX(series->last_time_s, file->time_s);
+        series->has_base |= restore_history_may_be_base(survey->target, file);
+        series->reaches_target |=
+            file->time_s >= survey->target->time_s && file->revision >= survey->target->revision;
+    }
+    return series != NULL ? MS_OK
+                          : ms_err_set(err, MS_EINVAL, 0, "%s has no such series; " LIST_HINT,
+                                       survey->dir->path);
+}
+
+/* An unusable file leaves the origin unknown. The replay reports the file if it needs it. */
+static int read_origin(struct restore_source_env *env, const struct backup_dir *dir,
+                       struct series *series, struct ms_err *err)
+{
+    char path[PATH_MAX];
+    struct verifier verifier = {.name =
+                                    backup_dir_path(dir, &series->files[series->count - 1], path),
+                                .monitor = &env->monitor};
+    int fd = -1;
+    int rc = restore_source_fetch(env, path, &fd, err);
+
+    rc = rc == MS_OK ? verifier_check_file(&verifier, fd, &env->keys, err) : rc;
+    progress_end(&env->progress);
+    ms_file_close(fd);
+    series->origin_ms = rc == MS_OK ? verifier.info.origin_ms : 0;
+    return rc == MS_ECORRUPT || rc == MS_EINVAL || rc == MS_EPERM ? MS_OK : rc;
+}
+
+/* Returns true if another series has the cluster ID of series i. The list is sorted by that ID. */
+static bool shares_id(const struct survey *survey, size_t i)
+{
+    const uint64_t id = survey->series[i].files->cluster_id;
+
+    return (i > 0 && survey->series[i - 1].files->cluster_id == id) ||
+           (i + 1 < survey->count && survey->series[i + 1].files->cluster_id == id);
+}
+
+static bool same_history(const struct series *a, const struct series *b)
+{
+    const char *source = a->files->source;
+
+    if (a->files->cluster_id != b->files->cluster_id ||
+        backup_name_branch(a->files) != backup_name_branch(b->files)) {
+        return false;
+    }
+    if (a == b || (a->origin_ms != 0 && b->origin_ms != 0)) {
+        return a->origin_ms == b->origin_ms;
+    }
+    /* A cluster that has lost its disks and started empty has members with two data directories. */
+    return strncmp(source, b->files->source, strcspn(source, ".") + 1) != 0;
+}
+
+/* Returns a series that reaches the target from a backup of its history, or NULL. */
+static const struct series *find_complete(const struct survey *survey, bool *any_has_base)
+{
+    for (size_t i = 0; i < survey->count; i++) {
+        *any_has_base |= survey->series[i].has_base;
+        for (size_t j = 0; survey->series[i].has_base && j < survey->count; j++) {
+            if (survey->series[j].reaches_target &&
+                same_history(&survey->series[i], &survey->series[j])) {
+                return &survey->series[j];
+            }
+        }
+    }
+    return NULL;
+}
+
+/* Without an archive, a writer does not notice that it backs up an older copy of the cluster. */
+static int check_order(const struct series *series, struct ms_err *err)
+{
+    char name[BACKUP_NAME_BYTES];
+
+    for (size_t i = 1; i < series->count && !series->files[i].is_segment; i++) {
+        if (series->files[i].revision < series->files[i - 1].revision) {
+            backup_name_format(&series->files[i], name);
+            return ms_err_set(
+                err, MS_EINVAL, 0,
+                "%s has a lower revision than the backup before it; restore one file, or choose another --series",
+                name);
+        }
+    }
+    return MS_OK;
+}
+
+/* Chooses every series that may hold the target, and fails unless they have one history. */
+static int choose_series(struct survey *survey, const struct series *complete, struct ms_err *err)
+{
+    char names[2][BACKUP_NAME_BYTES];
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < survey->count; i++) {
+        struct series *series = &survey->series[i];
+        /* An idle cluster writes no files, so it may have run for longer than its series shows. */
+        const bool may_be_idle =
+            survey->target->time_s != 0 && series->last_time_s > complete->first_time_s;
+
+        series->is_chosen = same_history(series, complete) ||
+                            (series->has_base && (series->reaches_target || may_be_idle));
+        for (size_t j = 0; series->is_chosen && j < i; j++) {
+            if (survey->series[j].is_chosen && !same_history(series, &survey->series[j])) {
+                return ms_err_set(
+                    err, MS_EINVAL, 0,
+                    "several clusters have written to %s, such as %s and %s; choose one with --series; " LIST_HINT,
+                    survey->dir->path, backup_name_series(survey->series[j].files, names[0]),
+                    backup_name_series(series->files, names[1]));
+            }
+        }
+        rc = series->is_chosen ? check_order(series, err) : MS_OK;
+    }
+    return rc;
+}
+
+int restore_history_choose(struct restore_source_env *env, struct backup_dir *dir,
+                           const struct ms_offline_target *target, const char *target_text,
+                           struct ms_err *err)
+{
+    struct survey survey = {.dir = dir, .target = target};
+    const struct series *complete;
+    bool any_has_base = false;
+    int rc = find_series(&survey, env->arguments->text[OPTION_SERIES], err);
+
+    for (size_t i = 0; rc == MS_OK && i < survey.count; i++) {
+        rc = shares_id(&survey, i) ? read_origin(env, dir, &survey.series[i], err) : MS_OK;
+    }
+    if (rc == MS_OK) {
+        complete = find_complete(&survey, &any_has_base);
+        rc = complete != NULL
+                 ? choose_series(&survey, complete, err)
+                 : ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; %s", target_text,
+                              any_has_base ? "that is after the end of the archive in"
+                                           : "there is no earlier backup in",
+                              dir->path,
+                              any_has_base ? "omit the target to restore every archived write"
+                                           : LIST_HINT);
+    }
+    dir->count = 0;
+    for (size_t i = 0; i < survey.count; i++) {
+        const struct series *series = &survey.series[i];
+
+        if (series->is_chosen) {
+            memmove(&dir->files[dir->count], series->files, series->count * sizeof(*dir->files));
+            dir->count += series->count;
+        }
+    }
+    free(survey.series);
+    return rc;
+}
