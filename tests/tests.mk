@@ -276,7 +276,7 @@ test-arm64:
 arm64-programs: all $(UNIT_BIN) $(BUILD)/crash-test $(BUILD)/tests/system/sandbox_test
 build/arm64-guest/root:
 	@deploy/unpack-packages.sh --arch arm64 --depends . $@ $$(ROCKSDB=1 deploy/install-deps.sh --libraries) \
-	    libcriterion-dev busybox-static coreutils dash findutils socat tzdata
+	    libcriterion-dev libc-bin busybox-static coreutils dash findutils socat tzdata
 # Debian 12 has no kernel with 16 KiB pages.
 build/arm64-guest/kernels:
 	@deploy/unpack-packages.sh --suite trixie --arch arm64 --depends '^linux-' $@ linux-image-arm64 linux-image-arm64-16k

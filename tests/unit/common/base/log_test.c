@@ -22,6 +22,7 @@ static void capture(enum ms_log_format format, enum ms_log_level level)
 
     cr_assert_eq(pipe2(ends, O_CLOEXEC | O_NONBLOCK), 0);
     cr_assert_geq(dup2(ends[1], STDERR_FILENO), 0);
+    (void)close(ends[1]);
     log_end = ends[0];
     ms_log_init("raftd", format, level);
 }
