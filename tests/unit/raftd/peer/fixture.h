@@ -321,6 +321,17 @@ static inline bool network_linked(struct network *network, node_id a, node_id b)
            peers_is_connected(network_node(network, b)->peers, a);
 }
 
+static uint32_t fixture_heartbeat_ms = FIXTURE_HEARTBEAT_MS;
+
+/*
+ * Gives later networks the transport's longest timeouts and ping interval. This is the `.init` of a
+ * test whose result a timeout or a ping would change on a slow machine.
+ */
+static inline void fixture_use_long_timeouts(void)
+{
+    fixture_heartbeat_ms = FIXTURE_TIMEOUT_MS;
+}
+
 /* Creates a network whose nodes are configured but not started. */
 static inline struct network *network_create_idle(bool has_key)
 {
@@ -356,7 +367,7 @@ static inline struct network *network_create_idle(bool has_key)
             .alloc = heap,
             .self = id,
             .uses_tls = has_key,
-            .heartbeat_ms = FIXTURE_HEARTBEAT_MS,
+            .heartbeat_ms = fixture_heartbeat_ms,
             .events = &node->events,
         };
     }

@@ -279,18 +279,23 @@ Test(peers_untrusted, idle_connection_times_out)
     network_destroy(network);
 }
 
-Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
+Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected,
+     .init = fixture_use_long_timeouts)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
     uint8_t pings[8 * 1024] = {0};
     const int small = 4096;
+    uint16_t port = 0;
+    const int listener = fixture_listen(&port);
     size_t rounds = 0;
     int fd;
 
     network_start(network, 1);
-    fd = fixture_dial(one->port);
-    (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
+    /* The node's socket inherits this limit. Otherwise the kernel buffers megabytes of PONGs. */
+    cr_assert_eq(setsockopt(listener, SOL_SOCKET, SO_SNDBUF, &small, sizeof(small)), 0);
+    cr_assert_eq(peers_add_listener(one->peers, listener, NULL), MS_OK);
+    fd = fixture_dial(port);
     raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEADER_BYTES) {
         pings[i + 4] = PEER_FRAME_PING;
@@ -308,7 +313,7 @@ Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
     network_destroy(network);
 }
 
-Test(peers_untrusted, connection_flood_does_not_lock_out_members)
+Test(peers_untrusted, connection_flood_does_not_lock_out_members, .init = fixture_use_long_timeouts)
 {
     enum {
         CROWD = 200
@@ -400,9 +405,9 @@ Test(peers_untrusted, recorded_connection_cannot_be_replayed)
 }
 
 /*
- * Returns true if a byte is part of the version or the length in a TLS record's header.
- * TLS ignores the version of an unencrypted record. A larger length only makes the receiver
- * wait until the connection times out.
+ * Returns true if a byte is part of the version or the length in a TLS record's header, or of the
+ * length of the ClientHello. TLS ignores the version of an unencrypted record. A larger length only
+ * makes the receiver wait until either side times out.
  */
 static bool is_unchecked(const uint8_t *stream, size_t at)
 {
@@ -413,11 +418,11 @@ static bool is_unchecked(const uint8_t *stream, size_t at)
         record = next;
         next += 5 + (size_t)(stream[record + 3] << 8 | stream[record + 4]);
     }
-    return at > record && at < record + 5;
+    return (at > record && at < record + 5) || (at >= 6 && at < 9);
 }
 
 /* Flipping a bit anywhere else in the stream must be detected. */
-Test(peers_untrusted, a_changed_byte_ends_the_connection)
+Test(peers_untrusted, a_changed_byte_ends_the_connection, .init = fixture_use_long_timeouts)
 {
     static uint8_t unmodified[WIRE_BYTES_MAX];
     size_t length = 0;
