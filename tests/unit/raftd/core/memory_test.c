@@ -4,6 +4,7 @@
  */
 #include "raftd/core/core.h"
 #include "tests/unit/raftd/core/fixture.h"
+#include "tests/unit/raftd/core/same_status.h"
 
 static struct fixture f;
 
@@ -33,7 +34,6 @@ static struct node_state capture_state(const struct raft *raft)
 {
     struct node_state node_state;
 
-    memset(&node_state, 0, sizeof(node_state));
     raft_status(raft, &node_state.status);
     node_state.messages = raft->messages.count;
     node_state.after_append = raft->after_append.count;
@@ -50,6 +50,18 @@ static struct node_state capture_state(const struct raft *raft)
     node_state.advanced = raft->advanced;
     node_state.snapshot = raft->log.unstable.snapshot;
     return node_state;
+}
+
+static bool is_same_state(const struct node_state *a, const struct node_state *b)
+{
+    return is_same_status(&a->status, &b->status) && a->messages == b->messages &&
+           a->after_append == b->after_append && a->read_states == b->read_states &&
+           a->reads == b->reads && a->unstable == b->unstable && a->offset == b->offset &&
+           a->in_progress == b->in_progress && a->applying == b->applying &&
+           a->pending_conf == b->pending_conf && a->uncommitted == b->uncommitted &&
+           a->election_elapsed == b->election_elapsed &&
+           a->heartbeat_elapsed == b->heartbeat_elapsed && a->advanced == b->advanced &&
+           a->snapshot == b->snapshot;
 }
 
 /*
@@ -77,8 +89,8 @@ static unsigned retry_with_failures(int (*event)(void *arg), void *arg)
         cr_assert_eq(rc, MS_ENOMEM);
         cr_assert(node->memory.failed);
         after = capture_state(node->raft);
-        cr_assert_eq(memcmp(&before, &after, sizeof(before)), 0,
-                     "failure of allocation %ld changed the node's state", n);
+        cr_assert(is_same_state(&before, &after),
+                  "failure of allocation %ld changed the node's state", n);
         failures++;
     }
 }

@@ -2,6 +2,7 @@
  * Tests how a node handles peer connection events and invalid peer messages.
  */
 #include "raftd/node/private.h"
+#include "tests/unit/raftd/core/same_status.h"
 #include "tests/unit/raftd/node/cluster_fixture.h"
 
 static struct cluster *create_with_leader_1(void)
@@ -194,18 +195,6 @@ static struct raft_basic_status core_of(struct cluster *cluster, node_id id)
     return basic;
 }
 
-/* memcmp() would also compare the padding. */
-static bool is_same_status(const struct raft_basic_status *a, const struct raft_basic_status *b)
-{
-    return a->id == b->id && a->state == b->state && a->lead == b->lead &&
-           a->lead_transferee == b->lead_transferee && a->term == b->term && a->vote == b->vote &&
-           a->commit == b->commit && a->applying == b->applying && a->applied == b->applied &&
-           a->last_index == b->last_index && a->pending_conf_index == b->pending_conf_index &&
-           a->is_voter == b->is_voter && a->is_learner == b->is_learner &&
-           a->sole_voter == b->sole_voter && a->term_committed == b->term_committed &&
-           a->is_repairing == b->is_repairing;
-}
-
 /* Invalid messages from any sender are dropped without changing the Raft core's state. */
 Test(node_peers, invalid_raft_messages_are_ignored)
 {
@@ -229,7 +218,7 @@ Test(node_peers, invalid_raft_messages_are_ignored)
         receive(cluster, 2, &messages[i]);
         world_run_ok(cluster->worlds[2]);
         after = core_of(cluster, 2);
-        cr_assert(is_same_status(&before, &after), "message %zu", i);
+        cr_assert(is_same_basic_status(&before, &after), "message %zu", i);
     }
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_leader(cluster), 1);
@@ -258,7 +247,7 @@ Test(node_peers, malformed_control_messages_are_ignored)
     }
     world_run_ok(cluster->worlds[1]);
     after = core_of(cluster, 1);
-    cr_assert(is_same_status(&before, &after));
+    cr_assert(is_same_basic_status(&before, &after));
     cr_assert_eq(cluster->worlds[1]->network.member_count, 2);
     cluster_destroy(cluster);
 }
