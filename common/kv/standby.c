@@ -20,6 +20,8 @@ size_t ms_standby_position_encode(const struct ms_standby_position *position, ui
     ms_le_put_u64(dst + 32, position->auth_fingerprint);
     ms_le_put_u32(dst + 40, position->flags);
     ms_le_put_u32(dst + 44, position->next_key_bytes);
+    ms_le_put_u64(dst + 48, position->verified_revision);
+    ms_le_put_u64(dst + 56, position->source_bytes);
     memcpy(dst + POSITION_BYTES, position->next_key, position->next_key_bytes);
     return POSITION_BYTES + (size_t)position->next_key_bytes;
 }
@@ -36,6 +38,8 @@ bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
                                         .revision = ms_le_get_u64(data + 16),
                                         .source_revision = ms_le_get_u64(data + 24),
                                         .auth_fingerprint = ms_le_get_u64(data + 32),
+                                        .verified_revision = ms_le_get_u64(data + 48),
+                                        .source_bytes = ms_le_get_u64(data + 56),
                                         .flags = ms_le_get_u32(data + 40),
                                         .next_key_bytes = ms_le_get_u32(data + 44)};
     memcpy(out->next_key, data + POSITION_BYTES, out->next_key_bytes);

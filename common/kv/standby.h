@@ -7,7 +7,8 @@
  * little-endian. Fields are listed as "offset size name":
  *
  *   position  0 8 mirror id, 8 8 source id, 16 8 revision, 24 8 source revision,
- *             32 8 auth revision, 40 4 flags, 44 4 length of the next key, 48 . next key
+ *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the next key,
+ *             48 8 verified revision, 56 8 source size, 64 . next key
  *   state     0 4 role, 4 4 staged parts, 8 8 epoch, 16 8 sync time, 24 8 promotion index,
  *             32 8 staged keys, 40 8 staged bytes, 48 . position
  */
@@ -21,7 +22,7 @@
 #include "common/base/types.h"
 
 #define MS_STANDBY_NEXT_KEY_BYTES_MAX 256
-#define MS_STANDBY_POSITION_BYTES_MAX (48 + MS_STANDBY_NEXT_KEY_BYTES_MAX)
+#define MS_STANDBY_POSITION_BYTES_MAX (64 + MS_STANDBY_NEXT_KEY_BYTES_MAX)
 #define MS_STANDBY_BYTES_MAX          (48 + MS_STANDBY_POSITION_BYTES_MAX)
 
 /* Maximum size of the encoded keys that are staged for one atomic write. */
@@ -43,10 +44,18 @@ enum ms_standby_flag {
     MS_STANDBY_DEMOTED = 8, /* no mirror has attached since the cluster was demoted */
     /* set only with MS_STANDBY_DEMOTED: the data is a mirror's copy that was never promoted */
     MS_STANDBY_WAS_STANDBY = 16,
+    /*
+     * set only with MS_STANDBY_DEMOTED: another cluster has taken over, so this one must not serve
+     * linearizable reads of keys either
+     */
+    MS_STANDBY_SUPERSEDED = 32,
+    MS_STANDBY_FENCING = 64, /* a takeover has begun, so the source may be fenced */
+    /* set only with MS_STANDBY_FENCING: the source is fenced, and the standby has all of its data
+     */
+    MS_STANDBY_DRAINED = 128,
 };
 #define MS_STANDBY_INCONSISTENT (MS_STANDBY_COPYING_KEYS | MS_STANDBY_COPYING_USERS)
-#define MS_STANDBY_FLAGS \
-    (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED | MS_STANDBY_DEMOTED | MS_STANDBY_WAS_STANDBY)
+#define MS_STANDBY_FLAGS        (2 * MS_STANDBY_DRAINED - 1)
 
 /*
  * The mirror's progress in copying the source cluster. The position is written atomically with the
@@ -59,6 +68,9 @@ struct ms_standby_position {
     uint64_t source_revision; /* the highest revision of the source that the mirror has seen */
     /* identifies the last copy of the source's users and roles, or 0; computed by the mirror */
     uint64_t auth_fingerprint;
+    /* every key has been compared with the source at this revision or a later one; 0 if never */
+    uint64_t verified_revision;
+    uint64_t source_bytes;   /* the size of the source's database, or 0 if it is unknown */
     uint32_t flags;          /* a set of enum ms_standby_flag */
     uint32_t next_key_bytes; /* 0 if the copy of the keys must start from the beginning */
     uint8_t next_key[MS_STANDBY_NEXT_KEY_BYTES_MAX];

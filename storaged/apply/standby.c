@@ -226,11 +226,12 @@ static void demote(struct apply_step *step, const struct ms_import_mirror *mirro
         step->apply->standby.role == MS_STANDBY_ACTIVE && !ms_standby_is_demoted_primary(position);
 
     become_standby(step, mirror);
-    *position = (struct ms_standby_position){.mirror_id = mirror->position.mirror_id,
-                                             .source_id = mirror->position.source_id,
-                                             .flags = MS_STANDBY_DEMOTED |
-                                                      (was_standby ? MS_STANDBY_WAS_STANDBY : 0) |
-                                                      (position->flags & MS_STANDBY_INCONSISTENT)};
+    *position = (struct ms_standby_position){
+        .mirror_id = mirror->position.mirror_id,
+        .source_id = mirror->position.source_id,
+        .flags = MS_STANDBY_DEMOTED | (mirror->position.flags & MS_STANDBY_SUPERSEDED) |
+                 (was_standby ? MS_STANDBY_WAS_STANDBY : 0) |
+                 (position->flags & MS_STANDBY_INCONSISTENT)};
 }
 
 static void promote(struct apply_step *step, const struct ms_import *import)
