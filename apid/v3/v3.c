@@ -67,7 +67,6 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_ROLE_REVOKE_PERMISSION] = v3_auth_role_revoke_permission,
     [V3_CALL_CLUSTER_STATUS] = v3_admin_cluster_status,
     [V3_CALL_CHANGE_MEMBER] = v3_admin_change_member,
-    [V3_CALL_IMPORT] = v3_import,
     [V3_CALL_MIRROR] = v3_import,
     [V3_CALL_PROMOTE_STANDBY] = v3_import,
     [V3_CALL_DEMOTE_CLUSTER] = v3_import,

@@ -1,5 +1,6 @@
 #include "common/kv/import.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/le.h"
@@ -77,14 +78,27 @@ uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst)
     return import->mirror.action != MS_MIRROR_NONE ? put_mirror(&import->mirror, dst) : dst;
 }
 
-uint8_t *ms_import_put_key(const struct ms_kv *kv, uint8_t *dst)
+static bool has_revisions(const struct ms_import *import)
+{
+    return import->mirror.action != MS_MIRROR_NONE;
+}
+
+static size_t key_header_bytes(const struct ms_import *import)
+{
+    return MS_IMPORT_KEY_BYTES - (has_revisions(import) ? 0 : sizeof(uint64_t));
+}
+
+uint8_t *ms_import_put_key(const struct ms_import *import, const struct ms_kv *kv, uint8_t *dst)
 {
     ms_le_put_u32(dst, (uint32_t)kv->key_bytes);
     ms_le_put_u32(dst + 4, (uint32_t)kv->value_bytes);
     ms_le_put_u64(dst + 8, kv->create_revision);
     ms_le_put_u64(dst + 16, kv->version);
     ms_le_put_u64(dst + 24, kv->lease);
-    dst += MS_IMPORT_KEY_BYTES;
+    if (has_revisions(import)) {
+        ms_le_put_u64(dst + 32, kv->mod_revision);
+    }
+    dst += key_header_bytes(import);
     if (kv->key_bytes > 0) {
         dst = mempcpy(dst, kv->key, kv->key_bytes);
     }
@@ -103,7 +117,8 @@ uint8_t *ms_import_put_lease(const struct ms_import_lease *lease, uint8_t *dst)
 struct ms_kv ms_import_next_key(struct ms_import *import)
 {
     const uint8_t *at = import->next;
-    struct ms_kv kv = {.key = at + MS_IMPORT_KEY_BYTES,
+    struct ms_kv kv = {.key = at + key_header_bytes(import),
+                       .mod_revision = has_revisions(import) ? ms_le_get_u64(at + 32) : 0,
                        .key_bytes = ms_le_get_u32(at),
                        .value_bytes = ms_le_get_u32(at + 4),
                        .create_revision = ms_le_get_u64(at + 8),
@@ -142,31 +157,70 @@ static enum ms_result_code check_key(const struct ms_kv *kv, uint64_t floor)
     return is_deletion || is_put ? MS_RESULT_OK : MS_RESULT_INVALID;
 }
 
-static enum ms_result_code check_keys(struct ms_import import, const uint8_t *end)
+/* Compares two pointers to the encoded keys of a batch with revisions. */
+static int by_revision_and_key(const void *left, const void *right)
 {
-    struct ms_kv last = {.key = NULL};
+    const uint8_t *a = *(const uint8_t *const *)left;
+    const uint8_t *b = *(const uint8_t *const *)right;
+    const int order = memcmp(a + 32, b + 32, sizeof(uint64_t));
+
+    return order != 0 ? order
+                      : ms_key_compare(a + MS_IMPORT_KEY_BYTES, ms_le_get_u32(a),
+                                       b + MS_IMPORT_KEY_BYTES, ms_le_get_u32(b));
+}
+
+/* Returns true if a revision changes one key twice, which no engine can store. */
+static bool repeats_a_key(struct ms_import import)
+{
+    const uint8_t *keys[MS_IMPORT_ITEMS_MAX];
+
+    for (uint32_t i = 0; i < import.key_count; i++) {
+        keys[i] = import.next;
+        (void)ms_import_next_key(&import);
+    }
+    qsort((void *)keys, import.key_count, sizeof(keys[0]), by_revision_and_key);
+    for (uint32_t i = 1; i < import.key_count; i++) {
+        if (by_revision_and_key((const void *)&keys[i - 1], (const void *)&keys[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum ms_result_code check_keys(const struct ms_import *batch, const uint8_t *end)
+{
+    const struct ms_import_mirror *mirror = &batch->mirror;
+    /* Any other batch holds sorted keys of one revision. */
+    const bool is_history = mirror->action == MS_MIRROR_WRITE && mirror->part == 0;
+    struct ms_kv last = {.mod_revision = is_history ? 0 : mirror->position.revision};
+    struct ms_import import = *batch;
+    bool is_sorted = true;
 
     for (uint32_t i = 0; i < import.key_count; i++) {
         const size_t left_bytes = (size_t)(end - import.next);
         enum ms_result_code code;
         struct ms_kv kv;
 
-        if (left_bytes < MS_IMPORT_KEY_BYTES ||
-            left_bytes - MS_IMPORT_KEY_BYTES <
+        if (left_bytes < key_header_bytes(batch) ||
+            left_bytes - key_header_bytes(batch) <
                 (uint64_t)ms_le_get_u32(import.next) + ms_le_get_u32(import.next + 4)) {
             return MS_RESULT_INVALID;
         }
         kv = ms_import_next_key(&import);
-        code = check_key(&kv, import.floor);
+        code = check_key(&kv, has_revisions(batch) ? kv.mod_revision + 1 : import.floor);
         if (code != MS_RESULT_OK) {
             return code;
         }
-        if (i > 0 && ms_key_compare(last.key, last.key_bytes, kv.key, kv.key_bytes) >= 0) {
+        if (kv.mod_revision < last.mod_revision || kv.mod_revision > mirror->position.revision) {
             return MS_RESULT_INVALID;
         }
+        is_sorted &= i == 0 || kv.mod_revision > last.mod_revision ||
+                     ms_key_compare(last.key, last.key_bytes, kv.key, kv.key_bytes) < 0;
         last = kv;
     }
-    return import.next == end ? MS_RESULT_OK : MS_RESULT_INVALID;
+    return import.next == end && (is_sorted || (is_history && !repeats_a_key(*batch)))
+               ? MS_RESULT_OK
+               : MS_RESULT_INVALID;
 }
 
 static enum ms_result_code check_leases(struct ms_import import, const uint8_t *end)
@@ -225,7 +279,9 @@ static bool suits_action(const struct ms_import *import)
     const struct ms_import_mirror *mirror = &import->mirror;
     const bool needs_keys = mirror->action == MS_MIRROR_STAGE || mirror->part > 0;
 
-    return mirror->time_ms <= MS_IMPORT_TIME_MS_MAX && (!needs_keys || import->key_count > 0) &&
+    return mirror->time_ms <= MS_IMPORT_TIME_MS_MAX &&
+           mirror->position.revision <= MS_IMPORT_NUMBER_MAX &&
+           (!needs_keys || import->key_count > 0) &&
            (has_items(mirror->action) || (import->key_count == 0 && import->lease_count == 0)) &&
            (mirror->action != MS_MIRROR_ATTACH || mirror->position.source_id != 0);
 }
@@ -249,5 +305,5 @@ enum ms_result_code ms_import_decode(const uint8_t *data, size_t len_bytes, stru
         return MS_RESULT_TOO_MANY_OPS;
     }
     return out->lease_count > 0 ? check_leases(*out, data + len_bytes)
-                                : check_keys(*out, data + len_bytes);
+                                : check_keys(out, data + len_bytes);
 }

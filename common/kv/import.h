@@ -1,15 +1,13 @@
 /*
  * A batch of keys or leases that is copied from another store: the body of MS_COMMAND_IMPORT.
  *
- * The command first raises the store's revision to `floor`, and compacts the history below `floor`.
- * The floor is higher than every revision of the other store. A client that comes from that store
- * therefore sees only higher revisions, and its old watches fail as compacted.
+ * A batch has a mirror action, which changes the state of a standby (common/kv/standby.h). Its keys
+ * are changes in the order of the source's history, and keep their revisions and versions. The
+ * store then continues at the revision of the batch's position, and is compacted up to `floor`.
  *
- * The command then writes its keys in one revision, or changes its leases. A key keeps its create
- * revision, which decides who holds a lock and is the holder's fencing token.
- *
- * From cluster version 3, a batch can have a mirror action, which changes the state of a standby
- * (common/kv/standby.h). Only such a batch has the mirror section, which follows the header.
+ * Release 0.2.0 logs batches without an action, which have no mirror section and no mod revisions.
+ * Such a batch raises the revision to `floor`, compacts the history, and writes its keys, which are
+ * sorted, in the next revision.
  *
  * Batches are stored on disk and sent to peers, so the encoding is explicitly little-endian. Fields
  * are listed as "offset size name". A batch has keys or leases, but not both:
@@ -18,10 +16,10 @@
  *   mirror  0 8 epoch, 8 8 time, 16 4 part, 20 2 position length, 22 2 auth change length,
  *           24 . position and auth change (common/kv/auth_change.h)
  *   key     0 4 key length, 4 4 value length, 8 8 create revision, 16 8 version, 24 8 lease,
- *           32 . key and value
+ *           32 8 mod revision, 40 . key and value
  *   lease   0 8 id, 8 8 TTL in seconds, 16 4 hold in seconds, 20 4 enum ms_import_action
  *
- * Keys and lease ids are in strictly ascending order. A key with version 0 is a deletion.
+ * Lease ids are in strictly ascending order. A key with version 0 is a deletion.
  */
 #ifndef METASTORE_COMMON_KV_IMPORT_H
 #define METASTORE_COMMON_KV_IMPORT_H
@@ -37,7 +35,7 @@
 
 #define MS_IMPORT_HEADER_BYTES 16
 #define MS_IMPORT_MIRROR_BYTES 24 /* excluding the position and the auth change */
-#define MS_IMPORT_KEY_BYTES    32 /* excluding the key and the value */
+#define MS_IMPORT_KEY_BYTES    40 /* excluding the key and the value */
 #define MS_IMPORT_LEASE_BYTES  24
 
 /* Maximum number of keys or leases in a batch. */
@@ -75,7 +73,7 @@ struct ms_import_lease {
  * actions return the standby's encoded state as their result.
  */
 enum ms_mirror_action {
-    MS_MIRROR_NONE = 0, /* an ordinary import, which a standby rejects */
+    MS_MIRROR_NONE = 0, /* an import by release 0.2.0, which a standby rejects */
     MS_MIRROR_READ = 1, /* changes nothing */
     /*
      * Attaches a mirror process to the standby, and starts a new epoch. If the cluster is empty and
@@ -85,11 +83,13 @@ enum ms_mirror_action {
     MS_MIRROR_ATTACH = 2,
     /* writes either leases, or keys together with the standby's new position */
     MS_MIRROR_WRITE = 3,
-    MS_MIRROR_STAGE = 4, /* stores the keys for a later MS_MIRROR_WRITE */
-    MS_MIRROR_AUTH = 5,  /* changes a user or a role, and sets MS_STANDBY_COPYING_USERS */
+    /* stores a sorted part of the one revision that a later MS_MIRROR_WRITE completes */
+    MS_MIRROR_STAGE = 4,
+    MS_MIRROR_AUTH = 5, /* changes a user or a role, and sets MS_STANDBY_COPYING_USERS */
     /*
      * Turns any cluster into a standby, and keeps its data. Only a mirror of the source cluster in
-     * `position` can then attach. If that source ID is 0, no mirror can attach.
+     * `position` can then attach. If that source ID is 0, no mirror can attach. With
+     * MS_STANDBY_FENCING in `position`, it fails unless `epoch` is the current epoch.
      */
     MS_MIRROR_DEMOTE = 6,
     /*
@@ -98,8 +98,20 @@ enum ms_mirror_action {
      */
     MS_MIRROR_PROMOTE = 7,
     MS_MIRROR_FORCE_PROMOTE = 8, /* also promotes an inconsistent standby */
+    /*
+     * Makes a standby writable at its present revision. Fails unless `epoch` is the current epoch,
+     * and the standby has MS_STANDBY_DRAINED or is a demoted primary.
+     */
+    MS_MIRROR_TAKE_OVER = 9,
 };
-#define MS_MIRROR_ACTION_MAX MS_MIRROR_FORCE_PROMOTE
+#define MS_MIRROR_ACTION_MAX MS_MIRROR_TAKE_OVER
+
+/* Returns true for the actions that make a standby writable. */
+static inline bool ms_mirror_is_promotion(enum ms_mirror_action action)
+{
+    return action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE ||
+           action == MS_MIRROR_TAKE_OVER;
+}
 
 /* Upper limit for ms_import_mirror.time_ms. Unix time reaches this value in the year 2109. */
 #define MS_IMPORT_TIME_MS_MAX (UINT64_C(1) << 42)
@@ -143,8 +155,8 @@ bool ms_import_grows_store(const uint8_t *data, size_t len_bytes);
 /* Encodes the header and the mirror section of a batch, and returns the address after them. */
 uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst);
 
-/* Encodes *kv, except its mod revision, at dst. Returns the end of the encoded bytes. */
-uint8_t *ms_import_put_key(const struct ms_kv *kv, uint8_t *dst);
+/* Encodes a key of the batch `import`, and returns the address after it. */
+uint8_t *ms_import_put_key(const struct ms_import *import, const struct ms_kv *kv, uint8_t *dst);
 
 /* Encodes a lease, and returns the address after it. */
 uint8_t *ms_import_put_lease(const struct ms_import_lease *lease, uint8_t *dst);

@@ -7,8 +7,8 @@
  * little-endian. Fields are listed as "offset size name":
  *
  *   position  0 8 mirror id, 8 8 source id, 16 8 revision, 24 8 source revision,
- *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the next key,
- *             48 8 verified revision, 56 8 source size, 64 . next key
+ *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the peer URLs,
+ *             48 8 verified revision, 56 8 source size, 64 . peer URLs
  *   state     0 4 role, 4 4 staged parts, 8 8 epoch, 16 8 sync time, 24 8 promotion index,
  *             32 8 staged keys, 40 8 staged bytes, 48 . position
  */
@@ -21,9 +21,9 @@
 
 #include "common/base/types.h"
 
-#define MS_STANDBY_NEXT_KEY_BYTES_MAX 256
-#define MS_STANDBY_POSITION_BYTES_MAX (64 + MS_STANDBY_NEXT_KEY_BYTES_MAX)
-#define MS_STANDBY_BYTES_MAX          (48 + MS_STANDBY_POSITION_BYTES_MAX)
+#define MS_STANDBY_PEER_URLS_BYTES_MAX 1024
+#define MS_STANDBY_POSITION_BYTES_MAX  (64 + MS_STANDBY_PEER_URLS_BYTES_MAX)
+#define MS_STANDBY_BYTES_MAX           (48 + MS_STANDBY_POSITION_BYTES_MAX)
 
 /* Maximum size of the encoded keys that are staged for one atomic write. */
 #define MS_STANDBY_STAGED_BYTES_MAX (UINT64_C(256) << 20)
@@ -36,10 +36,9 @@ enum ms_standby_role {
 };
 
 enum ms_standby_flag {
-    /* the copy of the keys is incomplete; only the keys before next_key match the source cluster */
-    MS_STANDBY_COPYING_KEYS = 1,
+    MS_STANDBY_COPYING_KEYS = 1,  /* a seed is incomplete, so keys or leases can be missing */
     MS_STANDBY_COPYING_USERS = 2, /* the copy of the users and roles is incomplete */
-    /* the source cluster has lost changes that were already copied to the standby */
+    /* the standby's data differs from the source's at the same revision */
     MS_STANDBY_DIVERGED = 4,
     MS_STANDBY_DEMOTED = 8, /* no mirror has attached since the cluster was demoted */
     /* set only with MS_STANDBY_DEMOTED: the data is a mirror's copy that was never promoted */
@@ -64,16 +63,16 @@ enum ms_standby_flag {
 struct ms_standby_position {
     uint64_t mirror_id;       /* a random number that identifies the mirror process */
     uint64_t source_id;       /* the source's cluster ID, or 0 if the standby has no source */
-    uint64_t revision;        /* the source revision up to which keys have been copied */
+    uint64_t revision;        /* the last copied revision, or 0 before the first seed */
     uint64_t source_revision; /* the highest revision of the source that the mirror has seen */
     /* identifies the last copy of the source's users and roles, or 0; computed by the mirror */
     uint64_t auth_fingerprint;
     /* every key has been compared with the source at this revision or a later one; 0 if never */
     uint64_t verified_revision;
-    uint64_t source_bytes;   /* the size of the source's database, or 0 if it is unknown */
-    uint32_t flags;          /* a set of enum ms_standby_flag */
-    uint32_t next_key_bytes; /* 0 if the copy of the keys must start from the beginning */
-    uint8_t next_key[MS_STANDBY_NEXT_KEY_BYTES_MAX];
+    uint64_t source_bytes; /* the size of the source's database, or 0 if it is unknown */
+    uint32_t flags;        /* a set of enum ms_standby_flag */
+    /* with MS_STANDBY_FENCING: the comma-separated peer URLs of the etcd members that must stop */
+    char peer_urls[MS_STANDBY_PEER_URLS_BYTES_MAX + 1];
 };
 
 /* A zeroed struct is the state of a cluster that has never been a standby. */

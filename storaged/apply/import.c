@@ -15,7 +15,8 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
 {
     size_t count = lease_table_count(leases);
 
-    for (uint32_t i = 0; i < import.key_count; i++) {
+    /* The history that a mirror writes names leases that have ended. */
+    for (uint32_t i = 0; import.mirror.action == MS_MIRROR_NONE && i < import.key_count; i++) {
         const uint64_t id = ms_import_next_key(&import).lease;
         const struct lease *lease = id != 0 ? lease_table_find(leases, id) : NULL;
 
@@ -43,23 +44,21 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
 {
     const struct ms_command *command = step->command;
     struct ms_import import;
-    size_t changes;
     int rc;
 
     step->outcome.code = ms_import_decode(command->body, command->body_bytes, &import);
     if (step->outcome.code != MS_RESULT_OK) {
         return MS_OK;
     }
-    changes = apply_import_recreates_keys(&import.mirror) ? 2 : 1;
     /*
      * Allow 3 extra operations per key: detaching the key from its old lease, ending that lease,
      * and attaching the key to a new lease. Attaching also needs extra bytes, because it stores a
      * second copy of the key.
      */
     *batch_size = (struct engine_batch_size){
-        .operations = (3 + changes) * import.key_count + import.lease_count,
-        .bytes = changes * MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
-        .touches_keys_once = changes == 1};
+        .operations = 4 * (size_t)import.key_count + import.lease_count,
+        .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
+        .touches_keys_once = import.mirror.action == MS_MIRROR_NONE || import.mirror.part > 0};
     rc = apply_standby_estimate(step, &import, batch_size);
     if (rc == MS_OK && step->outcome.code == MS_RESULT_OK) {
         step->outcome.code = check_leases(step->apply->lease_table, import);

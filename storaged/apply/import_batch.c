@@ -18,25 +18,30 @@
 
 /* ---- keys and leases ---- */
 
-static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t *sub)
+/* Writes one change. *next_sub is the first free sub-revision of the store's present revision. */
+static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t *next_sub)
 {
-    struct engine_change change = {.kv = *kv, .sub = *sub, .tombstone = kv->version == 0};
+    const bool has_revision = kv->mod_revision != 0;
+    struct engine_change change = {.kv = *kv, .tombstone = kv->version == 0};
     struct ms_kv old;
     const int rc =
         engine_find_without_value(step->apply->engine, kv->key, kv->key_bytes, &old, step->err);
 
-    if (rc != MS_OK && (rc != MS_ENOENT || change.tombstone)) {
+    /* A seed has the deletions at the compact revision, but not the keys that they delete. */
+    if (rc != MS_OK && (rc != MS_ENOENT || (change.tombstone && !has_revision))) {
         return rc == MS_ENOENT ? MS_OK : rc;
     }
+    /* The engines take version 1 to mean a new key, so the version of an existing key must rise. */
     if (rc == MS_OK && !change.tombstone) {
-        /*
-         * The key already exists, so its version must increase. Keeping an imported version of 1
-         * would be wrong, because the engines take version 1 to mean a new key.
-         */
         change.kv.version = MAX(kv->version, old.version + 1);
     }
-    change.kv.mod_revision = step->meta->revision + 1;
-    (*sub)++;
+    if (!has_revision) {
+        change.kv.mod_revision = step->meta->revision + (*next_sub == 0);
+    }
+    change.sub = change.kv.mod_revision == step->meta->revision ? *next_sub : 0;
+    *next_sub = change.sub + 1;
+    step->meta->revision = change.kv.mod_revision;
+    step->outcome.flags |= OUTCOME_WROTE;
     return apply_change(step, &change, rc == MS_OK ? &old : NULL);
 }
 
@@ -72,7 +77,6 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
                                     : rc;
 }
 
-/* Writes the keys of a batch at the next revision. *sub is the next free sub-revision. */
 static int import_keys(struct apply_step *step, struct ms_import import, uint32_t *sub)
 {
     int rc = MS_OK;
@@ -142,7 +146,9 @@ int apply_staged_check_order(struct apply_step *step, struct ms_import import)
     for (uint32_t i = 0; rc == MS_OK && i < previous.import.key_count; i++) {
         last = ms_import_next_key(&previous.import);
     }
-    if (rc == MS_OK && ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0) {
+    if (rc == MS_OK &&
+        (last.mod_revision != first.mod_revision ||
+         ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0)) {
         step->outcome.code = MS_RESULT_INVALID;
     }
     free(previous.body);
@@ -201,41 +207,6 @@ static int write_staged(struct apply_step *step, uint32_t *sub)
 
 /* ---- the batch ---- */
 
-bool apply_import_recreates_keys(const struct ms_import_mirror *mirror)
-{
-    return mirror->action == MS_MIRROR_WRITE && mirror->part == 0 &&
-           (mirror->position.flags & MS_STANDBY_COPYING_KEYS) != 0;
-}
-
-static void end_revision(struct apply_step *step, uint32_t change_count)
-{
-    if (change_count > 0) {
-        step->meta->revision++;
-        step->outcome.flags |= OUTCOME_WROTE;
-    }
-}
-
-static int delete_higher_versions(struct apply_step *step, struct ms_import import)
-{
-    uint32_t sub = 0;
-    int rc = MS_OK;
-
-    for (uint32_t i = 0; rc == MS_OK && i < import.key_count; i++) {
-        const struct ms_kv kv = ms_import_next_key(&import);
-        const struct ms_kv deletion = {.key = kv.key, .key_bytes = kv.key_bytes};
-        struct ms_kv old;
-
-        rc = engine_find(step->apply->engine, kv.key, kv.key_bytes, &old, step->err);
-        if (rc == MS_ENOENT) {
-            rc = MS_OK;
-        } else if (rc == MS_OK && kv.version != 0 && kv.version <= old.version) {
-            rc = import_key(step, &deletion, &sub);
-        }
-    }
-    end_revision(step, sub);
-    return rc;
-}
-
 void apply_import_raise(struct apply_step *step, uint64_t floor)
 {
     struct ms_store_meta *meta = step->meta;
@@ -253,19 +224,19 @@ int apply_import_batch(struct apply_step *step, const struct ms_import *import)
     uint32_t sub = 0;
     int rc = MS_OK;
 
-    apply_import_raise(step, import->floor);
+    if (import->mirror.action == MS_MIRROR_NONE) {
+        apply_import_raise(step, import->floor);
+    }
     for (uint32_t i = 0; rc == MS_OK && i < leases.lease_count; i++) {
         const struct ms_import_lease lease = ms_import_next_lease(&leases);
 
         rc = import_lease(step, &lease);
     }
-    if (rc == MS_OK) {
-        rc = apply_import_recreates_keys(&import->mirror) ? delete_higher_versions(step, *import)
-                                                          : write_staged(step, &sub);
+    rc = rc == MS_OK ? write_staged(step, &sub) : rc;
+    rc = rc == MS_OK ? import_keys(step, *import, &sub) : rc;
+    if (import->mirror.action == MS_MIRROR_WRITE && import->lease_count == 0) {
+        step->meta->revision = MAX(step->meta->revision, import->mirror.position.revision);
+        apply_import_raise(step, MIN(import->floor, step->meta->revision));
     }
-    if (rc == MS_OK) {
-        rc = import_keys(step, *import, &sub);
-    }
-    end_revision(step, sub);
     return rc;
 }

@@ -63,11 +63,24 @@ static bool may_attach(const struct apply_step *step, const struct ms_import_mir
     const struct ms_standby *standby = &step->apply->standby;
 
     if (standby->role == MS_STANDBY_NEVER) {
-        return step->meta->keys == 0;
+        return step->meta->revision == 1;
     }
     return standby->role == MS_STANDBY_ACTIVE &&
            standby->position.source_id == mirror->position.source_id &&
-           (standby->position.flags & MS_STANDBY_DIVERGED) == 0;
+           (standby->position.flags & (MS_STANDBY_DIVERGED | MS_STANDBY_FENCING)) !=
+               MS_STANDBY_DIVERGED;
+}
+
+static bool has_all_writes(const struct ms_standby_position *position)
+{
+    return (position->flags & (MS_STANDBY_DRAINED | MS_STANDBY_INCONSISTENT)) ==
+               MS_STANDBY_DRAINED ||
+           ms_standby_is_demoted_primary(position);
+}
+
+static bool reuses_a_revision(const struct apply_step *step, struct ms_import import)
+{
+    return import.key_count > 0 && ms_import_next_key(&import).mod_revision <= step->meta->revision;
 }
 
 static enum ms_result_code check_action(const struct apply_step *step,
@@ -81,8 +94,13 @@ static enum ms_result_code check_action(const struct apply_step *step,
     case MS_MIRROR_NONE:
         return is_active ? MS_RESULT_STANDBY : MS_RESULT_OK;
     case MS_MIRROR_READ:
-    case MS_MIRROR_DEMOTE:
         return MS_RESULT_OK;
+    case MS_MIRROR_DEMOTE:
+        return is_current || (mirror->position.flags & MS_STANDBY_FENCING) == 0 ? MS_RESULT_OK
+                                                                                : MS_RESULT_FENCED;
+    case MS_MIRROR_TAKE_OVER:
+        return !is_active || (is_current && has_all_writes(&standby->position)) ? MS_RESULT_OK
+                                                                                : MS_RESULT_FENCED;
     case MS_MIRROR_ATTACH:
         return is_current && may_attach(step, mirror) ? MS_RESULT_OK : MS_RESULT_FENCED;
     case MS_MIRROR_WRITE:
@@ -111,6 +129,10 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
 
     step->outcome.code = check_action(step, mirror);
     if (step->outcome.code != MS_RESULT_OK || mirror->action == MS_MIRROR_NONE) {
+        return MS_OK;
+    }
+    if (reuses_a_revision(step, *import)) {
+        step->outcome.code = MS_RESULT_FENCED;
         return MS_OK;
     }
     if (mirror->action == MS_MIRROR_STAGE &&
@@ -212,9 +234,14 @@ static void attach(struct apply_step *step, const struct ms_import_mirror *mirro
     struct ms_standby_position *position = &step->apply->standby.position;
 
     become_standby(step, mirror);
-    if (position->source_id == 0 || (position->flags & MS_STANDBY_DEMOTED) != 0) {
+    if (position->source_id == 0) {
         *position = (struct ms_standby_position){.source_id = mirror->position.source_id,
                                                  .flags = MS_STANDBY_INCONSISTENT};
+    } else if ((position->flags & MS_STANDBY_DEMOTED) != 0) {
+        /* The cluster that took over has continued this one's history, so no seed is needed. */
+        position->revision =
+            (position->flags & MS_STANDBY_SUPERSEDED) != 0 ? step->meta->revision : 0;
+        position->flags &= MS_STANDBY_INCONSISTENT;
     }
     position->mirror_id = mirror->position.mirror_id;
 }
@@ -242,8 +269,11 @@ static void promote(struct apply_step *step, const struct ms_import *import)
                                  MAX(position->revision, position->source_revision));
     const uint64_t clock_ms = ms_revision_clock_ms(import->mirror.time_ms);
 
-    /* A source that is restored in this millisecond continues at the jump itself. */
-    apply_import_raise(step, ms_revision_jump(clock_ms, highest) + 1);
+    if (import->mirror.action != MS_MIRROR_TAKE_OVER) {
+        /* A source that is restored in this millisecond continues at the jump itself. */
+        apply_import_raise(step, ms_revision_jump(clock_ms, highest) + 1);
+        standby->position.flags &= ~(uint32_t)MS_STANDBY_DRAINED;
+    }
     standby->role = MS_STANDBY_PROMOTED;
     standby->promoted_index = step->index;
     standby->epoch++;
@@ -301,6 +331,7 @@ static int run_action(struct apply_step *step, const struct ms_import *import)
         break;
     case MS_MIRROR_PROMOTE:
     case MS_MIRROR_FORCE_PROMOTE:
+    case MS_MIRROR_TAKE_OVER:
         promote(step, import);
         break;
     case MS_MIRROR_NONE:
@@ -313,11 +344,10 @@ static int run_action(struct apply_step *step, const struct ms_import *import)
 int apply_standby_action(struct apply_step *step, const struct ms_import *import)
 {
     const enum ms_mirror_action action = import->mirror.action;
-    const bool is_promotion = action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE;
     int rc;
 
     if (action == MS_MIRROR_READ ||
-        (is_promotion && step->apply->standby.role != MS_STANDBY_ACTIVE)) {
+        (ms_mirror_is_promotion(action) && step->apply->standby.role != MS_STANDBY_ACTIVE)) {
         return return_state(step);
     }
     /*

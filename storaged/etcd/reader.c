@@ -422,7 +422,8 @@ static int convert(struct reader *reader, struct ms_err *err)
     info->compacted_to = MAX(info->meta.compact_revision, 1) - 1;
     reader->summary.meta = info->meta;
     reader->summary.leases = etcd_keys_lease_count(reader->keys);
-    return options->output != NULL ? write_snapshot(reader, err) : export_items(reader, NULL, err);
+    return options->output != NULL ? write_snapshot(reader, err)
+                                   : export_items(reader, options->sink, err);
 }
 
 /* Returns the advice for an error whose message does not already contain any. */
@@ -431,8 +432,7 @@ static const char *remedy_for(int rc)
     if (rc == MS_ECORRUPT) {
         return "; use another copy, or save a new snapshot with `etcdctl snapshot save`";
     }
-    return rc == MS_EVERSION ? "; use a later release of metastore, or `metastorectl import --from`"
-                             : "";
+    return rc == MS_EVERSION ? "; use a later release of metastore" : "";
 }
 
 int etcd_reader_run(const struct etcd_read_options *options, struct etcd_summary *out,

@@ -13,6 +13,7 @@
 
 #include "common/base/err.h"
 #include "common/kv/kv.h"
+#include "storaged/engine/engine.h"
 #include "storaged/etcd/read_events.h"
 #include "storaged/etcd/read_members.h"
 #include "storaged/snapshot/writer.h"
@@ -30,8 +31,9 @@ struct etcd_read_options {
     const char *scratch_dir; /* directory for unnamed temporary files */
     size_t sort_bytes;       /* memory limit of each of the two sorters (disk/sorter.h) */
     bool skips_hash_check;   /* true to ignore the SHA-256 at the end of a snapshot */
-    /* receives the converted snapshot, uncompressed; if NULL, the source is only checked */
+    /* receives the converted snapshot, uncompressed, or is NULL */
     const struct snapshot_output *output;
+    const struct engine_sink *sink; /* receives the contents if there is no output; may be NULL */
     struct etcd_read_events events;
 };
 

@@ -11,6 +11,7 @@
 
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
+#include "storaged/offline/seed_writer.h"
 
 struct conversion {
     const struct check_events *events;
@@ -60,6 +61,18 @@ static void describe(const struct etcd_summary *summary, const struct check_even
     events->finding(events->ctx, MS_OFFLINE_OK, MS_OFFLINE_PART_ETCD, ".", text);
 }
 
+static int write_seed(struct etcd_read_options options, uint64_t revision, int fd,
+                      struct etcd_summary *out, struct ms_err *err)
+{
+    struct seed_writer writer;
+    struct engine_sink sink;
+    const int rc = seed_writer_open(&writer, fd, revision, &sink, err);
+
+    options.output = NULL;
+    options.sink = &sink;
+    return rc == MS_OK ? seed_writer_close(&writer, etcd_reader_run(&options, out, err), err) : rc;
+}
+
 int from_etcd_run(const struct ms_offline_request *request, int fd,
                   const struct check_events *events, struct etcd_summary *out, struct ms_err *err)
 {
@@ -74,7 +87,9 @@ int from_etcd_run(const struct ms_offline_request *request, int fd,
         .sort_bytes = ETCD_READ_SORT_BYTES,
         .output = fd >= 0 ? &output : NULL,
         .events = {on_warning, on_progress, &conversion}};
-    const int rc = etcd_reader_run(&options, out, err);
+    const int rc = request->work == MS_OFFLINE_EXTRACT_SEED
+                       ? write_seed(options, request->target.revision, fd, out, err)
+                       : etcd_reader_run(&options, out, err);
 
     if (rc == MS_OK) {
         describe(out, events);

@@ -124,19 +124,29 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTIONS_DATA | OPTIONS_MIGRATE | OPTION(UNCHECKED)},
      "load an export, or migrate from a running etcd",
      "An export is checked first. Nothing is written if it is invalid or incomplete.\n\n"
-     "With --from, copies all keys, leases, users and roles, then follows the source's\n"
-     "changes and prints \"equal\" whenever the target has caught up. On SIGINT or\n"
-     "SIGTERM, applies the remaining changes, compares every key, enables\n"
-     "authentication if the source has it enabled, and prints \"verified\". The\n"
-     "target's revision moves above the source's, and its history is compacted.\n"
+     "With --from, follows the source into an empty cluster, as mirror does. On SIGINT\n"
+     "or SIGTERM, compares every key and promotes the cluster. Stop the writers first,\n"
+     "because the source is not fenced. For a switch in seconds, see mirror takeover.\n"
      "  metastorectl import --from http://etcd1:2379,http://etcd2:2379\n",
      .run_data = ctl_import},
+    {{"mirror", "takeover", 0, 0, "mirror takeover --from URLS",
+      .options = OPTIONS_DATA | OPTIONS_FOLLOW | OPTION(DRY_RUN) | OPTION(ABORT) | OPTION(FORCE),
+      .takes_program = true},
+     "replace the source; clients keep watches and leases",
+     "Compares all keys, fences the source, copies the rest, and promotes the standby\n"
+     "at the same revision. Before the promotion, it runs the command after \"--\", and\n"
+     "waits until all members of an etcd have stopped. If it is interrupted, run it\n"
+     "again, or with --abort. --force gives up v2 keys, and counts the members that\n"
+     "cannot be reached as stopped.\n"
+     "  metastorectl mirror takeover --from etcd1:2379 --dry-run\n"
+     "  metastorectl mirror takeover --from etcd1:2379 -- ./stop-etcd\n",
+     .run_data = ctl_mirror_takeover},
     {{"mirror", "promote", 0, 0, "mirror promote",
       .options = OPTIONS_DATA | OPTION(FORCE) | OPTION(MIN_REVISION)},
      "make a standby writable, and fence its mirror",
      "Promotion does not contact the source. The revision jumps above the source's,\n"
      "the history is compacted, and all leases start their TTL. Exits with status 4\n"
-     "if a copy is incomplete.\n",
+     "if a copy is incomplete, unless --force is given.\n",
      .run_data = ctl_mirror_promote},
     {{"mirror", "demote", 0, 0, "mirror demote [--from URLS]",
       .options = OPTIONS_DATA | OPTIONS_SOURCE},
@@ -150,8 +160,7 @@ const struct ctl_command ctl_commands[] = {
      * This row must come after the other `mirror` rows, because a row without a subcommand matches
      * any operand.
      */
-    {{"mirror", NULL, 0, 0, "mirror --from URLS",
-      .options = OPTIONS_DATA | OPTIONS_SOURCE | OPTION(ONCE) | OPTION(INTERVAL)},
+    {{"mirror", NULL, 0, 0, "mirror --from URLS", .options = OPTIONS_DATA | OPTIONS_MIGRATE},
      "copy another cluster to a standby continuously",
      "With --from, the cluster at --endpoints becomes a read-only standby. It must be\n"
      "empty or a standby of this source (see mirror demote). The mirror resumes at the\n"

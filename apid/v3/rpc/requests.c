@@ -24,11 +24,10 @@
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
 /*
- * Import and Mirror requests may exceed the size limit by this much, so that they can carry any key
+ * Mirror requests may exceed the size limit by this much, so that they can carry any key
  * and value that a Put can.
  */
-#define IMPORT_SLACK_BYTES 64
-#define MIRROR_SLACK_BYTES 512
+#define MIRROR_SLACK_BYTES 1536
 
 /* A stream's requests are not processed while its unsent responses exceed this size, or while it
  * has any and the memory for streamed responses is used up. */
@@ -132,9 +131,7 @@ static void serve(struct rpc *rpc)
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
     const enum v3_call_id id = rpc->reply.call->id;
-    const size_t max_bytes = rpc->v3->request_max +
-                             (id == V3_CALL_IMPORT ? IMPORT_SLACK_BYTES : 0) +
-                             (id == V3_CALL_MIRROR ? MIRROR_SLACK_BYTES : 0);
+    const size_t max_bytes = rpc->v3->request_max + (id == V3_CALL_MIRROR ? MIRROR_SLACK_BYTES : 0);
 
     return len_bytes > max_bytes &&
            v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) > max_bytes;

@@ -1,5 +1,5 @@
 /*
- * The Migration service, with which `metastorectl import --from` and `metastorectl mirror` write
+ * The Migration service, with which `metastorectl mirror` writes
  * the keys and leases of another store. etcd has no such service. common/kv/import.h describes the
  * effects. Promote and Demote are separate methods so that the audit log shows each by its name.
  */
@@ -15,13 +15,10 @@ _Static_assert((int)V3_IMPORT_GRANT == MS_IMPORT_GRANT && (int)V3_IMPORT_RENEW =
 
 static enum v3_call_id call_of(uint32_t action)
 {
-    if (action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE) {
+    if (ms_mirror_is_promotion(action)) {
         return V3_CALL_PROMOTE_STANDBY;
     }
-    if (action == MS_MIRROR_DEMOTE) {
-        return V3_CALL_DEMOTE_CLUSTER;
-    }
-    return action == MS_MIRROR_NONE ? V3_CALL_IMPORT : V3_CALL_MIRROR;
+    return action == MS_MIRROR_DEMOTE ? V3_CALL_DEMOTE_CLUSTER : V3_CALL_MIRROR;
 }
 
 /*
@@ -58,12 +55,9 @@ static bool read_header(const struct rpc *rpc, struct ms_import *out)
     *out = (struct ms_import){.floor = request->floor,
                               .key_count = (uint32_t)request->kvs.count,
                               .lease_count = (uint32_t)request->leases.count};
-    if (request->floor > MS_IMPORT_NUMBER_MAX || action > MS_MIRROR_ACTION_MAX ||
-        call_of(action) != rpc->reply.call->id) {
+    if (request->floor > MS_IMPORT_NUMBER_MAX || action == MS_MIRROR_NONE ||
+        action > MS_MIRROR_ACTION_MAX || call_of(action) != rpc->reply.call->id) {
         return false;
-    }
-    if (action == MS_MIRROR_NONE) {
-        return true;
     }
     out->mirror = (struct ms_import_mirror){.action = (enum ms_mirror_action)action,
                                             .epoch = mirror->epoch,
@@ -95,11 +89,13 @@ static void encode(const struct rpc *rpc, const struct ms_import *header, uint8_
     for (size_t i = 0; i < request->kvs.count; i++) {
         const struct v3_key_value *kv = &request->kvs.items[i];
 
-        dst = ms_import_put_key(&(struct ms_kv){.key = kv->key.data,
+        dst = ms_import_put_key(header,
+                                &(struct ms_kv){.key = kv->key.data,
                                                 .key_bytes = kv->key.len_bytes,
                                                 .value = kv->value.data,
                                                 .value_bytes = kv->value.len_bytes,
                                                 .create_revision = (uint64_t)kv->create_revision,
+                                                .mod_revision = (uint64_t)kv->mod_revision,
                                                 .version = (uint64_t)kv->version,
                                                 .lease = (uint64_t)kv->lease},
                                 dst);
@@ -111,7 +107,6 @@ static void encode(const struct rpc *rpc, const struct ms_import *header, uint8_
             &(struct ms_import_lease){.id = (uint64_t)lease->id,
                                       .ttl_s =
                                           ms_lease_ttl(lease->ttl, rpc->v3->election_timeout_ms),
-                                      .hold_s = lease->hold,
                                       .action = (uint32_t)lease->action},
             dst);
     }

@@ -32,14 +32,14 @@ enum option_id {
     OPTION_NEW_PASSWORD,
     OPTION_INTERACTIVE,
     OPTION_FROM,
-    OPTION_FROM_PREFIX,
     OPTION_FROM_CACERT,
     OPTION_FROM_CERT,
     OPTION_FROM_KEY,
     OPTION_FROM_USER,
     OPTION_FROM_PASSWORD,
     OPTION_FROM_PASSWORD_FILE,
-    OPTION_REPLACE,
+    OPTION_MAX_RATE,
+    OPTION_ABORT,
     OPTION_ONCE,
     OPTION_INTERVAL,
     OPTION_FORCE,
@@ -114,8 +114,9 @@ _Static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options
      OPTION(FROM_USER) | OPTION(FROM_PASSWORD) | OPTION(FROM_PASSWORD_FILE))
 /* Options that select a state in a backup directory. */
 #define OPTIONS_POINT (OPTION(TO_TIME) | OPTION(TO_REVISION) | OPTION(SERIES))
-/* Options of `import --from`. */
-#define OPTIONS_MIGRATE (OPTIONS_SOURCE | OPTION(FROM_PREFIX) | OPTION(REPLACE) | OPTION(ONCE))
+/* Options of the commands that follow a source. */
+#define OPTIONS_FOLLOW  (OPTIONS_SOURCE | OPTION(MAX_RATE) | OPTION(INTERVAL))
+#define OPTIONS_MIGRATE (OPTIONS_FOLLOW | OPTION(ONCE))
 
 /* Options listed in the general help instead of under a command. */
 #define OPTIONS_GENERAL (OPTIONS_DATA | OPTION(SOCKET) | OPTION(HELP) | OPTION(VERSION))

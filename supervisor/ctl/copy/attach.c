@@ -20,15 +20,12 @@
  */
 #define CHANGES_WAIT_MS 2000
 
-static int reject_diverged(uint64_t revision, struct ms_err *err)
+static int reject_diverged(const char *detail, struct ms_err *err)
 {
-    return ms_err_set(err, MS_EBUSY, 0,
-                      "the standby's copy of revision %" PRIu64
-                      " differs from the source. Either the "
-                      "source has lost changes because it was restored or created again, or the "
-                      "standby was recovered from a member's log. Promote the "
-                      "standby to keep its data. To overwrite it instead, " DEMOTE_ADVICE,
-                      revision);
+    return ms_err_set(
+        err, MS_EBUSY, 0,
+        "the standby differs from the source: %s. One of them was restored, or had writes of its own. Promote the standby to keep its data, or replace it with an empty cluster",
+        detail);
 }
 
 /* ---- attaching ---- */
@@ -86,20 +83,21 @@ static int check_no_users_or_roles(struct client *target, struct ms_err *err)
 }
 
 /* Fails if the target has keys, users, roles or leases that the first copy would delete. */
-static int check_empty(struct copier *copier, struct ms_err *err)
+static int check_empty(struct copier *copier, uint64_t revision, struct ms_err *err)
 {
-    const struct copy_source target = {copier->sink.client, copier->source.prefix};
+    const struct copy_source target = {.client = copier->sink.client};
     uint64_t *lease_ids = NULL;
     size_t lease_count = 0;
-    int rc = copier_count(copier, err);
+    int rc;
 
-    if (rc == MS_OK && copier->keys > 0) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the target already has %" PRIu64
-                          " keys; to overwrite them, " DEMOTE_ADVICE,
-                          copier->keys);
+    if (revision > 1) {
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "the target is not empty: it is at revision %" PRIu64
+            "; use a new cluster. If it holds an earlier state of the source, " DEMOTE_ADVICE,
+            revision);
     }
-    rc = rc == MS_OK ? check_no_users_or_roles(target.client, err) : rc;
+    rc = check_no_users_or_roles(target.client, err);
     rc = rc == MS_OK ? copy_source_list_leases(&target, &lease_ids, &lease_count, err) : rc;
     free(lease_ids);
     if (rc == MS_OK && lease_count > 0) {
@@ -110,9 +108,11 @@ static int check_empty(struct copier *copier, struct ms_err *err)
     return rc;
 }
 
-static int check_target(struct copier *copier, const struct ms_standby *standby, uint64_t source_id,
-                        struct ms_err *err)
+static int check_target(const struct copy_attachment *attachment, const struct copy_standby *target,
+                        uint64_t source_id, struct ms_err *err)
 {
+    struct copier *copier = attachment->copier;
+    const struct ms_standby *standby = &target->state;
     const struct ms_standby_position *position = &standby->position;
     int rc;
 
@@ -135,13 +135,19 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
             position->source_id, source_id);
     }
     if ((position->flags & MS_STANDBY_DIVERGED) != 0) {
-        return reject_diverged(position->revision, err);
+        return reject_diverged("an earlier mirror found that", err);
+    }
+    if ((position->flags & (attachment->is_takeover ? MS_STANDBY_DRAINED : MS_STANDBY_FENCING)) !=
+        0) {
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "a takeover is in progress; finish it with \"metastorectl mirror takeover\", or undo it with --abort");
     }
     if (standby->role == MS_STANDBY_ACTIVE) {
         return MS_OK;
     }
     rc = copy_source_check_distinct(&copier->source, copier->sink.client, err);
-    return rc == MS_OK ? check_empty(copier, err) : rc;
+    return rc == MS_OK ? check_empty(copier, target->revision, err) : rc;
 }
 
 /*
@@ -233,76 +239,79 @@ int copy_attach_check_endpoints(const struct client *client, struct ms_err *err)
     return MS_OK;
 }
 
+/* Reads the source's cluster ID, to which the client then keeps, and checks the user's role. */
+static int identify(const struct copy_source *source, struct ms_err *err)
+{
+    struct client *client = source->client;
+    struct page now;
+    bool has_users;
+    int rc;
+
+    client->cluster_id = 0;
+    rc = copy_source_probe(source, &now, err);
+    client->cluster_id = now.cluster_id;
+    rc = rc == MS_OK ? copy_source_has_users(source, &has_users, err) : rc;
+    return rc == MS_EPERM && message_error_has(err, "permission denied")
+               ? ms_err_set(err, rc, 0,
+                            "permission denied: the user of the source %s needs the root role",
+                            client->endpoints[client->current])
+               : rc;
+}
+
 int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err)
 {
     struct copy_standby target = {.revision = 0};
-    struct page source = {.revision = 0};
     int rc = copy_standby_read(copier->sink.client, &target, err);
 
-    if (rc == MS_OK) {
-        rc = copy_source_probe(&copier->source, &source, err);
-        if (rc == MS_EPERM && message_error_has(err, "permission denied")) {
-            const struct client *client = copier->source.client;
-
-            return ms_err_set(err, rc, 0,
-                              "permission denied: the user of the source %s must be allowed to "
-                              "read all keys",
-                              client->endpoints[client->current]);
-        }
-    }
-    *source_id = source.cluster_id;
-    if (rc != MS_OK || source.cluster_id != target.cluster_id) {
+    rc = rc == MS_OK ? identify(&copier->source, err) : rc;
+    *source_id = copier->source.client->cluster_id;
+    if (rc != MS_OK || *source_id != target.cluster_id) {
         return rc;
     }
     if (target.state.role != MS_STANDBY_ACTIVE) {
         return copy_source_check_distinct(&copier->source, copier->sink.client, err);
     }
-    rc = check_source(copier->source.client, &target, source.cluster_id, err);
+    rc = check_source(copier->source.client, &target, *source_id, err);
     /* MS_EBUSY means that the source is itself a standby, which is normal during a switchover. */
     return rc == MS_EBUSY ? MS_OK : rc;
+}
+
+int copy_attach_check(struct copy_attachment *attachment, struct copy_standby *target,
+                      struct ms_err *err)
+{
+    struct copier *copier = attachment->copier;
+    struct client *source = copier->source.client;
+    /*
+     * This mirror must stop if the standby was promoted or taken over by another mirror. Check the
+     * standby before contacting the source, so that the mirror stops even if the source is down.
+     */
+    int rc = copy_standby_read(copier->sink.client, target, err);
+
+    if (rc == MS_OK && attachment->was_attached) {
+        rc = check_still_attached(attachment, &target->state, err);
+    } else if (rc == MS_OK) {
+        rc = copy_attach_check_endpoints(copier->sink.client, err);
+        rc = rc == MS_OK ? copy_attach_check_endpoints(source, err) : rc;
+    }
+    if (rc == MS_OK && target->state.role != MS_STANDBY_PROMOTED) {
+        rc = identify(&copier->source, err);
+        rc = rc == MS_OK ? check_source(source, target, source->cluster_id, err) : rc;
+    }
+    return rc == MS_OK ? check_target(attachment, target, source->cluster_id, err) : rc;
 }
 
 int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
 {
     struct copier *copier = attachment->copier;
-    struct ms_import request = {
-        .mirror = {.action = MS_MIRROR_ATTACH, .position.mirror_id = attachment->mirror_id}};
     struct copy_standby target = {.revision = 0};
-    struct page source = {.revision = 0};
-    /*
-     * This mirror must stop if the standby was promoted or taken over by another mirror. Check the
-     * standby before contacting the source, so that the mirror stops even if the source is down.
-     */
-    int rc = copy_standby_read(copier->sink.client, &target, err);
+    int rc = copy_attach_check(attachment, &target, err);
 
-    if (rc == MS_OK && attachment->was_attached) {
-        rc = check_still_attached(attachment, &target.state, err);
-    }
-    if (rc == MS_OK && !attachment->was_attached) {
-        rc = copy_attach_check_endpoints(copier->sink.client, err);
-        rc = rc == MS_OK ? copy_attach_check_endpoints(copier->source.client, err) : rc;
-    }
-    copier->source.client->cluster_id = 0;
-    if (rc == MS_OK && target.state.role != MS_STANDBY_PROMOTED) {
-        rc = copy_source_probe(&copier->source, &source, err);
-        copier->source.client->cluster_id = source.cluster_id;
-        if (rc == MS_OK) {
-            rc = check_source(copier->source.client, &target, source.cluster_id, err);
-        }
-    }
-    if (rc == MS_OK) {
-        rc = check_target(copier, &target.state, source.cluster_id, err);
-    }
-    if (rc == MS_OK) {
-        request.mirror.epoch = target.state.epoch;
-        request.mirror.position.source_id = source.cluster_id;
-        rc = copy_standby_call(copier->sink.client, &request, &target, err);
-    }
+    target.state.position.source_id = copier->source.client->cluster_id;
+    rc = rc == MS_OK ? copy_standby_attach(&copier->sink, attachment->mirror_id, &target, err) : rc;
     if (rc == MS_OK) {
         attachment->was_attached = true;
         attachment->synced_ms = target.state.synced_ms;
-        copier->sink.epoch = target.state.epoch;
-        copier->sink.position = target.state.position;
+        attachment->revision = target.revision;
     }
     return rc;
 }
@@ -312,63 +321,44 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
 int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err)
 {
     struct copy_sink *sink = &attachment->copier->sink;
+    const struct ms_err difference = *err;
     int rc;
 
     sink->position.flags |= MS_STANDBY_DIVERGED;
-    rc = copy_sink_raise(sink, err);
-    return rc == MS_OK ? reject_diverged(sink->position.revision, err) : rc;
+    rc = copy_sink_store(sink, err);
+    return rc == MS_OK ? reject_diverged(difference.text, err) : rc;
 }
 
-static int compare_counts(struct copier *copier, bool *is_same, struct ms_err *err)
-{
-    struct query query = query_prefix(copier->source.prefix);
-    struct page page = {.total = 0};
-    int rc;
-
-    query.request.revision = (int64_t)copier->sink.position.revision;
-    query.request.count_only = true;
-    rc = scan_page(copier->source.client, query, &page, err);
-    if (rc == MS_OK) {
-        rc = copier_count(copier, err);
-    }
-    *is_same = page.total == copier->keys;
-    records_fini(&page.records);
-    return rc;
-}
-
-static int compare_change(struct client *target, const struct record *change, bool *is_same,
-                          struct ms_err *err)
+static int compare_change(struct client *target, const struct record *change, struct ms_err *err)
 {
     struct page page = {.total = 0};
     const int rc = scan_page(target, query_key(change->key), &page, err);
+    const bool is_same = page.records.count == 0
+                             ? change->is_deletion
+                             : page.records.at[0].mod_revision == change->mod_revision &&
+                                   bytes_compare(page.records.at[0].value, change->value) == 0;
 
-    *is_same = page.records.count == 0
-                   ? change->is_deletion
-                   : !change->is_deletion &&
-                         page.records.at[0].create_revision == change->create_revision &&
-                         bytes_compare(page.records.at[0].value, change->value) == 0;
     records_fini(&page.records);
-    return rc;
+    return rc == MS_OK && !is_same ? copy_sink_differs(change->key, change->mod_revision, err) : rc;
 }
 
 /*
  * Reads the changes of the last copied revision from the source again, and compares them with the
- * standby's data. Sets *is_same to false if they differ.
+ * standby's data.
  */
-static int compare_last_changes(struct copier *copier, bool *is_same, struct ms_err *err)
+static int compare_last_changes(struct copier *copier, struct ms_err *err)
 {
     const uint64_t revision = copier->sink.position.revision;
     struct client_watcher watcher;
     const struct records *changes = &watcher.changes;
     int rc;
 
-    client_watcher_init(&watcher, copier->source.client, query_prefix(copier->source.prefix),
-                        revision);
+    client_watcher_init(&watcher, copier->source.client, query_prefix(bytes_of("")), revision);
     rc = client_watcher_next(&watcher, ms_clock_add_ms(ms_clock_now(), CHANGES_WAIT_MS), err);
-    for (size_t i = 0; rc == MS_OK && *is_same && i < MIN(changes->count, CHANGES_COMPARED_MAX) &&
+    for (size_t i = 0; rc == MS_OK && i < MIN(changes->count, CHANGES_COMPARED_MAX) &&
                        changes->at[i].mod_revision == revision;
          i++) {
-        rc = compare_change(copier->sink.client, &changes->at[i], is_same, err);
+        rc = compare_change(copier->sink.client, &changes->at[i], err);
     }
     client_watcher_fini(&watcher);
     return rc == MS_EAGAIN ? MS_OK : rc;
@@ -378,17 +368,13 @@ int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err 
 {
     struct copier *copier = attachment->copier;
     const struct ms_standby_position *position = &copier->sink.position;
-    struct page now = {.revision = 0};
-    int rc = copy_source_probe(&copier->source, &now, err);
-    bool is_same = now.revision >= position->revision;
+    int rc = copier_read_revision(copier, attachment->revision, err);
 
-    /* Skip the comparison at revision 1, because every store is empty at that revision. */
-    if (rc == MS_OK && is_same && position->revision > 1 &&
+    /* Every store is empty at revision 1. A seed makes its own comparison. */
+    if (rc == MS_OK && position->revision == attachment->revision &&
         (position->flags & MS_STANDBY_COPYING_KEYS) == 0) {
-        rc = compare_counts(copier, &is_same, err);
-        if (rc == MS_OK && is_same) {
-            rc = compare_last_changes(copier, &is_same, err);
-        }
+        rc = copier_compare_counts(copier, err);
+        rc = rc == MS_OK && position->revision > 1 ? compare_last_changes(copier, err) : rc;
     }
-    return rc == MS_OK && !is_same ? copy_attach_diverge(attachment, err) : rc;
+    return rc;
 }

@@ -7,13 +7,16 @@
 #define METASTORE_SUPERVISOR_CTL_COPY_ATTACH_H
 
 #include "supervisor/ctl/copy/copier.h"
+#include "supervisor/ctl/copy/standby.h"
 
 /* To initialize this struct, set `copier` and `mirror_id`, and zero the other fields. */
 struct copy_attachment {
     struct copier *copier;
     uint64_t mirror_id;
+    bool is_takeover;   /* Set by the caller. Only a takeover may continue an unfinished one. */
     bool was_attached;  /* True once this mirror has been attached. */
     uint64_t synced_ms; /* Copy of ms_standby.synced_ms, read when the mirror last attached. */
+    uint64_t revision;  /* The revision of the standby's store at that time. */
 };
 
 /*
@@ -29,6 +32,10 @@ int copy_attach_check_endpoints(const struct client *client, struct ms_err *err)
  */
 int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err);
 
+/* Makes the checks of copy_attach(), and reads the standby state, but changes nothing. */
+int copy_attach_check(struct copy_attachment *attachment, struct copy_standby *target,
+                      struct ms_err *err);
+
 /*
  * Attaches the mirror. This increments the standby's epoch, which makes the standby reject all
  * delayed writes of earlier attachments. Stores the new epoch and the standby's position in the
@@ -42,15 +49,15 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err);
 
 /*
  * Checks that the source still has the history that the standby has copied. A restore can lose that
- * history and still keep the cluster ID. If the history differs, returns the result of
- * copy_attach_diverge(). Returns MS_ECOMPACTED if the source has compacted the last copied
+ * history and still keep the cluster ID. Returns MS_ECORRUPT if the history differs, and
+ * MS_ECOMPACTED if the source has compacted the last copied
  * revision.
  */
 int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err *err);
 
 /*
- * Records in the standby that the source has lost changes, so that no mirror can overwrite the
- * standby's data until an operator allows it. Returns MS_EBUSY, or the error of the write.
+ * Records in the standby that it differs from the source, as *err describes, so that no mirror
+ * continues until an operator allows it. Returns MS_EBUSY, or the error of the write.
  */
 int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err);
 

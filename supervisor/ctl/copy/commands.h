@@ -12,11 +12,14 @@ data_command_fn ctl_export;
 /* Runs `import`: loads an export, or calls ctl_migrate() if --from is given. */
 data_command_fn ctl_import;
 
-/* Runs `import --from`: copies a running store and follows its changes. */
+/* Runs `import --from`: follows a running store, verifies the copy, and promotes it. */
 data_command_fn ctl_migrate;
 
 /* Runs `mirror --from`: keeps a standby equal to a running store. */
 data_command_fn ctl_mirror;
+
+/* Runs `mirror takeover`: fences the source, and continues its history in the standby. */
+data_command_fn ctl_mirror_takeover;
 
 /* Runs `mirror promote`: makes a standby writable. */
 data_command_fn ctl_mirror_promote;

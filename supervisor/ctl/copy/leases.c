@@ -9,14 +9,6 @@
 #include "common/kv/import.h"
 
 /*
- * Until the clients move to the target, the copier keeps the copied leases alive (see leases.h).
- * Each lease is given at least HOLD_S seconds to live, and at least HOLD_TIMEOUTS times the request
- * timeout. It is renewed when a quarter of that time has passed.
- */
-#define HOLD_S        60
-#define HOLD_TIMEOUTS 6
-
-/*
  * Maximum number of attempts to read a batch of TTLs. These requests can time out while many leases
  * are expiring, because etcd applies all pending entries before it responds.
  */
@@ -54,24 +46,11 @@ static struct lease *find(const struct copy_leases *leases, uint64_t id)
     return node != NULL ? lease_of(&node->link) : NULL;
 }
 
-static uint32_t hold_s(const struct copy_leases *leases)
-{
-    const uint64_t timeout_s = leases->sink->client->options.timeout_ms / 1000;
-
-    return (uint32_t)MIN(MAX(HOLD_S, HOLD_TIMEOUTS * timeout_s), UINT32_MAX);
-}
-
-static void schedule_renewal(struct copy_leases *leases)
-{
-    leases->renew_at = ms_clock_add_ms(ms_clock_now(), (uint64_t)hold_s(leases) * 1000 / 4);
-}
-
 void copy_leases_init(struct copy_leases *leases, const struct copy_source *source,
                       struct copy_sink *sink)
 {
     *leases = (struct copy_leases){.source = source, .sink = sink};
     ms_hash_table_init(&leases->table, ms_hash_of_id);
-    schedule_renewal(leases);
 }
 
 static void free_lease(void *ctx, struct ms_hash_node *link)
@@ -93,12 +72,8 @@ static int read_ttls(struct copy_leases *leases, const uint64_t *ids, size_t cou
                      uint64_t *ttls_s, struct ms_err *err)
 {
     for (unsigned attempts = 1;; attempts++) {
-        int rc = copy_leases_hold(leases, err);
+        const int rc = copy_source_read_ttls(leases->source, ids, count, ttls_s, err);
 
-        if (rc != MS_OK) {
-            return rc;
-        }
-        rc = copy_source_read_ttls(leases->source, ids, count, ttls_s, err);
         if (rc != MS_EUNAVAILABLE || attempts == TTL_ATTEMPTS_MAX) {
             return rc;
         }
@@ -143,11 +118,10 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
         if (ttls_s[i] != 0 || have_keys) {
-            grants[grant_count] =
-                (struct v3_import_lease){.id = (int64_t)ids[i],
-                                         .ttl = MAX(ttls_s[i], 1),
-                                         .hold = leases->sink->is_mirror ? 0 : hold_s(leases),
-                                         .action = V3_IMPORT_GRANT};
+            grants[grant_count] = (struct v3_import_lease){.id = (int64_t)ids[i],
+                                                           .ttl = MAX(ttls_s[i], 1),
+
+                                                           .action = V3_IMPORT_GRANT};
             rc = remember(leases, &grants[grant_count++], ttls_s[i] == 0, err);
         }
     }
@@ -161,6 +135,7 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
     size_t count = 0;
     int rc = copy_source_list_leases(&target, &ids, &count, err);
 
+    copy_leases_fini(leases);
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
         rc = remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, false, err);
     }
@@ -209,76 +184,36 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
     return rc;
 }
 
-/* ---- requests for all leases ---- */
+/* ---- ended leases ---- */
 
 struct selection {
-    /* Supplies the `hold` and `action` fields of every element of `items`. */
-    struct v3_import_lease like;
-    uint64_t ended_by; /* If not 0, selects only leases that ended by this revision. */
+    uint64_t ended_by;
     struct v3_import_lease *items;
     size_t count;
 };
 
-static void select_lease(void *ctx, struct ms_hash_node *link)
+static void select_if_ended(void *ctx, struct ms_hash_node *link)
 {
     struct selection *selection = ctx;
     const struct lease *lease = lease_of(link);
 
-    if (selection->ended_by == 0 ||
-        (lease->ended_by != 0 && lease->ended_by <= selection->ended_by)) {
-        struct v3_import_lease *item = &selection->items[selection->count++];
-
-        *item = selection->like;
-        item->id = (int64_t)lease->node.id;
-        item->ttl = lease->ttl_s;
+    if (lease->ended_by != 0 && lease->ended_by <= selection->ended_by) {
+        selection->items[selection->count++] =
+            (struct v3_import_lease){.id = (int64_t)lease->node.id, .action = V3_IMPORT_REMOVE};
     }
-}
-
-/* Fills in the items of a selection. The caller must free them. */
-static int select_leases(const struct copy_leases *leases, struct selection *selection,
-                         struct ms_err *err)
-{
-    selection->items = calloc(leases->table.count + 1, sizeof(*selection->items));
-    if (selection->items == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    }
-    ms_hash_table_each(&leases->table, select_lease, selection);
-    return MS_OK;
-}
-
-static int renew(struct copy_leases *leases, uint32_t for_s, struct ms_err *err)
-{
-    struct selection all = {.like = {.hold = for_s, .action = V3_IMPORT_RENEW}};
-    int rc = select_leases(leases, &all, err);
-
-    schedule_renewal(leases);
-    if (rc == MS_OK) {
-        rc = copy_sink_write_leases(leases->sink, all.items, all.count, err);
-    }
-    free(all.items);
-    return rc;
-}
-
-int copy_leases_hold(struct copy_leases *leases, struct ms_err *err)
-{
-    return !leases->sink->is_mirror && client_has_passed(leases->renew_at)
-               ? renew(leases, hold_s(leases), err)
-               : MS_OK;
-}
-
-int copy_leases_release(struct copy_leases *leases, struct ms_err *err)
-{
-    return renew(leases, 0, err);
 }
 
 int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, struct ms_err *err)
 {
-    struct selection ended = {.like.action = V3_IMPORT_REMOVE, .ended_by = revision};
-    int rc = leases->ended_count > 0 ? select_leases(leases, &ended, err) : MS_OK;
+    struct selection ended = {revision,
+                              .items = calloc(leases->ended_count + 1, sizeof(*ended.items))};
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = copy_sink_write_leases(leases->sink, ended.items, ended.count, err);
+    if (ended.items == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
+    ms_hash_table_each(&leases->table, select_if_ended, &ended);
+    rc = copy_sink_write_leases(leases->sink, ended.items, ended.count, err);
     for (size_t i = 0; rc == MS_OK && i < ended.count; i++) {
         struct lease *lease = find(leases, (uint64_t)ended.items[i].id);
 
@@ -291,29 +226,6 @@ int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, stru
 }
 
 /* ---- following the source ---- */
-
-/* Finds the copied leases that still exist in the source by asking for each of them. */
-static int ask_for_each(struct copy_leases *leases, struct ms_err *err)
-{
-    struct selection all = {.ended_by = 0};
-    int rc = select_leases(leases, &all, err);
-
-    for (size_t first = 0; rc == MS_OK && first < all.count; first += CLIENT_REQUESTS_MAX) {
-        const size_t count = MIN(all.count - first, CLIENT_REQUESTS_MAX);
-        uint64_t ids[CLIENT_REQUESTS_MAX];
-        uint64_t ttls_s[CLIENT_REQUESTS_MAX];
-
-        for (size_t i = 0; i < count; i++) {
-            ids[i] = (uint64_t)all.items[first + i].id;
-        }
-        rc = read_ttls(leases, ids, count, ttls_s, err);
-        for (size_t i = 0; rc == MS_OK && i < count; i++) {
-            find(leases, ids[i])->seen_round = ttls_s[i] != 0 ? leases->round : 0;
-        }
-    }
-    free(all.items);
-    return rc;
-}
 
 /*
  * Processes the lease ids that the source has listed. For each lease that is already copied,
@@ -329,7 +241,7 @@ static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t coun
 
         if (lease != NULL && lease->ttl_s != 0 && lease->ended_by == 0 && !lease->is_placeholder) {
             lease->seen_round = leases->round;
-        } else if (leases->source->prefix.len_bytes == 0) {
+        } else {
             ids[new_count++] = ids[i];
         }
     }
@@ -352,28 +264,19 @@ static void note_if_ended(void *ctx, struct ms_hash_node *link)
     }
 }
 
-int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, void *ctx,
-                     struct ms_err *err)
+int copy_leases_sync(struct copy_leases *leases, struct ms_err *err)
 {
     struct page now = {.revision = 0};
     uint64_t *ids = NULL;
     size_t count = 0;
-    int rc =
-        leases->cannot_list ? MS_EPERM : copy_source_list_leases(leases->source, &ids, &count, err);
+    int rc = copy_source_list_leases(leases->source, &ids, &count, err);
 
     leases->round++;
     if (rc == MS_OK) {
         count = note_listed(leases, ids, count);
-    } else if (leases->cannot_list ||
-               (rc == MS_EPERM && message_error_has(err, "permission denied"))) {
-        leases->cannot_list = true;
-        rc = ask_for_each(leases, err);
     }
     for (size_t done = 0; rc == MS_OK && done < count; done += MS_IMPORT_ITEMS_MAX) {
-        rc = on_progress(ctx, done, count, err);
-        if (rc == MS_OK) {
-            rc = grant(leases, ids + done, MIN(count - done, MS_IMPORT_ITEMS_MAX), false, err);
-        }
+        rc = grant(leases, ids + done, MIN(count - done, MS_IMPORT_ITEMS_MAX), false, err);
     }
     free(ids);
     /*

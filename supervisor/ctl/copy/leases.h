@@ -2,10 +2,8 @@
  * Copies leases with their ids and TTLs, so that their holders can go on renewing them in the
  * target. The functions return the same errors as client_invoke().
  *
- * Until clients move to the target, they renew their leases only in the source. This module
- * therefore keeps the copies alive, which the code calls "holding" them. It gives each copy at
- * least a minute to live, so that short leases need no extra renewals, and renews all copies in a
- * few large requests. The leases of a standby never expire, so they need no renewal.
+ * A watch reports no grants, so a lease is copied when a key names it, or when a listing shows it.
+ * The leases of a standby never expire.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
@@ -21,8 +19,6 @@ struct copy_leases {
     struct ms_hash_table table;
     size_t ended_count; /* Number of copied leases that no longer exist in the source. */
     uint64_t round;     /* Number of calls of copy_leases_sync(). */
-    bool cannot_list;   /* True if the source's user may not list the leases. */
-    struct ms_instant renew_at;
 };
 
 /* Initializes an empty set of copied leases. Borrows the source and the sink. */
@@ -33,7 +29,7 @@ void copy_leases_init(struct copy_leases *leases, const struct copy_source *sour
 void copy_leases_fini(struct copy_leases *leases);
 
 /*
- * Records the leases that already exist in the target as copied leases. `leases` must be empty. The
+ * Records the leases that already exist in the target as copied leases. Forgets all others. The
  * next copy_leases_sync() copies each lease again, or finds that it has ended in the source.
  */
 int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err);
@@ -41,27 +37,13 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err);
 /* Copies the leases of the given keys, unless they have been copied already. */
 int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, struct ms_err *err);
 
-/*
- * Checks which of the copied leases no longer exist in the source, and marks them as ended. If the
- * whole key space is being copied rather than a prefix, also copies the source's new leases, and
- * reports progress to on_progress.
- */
-int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, void *ctx,
-                     struct ms_err *err);
+/* Copies the source's new leases, and marks those that it no longer has as ended. */
+int copy_leases_sync(struct copy_leases *leases, struct ms_err *err);
 
 /*
  * Removes the leases that had ended in the source by the given revision. The caller must have
  * written all changes up to that revision to the target.
  */
 int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, struct ms_err *err);
-
-/*
- * Renews the copied leases in the target when a renewal is due. Returns MS_ENOENT if a lease has
- * already expired there, which means that the lease's keys have been deleted.
- */
-int copy_leases_hold(struct copy_leases *leases, struct ms_err *err);
-
-/* Stops holding the leases. Each then expires after its TTL, unless its holder renews it. */
-int copy_leases_release(struct copy_leases *leases, struct ms_err *err);
 
 #endif

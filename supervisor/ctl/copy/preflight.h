@@ -1,5 +1,6 @@
 /*
- * Finds the settings and the data of an etcd that its v3 API does not show, and that metastore lacks.
+ * Finds the settings and the data of an etcd that its v3 API does not show, and that metastore
+ * lacks.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_PREFLIGHT_H
 #define METASTORE_SUPERVISOR_CTL_COPY_PREFLIGHT_H

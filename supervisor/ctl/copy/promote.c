@@ -60,7 +60,7 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
 static int read_source_id(struct command_context *ctx, uint64_t *source_id, struct ms_err *err)
 {
     struct copy_source_login login = {.client.channel = NULL};
-    const struct copy_source source = {&login.client, bytes_of("")};
+    const struct copy_source source = {.client = &login.client};
     struct copier copier;
     int rc = copy_source_login_init(&login, ctx->arguments, err);
 

@@ -1,6 +1,5 @@
 /*
- * The store that receives a copy. This module writes keys and leases to it with the Import call,
- * which common/kv/import.h describes, or with the Mirror call if the store is a standby. The
+ * Writes changes, leases and users to a standby with the Mirror call (common/kv/import.h). The
  * functions return the same errors as client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_SINK_H
@@ -13,79 +12,42 @@
 /* To initialize this struct, set the `client` field and zero all other fields. */
 struct copy_sink {
     struct client *client;
-    uint64_t floor;         /* Every write raises the target's revision to at least this value. */
-    uint64_t written;       /* Number of changes that the target has acknowledged. */
+    uint64_t epoch;
+    uint64_t compact_revision; /* Every write compacts the standby up to here, as far as it can. */
+    /* Stored with every write. Its revision is the last one that has been written. */
+    struct ms_standby_position position;
     struct records pending; /* The changes for the next write, oldest first. */
     size_t pending_bytes;
-    json_t *deleted; /* The set of keys that a pending change deletes. */
-
-    /* is_mirror is true if the target is a standby. Only then are `epoch` and `position` set. */
-    bool is_mirror;
-    uint64_t epoch;
-    /* How far the copy has progressed, including the pending changes. Stored in the standby. */
-    struct ms_standby_position position;
-    /*
-     * If keeps_complete is set, a new copy of the keys has not changed the standby yet. Requests
-     * without keys then carry `complete` instead of `position`, so that the standby stays
-     * promotable if it cannot accept keys, for example because it is full.
-     */
-    bool keeps_complete;
-    struct ms_standby_position complete;
 };
 
 #define COPY_SINK_LAG_UNKNOWN UINT64_MAX
 
-/*
- * Keeps a copy that is resumed from raising the target's revision again, which would end the
- * target's watches. Call this function before the first copy_sink_stay_above().
- */
-void copy_sink_resume(struct copy_sink *sink, uint64_t source_revision, uint64_t target_revision);
+/* Stores sink->position in the standby. */
+int copy_sink_store(struct copy_sink *sink, struct ms_err *err);
 
-/*
- * Makes the next write raise the target's revision above source_revision, the source's current
- * revision, if that is necessary (common/kv/revision_jump.h).
- */
-void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
-
-/*
- * Raises the target's revision to at least sink->floor. If the target is a standby, also stores
- * sink->position there. sink->pending must be empty.
- */
-int copy_sink_raise(struct copy_sink *sink, struct ms_err *err);
-
-/*
- * Does what copy_sink_raise() does, and also records that the standby is at most lag_ms behind the
- * source. Pass COPY_SINK_LAG_UNKNOWN to record no lag. The target must be a standby.
- */
+/* Like copy_sink_store(), and records that the standby is at most lag_ms behind the source. */
 int copy_sink_report(struct copy_sink *sink, uint64_t lag_ms, struct ms_err *err);
 
-/* Returns true if `changes` and the sink's pending changes can be sent in a single write. */
-bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count);
+/* Returns the revision of the last change that was added or written. */
+uint64_t copy_sink_revision(const struct copy_sink *sink);
 
-/*
- * Appends a copy of `change` to the pending changes. If changes are already pending, first call
- * copy_sink_fits() with `change` and all other changes that must be in the same write.
- */
+/* Returns true if the pending changes should be written before another revision is added. */
+bool copy_sink_is_full(const struct copy_sink *sink);
+
+/* Appends a copy of a change. Returns MS_EINVAL, and names the key, if that is too long. */
 int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
 
 /*
- * Writes the pending changes to the target. If a key has changed several times, only its last
- * change is written. The pending changes are cleared even on error. The write is atomic if the
- * target is a standby, or if the changes fit in one request. If the target cannot store a key, the
- * error names that key.
- *
- *   MS_ENOENT  The target lacks the lease of a key.
- *   MS_ERANGE  The target is a standby, and the changes exceed MS_STANDBY_STAGED_BYTES_MAX.
+ * Writes the pending changes, which must be whole revisions, and clears them even on error. Each
+ * revision is atomic. Returns MS_ERANGE for one that exceeds MS_STANDBY_STAGED_BYTES_MAX or changes
+ * a key twice, and MS_EINVAL for a value that is too large.
  */
 int copy_sink_flush(struct copy_sink *sink, struct ms_err *err);
 
 /* Discards the pending changes. The sink can be reused. */
 void copy_sink_fini(struct copy_sink *sink);
 
-/*
- * Grants, renews or removes any number of leases with distinct ids. Sorts the array. Returns
- * MS_ENOENT if a lease that should be renewed does not exist.
- */
+/* Grants or removes any number of leases with distinct ids. Sorts the array. */
 int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *leases, size_t count,
                            struct ms_err *err);
 
@@ -96,7 +58,7 @@ int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *lease
 int copy_sink_write_auth(struct copy_sink *sink, const struct ms_auth_change *change,
                          struct ms_err *err);
 
-/* Returns MS_EINVAL, and names the key, if a key is too long for the target. */
-int copy_sink_check_key(struct bytes key, struct ms_err *err);
+/* Describes a key that differs between the standby and the source, and returns MS_ECORRUPT. */
+int copy_sink_differs(struct bytes key, uint64_t revision, struct ms_err *err);
 
 #endif

@@ -1,13 +1,16 @@
 #include "supervisor/ctl/copy/source.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/download.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/worker/offline.h"
 
 /* TTL of the temporary lease that copy_source_check_distinct() grants. */
 #define MARKER_TTL_S 600
@@ -34,7 +37,7 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
 {
     const struct bytes first_key = {"\0", 1};
-    struct query query = query_key(source->prefix.len_bytes > 0 ? source->prefix : first_key);
+    struct query query = query_key(first_key);
 
     *out = (struct page){.revision = 0};
     query.request.count_only = true;
@@ -59,7 +62,7 @@ int copy_source_check_distinct(const struct copy_source *source, struct client *
     int rc = copy_source_probe(source, &source_page, err);
 
     if (rc == MS_OK) {
-        const struct copy_source other = {target, source->prefix};
+        const struct copy_source other = {.client = target};
 
         rc = copy_source_probe(&other, &target_page, err);
     }
@@ -176,30 +179,117 @@ int copy_source_auth_state(const struct copy_source *source, uint64_t *revision,
     return rc == MS_EINVAL && message_error_has(err, "authentication failed") ? MS_OK : rc;
 }
 
-struct saving {
+uint64_t copy_source_cost_ms(const struct copy_source *source, uint64_t len_bytes)
+{
+    return source->bytes_per_s != 0 ? len_bytes * 1000 / source->bytes_per_s : 0;
+}
+
+/* ---- snapshots ---- */
+
+struct download {
+    const struct copy_source *source;
+    struct copy_activity *activity;
+    struct ms_instant began;
     int fd;
-    uint64_t done_bytes;
-    copy_progress_fn *on_progress;
-    void *ctx;
 };
+
+static int open_temporary_file(int *fd, struct ms_err *err)
+{
+    const char *directory = ms_file_temporary_dir();
+
+    *fd = ms_file_open_temporary(directory);
+    return *fd >= 0 ? MS_OK
+                    : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s (set TMPDIR)",
+                                 directory);
+}
+
+static void tick(const struct download *download)
+{
+    const struct connection_ticker *ticker = &download->source->client->ticker;
+
+    ticker->tick(ticker->ctx);
+}
 
 static int save_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
 {
-    struct saving *saving = ctx;
+    const struct download *download = ctx;
+    struct copy_activity *activity = download->activity;
 
-    if (!ms_file_write_at(saving->fd, part.data, part.len_bytes, (off_t)saving->done_bytes)) {
+    if (!ms_file_write_at(download->fd, part.data, part.len_bytes, (off_t)activity->done)) {
         return ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
     }
-    saving->done_bytes += part.len_bytes;
-    return saving->on_progress(saving->ctx, saving->done_bytes, total_bytes, err);
+    activity->done += part.len_bytes;
+    activity->total = total_bytes;
+    tick(download);
+    return client_pause(
+        download->source->client,
+        ms_clock_add_ms(download->began, copy_source_cost_ms(download->source, activity->done)),
+        err);
 }
 
-int copy_source_save_snapshot(const struct copy_source *source, int fd,
-                              copy_progress_fn *on_progress, void *ctx, struct ms_err *err)
+static void on_helper_progress(void *ctx, const struct ms_offline_response *event)
 {
-    struct saving saving = {.fd = fd, .on_progress = on_progress, .ctx = ctx};
-    const struct v3_snapshot_request request = {};
+    const struct download *download = ctx;
 
-    return client_download(source->client, CLIENT_IDEMPOTENT, V3_CALL_SNAPSHOT, &request, save_part,
-                           &saving, err);
+    *download->activity =
+        (struct copy_activity){"converting", event->done_bytes, event->total_bytes};
+    tick(download);
+}
+
+static void on_helper_finding(void *ctx, const struct ms_offline_response *event)
+{
+    (void)ctx;
+    if (event->state != MS_OFFLINE_OK) {
+        (void)fprintf(stderr, "warning: %s\n", event->text);
+    }
+}
+
+static int run_helper(struct download *download, struct ms_offline_request *request, int fd,
+                      struct ms_offline_response *done, struct ms_err *err)
+{
+    const struct offline_events events = {on_helper_progress, on_helper_finding, download,
+                                          download->source->client->interrupt_fd};
+    struct offline helper;
+    int rc = offline_start(&helper, err);
+
+    (void)snprintf(request->file, sizeof(request->file), "/proc/%d/fd/%d", (int)getpid(),
+                   download->fd);
+    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s",
+                   ms_file_temporary_dir());
+    if (rc == MS_OK) {
+        rc = offline_run(&helper, request, fd, &events, done, err);
+        offline_stop(&helper);
+    }
+    return rc == MS_OK && lseek(fd, 0, SEEK_SET) != 0
+               ? ms_err_set(err, MS_EIO, errno, "cannot read the temporary file")
+               : rc;
+}
+
+int copy_source_extract(const struct copy_source *source, enum ms_offline_work work,
+                        uint64_t revision, struct copy_activity *activity,
+                        struct ms_offline_response *done, int *fd, struct ms_err *err)
+{
+    struct ms_offline_request request = {.work = work, .target.revision = revision};
+    struct download download = {source, activity, ms_clock_now(), -1};
+    struct ms_err why;
+    struct page now;
+    int rc = open_temporary_file(&download.fd, &why);
+
+    *fd = download.fd;
+    *activity = (struct copy_activity){.what = "downloading"};
+    /* A member sends what it has applied, so make it catch up first. */
+    rc = rc == MS_OK ? copy_source_probe(source, &now, &why) : rc;
+    rc = rc == MS_OK ? client_download(source->client, CLIENT_IDEMPOTENT, V3_CALL_SNAPSHOT,
+                                       &(struct v3_snapshot_request){}, save_part, &download, &why)
+                     : rc;
+    rc = rc == MS_OK && work == MS_OFFLINE_EXTRACT_SEED ? open_temporary_file(fd, &why) : rc;
+    rc = rc == MS_OK ? run_helper(&download, &request, *fd, done, &why) : rc;
+    if (*fd != download.fd) {
+        ms_file_close(download.fd);
+    }
+    activity->what = NULL;
+    /* MS_ECORRUPT would mean that the standby differs from the source. */
+    return rc == MS_OK ? MS_OK
+                       : ms_err_set(err, rc == MS_ECORRUPT ? MS_EIO : rc, 0,
+                                    "cannot read a snapshot of the source: %s", why.text);
 }

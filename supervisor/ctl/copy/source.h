@@ -5,6 +5,7 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
 
+#include "common/ipc/offline.h"
 #include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/client/scan.h"
 
@@ -23,7 +24,7 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
 
 struct copy_source {
     struct client *client;
-    struct bytes prefix; /* Only the keys with this prefix are copied. */
+    uint64_t bytes_per_s; /* The limit for snapshots and comparisons, or 0 for none. */
 };
 
 /* Reads the source's current revision and cluster id into *out, without reading any keys. */
@@ -64,11 +65,23 @@ int copy_source_auth_revision(const struct copy_source *source, uint64_t *revisi
 int copy_source_auth_state(const struct copy_source *source, uint64_t *revision, bool *is_enabled,
                            struct ms_err *err);
 
-/* Is called regularly during a long operation, which ends if the result is not MS_OK. */
-typedef int copy_progress_fn(void *ctx, uint64_t done, uint64_t total, struct ms_err *err);
+/* Returns the time that reading len_bytes takes at the source's rate limit. */
+uint64_t copy_source_cost_ms(const struct copy_source *source, uint64_t len_bytes);
 
-/* Writes a snapshot of the source to a file, and reports the progress in bytes. */
-int copy_source_save_snapshot(const struct copy_source *source, int fd,
-                              copy_progress_fn *on_progress, void *ctx, struct ms_err *err);
+/* What a long operation is doing. The ticker of the clients shows it. */
+struct copy_activity {
+    const char *what; /* NULL between operations. */
+    uint64_t done;
+    uint64_t total;
+};
+
+/*
+ * Downloads a snapshot of the source, and has the offline helper run `work` on it, which is
+ * MS_OFFLINE_EXTRACT_USERS or MS_OFFLINE_EXTRACT_SEED for `revision`. *fd receives the resulting
+ * file, or -1. The caller must close it, even after an error.
+ */
+int copy_source_extract(const struct copy_source *source, enum ms_offline_work work,
+                        uint64_t revision, struct copy_activity *activity,
+                        struct ms_offline_response *done, int *fd, struct ms_err *err);
 
 #endif

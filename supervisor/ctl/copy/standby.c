@@ -5,7 +5,7 @@
 
 static enum v3_call_id method_of(enum ms_mirror_action action)
 {
-    if (action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE) {
+    if (ms_mirror_is_promotion(action)) {
         return V3_CALL_PROMOTE_STANDBY;
     }
     return action == MS_MIRROR_DEMOTE ? V3_CALL_DEMOTE_CLUSTER : V3_CALL_MIRROR;
@@ -55,6 +55,24 @@ int copy_standby_read(struct client *client, struct copy_standby *out, struct ms
     return copy_standby_call(client, &request, out, err);
 }
 
+int copy_standby_attach(struct copy_sink *sink, uint64_t mirror_id, struct copy_standby *standby,
+                        struct ms_err *err)
+{
+    const struct ms_import request = {
+        .mirror = {
+            .action = MS_MIRROR_ATTACH,
+            .epoch = standby->state.epoch,
+            .position = {.mirror_id = mirror_id, .source_id = standby->state.position.source_id}}};
+    const int rc = copy_standby_call(sink->client, &request, standby, err);
+
+    if (rc == MS_OK) {
+        sink->epoch = standby->state.epoch;
+        sink->position = standby->state.position;
+        sink->compact_revision = 0;
+    }
+    return rc;
+}
+
 int copy_standby_disarm(struct client *client, struct ms_err *err)
 {
     const struct v3_alarm_request get = {.action = V3_ALARM_GET, .alarm = V3_ALARM_NOSPACE};
@@ -79,5 +97,3 @@ int copy_standby_new_id(uint64_t *id, struct ms_err *err)
                ? MS_OK
                : ms_err_set(err, MS_EIO, errno, "cannot get a random number");
 }
-
-/* ---- commands ---- */

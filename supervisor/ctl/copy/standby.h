@@ -7,6 +7,7 @@
 
 #include "common/kv/import.h"
 #include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/copy/sink.h"
 
 struct copy_standby {
     struct ms_standby state;
@@ -25,6 +26,13 @@ int copy_standby_call(struct client *client, const struct ms_import *request,
 
 /* Reads the cluster's standby state into *out. Errors are those of copy_standby_call(). */
 int copy_standby_read(struct client *client, struct copy_standby *out, struct ms_err *err);
+
+/*
+ * Attaches a mirror to the standby whose state was *standby, and updates that. `sink` then has the
+ * new epoch and the position. Errors are those of copy_standby_call().
+ */
+int copy_standby_attach(struct copy_sink *sink, uint64_t mirror_id, struct copy_standby *standby,
+                        struct ms_err *err);
 
 /* Chooses a random value for ms_standby_position.mirror_id. Returns MS_EIO on failure. */
 int copy_standby_new_id(uint64_t *id, struct ms_err *err);

@@ -1,90 +1,31 @@
 #include "supervisor/ctl/copy/users.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/auth/state.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
-#include "supervisor/worker/offline.h"
 
 #define ROOT "root"
 
 /* ---- reading the source ---- */
 
-static int open_temporary_file(int *fd, struct ms_err *err)
-{
-    const char *directory = ms_file_temporary_dir();
-
-    *fd = ms_file_open_temporary(directory);
-    return *fd >= 0 ? MS_OK
-                    : ms_err_set(err, MS_EIO, errno, "cannot create a file in %s (set TMPDIR)",
-                                 directory);
-}
-
-static void on_helper_progress(void *ctx, const struct ms_offline_response *event)
-{
-    (void)ctx;
-    (void)event;
-}
-
-static void on_helper_warning(void *ctx, const struct ms_offline_response *event)
-{
-    const struct copy_users *users = ctx;
-
-    users->warn(users->ctx, event->text);
-}
-
-/*
- * Extracts the users and roles from the snapshot in the file `fd`. Overwrites the file with the
- * result, a list of auth changes that would recreate them.
- */
-static int extract_changes(struct copy_users *users, int fd, struct ms_err *err)
-{
-    const struct offline_events events = {on_helper_progress, on_helper_warning, users, -1};
-    struct ms_offline_request request;
-    struct ms_offline_response done;
-    struct offline helper;
-    int rc = offline_start(&helper, err);
-
-    if (rc == MS_OK) {
-        memset(&request, 0, sizeof(request));
-        request.work = MS_OFFLINE_EXTRACT_USERS;
-        rc = offline_run(&helper, &request, fd, &events, &done, err);
-        offline_stop(&helper);
-    }
-    return rc;
-}
-
 static int read_changes(struct copy_users *users, struct buffer *changes, struct ms_err *err)
 {
+    struct ms_offline_response done;
     bool is_at_end = false;
-    struct ms_err why;
     int fd = -1;
-    int rc = open_temporary_file(&fd, &why);
+    int rc = copy_source_extract(users->source, MS_OFFLINE_EXTRACT_USERS, 0, users->activity, &done,
+                                 &fd, err);
 
-    if (rc == MS_OK) {
-        rc = copy_source_save_snapshot(users->source, fd, users->on_download, users->ctx, &why);
-    }
-    if (rc == MS_OK) {
-        rc = extract_changes(users, fd, &why);
-    }
-    if (rc == MS_OK && lseek(fd, 0, SEEK_SET) != 0) {
-        rc = ms_err_set(&why, MS_EIO, errno, "cannot read the temporary file");
-    }
     while (rc == MS_OK && !is_at_end) {
-        rc = buffer_read(changes, fd, &is_at_end, &why);
+        rc = buffer_read(changes, fd, &is_at_end, err);
     }
     ms_file_close(fd);
-    return rc == MS_OK ? MS_OK
-                       : ms_err_set(err, rc, 0,
-                                    "cannot read the users from a snapshot of the "
-                                    "source: %s",
-                                    why.text);
+    return rc;
 }
 
 /* ---- writing the target ---- */
@@ -108,48 +49,27 @@ static int remove_one(struct copy_users *users, const struct ms_auth_change *cha
     return rc == MS_ENOENT ? MS_OK : rc;
 }
 
-static int note_name(json_t *names, const char *name, bool value, struct ms_err *err)
+static int note_name(json_t *names, const char *name, struct ms_err *err)
 {
-    return json_object_set_new(names, name, json_boolean(value)) == 0
+    return json_object_set_new(names, name, json_true()) == 0
                ? MS_OK
                : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
-static void warn_kept(const struct copy_users *users, const char *kind, const char *name,
-                      const char *difference, const char *reason)
+static void warn_kept(const char *kind, const char *name, const char *difference,
+                      const char *reason)
 {
-    char text[MS_ERR_TEXT_BYTES];
-
-    (void)snprintf(text, sizeof(text), "the %s \"%s\" %s, because %s", kind, name, difference,
-                   reason);
-    users->warn(users->ctx, text);
+    (void)fprintf(stderr, "warning: the %s \"%s\" %s, because %s\n", kind, name, difference,
+                  reason);
 }
 
-#define NOT_COPIED   "is not copied"
-#define NOT_DELETED  "is not in the source but stays in the target"
-#define NAME_IS_USED "the target has it already; use --replace to overwrite it"
-
-/*
- * State of one pass over the source's users and roles. old_users and old_roles hold the names that
- * earlier passes copied.
- */
+/* State of one pass over the source's users and roles. */
 struct pass {
     struct copy_users *users;
-    json_t *old_users;
-    json_t *old_roles;
     json_t *source_users; /* The set of the names of the source's users. */
     json_t *source_roles; /* The set of the names of the source's roles. */
     json_t *grants;       /* The source's grants, as a set of grant_id() strings. */
 };
-
-/*
- * Returns true if the target's user or role `name` may be overwritten or deleted. That is allowed
- * if an earlier pass copied it (it is in old_names), or if may_replace is set.
- */
-static bool may_change(const struct pass *pass, const json_t *old_names, const char *name)
-{
-    return pass->users->may_replace || json_object_get(old_names, name) != NULL;
-}
 
 /*
  * Returns a new JSON string that identifies a grant: either a role granted to a user, or a key
@@ -207,7 +127,7 @@ static int revoke_permissions(const struct pass *pass, const char *name, struct 
 }
 
 /*
- * Creates a role in the target. If the role already exists and may be changed, revokes the
+ * Creates a role in the target. If the role already exists, revokes the
  * permissions that it does not have in the source.
  */
 static int add_role(const struct pass *pass, const char *name, struct ms_err *err)
@@ -216,18 +136,11 @@ static int add_role(const struct pass *pass, const char *name, struct ms_err *er
     const struct ms_auth_change change = change_of(MS_AUTH_ADD_ROLE, name);
     int rc = copy_sink_write_auth(users->sink, &change, err);
 
-    if (rc == MS_EEXIST && strcmp(name, ROOT) == 0) {
-        /* The root role always allows everything, so it has no permissions to replace. */
-        return json_object_get(pass->old_roles, name) != NULL
-                   ? note_name(users->role_names, name, true, err)
-                   : MS_OK;
+    if (rc != MS_EEXIST) {
+        return rc;
     }
-    if (rc == MS_EEXIST && !may_change(pass, pass->old_roles, name)) {
-        warn_kept(users, "role", name, NOT_COPIED, NAME_IS_USED);
-        return MS_OK;
-    }
-    rc = rc == MS_EEXIST ? revoke_permissions(pass, name, err) : rc;
-    return rc == MS_OK ? note_name(users->role_names, name, true, err) : rc;
+    /* The root role always allows everything, so it has no permissions to replace. */
+    return strcmp(name, ROOT) == 0 ? MS_OK : revoke_permissions(pass, name, err);
 }
 
 static bool has_root_role(const struct client_names *roles)
@@ -255,7 +168,7 @@ static const char *login_reason(const struct pass *pass, const char *name,
     if (login != NULL) {
         return strcmp(name, login) == 0 ? "this command is logged in as that user" : NULL;
     }
-    return json_is_true(json_object_get(pass->old_users, name))
+    return json_object_get(pass->users->copied_users, name) != NULL
                ? NULL
                : "this command's certificate may name that user; log in with --user instead";
 }
@@ -282,7 +195,7 @@ static int reset_user(const struct pass *pass, const char *name, struct ms_auth_
     const bool keeps_root = reason != NULL || is_required_root(users, name);
 
     if (rc == MS_OK && reason != NULL) {
-        warn_kept(users, "user", name, "keeps its password and the root role", reason);
+        warn_kept("user", name, "keeps its password and the root role", reason);
     } else if (rc == MS_OK) {
         change.argument = hash;
         rc = copy_sink_write_auth(users->sink, &change, err);
@@ -297,7 +210,7 @@ static int reset_user(const struct pass *pass, const char *name, struct ms_auth_
         }
     }
     client_names_fini(&roles);
-    return rc == MS_OK ? note_name(users->user_names, name, reason == NULL, err) : rc;
+    return rc == MS_OK && reason == NULL ? note_name(users->copied_users, name, err) : rc;
 }
 
 static int add_user(const struct pass *pass, const char *name, const struct ms_auth_change *change,
@@ -305,15 +218,10 @@ static int add_user(const struct pass *pass, const char *name, const struct ms_a
 {
     int rc = copy_sink_write_auth(pass->users->sink, change, err);
 
-    if (rc == MS_OK) {
-        rc = note_name(pass->users->user_names, name, true, err);
-    } else if (rc == MS_EEXIST && !may_change(pass, pass->old_users, name)) {
-        warn_kept(pass->users, "user", name, NOT_COPIED, NAME_IS_USED);
-        rc = MS_OK;
-    } else if (rc == MS_EEXIST) {
-        rc = reset_user(pass, name, change->argument, err);
+    if (rc == MS_EEXIST) {
+        return reset_user(pass, name, change->argument, err);
     }
-    return rc;
+    return rc == MS_OK ? note_name(pass->users->copied_users, name, err) : rc;
 }
 
 /*
@@ -343,13 +251,8 @@ static int write_change(const struct pass *pass, const struct ms_auth_change *ch
     if (change->action == MS_AUTH_ADD_USER) {
         return add_user(pass, name, change, err);
     }
-    if ((change->action == MS_AUTH_GRANT_PERMISSION &&
-         json_object_get(users->role_names, name) != NULL) ||
-        (change->action == MS_AUTH_GRANT_ROLE &&
-         json_object_get(users->user_names, name) != NULL)) {
-        return copy_sink_write_auth(users->sink, change, err);
-    }
-    return MS_OK;
+    return change->action == MS_AUTH_ENABLE ? MS_OK
+                                            : copy_sink_write_auth(users->sink, change, err);
 }
 
 /* Fills the sets in `pass` with the source's users, roles and grants. */
@@ -366,14 +269,14 @@ static int collect_source(const struct pass *pass, struct buffer changes, struct
             break;
         }
         if (change.action == MS_AUTH_ADD_USER) {
-            rc = note_name(pass->source_users, name, true, err);
+            rc = note_name(pass->source_users, name, err);
         } else if (change.action == MS_AUTH_ADD_ROLE) {
-            rc = note_name(pass->source_roles, name, true, err);
+            rc = note_name(pass->source_roles, name, err);
         } else if (change.action == MS_AUTH_GRANT_ROLE ||
                    change.action == MS_AUTH_GRANT_PERMISSION) {
             json_t *id = grant_id(&change);
 
-            rc = note_name(pass->grants, json_string_value(id), true, err);
+            rc = note_name(pass->grants, json_string_value(id), err);
             json_decref(id);
         }
     }
@@ -389,8 +292,6 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
 
     if (is_required_root(users, name)) {
         reason = "the target's authentication requires it";
-    } else if (!may_change(pass, is_user ? pass->old_users : pass->old_roles, name)) {
-        reason = "only --replace deletes it";
     } else if (is_user) {
         struct client_names roles;
 
@@ -399,7 +300,8 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
         client_names_fini(&roles);
     }
     if (rc == MS_OK && reason != NULL) {
-        warn_kept(users, is_user ? "user" : "role", name, NOT_DELETED, reason);
+        warn_kept(is_user ? "user" : "role", name, "is not in the source but stays in the target",
+                  reason);
     } else if (rc == MS_OK) {
         const struct ms_auth_change change =
             change_of(is_user ? MS_AUTH_DELETE_USER : MS_AUTH_DELETE_ROLE, name);
@@ -412,7 +314,7 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
 /*
  * Calls delete_extra() for each user (or role, if is_user is false) that the target has and the
  * source lacks. It asks the target for its full list, so that it also finds those left by an
- * earlier run of the import.
+ * earlier mirror.
  */
 static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *err)
 {
@@ -426,7 +328,6 @@ static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *e
         if (json_object_get(in_source, name) == NULL) {
             rc = delete_extra(pass, is_user, name, err);
         }
-        rc = rc == MS_OK ? pass->users->on_write(pass->users->ctx, 0, 0, err) : rc;
     }
     client_names_fini(&names);
     return rc;
@@ -435,8 +336,6 @@ static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *e
 static int write_changes(struct copy_users *users, struct buffer changes, struct ms_err *err)
 {
     const struct pass pass = {.users = users,
-                              .old_users = users->user_names,
-                              .old_roles = users->role_names,
                               .source_users = json_object(),
                               .source_roles = json_object(),
                               .grants = json_object()};
@@ -446,8 +345,7 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
 
     users->target_has_auth = status.enabled;
     users->source_has_auth = false;
-    users->user_names = json_object();
-    users->role_names = json_object();
+    users->copied_users = users->copied_users != NULL ? users->copied_users : json_object();
     rc = rc == MS_OK ? collect_source(&pass, changes, err) : rc;
     /*
      * Delete the extra users and roles before writing the copied ones. In the other order, deleting
@@ -455,30 +353,18 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
      */
     rc = rc == MS_OK ? delete_extras(&pass, true, err) : rc;
     rc = rc == MS_OK ? delete_extras(&pass, false, err) : rc;
-    for (uint64_t done = 0; rc == MS_OK && buffer_take_frame(&changes, &encoded); done++) {
+    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
         char name[MS_AUTH_NAME_BYTES_MAX + 1];
         struct ms_auth_change change;
 
         rc = decode_change(encoded, &change, name, err);
         rc = rc == MS_OK ? write_change(&pass, &change, name, err) : rc;
-        rc = rc == MS_OK ? users->on_write(users->ctx, done, 0, err) : rc;
     }
     if (rc == MS_OK && users->target_has_auth && !users->source_has_auth) {
-        users->warn(
-            users->ctx,
-            "authentication is disabled in the source, but stays enabled in the target, where the user root keeps the root role");
+        (void)fputs(
+            "warning: authentication is disabled in the source, but stays enabled in the target, where the user root keeps the root role\n",
+            stderr);
     }
-    if (rc != MS_OK) {
-        /*
-         * This pass failed. The next pass still needs to know which users and roles were copied
-         * earlier, so put their names back. If a name is lost here, the next pass may skip that
-         * user or role with a warning.
-         */
-        (void)json_object_update(users->user_names, pass.old_users);
-        (void)json_object_update(users->role_names, pass.old_roles);
-    }
-    json_decref(pass.old_users);
-    json_decref(pass.old_roles);
     json_decref(pass.source_users);
     json_decref(pass.source_roles);
     json_decref(pass.grants);
@@ -510,18 +396,8 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
     struct buffer changes = {.limit_bytes = 2 * MS_AUTH_STATE_BYTES_MAX};
     uint64_t revision = 0;
     bool has_any = false;
-    int rc;
+    int rc = copy_source_has_users(users->source, &has_any, err);
 
-    if (users->is_denied) {
-        return MS_OK;
-    }
-    rc = copy_source_has_users(users->source, &has_any, err);
-    if (rc == MS_EPERM && message_error_has(err, "permission denied")) {
-        users->is_denied = true;
-        users->warn(users->ctx, "users and roles are not copied, and authentication is not enabled "
-                                "in the target, because the source's user lacks the root role");
-        return MS_OK;
-    }
     if (rc == MS_OK && has_any) {
         rc = copy_source_auth_revision(users->source, &revision, err);
     }
@@ -542,17 +418,6 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
     return update_target(users, err);
 }
 
-int copy_users_skip(const struct copy_users *users, struct ms_err *err)
-{
-    bool has_any = false;
-    const int rc = copy_source_has_users(users->source, &has_any, err);
-
-    if (rc == MS_EPERM || (rc == MS_OK && has_any)) {
-        users->warn(users->ctx, "users and roles are not copied, because --from-prefix is given");
-    }
-    return rc == MS_EPERM ? MS_OK : rc;
-}
-
 int copy_users_enable(struct copy_users *users, struct ms_err *err)
 {
     static const struct ms_auth_change enable = {.action = MS_AUTH_ENABLE};
@@ -568,6 +433,5 @@ int copy_users_enable(struct copy_users *users, struct ms_err *err)
 void copy_users_fini(struct copy_users *users)
 {
     buffer_fini(&users->changes);
-    json_decref(users->user_names);
-    json_decref(users->role_names);
+    json_decref(users->copied_users);
 }

@@ -10,18 +10,12 @@
 #include "supervisor/ctl/copy/sink.h"
 #include "supervisor/ctl/copy/source.h"
 
-/* To initialize this struct, set the fields from `source` to `ctx`, and zero the others. */
+/* To initialize this struct, set the fields from `source` to `activity`, and zero the others. */
 struct copy_users {
     const struct copy_source *source;
     struct copy_sink *sink;
-    bool may_replace;              /* If true, the target's own users and roles are replaced. */
-    copy_progress_fn *on_download; /* Receives the progress of the snapshot, in bytes. */
-    copy_progress_fn *on_write;    /* Receives the number of changes that have been written. */
-    void (*warn)(void *ctx, const char *text);
-    void *ctx;
+    struct copy_activity *activity;
 
-    /* True if this command lacks permission to read the source's users and roles. */
-    bool is_denied;
     bool source_has_auth; /* True if authentication is enabled in the source. */
     bool target_has_auth;
     bool is_written;          /* True once the target has everything in `changes`. */
@@ -29,25 +23,16 @@ struct copy_users {
     uint64_t target_revision; /* The target's auth revision after the last copy. */
     /* Encoded changes that recreate the source's users and roles, as last read. */
     struct buffer changes;
-    /*
-     * The copied users and roles, as JSON objects keyed by name. Each value is true, except for a
-     * user whose password was not copied.
-     */
-    json_t *user_names;
-    json_t *role_names;
+    json_t *copied_users; /* The set of the names of the users whose passwords were copied. */
 };
 
 /*
  * Copies the source's users and roles to the target, unless they are unchanged since the last call.
  * Warns about every difference that remains afterwards.
  *
- * Users and roles that this module did not create are changed only if may_replace is set. Neither
- * root nor the user that this command logs in as ever loses access.
+ * Neither root nor the user that this command logs in as ever loses access.
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
-
-/* Warns that users and roles are not copied, if the source has any. */
-int copy_users_skip(const struct copy_users *users, struct ms_err *err);
 
 /* Enables authentication in the target if the source had it enabled at the last copy. */
 int copy_users_enable(struct copy_users *users, struct ms_err *err);

@@ -1,0 +1,99 @@
+#include "storaged/offline/seed_writer.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#include "common/os/file.h"
+
+static int write_error(struct ms_err *err)
+{
+    return ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
+}
+
+static int write_item(struct seed_writer *writer, const struct ms_offline_change *item,
+                      const uint8_t *key, const uint8_t *value, struct ms_err *err)
+{
+    return fwrite(item, sizeof(*item), 1, writer->file) == 1 &&
+                   fwrite(key, item->key_bytes, 1, writer->file) == 1 &&
+                   (item->value_bytes == 0 ||
+                    fwrite(value, item->value_bytes, 1, writer->file) == 1)
+               ? MS_OK
+               : write_error(err);
+}
+
+static int end_key(struct seed_writer *writer, struct ms_err *err)
+{
+    const int rc = writer->base.mod_revision != 0 || writer->changes_next
+                       ? write_item(writer, &writer->base, writer->key, writer->key, err)
+                       : MS_OK;
+
+    writer->base = (struct ms_offline_change){0};
+    writer->changes_next = false;
+    return rc;
+}
+
+static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    (void)ctx, (void)name, (void)name_bytes, (void)value, (void)value_bytes, (void)err;
+    return MS_OK;
+}
+
+static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
+                  size_t count, struct ms_err *err)
+{
+    struct seed_writer *writer = ctx;
+    int rc = MS_OK;
+
+    if (ms_key_compare(key, key_bytes, writer->key, writer->base.key_bytes) != 0) {
+        rc = end_key(writer, err);
+        writer->base.key_bytes = (uint32_t)key_bytes;
+        memcpy(writer->key, key, key_bytes);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (revs[i].revision <= writer->revision) {
+            writer->base.mod_revision = revs[i].tombstone ? 0 : revs[i].revision;
+        }
+        writer->changes_next |= revs[i].revision == writer->revision + 1;
+    }
+    return rc;
+}
+
+static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
+    struct seed_writer *writer = ctx;
+    const struct ms_kv *kv = &change->kv;
+    const struct ms_offline_change item = {.create_revision = kv->create_revision,
+                                           .mod_revision = kv->mod_revision,
+                                           .version = kv->version,
+                                           .lease = kv->lease,
+                                           .key_bytes = (uint32_t)kv->key_bytes,
+                                           .value_bytes = (uint32_t)kv->value_bytes};
+    const int rc = end_key(writer, err);
+
+    return rc == MS_OK && kv->mod_revision > writer->revision
+               ? write_item(writer, &item, kv->key, kv->value, err)
+               : rc;
+}
+
+int seed_writer_open(struct seed_writer *writer, int fd, uint64_t revision,
+                     struct engine_sink *sink, struct ms_err *err)
+{
+    const int own_fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+
+    *writer = (struct seed_writer){.file = own_fd >= 0 ? fdopen(own_fd, "w") : NULL,
+                                   .revision = revision};
+    *sink = (struct engine_sink){on_record, on_key, on_change, .ctx = writer};
+    if (writer->file == NULL) {
+        (void)write_error(err);
+        ms_file_close(own_fd);
+        return MS_EIO;
+    }
+    return MS_OK;
+}
+
+int seed_writer_close(struct seed_writer *writer, int status, struct ms_err *err)
+{
+    return fclose(writer->file) != 0 && status == MS_OK ? write_error(err) : status;
+}

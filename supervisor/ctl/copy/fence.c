@@ -1,0 +1,132 @@
+#include "supervisor/ctl/copy/fence.h"
+
+/* The low bits of a fence's ID are the epoch, and the others those of the standby's cluster ID. */
+#define EPOCH_MASK UINT64_C(0xffffffff)
+
+static uint64_t id_of(const struct fence *fence, uint64_t epoch)
+{
+    return (fence->standby_id & ~EPOCH_MASK) | (epoch & EPOCH_MASK);
+}
+
+static bool is_own(const struct fence *fence, uint64_t id, uint64_t epoch_max)
+{
+    return id >= id_of(fence, 0) && id <= id_of(fence, epoch_max);
+}
+
+static int change_alarm(const struct fence *fence, enum v3_alarm_action action, uint64_t id,
+                        struct ms_err *err)
+{
+    const struct v3_alarm_request request = {
+        .action = action, .member_id = id, .alarm = V3_ALARM_CORRUPT};
+
+    return client_invoke(fence->source, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &request, err);
+}
+
+/* Reads the alarms, and disarms the fences up to lifted_epoch. No fence has epoch 0. */
+static int visit_alarms(struct fence *fence, uint64_t lifted_epoch, struct ms_err *err)
+{
+    struct message response = {0};
+    int rc = client_read(fence->source, V3_CALL_ALARM,
+                         &(struct v3_alarm_request){.action = V3_ALARM_GET}, &response, err);
+    const struct v3_alarm_response *list = response.fields;
+
+    rc = rc == MS_OK ? client_check_cluster(fence->source, list->header, err) : rc;
+    for (size_t i = 0; rc == MS_OK && i < list->alarms.count; i++) {
+        const struct v3_alarm_member *alarm = &list->alarms.items[i];
+
+        if (alarm->alarm != V3_ALARM_CORRUPT) {
+            /* Disarming it would make etcd ignore the fence. */
+            fence->obstacle = "the source has a NOSPACE alarm; free space and disarm it first";
+        } else if (!is_own(fence, alarm->member_id, EPOCH_MASK)) {
+            fence->obstacle =
+                "the source has a CORRUPT alarm: a member is corrupt, or another cluster is taking over";
+        } else if (is_own(fence, alarm->member_id, lifted_epoch)) {
+            rc = change_alarm(fence, V3_ALARM_DEACTIVATE, alarm->member_id, err);
+        } else {
+            fence->is_raised = true;
+        }
+    }
+    message_fini(&response);
+    return rc;
+}
+
+static int read_role(struct fence *fence, struct ms_err *err)
+{
+    const struct ms_standby_position *position = &fence->state.state.position;
+    const int rc =
+        fence->is_etcd ? MS_EVERSION : copy_standby_read(fence->source, &fence->state, err);
+
+    fence->is_etcd = rc == MS_EVERSION;
+    if (rc == MS_OK && fence->state.state.role == MS_STANDBY_ACTIVE) {
+        if (!ms_standby_is_demoted_primary(position) ||
+            (position->source_id != 0 && position->source_id != fence->standby_id)) {
+            fence->obstacle = "the source is a standby of another cluster";
+        } else {
+            fence->is_raised = is_own(fence, position->mirror_id, EPOCH_MASK);
+        }
+    }
+    return fence->is_etcd ? MS_OK : rc;
+}
+
+int fence_read(struct fence *fence, struct ms_err *err)
+{
+    int rc;
+
+    fence->is_raised = false;
+    fence->obstacle = NULL;
+    rc = read_role(fence, err);
+    return rc == MS_OK ? visit_alarms(fence, 0, err) : rc;
+}
+
+/* Fails with MS_EPEER if the source's role has changed since fence_read(). */
+static int change_role(struct fence *fence, enum ms_mirror_action action, uint64_t id,
+                       uint32_t flags, struct ms_err *err)
+{
+    const struct ms_import request = {
+        .mirror = {.action = action,
+                   .epoch = fence->state.state.epoch,
+                   .position = {.mirror_id = id,
+                                .source_id = fence->standby_id,
+                                .flags = MS_STANDBY_FENCING | flags}}};
+
+    return copy_standby_call(fence->source, &request, &fence->state, err);
+}
+
+int fence_raise(struct fence *fence, uint64_t epoch, struct ms_err *err)
+{
+    /* Of two standbys that raise an alarm and then read the alarms, at least one sees the other. */
+    int rc =
+        fence->is_etcd ? change_alarm(fence, V3_ALARM_ACTIVATE, id_of(fence, epoch), err) : MS_OK;
+
+    rc = rc == MS_OK ? fence_read(fence, err) : rc;
+    if (rc == MS_OK && fence->obstacle != NULL) {
+        return ms_err_set(err, MS_EBUSY, 0, "%s", fence->obstacle);
+    }
+    if (rc != MS_OK || fence->is_etcd) {
+        return rc;
+    }
+    return fence->is_raised && !is_own(fence, fence->state.state.position.mirror_id, epoch)
+               ? ms_err_set(err, MS_EBUSY, 0, "another takeover has replaced this one")
+               : change_role(fence, MS_MIRROR_DEMOTE, id_of(fence, epoch), 0, err);
+}
+
+int fence_supersede(struct fence *fence, struct ms_err *err)
+{
+    return change_role(fence, MS_MIRROR_DEMOTE, fence->state.state.position.mirror_id,
+                       MS_STANDBY_SUPERSEDED, err);
+}
+
+int fence_lift(struct fence *fence, uint64_t epoch, struct ms_err *err)
+{
+    const int rc = fence_read(fence, err);
+
+    if (rc != MS_OK || !fence->is_raised) {
+        return rc;
+    }
+    if (fence->is_etcd) {
+        return visit_alarms(fence, epoch, err);
+    }
+    return is_own(fence, fence->state.state.position.mirror_id, epoch)
+               ? change_role(fence, MS_MIRROR_TAKE_OVER, 0, 0, err)
+               : MS_OK;
+}

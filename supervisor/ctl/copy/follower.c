@@ -1,0 +1,534 @@
+#include "supervisor/ctl/copy/follower.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <xxhash.h>
+
+#include "common/os/file.h"
+#include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/copy/seed.h"
+#include "supervisor/ctl/copy/standby.h"
+
+/* The interval at which the mirror reads the source's revision and reports its lag. */
+#define HEARTBEAT_MS 500
+
+/* The pause before a retry starts at BACKOFF_MS_MIN and doubles up to BACKOFF_MS_MAX. */
+#define BACKOFF_MS_MIN 100
+#define BACKOFF_MS_MAX 5000
+
+/* With --once, the command gives up after this many attempts. */
+#define ONCE_ATTEMPTS_MAX 5
+
+/*
+ * Users and roles are copied when the source's auth revision changes, which is checked before newer
+ * keys are written, and every USERS_CHECK_MS. If the source reports no auth revision, they are
+ * copied when it enables authentication, and every USERS_COPY_MS.
+ *
+ * Copying them holds up the mirroring of keys. The next periodic copy therefore waits at least
+ * USERS_PAUSE_FACTOR times as long as the last one took.
+ */
+#define USERS_CHECK_MS     1000
+#define USERS_COPY_MS      60000
+#define USERS_PAUSE_FACTOR 4
+
+static struct ms_instant after_ms(uint64_t delay_ms)
+{
+    return ms_clock_add_ms(ms_clock_now(), delay_ms);
+}
+
+/* ---- output ---- */
+
+static void print_state(struct follower *follower)
+{
+    const struct copy_activity *activity = &follower->activity;
+    const uint64_t now_ms = ms_clock_wall_ms();
+    json_t *fields = json_pack("{ss}", "state", follower->state);
+
+    if (follower->attachment.was_attached) {
+        fields = message_with(fields, "revision", message_number(follower->stored.revision));
+        fields = message_with(fields, "lag_revisions",
+                              message_number(ms_standby_lag_revisions(&follower->stored)));
+        fields = message_with(fields, "lag_seconds",
+                              message_number((now_ms - MIN(now_ms, follower->synced_ms)) / 1000));
+    }
+    if (follower->stored.verified_revision != 0) {
+        fields = message_with(fields, "verified_revision",
+                              message_number(follower->stored.verified_revision));
+    }
+    if (activity->what != NULL && activity->total > 0) {
+        fields = message_with(fields, "step", json_string(activity->what));
+        fields = message_with(fields, "percent",
+                              message_number(MIN(100, 100 * activity->done / activity->total)));
+    }
+    output_fields(&follower->ctx->output, fields);
+    /*
+     * Keep mirroring even if the output cannot be written. The command reports that failure when it
+     * ends.
+     */
+    (void)output_flush(&follower->ctx->output, NULL);
+    follower->print_at = after_ms(follower->ctx->arguments->number[OPTION_INTERVAL] * 1000);
+}
+
+/*
+ * Prints the status if that is due. The source and target clients call this while they wait, so the
+ * lag is also printed during an outage.
+ */
+static void print_if_due(void *ctx)
+{
+    struct follower *follower = ctx;
+
+    if (client_has_passed(follower->print_at)) {
+        print_state(follower);
+    }
+}
+
+void follower_set_state(struct follower *follower, const char *state)
+{
+    const bool is_new = strcmp(state, follower->state) != 0;
+
+    follower->state = state;
+    if (is_new || client_has_passed(follower->print_at)) {
+        print_state(follower);
+    }
+}
+
+/* ---- lag ---- */
+
+static void add_sample(struct follower *follower, struct follower_sample sample)
+{
+    const bool replaces_last =
+        follower->sample_count == FOLLOWER_SAMPLES_MAX ||
+        (follower->sample_count > 0 &&
+         follower->samples[follower->sample_count - 1].revision == sample.revision);
+
+    follower->sample_count -= replaces_last;
+    follower->samples[follower->sample_count++] = sample;
+}
+
+/*
+ * Returns the standby's lag. A sample records the source's revision at some time. The lag is the
+ * age of the newest sample that the standby has caught up with, or COPY_SINK_LAG_UNKNOWN if there
+ * is none. That sample and all older ones are removed.
+ */
+static uint64_t take_lag_ms(struct follower *follower)
+{
+    size_t reached = 0;
+    uint64_t lag_ms = COPY_SINK_LAG_UNKNOWN;
+
+    for (; reached < follower->sample_count &&
+           follower->samples[reached].revision <= follower->copier.sink.position.revision;
+         reached++) {
+        lag_ms = ms_clock_elapsed_ms(follower->samples[reached].at, ms_clock_now());
+    }
+    follower->sample_count -= reached;
+    memmove(follower->samples, follower->samples + reached,
+            follower->sample_count * sizeof(follower->samples[0]));
+    return lag_ms;
+}
+
+/*
+ * Records in the standby how far the mirror has got and how far it lags behind the source. All
+ * received changes must already have been written.
+ */
+static int heartbeat(struct follower *follower, struct ms_err *err)
+{
+    struct copier *copier = &follower->copier;
+    struct ms_standby_position *position = &copier->sink.position;
+    const struct ms_instant began = ms_clock_now();
+    uint64_t lag_ms;
+    int rc = copier_read_revision(copier, position->revision, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    add_sample(follower, (struct follower_sample){position->source_revision, began});
+    lag_ms = take_lag_ms(follower);
+    rc = copy_sink_report(&copier->sink, lag_ms, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (lag_ms != COPY_SINK_LAG_UNKNOWN) {
+        follower->synced_ms = ms_clock_wall_ms() - lag_ms;
+    }
+    follower->stored = *position;
+    follower->heartbeat_at = after_ms(HEARTBEAT_MS);
+    return MS_OK;
+}
+
+/* ---- users and roles ---- */
+
+static int check_credentials(const struct follower *follower, struct ms_err *err)
+{
+    const struct client_options *target = &follower->ctx->client.options;
+
+    return target->user != NULL || target->tls.cert != NULL
+               ? MS_OK
+               : ms_err_set(err, MS_EUSAGE, 0,
+                            "the source requires authentication, so the standby will too; use "
+                            "--user to name a user of the source who has the root role");
+}
+
+static int copy_users(struct follower *follower, struct ms_err *err)
+{
+    int rc = copy_users_sync(&follower->users, err);
+
+    if (rc == MS_OK && follower->users.source_has_auth) {
+        rc = check_credentials(follower, err);
+    }
+    return rc == MS_OK ? copy_users_enable(&follower->users, err) : rc;
+}
+
+/* Updates follower->standby_has_auth. Nothing disables authentication in a standby. */
+static int read_standby_auth(struct follower *follower, struct ms_err *err)
+{
+    const struct copy_source standby = {.client = &follower->ctx->client};
+    uint64_t revision;
+
+    return follower->standby_has_auth
+               ? MS_OK
+               : copy_source_auth_state(&standby, &revision, &follower->standby_has_auth, err);
+}
+
+/* Fails unless the standby requires authentication. Call this after copying the users. */
+static int check_protected(struct follower *follower, struct ms_err *err)
+{
+    const int rc = read_standby_auth(follower, err);
+
+    if (rc != MS_OK || follower->standby_has_auth) {
+        return rc;
+    }
+    return ms_err_set(err, MS_EPEER, 0, "authentication was switched during the copy");
+}
+
+/*
+ * Identifies the result of copying the users and roles at the source's auth revision `revision`.
+ * The result also depends on --user, because a copy spares the users that the mirror's own access
+ * may depend on. A mirror with another login must therefore repeat the copy.
+ */
+static uint64_t auth_fingerprint(const struct follower *follower, uint64_t revision)
+{
+    const char *login = follower->ctx->client.options.user;
+
+    return revision != 0 && login != NULL ? XXH64(login, strlen(login), revision) : revision;
+}
+
+static bool are_users_current(const struct follower *follower, uint64_t auth_revision)
+{
+    const struct ms_standby_position *position = &follower->copier.sink.position;
+
+    return (position->flags & MS_STANDBY_COPYING_USERS) == 0 &&
+           (auth_revision != 0
+                ? auth_fingerprint(follower, auth_revision) == position->auth_fingerprint
+                : !client_has_passed(follower->copy_users_at));
+}
+
+/* Copies the users and roles, which the source has at least at its auth revision `revision`. */
+static int update_users(struct follower *follower, uint64_t revision, struct ms_err *err)
+{
+    struct copy_sink *sink = &follower->copier.sink;
+    const struct ms_instant began = ms_clock_now();
+    const int rc = copy_users(follower, err);
+    const uint64_t pause_ms = USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    follower->check_users_at = after_ms(MAX(pause_ms, USERS_CHECK_MS));
+    follower->copy_users_at = after_ms(MAX(pause_ms, USERS_COPY_MS));
+    sink->position.auth_fingerprint = auth_fingerprint(follower, revision);
+    sink->position.flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
+    return copy_sink_store(sink, err);
+}
+
+/*
+ * Copies the users and roles if they have changed since the standby last received them. Fails if
+ * the source requires authentication and the standby cannot be made to.
+ */
+static int sync_users(struct follower *follower, struct ms_err *err)
+{
+    const struct copy_source *source = &follower->copier.source;
+    uint64_t revision = 0;
+    bool has_auth = false;
+    struct page before;
+    int rc = copy_source_probe(source, &before, err);
+
+    follower->check_users_at = after_ms(USERS_CHECK_MS);
+    rc = rc == MS_OK ? copy_source_auth_state(source, &revision, &has_auth, err) : rc;
+    if (rc == MS_OK && has_auth) {
+        rc = check_credentials(follower, err);
+        rc = rc == MS_OK ? read_standby_auth(follower, err) : rc;
+    }
+    if (rc == MS_OK &&
+        (!are_users_current(follower, revision) || (has_auth && !follower->standby_has_auth))) {
+        rc = update_users(follower, revision, err);
+    }
+    if (rc == MS_OK && has_auth) {
+        rc = check_protected(follower, err);
+    }
+    follower->users_revision = rc == MS_OK ? before.revision : 0;
+    return rc;
+}
+
+/* Keeps keys from overtaking an earlier change of the users, such as `auth enable`. */
+static int before_write(void *ctx, uint64_t revision, struct ms_err *err)
+{
+    struct follower *follower = ctx;
+
+    return revision > follower->users_revision ? sync_users(follower, err) : MS_OK;
+}
+
+/* ---- one attempt ---- */
+
+static int seed(struct follower *follower, struct ms_err *err)
+{
+    struct copier *copier = &follower->copier;
+    int rc;
+
+    follower_set_state(follower, "copying");
+    rc = copy_seed(copier, follower->attachment.revision, &follower->activity, err);
+    /* A key in the snapshot can have a lease that has ended since. Catching up deletes that key. */
+    rc = rc == MS_OK ? copier_start(copier, err) : rc;
+    rc = rc == MS_OK ? copier_catch_up(copier, err) : rc;
+    if (rc == MS_OK) {
+        follower->needs_seed = false;
+        copier->sink.position.flags &= ~(uint32_t)MS_STANDBY_COPYING_KEYS;
+    }
+    return rc;
+}
+
+/* Attaches to the standby, copies the users and leases, and seeds the standby if necessary. */
+static int start(struct follower *follower, struct ms_err *err)
+{
+    struct copier *copier = &follower->copier;
+    const struct ms_standby_position *position = &copier->sink.position;
+    int rc;
+
+    copier_fini(copier);
+    copy_verifier_fini(&follower->verifier);
+    follower->sample_count = 0;
+    follower->standby_has_auth = false;
+    rc = copy_attach(&follower->attachment, err);
+    /* A standby raises no such alarm, but can have one from before it became a standby. */
+    rc = rc == MS_OK ? copy_standby_disarm(&follower->ctx->client, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    follower->stored = *position;
+    follower->synced_ms = follower->attachment.synced_ms;
+    rc = follower->needs_seed ? copier_read_revision(copier, follower->attachment.revision, err)
+                              : copy_attach_check_history(&follower->attachment, err);
+    /*
+     * Copy the users before the keys. Otherwise the standby could serve the keys before
+     * authentication is enabled on it.
+     */
+    rc = rc == MS_OK ? sync_users(follower, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    return follower->needs_seed || position->revision != follower->attachment.revision ||
+                   (position->flags & MS_STANDBY_COPYING_KEYS) != 0
+               ? seed(follower, err)
+               : copier_start(copier, err);
+}
+
+/* Does whatever is due, and waits briefly for changes. */
+static int step(struct follower *follower, bool is_once, struct ms_err *err)
+{
+    struct copy_verifier *verifier = &follower->verifier;
+    struct copier *copier = &follower->copier;
+    int rc = MS_OK;
+
+    if (client_has_passed(verifier->due_at)) {
+        rc = copy_verifier_step(verifier, &copier->source, &copier->sink, is_once, err);
+        follower->activity =
+            (struct copy_activity){"verifying", verifier->keys, verifier->standby.total};
+    }
+    rc = rc == MS_OK ? copier_follow(copier, verifier->due_at, err) : rc;
+    if (rc != MS_OK || !client_has_passed(follower->heartbeat_at)) {
+        return rc;
+    }
+    /* The heartbeat comes first, because it detects a source that has lost its data. */
+    rc = heartbeat(follower, err);
+    if (rc == MS_OK && client_has_passed(follower->check_users_at)) {
+        rc = sync_users(follower, err);
+    }
+    follower->backoff_ms = rc == MS_OK ? BACKOFF_MS_MIN : follower->backoff_ms;
+    return rc;
+}
+
+static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
+{
+    int rc = start(follower, err);
+
+    rc = rc == MS_OK ? heartbeat(follower, err) : rc;
+    while (rc == MS_OK && (!is_once || follower->verifier.passes == 0)) {
+        follower_set_state(follower, "following");
+        rc = ctl_signals_pending(follower->ctx->client.interrupt_fd)
+                 ? ms_err_set(err, MS_EINTR, 0, "interrupted")
+                 : step(follower, is_once, err);
+    }
+    rc = rc == MS_OK ? sync_users(follower, err) : rc;
+    rc = rc == MS_OK ? copier_catch_up(&follower->copier, err) : rc;
+    rc = rc == MS_OK ? heartbeat(follower, err) : rc;
+    return rc == MS_ECORRUPT ? copy_attach_diverge(&follower->attachment, err) : rc;
+}
+
+int follower_drain(struct follower *follower, struct ms_err *err)
+{
+    struct copier *copier = &follower->copier;
+    /* Read every TTL again, because a lease can be revoked and granted between two listings. */
+    int rc = copy_leases_adopt(&copier->leases, err);
+
+    follower->copy_users_at = ms_clock_now();
+    rc = rc == MS_OK ? sync_users(follower, err) : rc;
+    rc = rc == MS_OK ? copier_catch_up(copier, err) : rc;
+    rc = rc == MS_OK ? copier_compare_counts(copier, err) : rc;
+    return rc == MS_OK ? heartbeat(follower, err) : rc;
+}
+
+int follower_check_unchanged(struct follower *follower, struct ms_err *err)
+{
+    const struct ms_standby_position *position = &follower->copier.sink.position;
+    uint64_t auth_revision = 0;
+    struct page now;
+    int rc = copy_source_probe(&follower->copier.source, &now, err);
+
+    rc =
+        rc == MS_OK ? copy_source_auth_revision(&follower->copier.source, &auth_revision, err) : rc;
+    return rc == MS_OK && (now.revision != position->revision ||
+                           auth_fingerprint(follower, auth_revision) != position->auth_fingerprint)
+               ? ms_err_set(err, MS_EBUSY, 0,
+                            "the source's keys or users have changed behind the fence")
+               : rc;
+}
+
+/* ---- retries ---- */
+
+/*
+ * Returns true if a cluster has rejected the mirror's token. Frequent changes to the users can
+ * invalidate several tokens in a row, so a later attempt may succeed.
+ */
+static bool is_token_error(int status, const struct ms_err *err)
+{
+    return status == MS_EPERM &&
+           (message_error_has(err, "auth token") || message_error_has(err, "auth store"));
+}
+
+/* Returns true if an error is likely to pass soon. With --once, only such errors are retried. */
+static bool is_transient(int status, const struct ms_err *err)
+{
+    return status == MS_ETIMEDOUT || status == MS_ECOMPACTED || status == MS_ERANGE ||
+           status == MS_EPEER || is_token_error(status, err);
+}
+
+/* Returns true if only an operator can remove the cause of an error. */
+static bool is_permanent(int status, const struct ms_err *err)
+{
+    if (status == MS_EINVAL) {
+        /*
+         * Retry after "space" and "corrupt" errors, because the cluster can recover from them. Test
+         * for a failed login first, because its message includes a host name, which could contain
+         * either word.
+         */
+        return message_error_has(err, "authentication failed") ||
+               (!message_error_has(err, "space") && !message_error_has(err, "corrupt"));
+    }
+    if (status == MS_EPERM) {
+        return !is_token_error(status, err);
+    }
+    return status == MS_EUSAGE || status == MS_EBUSY || status == MS_EEXIST;
+}
+
+static int run(struct follower *follower, bool is_once, struct ms_err *err)
+{
+    struct client *target = &follower->ctx->client;
+    /*
+     * Retry after MS_EVERSION until this time, because a new cluster needs a moment to raise its
+     * cluster version.
+     */
+    const struct ms_instant version_due = after_ms(target->options.timeout_ms);
+
+    for (unsigned attempts = 1;; attempts++) {
+        int rc = attempt(follower, is_once, err);
+
+        if (is_once && rc != MS_EVERSION &&
+            (attempts >= ONCE_ATTEMPTS_MAX || !is_transient(rc, err))) {
+            return rc;
+        }
+        if (!is_once && ctl_signals_pending(target->interrupt_fd)) {
+            return MS_OK;
+        }
+        if (is_permanent(rc, err) || (rc == MS_EVERSION && client_has_passed(version_due))) {
+            return rc;
+        }
+        if (rc == MS_ECOMPACTED || rc == MS_ERANGE) {
+            follower->needs_seed = true;
+            (void)fprintf(stderr, "warning: catching up from a snapshot: %s\n", err->text);
+        } else if (rc != MS_EPEER) {
+            (void)fprintf(stderr, "warning: trying again: %s\n", err->text);
+            follower_set_state(follower, "retrying");
+        }
+        rc = client_pause(target, after_ms(follower->backoff_ms), err);
+        if (rc != MS_OK) {
+            return rc == MS_EINTR && !is_once ? MS_OK : rc;
+        }
+        follower->backoff_ms = MIN(2 * follower->backoff_ms, BACKOFF_MS_MAX);
+    }
+}
+
+int follower_run(struct follower *follower, bool is_once, struct ms_err *err)
+{
+    const int rc = run(follower, is_once, err);
+
+    /* The exit status of MS_EBUSY tells a service manager not to restart a fenced mirror. */
+    return rc == MS_EEXIST ? MS_EBUSY : rc;
+}
+
+int follower_init(struct follower *follower, struct command_context *ctx, struct ms_err *err)
+{
+    const struct arguments *arguments = ctx->arguments;
+    struct client *client = &follower->source.client;
+    const struct copy_source source = {client, arguments->number[OPTION_MAX_RATE] << 20};
+    int rc;
+
+    *follower = (struct follower){
+        .ctx = ctx,
+        .users = {&follower->copier.source, &follower->copier.sink,
+                  .activity = &follower->activity},
+        .attachment.copier = &follower->copier,
+        .backoff_ms = BACKOFF_MS_MIN,
+        .state = "connecting",
+        .print_at = after_ms(arguments->number[OPTION_INTERVAL] * 1000),
+    };
+    copier_init(&follower->copier, &source, &ctx->client);
+    follower->copier.before_write = before_write;
+    follower->copier.ctx = follower;
+    rc = arguments_has(arguments, OPTION_FROM)
+             ? copy_source_login_init(&follower->source, arguments, err)
+             : ms_err_set(err, MS_EUSAGE, 0, "mirror requires --from");
+    rc = rc == MS_OK ? copy_standby_new_id(&follower->attachment.mirror_id, err) : rc;
+    rc = rc == MS_OK ? ctl_signals_open(&ctx->client.interrupt_fd, err) : rc;
+    client->interrupt_fd = ctx->client.interrupt_fd;
+    client->ticker = ctx->client.ticker = (struct connection_ticker){print_if_due, follower};
+    if (ctx->client.options.user == NULL && ctx->client.options.tls.cert == NULL &&
+        client->options.user != NULL) {
+        ctx->client.options.user = client->options.user;
+        ctx->client.options.password = client->options.password;
+        ctx->client.needs_login = true;
+    }
+    return rc;
+}
+
+void follower_fini(struct follower *follower)
+{
+    struct client *target = &follower->ctx->client;
+
+    ms_file_close(target->interrupt_fd);
+    target->interrupt_fd = -1;
+    target->ticker = (struct connection_ticker){.tick = NULL};
+    copy_verifier_fini(&follower->verifier);
+    copy_users_fini(&follower->users);
+    copier_fini(&follower->copier);
+    client_fini(&follower->source.client);
+}

@@ -1,0 +1,150 @@
+#include "supervisor/ctl/copy/seed.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/os/file.h"
+
+struct seed {
+    struct copy_sink *sink;
+    struct copy_activity *activity;
+    uint64_t revision; /* The standby's, before the seed. */
+    struct ms_offline_response snapshot;
+    int fd;
+    struct buffer input;
+    struct record item; /* The next item, which points into `input`. Its key is empty at the end. */
+};
+
+/* Consumes len_bytes, or fewer at the end of the file. */
+static int take(struct seed *seed, size_t len_bytes, struct bytes *out, struct ms_err *err)
+{
+    bool is_at_end = false;
+    int rc = MS_OK;
+
+    while (rc == MS_OK && !is_at_end && buffer_peek(&seed->input).len_bytes < len_bytes) {
+        rc = buffer_read(&seed->input, seed->fd, &is_at_end, err);
+    }
+    *out = buffer_take(&seed->input, len_bytes);
+    seed->activity->done += out->len_bytes;
+    return rc;
+}
+
+static int next_item(struct seed *seed, struct ms_err *err)
+{
+    struct ms_offline_change item = {0};
+    struct bytes bytes;
+    int rc = take(seed, sizeof(item), &bytes, err);
+
+    memcpy(&item, bytes.data, bytes.len_bytes);
+    rc = rc == MS_OK ? take(seed, (size_t)item.key_bytes + item.value_bytes, &bytes, err) : rc;
+    if (rc != MS_OK || bytes.len_bytes != (size_t)item.key_bytes + item.value_bytes) {
+        return rc != MS_OK ? rc : ms_err_set(err, MS_EIO, 0, "the temporary file is truncated");
+    }
+    seed->item = (struct record){.key = {bytes.data, item.key_bytes},
+                                 .value = {bytes.data + item.key_bytes, item.value_bytes},
+                                 .create_revision = item.create_revision,
+                                 .mod_revision = item.mod_revision,
+                                 .version = item.version,
+                                 .lease = item.lease,
+                                 .is_deletion = item.version == 0};
+    return MS_OK;
+}
+
+static bool has_old_key(const struct seed *seed)
+{
+    return seed->item.key.len_bytes > 0 && seed->item.mod_revision <= seed->revision;
+}
+
+/* Handles a key of the standby whose version the snapshot does not have. */
+static int delete_key(struct seed *seed, struct bytes key, struct ms_err *err)
+{
+    const struct record deletion = {
+        .key = key, .mod_revision = seed->revision + 1, .is_deletion = true};
+
+    return seed->snapshot.compact_revision > seed->revision
+               ? copy_sink_add(seed->sink, &deletion, err)
+               : copy_sink_differs(key, seed->revision, err);
+}
+
+/* Merges the standby's keys with the snapshot's keys at the standby's revision. */
+static int compare_old_keys(struct seed *seed, struct ms_err *err)
+{
+    struct query query = query_prefix(bytes_of(""));
+    const struct record *found = NULL;
+    struct scan standby;
+    int rc;
+
+    query.request.keys_only = true;
+    scan_init(&standby, seed->sink->client, query);
+    rc = scan_next(&standby, &found, err);
+    while (rc == MS_OK && (found != NULL || has_old_key(seed))) {
+        const int order = found == NULL       ? -1
+                          : has_old_key(seed) ? bytes_compare(seed->item.key, found->key)
+                                              : 1;
+
+        if (order > 0) {
+            rc = delete_key(seed, found->key, err);
+        } else if (seed->item.mod_revision != 0 &&
+                   (order < 0 || found->mod_revision != seed->item.mod_revision)) {
+            rc = copy_sink_differs(seed->item.key, seed->revision, err);
+        }
+        rc = rc == MS_OK && order <= 0 ? next_item(seed, err) : rc;
+        rc = rc == MS_OK && order >= 0 ? scan_next(&standby, &found, err) : rc;
+    }
+    scan_fini(&standby);
+    return rc;
+}
+
+static int write_changes(struct seed *seed, struct ms_err *err)
+{
+    struct copy_sink *sink = seed->sink;
+    /* The history from before a demotion need not be the source's. */
+    const bool has_own_history = sink->position.revision == 0 && seed->revision > 1;
+    int rc = MS_OK;
+
+    sink->compact_revision =
+        MAX(seed->snapshot.compact_revision, has_own_history ? seed->revision : 0);
+    sink->position.flags |= MS_STANDBY_COPYING_KEYS;
+    sink->position.verified_revision = 0;
+    while (rc == MS_OK && seed->item.key.len_bytes > 0) {
+        if (copy_sink_is_full(sink) && seed->item.mod_revision != copy_sink_revision(sink)) {
+            rc = copy_sink_flush(sink, err);
+        }
+        rc = rc == MS_OK ? copy_sink_add(sink, &seed->item, err) : rc;
+        rc = rc == MS_OK ? next_item(seed, err) : rc;
+    }
+    rc = rc == MS_OK ? copy_sink_flush(sink, err) : rc;
+    if (rc != MS_OK) {
+        return rc == MS_ERANGE ? MS_EINVAL : rc; /* Another seed would fail in the same way. */
+    }
+    sink->position.revision = seed->snapshot.revision;
+    return copy_sink_store(sink, err);
+}
+
+int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *activity,
+              struct ms_err *err)
+{
+    struct seed seed = {&copier->sink, activity, revision,
+                        .input.limit_bytes = MS_STANDBY_STAGED_BYTES_MAX};
+    int rc = copy_source_extract(&copier->source, MS_OFFLINE_EXTRACT_SEED, revision, activity,
+                                 &seed.snapshot, &seed.fd, err);
+    struct stat file;
+
+    if (rc == MS_OK && seed.snapshot.revision < revision) {
+        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "the snapshot has only revision %" PRIu64,
+                        seed.snapshot.revision);
+    }
+    rc = rc == MS_OK ? copier->before_write(copier->ctx, seed.snapshot.revision, err) : rc;
+    *activity = (struct copy_activity){
+        "writing", .total = rc == MS_OK && fstat(seed.fd, &file) == 0 ? (uint64_t)file.st_size : 0};
+    rc = rc == MS_OK ? next_item(&seed, err) : rc;
+    rc = rc == MS_OK ? compare_old_keys(&seed, err) : rc;
+    rc = rc == MS_OK ? write_changes(&seed, err) : rc;
+    activity->what = NULL;
+    copy_sink_fini(seed.sink);
+    buffer_fini(&seed.input);
+    ms_file_close(seed.fd);
+    return rc;
+}

@@ -1,0 +1,96 @@
+#include "supervisor/ctl/copy/verifier.h"
+
+#include <sys/param.h>
+
+/* The pause after a page, and after a pass, is this many times its duration. */
+#define PAUSE_FACTOR      9
+#define PASS_PAUSE_MS_MIN 30000
+
+static bool is_same(const struct record *a, const struct record *b)
+{
+    return a->create_revision == b->create_revision && a->mod_revision == b->mod_revision &&
+           a->version == b->version && a->lease == b->lease && bytes_compare(a->key, b->key) == 0 &&
+           bytes_compare(a->value, b->value) == 0;
+}
+
+/* Adds the size of the records to *size_bytes. Returns the first key that differs, or NULL. */
+static const struct bytes *find_difference(const struct records *a, const struct records *b,
+                                           uint64_t *size_bytes)
+{
+    size_t i = 0;
+
+    for (; i < a->count && i < b->count && is_same(&a->at[i], &b->at[i]); i++) {
+        *size_bytes += a->at[i].key.len_bytes + a->at[i].value.len_bytes;
+    }
+    if (i < a->count && (i == b->count || bytes_compare(a->at[i].key, b->at[i].key) < 0)) {
+        return &a->at[i].key;
+    }
+    return i < b->count ? &b->at[i].key : NULL;
+}
+
+/* The standby's page bounds the range, because etcd counts all keys of a range, whatever the limit.
+ */
+static int compare_page(struct scan *standby, struct client *source, uint64_t *size_bytes,
+                        struct ms_err *err)
+{
+    struct query range = query_prefix(bytes_of(""));
+    const struct bytes *difference;
+    struct page page = {0};
+    struct bytes first = {0};
+    int rc = bytes_copy(&first, query_first_key(&standby->query), err);
+
+    rc = rc == MS_OK ? scan_next_page(standby, err) : rc;
+    range.request = (struct v3_range_request){
+        .key = bytes_to_span(first),
+        .range_end = bytes_to_span(standby->page.has_more ? standby->next_key : bytes_of("")),
+        .revision = (int64_t)standby->revision,
+        .limit = (int64_t)standby->page.records.count + 1};
+    rc = rc == MS_OK ? scan_page(source, range, &page, err) : rc;
+    if (rc == MS_OK &&
+        (difference = find_difference(&standby->page.records, &page.records, size_bytes)) != NULL) {
+        rc = copy_sink_differs(*difference, standby->revision, err);
+    } else if (rc == MS_ECOMPACTED) {
+        /* The source has just compacted this revision. Repeat the page at a later one. */
+        rc = bytes_copy(&standby->next_key, first, err);
+        standby->query.request.key = bytes_to_span(standby->next_key);
+        standby->page.has_more = true;
+    }
+    records_fini(&page.records);
+    bytes_free(&first);
+    return rc;
+}
+
+int copy_verifier_step(struct copy_verifier *verifier, const struct copy_source *source,
+                       struct copy_sink *sink, bool is_urgent, struct ms_err *err)
+{
+    const struct ms_instant began = ms_clock_now();
+    uint64_t size_bytes = 0;
+    uint64_t pause_ms;
+    int rc;
+
+    if (verifier->standby.client == NULL) {
+        scan_init(&verifier->standby, sink->client, query_prefix(bytes_of("")));
+        verifier->first_revision = sink->position.revision;
+        verifier->began = began;
+    }
+    verifier->standby.revision = sink->position.revision;
+    rc = compare_page(&verifier->standby, source->client, &size_bytes, err);
+    verifier->keys += verifier->standby.page.records.count;
+    pause_ms = is_urgent ? 0 : PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
+    if (rc == MS_OK && !verifier->standby.page.has_more) {
+        sink->position.verified_revision = verifier->first_revision;
+        pause_ms = MAX(PASS_PAUSE_MS_MIN,
+                       PAUSE_FACTOR * ms_clock_elapsed_ms(verifier->began, ms_clock_now()));
+        scan_fini(&verifier->standby);
+        *verifier = (struct copy_verifier){.passes = verifier->passes + 1};
+    }
+    verifier->due_at =
+        ms_clock_add_ms(ms_clock_now(), MAX(pause_ms, copy_source_cost_ms(source, size_bytes)));
+    return rc;
+}
+
+void copy_verifier_fini(struct copy_verifier *verifier)
+{
+    scan_fini(&verifier->standby);
+    *verifier = (struct copy_verifier){0};
+}

@@ -1,0 +1,34 @@
+/*
+ * Compares every key of a standby with the source, one page at a time.
+ *
+ * Both clusters read each page at the revision that the standby has then reached. A pass therefore
+ * never needs an old revision, however long it takes.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_VERIFIER_H
+#define METASTORE_SUPERVISOR_CTL_COPY_VERIFIER_H
+
+#include "supervisor/ctl/copy/sink.h"
+#include "supervisor/ctl/copy/source.h"
+
+/* Starts zeroed. */
+struct copy_verifier {
+    struct ms_instant due_at; /* When the next page should be compared. */
+    uint64_t passes;          /* The number of completed passes. */
+    uint64_t keys;            /* The number of keys that this pass has compared. */
+    struct scan standby;      /* Its client is NULL between two passes. */
+    uint64_t first_revision;
+    struct ms_instant began;
+};
+
+/*
+ * Compares the next page. At the end of a pass, sets sink->position.verified_revision. Unless
+ * is_urgent, the pages keep the source busy for at most a tenth of the time. Returns MS_ECORRUPT
+ * for a difference, or the errors of client_invoke().
+ */
+int copy_verifier_step(struct copy_verifier *verifier, const struct copy_source *source,
+                       struct copy_sink *sink, bool is_urgent, struct ms_err *err);
+
+/* Abandons the pass, and zeroes the struct. */
+void copy_verifier_fini(struct copy_verifier *verifier);
+
+#endif
