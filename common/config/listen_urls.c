@@ -1,5 +1,6 @@
 #include "common/config/listen_urls.h"
 
+#include <arpa/inet.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -129,11 +130,32 @@ static int check_list(const struct url_option *option, struct ms_err *err)
     return MS_OK;
 }
 
+/* The supervisor binds these URLs in its event loop, where it must not wait for DNS. */
+static int check_takeover_hosts(const char *list, struct ms_err *err)
+{
+    struct ms_peer_url url;
+    struct in6_addr address;
+
+    while (ms_listen_urls_next(&list, &url)) {
+        if (url.path[0] != '\0' ||
+            (strcmp(url.host, "localhost") != 0 && inet_pton(AF_INET, url.host, &address) != 1 &&
+             inet_pton(AF_INET6, url.host, &address) != 1)) {
+            return ms_err_set(err, MS_EUSAGE, 0,
+                              "option --takeover-client-urls: %s must be an http or https URL "
+                              "with an IP address or localhost",
+                              url.text);
+        }
+    }
+    return MS_OK;
+}
+
 int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err)
 {
     static const char for_clients[] = "--tls-cert or --auto-tls";
     const struct url_option options[] = {
         {"listen-client-urls", config->listen_client_urls, ms_config_clients_use_tls(config),
+         for_clients},
+        {"takeover-client-urls", config->takeover_client_urls, ms_config_clients_use_tls(config),
          for_clients},
         {"listen-metrics", config->listen_metrics, ms_config_clients_use_tls(config), for_clients},
         {"listen-peer-urls", config->listen_peer_urls, ms_config_peers_use_tls(config),
@@ -150,5 +172,5 @@ int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err)
     for (size_t i = 0; rc == MS_OK && i < sizeof(options) / sizeof(options[0]); i++) {
         rc = check_list(&options[i], err);
     }
-    return rc;
+    return rc == MS_OK ? check_takeover_hosts(config->takeover_client_urls, err) : rc;
 }

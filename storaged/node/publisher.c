@@ -24,6 +24,7 @@ static void publish_standby(struct ms_storaged_status *status, const struct ms_s
     ms_status_set(&status->standby_lag_s,
                   now_ms > standby->synced_ms ? (now_ms - standby->synced_ms) / 1000 : 0);
     ms_status_set(&status->is_standby, is_active);
+    ms_status_set(&status->is_promoted, standby->role == MS_STANDBY_PROMOTED);
 }
 
 void publisher_publish_store(const struct publisher *publisher)

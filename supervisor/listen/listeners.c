@@ -164,6 +164,7 @@ static int open_api(const struct ms_config *config, struct listener_set *set, st
 
     if (config->tls_client_ca[0] != '\0') {
         warn_about_plain_urls(config->listen_client_urls);
+        warn_about_plain_urls(config->takeover_client_urls);
     }
     if (rc != MS_OK || set->count > 0) {
         return rc;
@@ -264,6 +265,46 @@ int listeners_open(const struct ms_config *config, struct listeners *out, struct
     listener_set_finish(&opened.metrics, MS_LISTENER_PLAIN);
     *out = opened;
     return MS_OK;
+}
+
+/* Returns the combined security of the URLs in `list` that have the address of `url`. */
+static uint32_t security_in(const char *list, const struct ms_peer_url *url)
+{
+    struct ms_peer_url other;
+    uint32_t security = 0;
+
+    while (ms_listen_urls_next(&list, &other)) {
+        if (other.port == url->port && strcmp(other.host, url->host) == 0) {
+            security |= security_of(ms_url_is_https(other.text));
+        }
+    }
+    return security;
+}
+
+bool listeners_take_over(struct listeners *listeners, const struct ms_config *config)
+{
+    const bool is_first = listeners->awaited_urls[0] == '\0';
+    const char *rest = is_first ? config->takeover_client_urls : listeners->awaited_urls;
+    struct listen_address address = {.includes_ipv6 = true, .is_optional = true};
+    char awaited[MS_CONFIG_LIST_BYTES] = "";
+    struct ms_peer_url url;
+    struct ms_err err;
+
+    while (ms_listen_urls_next(&rest, &url)) {
+        /* A socket cannot gain a second scheme after the workers have received it. */
+        address.security = security_in(config->takeover_client_urls, &url);
+        if (bind_url(&listeners->api, &url, address, &err) == MS_OK) {
+            ms_log(MS_LOG_INFO, "listening on a takeover address", MS_F_STR("url", url.text));
+            listener_set_finish(&listeners->api, address.security);
+            continue;
+        }
+        ms_listen_urls_append(awaited, sizeof(awaited), url.text);
+        if (is_first) {
+            ms_log_err(MS_LOG_WARN, "waiting for a takeover address", &err);
+        }
+    }
+    memcpy(listeners->awaited_urls, awaited, sizeof(awaited));
+    return awaited[0] == '\0';
 }
 
 static int send_set(const struct listener_set *set, enum ms_listener_kind kind, int control_fd,

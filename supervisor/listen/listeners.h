@@ -16,6 +16,8 @@ struct listeners {
     struct listener_set peer;
     struct listener_set metrics; /* Sockets for --listen-metrics. Empty if the option is not set. */
     bool is_activated;           /* True if systemd passed any of the sockets. */
+    /* The URLs in --takeover-client-urls that the last attempt could not bind. */
+    char awaited_urls[MS_CONFIG_LIST_BYTES];
 };
 
 /*
@@ -31,6 +33,13 @@ struct listeners {
  * peer socket. For any other address that is in use, this function waits up to a second.
  */
 int listeners_open(const struct ms_config *config, struct listeners *out, struct ms_err *err);
+
+/*
+ * Tries once to bind each URL in --takeover-client-urls that is not bound yet, and appends the new
+ * sockets to listeners->api. Logs each URL's first failure and its success. Call this function
+ * until it returns true, which means that all URLs are bound.
+ */
+bool listeners_take_over(struct listeners *listeners, const struct ms_config *config);
 
 /*
  * Sends a worker the listening sockets for its role. They are sent over the worker's control

@@ -72,6 +72,7 @@ struct supervisor {
     uv_work_t first_work;
     uv_timer_t liveness_timer;
     uv_timer_t watchdog_timer;
+    uv_timer_t takeover_timer;
 
     int program_fd;
     struct privileges_user user;
@@ -163,6 +164,13 @@ void control_messages_receive(struct supervisor *s, struct worker *worker);
  * and reports the result in warnings and gauges. Call it at startup, and then periodically.
  */
 void exposure_check(struct supervisor *s);
+
+/* ---- takeover.c ---- */
+
+#define TAKEOVER_CHECK_MS 50
+
+/* The callback of takeover_timer. Stops the timer once all of --takeover-client-urls are bound. */
+void takeover_check(uv_timer_t *timer);
 
 /* ---- health.c -------------------------------------------------------------------------------- */
 

@@ -253,6 +253,12 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
     in_use_marker_init(&s->in_use_marker, &s->loop, &s->datadir, &s->config);
     start_timer(s, &s->liveness_timer, on_liveness, health_interval_ms(s));
     start_timer(s, &s->watchdog_timer, on_watchdog, notify_watchdog_interval_ms());
+    if (s->config.takeover_client_urls[0] != '\0') {
+        ms_log(MS_LOG_INFO,
+               "takeover addresses stay closed until the cluster is known to be promoted",
+               MS_F_STR("urls", s->config.takeover_client_urls));
+        start_timer(s, &s->takeover_timer, takeover_check, TAKEOVER_CHECK_MS);
+    }
     rc = start_signal(s, &s->on_term, on_stop_signal, SIGTERM, err);
     if (rc == MS_OK) {
         rc = start_signal(s, &s->on_int, on_stop_signal, SIGINT, err);
