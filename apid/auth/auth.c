@@ -158,7 +158,7 @@ static void on_synced(void *ctx, const struct store_result *result)
  */
 static void sync_state(struct auth_call *call, void (*resume)(struct auth_call *call))
 {
-    const bool is_in_outage = store_outage(call->auth->options.store) != MS_OUTAGE_NONE;
+    const bool is_in_outage = store_has_fault(call->auth->options.store);
 
     call->resume = resume;
     call->barrier = (struct store_read_request){

@@ -125,6 +125,8 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_LAGS_FULL;
     case STORE_HALTED:
         return API_ERROR_HALTED;
+    case STORE_SUPERSEDED:
+        return API_ERROR_SUPERSEDED;
     case STORE_CLOSED:
         return API_ERROR_NO_STORE;
     case STORE_READ_TIMEOUT:

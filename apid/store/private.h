@@ -105,6 +105,7 @@ struct store {
     enum ms_outage halt;
     enum ms_outage detected; /* the last result of outage_detect() */
     enum ms_outage reported; /* the outage that was last logged and published */
+    bool is_superseded;      /* as of the last store_check_outage() */
     struct ms_instant outage_check_at;
     /* the latest health_expires_ns seen on the status page, where a new raftd resets it to 0 */
     struct ms_instant raftd_status_expires_at;
@@ -247,6 +248,17 @@ void call_retry_parked(struct store *store);
 
 /* Fails the store calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);
+
+/*
+ * Returns true if a read must fail with STORE_SUPERSEDED. Call this function after the read's index
+ * has been applied, because the flag may be in one of the entries that the read waits for.
+ */
+static inline bool read_is_superseded(const struct store *store,
+                                      const struct store_read_request *req)
+{
+    return req->op != NULL && !req->serializable &&
+           ms_status_get(&store->options.status_page->storaged.superseded_index) != 0;
+}
 
 /* Rejects a new store call with STORE_HALTED. Use this function instead of call_begin(). */
 void call_reject_halted(const struct store_call *call);

@@ -63,6 +63,10 @@ static int read_view(struct store *store, const struct store_read_request *req)
     struct store_result result = {.status = STORE_OK};
     int rc;
 
+    if (read_is_superseded(store, req)) {
+        req->call.done(req->call.ctx, &(struct store_result){.status = STORE_SUPERSEDED});
+        return MS_OK;
+    }
     if (!read_is_barrier(req) && access_permits_op(store, req, &result)) {
         rc = view_read(&store->view, req, &store->iteration_bytes);
     } else {

@@ -218,6 +218,10 @@ static bool deny(struct store *store, struct store_read_request *req)
 {
     struct store_result denial;
 
+    if (read_is_superseded(store, req)) {
+        call_fail(&req->call, STORE_SUPERSEDED);
+        return true;
+    }
     if (access_permits_op(store, req, &denial)) {
         return false;
     }

@@ -212,7 +212,15 @@ const struct ms_status_page *store_status_page(const struct store *store)
 
 enum ms_outage store_outage(const struct store *store)
 {
-    return store->halt != MS_OUTAGE_NONE ? store->halt : store->detected;
+    if (store->halt != MS_OUTAGE_NONE) {
+        return store->halt;
+    }
+    return store->is_superseded ? MS_OUTAGE_SUPERSEDED : store->detected;
+}
+
+bool store_has_fault(const struct store *store)
+{
+    return store->halt != MS_OUTAGE_NONE || store->detected != MS_OUTAGE_NONE;
 }
 
 static void report_outage(struct store *store, enum ms_outage outage)
@@ -264,6 +272,8 @@ void store_check_outage(struct store *store, struct ms_instant now)
         ms_metrics_set(store->options.metrics, MS_METRIC_STALENESS,
                        outage_staleness_ms(&store->detector, now) / 1000);
     }
+    store->is_superseded =
+        ms_status_get(&store->options.status_page->storaged.superseded_index) != 0;
     if (store_outage(store) != store->reported) {
         report_outage(store, store_outage(store));
     }

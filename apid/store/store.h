@@ -66,8 +66,9 @@ enum store_status {
     STORE_LEASES_FULL, /* this node has no memory for another lease */
     /* this member lags because it is out of disk space; read from another member */
     STORE_LAGGING_NO_SPACE,
-    STORE_HALTED, /* this member has stopped applying Raft log entries; see store_outage() */
-    STORE_CLOSED, /* the store is not open */
+    STORE_HALTED,     /* this member has stopped applying Raft log entries; see store_outage() */
+    STORE_SUPERSEDED, /* a linearizable read of keys, after another cluster has taken over */
+    STORE_CLOSED,     /* the store is not open */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
     /*
@@ -565,9 +566,12 @@ void store_check_outage(struct store *store, struct ms_instant now);
  * Returns the reason why this member cannot serve current data (an outage), or MS_OUTAGE_NONE.
  *
  * During any outage, the API front ends must end or reject the streams that need current data. The
- * store itself fails calls in only one kind of outage: when storaged has stopped applying entries.
+ * store itself fails all calls in one kind of outage: when storaged has stopped applying entries.
  * Proposals, reads and backups then fail with STORE_HALTED.
  */
 enum ms_outage store_outage(const struct store *store);
+
+/* Returns true during an outage, unless the only reason is that the cluster is superseded. */
+bool store_has_fault(const struct store *store);
 
 #endif

@@ -12,6 +12,8 @@
 
 #include <stdbool.h>
 
+#define MS_OUTAGE_SUPERSEDED_TEXT "another cluster has taken over from this one; connect to it"
+
 /*
  * X(enumerator, name, description)
  *
@@ -26,7 +28,8 @@
       "the Raft log of this member is corrupt, and waits for a leader that has the lost entries") \
     X(CORRUPT, "corrupt",                                                                         \
       "the data of this member is corrupt or differs from the rest of the cluster")               \
-    X(HUNG, "hung", "a worker of this member is not responding")
+    X(HUNG, "hung", "a worker of this member is not responding")                                  \
+    X(SUPERSEDED, "superseded", MS_OUTAGE_SUPERSEDED_TEXT)
 
 enum ms_outage {
     MS_OUTAGE_NONE,
@@ -43,7 +46,7 @@ const char *ms_outage_name(enum ms_outage outage);
 const char *ms_outage_text(enum ms_outage outage);
 
 /*
- * Returns true if the outage is a fault of this member alone, so another member can serve the
+ * Returns true if another member, or the cluster that has superseded this one, can serve the
  * client. A missing leader does not count, because it might affect the whole cluster.
  */
 bool ms_outage_is_local(enum ms_outage outage);

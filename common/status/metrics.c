@@ -250,7 +250,7 @@ void ms_metrics_observe_request(struct ms_metrics *slot, enum ms_route route, ui
 
 /* ---- outages ---- */
 
-_Static_assert(MS_METRIC_OUTAGE_HUNG - MS_METRIC_OUTAGE_NO_LEADER + 2 == MS_OUTAGE_COUNT,
+_Static_assert(MS_METRIC_OUTAGE_SUPERSEDED - MS_METRIC_OUTAGE_NO_LEADER + 2 == MS_OUTAGE_COUNT,
                "each outage needs a gauge");
 
 static enum ms_metric gauge_of_outage(int outage)

@@ -217,6 +217,13 @@ struct ms_storaged_status {
     struct ms_status_value standby_lag_revisions;
     struct ms_status_value standby_lag_s;
 
+    /*
+     * While the cluster has the flag MS_STANDBY_SUPERSEDED, an applied index at which it had the
+     * flag; otherwise 0. Set before the engine's commit, so a process that has seen the entry
+     * applied also finds this field set.
+     */
+    struct ms_status_value superseded_index;
+
     /* The database size that the quota limits. It is not updated while the log is replayed. */
     struct ms_status_value size_bytes;
     /* the quota, or without one the database size at which the engine would be full */

@@ -86,6 +86,8 @@ enum v3_error v3_error_of_store(enum store_status status)
     case STORE_CLOSED:
         /* etcd clients respond to this error by retrying on another member. */
         return V3_ERROR_STOPPED;
+    case STORE_SUPERSEDED:
+        return V3_ERROR_SUPERSEDED;
     case STORE_READ_TIMEOUT:
     case STORE_TIMEOUT:
     case STORE_RAFTD_REPLACED:

@@ -54,6 +54,7 @@ enum v3_code {
     X(CORRUPT, DATA_LOSS, "etcdserver: corrupt cluster")                                           \
     X(STANDBY, FAILED_PRECONDITION, \
       "etcdserver: the cluster is a read-only standby; write to its source, or promote it") \
+    X(SUPERSEDED, UNAVAILABLE, "etcdserver: " MS_OUTAGE_SUPERSEDED_TEXT) \
     X(FENCED, FAILED_PRECONDITION, "etcdserver: the mirror is fenced") \
     X(INCONSISTENT, FAILED_PRECONDITION, "etcdserver: the standby is inconsistent") \
     X(NO_LEASE, NOT_FOUND, "etcdserver: requested lease not found")                                \

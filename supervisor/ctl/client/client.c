@@ -15,6 +15,7 @@
 #include "common/base/utf8.h"
 #include "common/config/options.h"
 #include "common/config/peer_url.h"
+#include "common/node/outage.h"
 
 /*
  * Initial timeout for one attempt on one endpoint. The timeout doubles each time all endpoints have
@@ -306,6 +307,22 @@ bool client_handle_denial(struct client *client, struct ms_err *err)
 }
 
 /*
+ * Returns the linearizable read that checks whether a node is working. A client without credentials
+ * reads the key "health", as etcdctl does. A client with credentials lists the members instead,
+ * because its user may not be allowed to read that key.
+ */
+static const struct call *probe_of(const struct client *client)
+{
+    static const struct v3_range_request range = {.key = {(const uint8_t *)"health", 6},
+                                                  .count_only = true};
+    static const struct v3_member_list_request members = {.linearizable = true};
+    static const struct call read = {CLIENT_IDEMPOTENT, V3_CALL_RANGE, &range};
+    static const struct call list = {CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &members};
+
+    return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &read;
+}
+
+/*
  * Sends a call to the current endpoint. If the server requires authentication or the token has
  * expired, logs in and sends the call again.
  */
@@ -323,24 +340,13 @@ static int call_node(struct client *client, const struct call *call, struct ms_i
         }
     } while (rc == MS_EPERM && client_handle_denial(client, err) &&
              ++attempts < TOKEN_ATTEMPTS_MAX);
+    /* A superseded cluster rejects reads of keys, but its nodes are working. */
+    if (rc == MS_EUNAVAILABLE && call == probe_of(client) &&
+        message_error_has(err, MS_OUTAGE_SUPERSEDED_TEXT)) {
+        rc = MS_OK;
+    }
     client->endpoint_verified |= rc == MS_OK && call->kind != CLIENT_LOCAL;
     return rc;
-}
-
-/*
- * Returns the linearizable read that checks whether a node is working. A client without credentials
- * reads the key "health", as etcdctl does. A client with credentials lists the members instead,
- * because its user may not be allowed to read that key.
- */
-static const struct call *probe_of(const struct client *client)
-{
-    static const struct v3_range_request range = {.key = {(const uint8_t *)"health", 6},
-                                                  .count_only = true};
-    static const struct v3_member_list_request members = {.linearizable = true};
-    static const struct call read = {CLIENT_IDEMPOTENT, V3_CALL_RANGE, &range};
-    static const struct call list = {CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &members};
-
-    return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &read;
 }
 
 static int verify_endpoint(struct client *client, const struct call *call, struct ms_instant until,

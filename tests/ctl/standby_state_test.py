@@ -1,0 +1,104 @@
+"""Tests of how a node acts on the flags of its standby state, which they set with raw Migration calls."""
+import json
+import os
+import struct
+
+from fixture import STORAGES, b64, until
+from mirror_fixture import MirrorCase
+
+# See common/kv/import.h and common/kv/standby.h.
+READ, ATTACH, WRITE, DEMOTE = 1, 2, 3, 6
+DIVERGED, SUPERSEDED, FENCING = 4, 32, 64
+TEXT = "another cluster has taken over"
+
+
+class StandbyState(MirrorCase):
+    token = ""
+
+    def grpc(self, method, message):
+        """Returns the headers and trailers of the response."""
+        return self.execute("curl", "-sS", "--noproxy", "*", "--http2-prior-knowledge", "-D-", "-o/dev/null",
+                            "-Hcontent-type: application/grpc", "--data-binary", "@-", f"{self.node.url}/{method}",
+                            f"-Htoken:{self.token}", stdin=struct.pack(">BI", 0, len(message)) + message)
+
+    def migrate(self, method, action, flags, source_id=0, epoch=0, verified=0, size=0):
+        position = struct.pack("<5Q2I2Q", 1, source_id, verified, verified, 0, flags, 0, verified, size)
+        mirror = bytes([8, action, 16, epoch, 34, len(position)]) + position
+        self.assertIn("grpc-status: 0", self.grpc(f"metastorepb.Migration/{method}", bytes([34, len(mirror)]) + mirror))
+
+    def assert_superseded(self):
+        key = {"key": b64("/k")}
+        for path in ("/k", "/?prefix=true"):
+            self.assertIn(TEXT.encode(), self.send("GET", path, status=503))
+        for path, fields in (("kv/range", key), ("kv/txn", {"success": [{"request_range": key}]}),
+                             ("election/leader", {"name": b64("e")})):
+            self.assertIn(TEXT, self.call(path, status=503, **fields)["message"])
+        self.assertIn("grpc-status: 14", self.grpc("etcdserverpb.KV/RangeStream", b"\n\x02/k"))
+        self.assertIn(TEXT.encode(), self.send("GET", "/readyz", status=503))
+        self.assertEqual(self.send("GET", "/k?consistency=serializable"), b"v")
+
+    def test_no_member_of_a_superseded_cluster_serves_linearizable_reads(self):
+        for options in (storage + [f"--read-mode={mode}"] for storage in STORAGES for mode in ("safe", "lease")):
+            nodes = self.start_cluster(3, "--api-workers=2", *options)
+            self.wait_for_cluster_version(3, *(node.socket for node in nodes))
+            self.ctl("put", "/k", "v")
+            self.node = nodes[0]
+            watch = self.open("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("/k")}}))
+            self.migrate("Demote", DEMOTE, SUPERSEDED)
+            for self.node in reversed(nodes):
+                self.assert_superseded()
+            self.assertIn(TEXT.encode(), watch.read())
+            self.ctl("mirror", "promote")
+            for self.node in nodes:
+                self.assertEqual(self.send("GET", "/k"), b"v")
+            for node in nodes:
+                self.kill(node)
+
+    def test_a_superseded_cluster_can_be_managed_and_mirrored_to(self):
+        self.start_pair()
+        self.wait_for_cluster_version(3, self.node.socket)
+        self.ctl("put", "/k", "v")
+        self.at_source("put", "/k", "new")
+        source_id = int(self.post(self.source, "kv/range", key=b64("/k"))["header"]["cluster_id"])
+        self.migrate("Demote", DEMOTE, SUPERSEDED)
+        self.ctl("mirror", "demote", "--from", self.source.url)
+        self.migrate("Demote", DEMOTE, SUPERSEDED, source_id)
+        self.node.stop()
+        self.node = self.restart(self.node)
+        self.ctl("backup", "file")
+        self.assert_superseded()
+        self.assertIn(TEXT, self.ctl("status"))
+        self.follow()
+        self.assertEqual(self.raw("get", "/k"), "new")
+
+    def test_a_member_learns_from_a_snapshot_that_it_is_superseded(self):
+        for storage in STORAGES:
+            nodes = self.start_cluster(3, "--snapshot-count=10", "--snapshot-catch-up-entries=0", *storage)
+            self.wait_for_cluster_version(3, *(node.socket for node in nodes))
+            self.ctl("put", "/k", "v")
+            nodes[2].stop()
+            self.node = nodes[0]
+            self.migrate("Demote", DEMOTE, SUPERSEDED)
+            index = self.metric("etcd_server_proposals_committed_total")
+            for self.node in nodes[:2]:
+                until(lambda: self.migrate("Mirror", READ, 0) or self.metric("metastore_log_first_index") > index)
+            for node in nodes[:2]:  # raftd may still have the entries in memory.
+                node.stop()
+                self.restart(node)
+            self.ctl("member", "list")
+            self.node = self.restart(nodes[2])
+            self.assertIn(TEXT, self.call("kv/range", status=503, key=b64("/k"))["message"])
+            self.assert_superseded()
+            self.assertIn(b"snapshot installed", os.pread(self.node.log.fileno(), 1 << 20, 0))
+
+    def test_a_superseded_cluster_accepts_logins_and_renews_no_lease(self):
+        self.node, = self.start_cluster(1)
+        self.wait_for_cluster_version(3, self.node.socket)
+        self.call("lease/grant", ID=1, TTL=600)
+        self.enable()
+        self.token = self.call("auth/authenticate", name="root", password="root-secret")["token"]
+        self.migrate("Demote", DEMOTE, SUPERSEDED)
+        self.assertIn(TEXT, self.ctl("--user=root:root-secret", "status"))
+        self.call("auth/authenticate", status=400, name="root", password="wrong")
+        self.assertIn(TEXT, str(self.call("lease/keepalive", "root:root-secret", 503, ID=1)))
+        self.ctl("--user=root:root-secret", "mirror", "promote")
