@@ -44,6 +44,9 @@ struct ms_node_status {
     uint64_t standby_revision;
     uint64_t standby_lag_revisions;
     uint64_t standby_lag_s;
+    uint64_t standby_verified_revision;
+    uint64_t standby_source_bytes;
+    bool is_standby_taking_over;
     raft_index snapshot_index;
     uint64_t revision;
 };

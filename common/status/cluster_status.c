@@ -322,7 +322,10 @@ static bool build_standby(const struct ms_node_status *node, struct v3_arena *ar
                                                .lag_revisions = node->standby_lag_revisions,
                                                .lag_seconds = node->standby_lag_s,
                                                .inconsistent = node->is_standby_inconsistent,
-                                               .diverged = node->has_standby_diverged};
+                                               .diverged = node->has_standby_diverged,
+                                               .verified_revision = node->standby_verified_revision,
+                                               .source_size_bytes = node->standby_source_bytes,
+                                               .takeover = node->is_standby_taking_over};
     return true;
 }
 

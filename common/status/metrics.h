@@ -111,7 +111,7 @@ enum ms_metric_type {
     X(STANDBY_INCONSISTENT, APID, SAMPLED, "metastore_standby_inconsistent", "",                                                 \
       "1 while the standby has only a part of a copy of its source, and 0 otherwise.")                                           \
     X(STANDBY_DIVERGED, APID, SAMPLED, "metastore_standby_diverged", "",                                                         \
-      "1 if mirroring has stopped because the source has lost changes, and 0 otherwise.")                                        \
+      "1 if mirroring has stopped because the source has lost changes or a comparison found a difference, and 0 otherwise.")     \
     X(STANDBY_SOURCE_ID, APID, SAMPLED, "metastore_standby_source_cluster_id", "",                                               \
       "Cluster ID of the standby's source, or 0 if there is none.")                                                              \
     X(STANDBY_REVISION, APID, SAMPLED, "metastore_standby_source_revision", "",                                                  \
@@ -120,6 +120,12 @@ enum ms_metric_type {
       "Number of revisions that the mirror has seen in the source but has not copied.")                                          \
     X(STANDBY_LAG_SECONDS, APID, SAMPLED, "metastore_standby_lag_seconds", "",                                                   \
       "Time since the last moment for which the standby has all of the source's changes.")                                       \
+    X(STANDBY_VERIFIED_REVISION, APID, SAMPLED, "metastore_standby_verified_revision", "",                                       \
+      "Every key of the standby has been compared with the source at this revision or a later one; 0 if never.")                 \
+    X(STANDBY_SOURCE_BYTES, APID, SAMPLED, "metastore_standby_source_size_bytes", "",                                            \
+      "Size of the database of the standby's source, or 0 if it is unknown.")                                                    \
+    X(STANDBY_TAKEOVER, APID, SAMPLED, "metastore_standby_takeover", "",                                                         \
+      "1 while a takeover is in progress, so that the source may reject writes, and 0 otherwise.")                               \
     X(AUTH_ENABLED, APID, SAMPLED, "metastore_auth_enabled", "",                                                                 \
       "1 if authentication is enabled, and 0 otherwise.")                                                                        \
     X(STORE_REVISION, APID, SAMPLED, "etcd_debugging_mvcc_current_revision", "",                                                 \

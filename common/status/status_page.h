@@ -216,6 +216,9 @@ struct ms_storaged_status {
     struct ms_status_value standby_revision;
     struct ms_status_value standby_lag_revisions;
     struct ms_status_value standby_lag_s;
+    struct ms_status_value standby_verified_revision;
+    struct ms_status_value standby_source_bytes;
+    struct ms_status_value is_standby_taking_over;
 
     /*
      * While the cluster has the flag MS_STANDBY_SUPERSEDED, an applied index at which it had the

@@ -20,6 +20,9 @@ static void publish_standby(struct ms_storaged_status *status, const struct ms_s
     ms_status_set(&status->has_standby_diverged, (position->flags & MS_STANDBY_DIVERGED) != 0);
     ms_status_set(&status->standby_source_id, position->source_id);
     ms_status_set(&status->standby_revision, position->revision);
+    ms_status_set(&status->standby_verified_revision, position->verified_revision);
+    ms_status_set(&status->standby_source_bytes, position->source_bytes);
+    ms_status_set(&status->is_standby_taking_over, (position->flags & MS_STANDBY_FENCING) != 0);
     ms_status_set(&status->standby_lag_revisions, ms_standby_lag_revisions(position));
     ms_status_set(&status->standby_lag_s,
                   now_ms > standby->synced_ms ? (now_ms - standby->synced_ms) / 1000 : 0);

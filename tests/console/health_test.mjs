@@ -118,3 +118,14 @@ scenario('a standby is shown as read-only until it is promoted', async (tools) =
     await node.ctl('mirror', 'promote');
     await page.getByText(text).waitFor({state: 'detached'});
 });
+
+scenario('a standby shows its lag and its size', async ({cluster, node, open, see}) => {
+    const source = await cluster.prepare();
+
+    await source.start(['--data-dir', cluster.makeDirectory('source'), '--cluster',
+        source.peerUrl]);
+    await source.ctl('put', '/k', 'v');
+    await eventually(() => node.ctl('mirror', '--once', '--from', source.url));
+    await open('#keys');
+    await see(/Lag: 0 revisions.*This node uses \d.*engine uses \d.* in memory/);
+});

@@ -102,3 +102,12 @@ class StandbyState(MirrorCase):
         self.call("auth/authenticate", status=400, name="root", password="wrong")
         self.assertIn(TEXT, str(self.call("lease/keepalive", "root:root-secret", 503, ID=1)))
         self.ctl("--user=root:root-secret", "mirror", "promote")
+
+    def test_the_progress_of_a_takeover_is_shown(self):
+        self.node, = self.start_cluster(1)
+        self.wait_for_cluster_version(3, self.node.socket)
+        self.migrate("Mirror", ATTACH, 0, source_id=1)
+        self.migrate("Mirror", WRITE, FENCING | DIVERGED, source_id=1, epoch=1, verified=7, size=2048)
+        for name, value in (("verified_revision", 7), ("source_size_bytes", 2048), ("takeover", True)):
+            self.assertEqual((self.metric(f"metastore_standby_{name}"), self.standby()[name]), (value, value))
+        self.assertRegex(self.ctl("status"), "verified at revision 7; source size 2.*found a difference; a takeover is")

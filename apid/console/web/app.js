@@ -6,6 +6,7 @@ import {isAbort, isRemote} from './api.js';
 import {openCluster} from './cluster.js';
 import {h, render} from './dom.js';
 import {openEvents} from './events.js';
+import {count, duration, plural, size} from './format.js';
 import {healthPanel} from './health.js';
 import {openKeys} from './keys.js';
 import {openLeases} from './leases.js';
@@ -73,14 +74,29 @@ function securityWarning({node}) {
             'authentication, so anyone who can reach it can read and change all data.');
 }
 
+function standbyProgress({metrics, version: {storage}}) {
+    const verified = metrics.sum('standby_verified_revision');
+    const bytes = (name) => size(metrics.sum(name) || NaN);
+
+    return ` Lag: ${plural(metrics.sum('standby_lag_revisions'), 'revision')}, ` +
+        `${duration(metrics.sum('standby_lag_seconds'))}. ` +
+        (verified ? `Verified at revision ${count(verified)}. ` : 'Not verified yet. ') +
+        `Size of the source: ${bytes('standby_source_size_bytes')}. ` +
+        `This node uses ${bytes('process_resident_memory_bytes')} of memory. Its storage ` +
+        `engine uses ${bytes('store_bytes')} ${storage === 'memory' ? 'in memory' : 'on disk'}.`;
+}
+
 function standbyNotice({node}) {
     if (!node?.metrics.sum('standby')) return null;
     return notice('warn', 'This cluster is a read-only standby.', 'It rejects changes of keys, ',
         'leases, users and roles until it is promoted.',
+        node.metrics.sum('standby_source_revision') > 0 && standbyProgress(node),
+        node.metrics.sum('standby_takeover') > 0 &&
+            ' A takeover is in progress: finish it or abort it.',
         node.metrics.sum('standby_inconsistent') > 0 &&
             ' A copy is incomplete, so keys can be missing or outdated.',
         node.metrics.sum('standby_diverged') > 0 &&
-            ' Its source has lost changes, so the mirror has stopped.');
+            ' The mirror has stopped: the source lost changes, or a comparison found a difference.');
 }
 
 function drawStatus() {
