@@ -24,15 +24,16 @@
 #define STALL_BYTES_PER_S    256L
 #define SLOW_STALL_S         300L
 #define LINK_LOCAL_TIMEOUT_S 2L
+#define PROBE_TIMEOUT_S      5L
 
 /* The tarball has Debian's libcurl, which does not look for Red Hat's certificates. */
 #define RED_HAT_CA_FILE "/etc/pki/tls/certs/ca-bundle.crt"
 
-#define FUNCTIONS(X)                                                                        \
-    X(curl_easy_init)                                                                       \
-    X(curl_easy_cleanup) X(curl_easy_reset) X(curl_easy_setopt) X(curl_easy_perform)        \
-        X(curl_easy_getinfo) X(curl_easy_header) X(curl_easy_strerror) X(curl_slist_append) \
-            X(curl_slist_free_all)
+#define FUNCTIONS(X)                                                                 \
+    X(curl_easy_init)                                                                \
+    X(curl_easy_cleanup)                                                             \
+    X(curl_easy_reset) X(curl_easy_setopt) X(curl_easy_perform) X(curl_easy_getinfo) \
+        X(curl_easy_header) X(curl_easy_strerror) X(curl_slist_append) X(curl_slist_free_all)
 
 static const char *const names[] = {FUNCTIONS(MS_DYNLIB_NAME)};
 
@@ -133,6 +134,8 @@ static bool configure_connection(struct s3_http *http, const struct s3_http_requ
            SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, http) && SET(NOPROGRESS, 0L) &&
            (access(RED_HAT_CA_FILE, R_OK) != 0 || SET(CAINFO, RED_HAT_CA_FILE)) &&
            (!has_ca_file || (SET(CAINFO, http->ca_file) && SET(CAPATH, NULL))) &&
+           SET(SSLCERT, http->cert_file) && SET(SSLKEY, http->key_file) &&
+           (!request->is_probe || (SET(NOPROXY, "*") && SET(TIMEOUT, PROBE_TIMEOUT_S))) &&
            (!request->is_link_local || (SET(NOPROXY, "*") && SET(TIMEOUT, LINK_LOCAL_TIMEOUT_S)));
 }
 
@@ -217,7 +220,8 @@ static int attempt(struct s3_http *http, const struct s3_http_request *request, 
         return check_response(http, request, err);
     }
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
-        return ms_err_set(err, MS_EIO, 0, "%s; check AWS_CA_BUNDLE", text);
+        return ms_err_set(err, MS_EIO, 0, "%s%s", text,
+                          request->is_probe ? "" : "; check AWS_CA_BUNDLE");
     }
     if (code == CURLE_OPERATION_TIMEDOUT) {
         return ms_err_set(err, MS_ETIMEDOUT, 0, "the server does not respond: %s", text);
@@ -236,7 +240,7 @@ int s3_http_send(struct s3_http *http, const struct s3_http_request *request, st
             return rc;
         }
         attempts += rc == MS_ETIMEDOUT ? TIMEOUT_ATTEMPTS : 1;
-        if (attempts >= ATTEMPTS_MAX) {
+        if (attempts >= ATTEMPTS_MAX || request->is_probe) {
             return err->status = MS_EIO;
         }
         if (backup_is_canceled(http->monitor, delay_ms)) {

@@ -1,5 +1,6 @@
 /*
- * Sends blocking HTTP requests to S3 and to the services that issue its credentials.
+ * Sends blocking HTTP requests to S3 and to the services that issue its credentials. The
+ * preflight check of a takeover also uses this module to query etcd.
  *
  * libcurl is loaded on first use, and signs the requests (AWS Signature Version 4). A request is
  * repeated with exponential backoff if it fails for a reason that may pass.
@@ -31,12 +32,15 @@ struct s3_http_request {
     const char *region;
     bool is_link_local; /* True to use no proxy, and to give up quickly. */
     bool is_slow;       /* True if the server may work for minutes before it responds. */
+    bool is_probe;      /* True to use no proxy, and to make only one short attempt. */
 };
 
 /* A connection. Zero the struct, and set `monitor`. */
 struct s3_http {
     const struct backup_monitor *monitor;
-    const char *ca_file; /* NULL or "" to trust the system's CAs. */
+    const char *ca_file;   /* NULL or "" to trust the system's CAs. */
+    const char *cert_file; /* The client certificate, or NULL. */
+    const char *key_file;  /* NULL if cert_file contains the key. */
     /* What the monitor is told while a request runs. */
     const char *activity;
     uint64_t done_bytes;

@@ -1,0 +1,207 @@
+#include "supervisor/ctl/copy/preflight.h"
+
+#include <ctype.h>
+#include <jansson.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "supervisor/backup/s3_http.h"
+#include "supervisor/etcd/settings.h"
+
+#define ARGUMENTS_MAX (2 * ETCD_FLAGS_MAX)
+
+struct inspection {
+    struct s3_http http;
+    json_t *reported; /* An object whose keys are the findings so far. */
+    copy_finding_fn *report;
+    void *ctx;
+};
+
+/* The flags that clients depend on, and that a standby does not copy. None holds a secret. */
+static const char *const flags_to_match[] = {"max-request-bytes",
+                                             "max-txn-ops",
+                                             "max-concurrent-streams",
+                                             "quota-backend-bytes",
+                                             "auto-compaction-mode",
+                                             "auto-compaction-retention",
+                                             "watch-progress-notify-interval",
+                                             "grpc-keepalive-min-time",
+                                             "auth-token-ttl",
+                                             "client-cert-auth",
+                                             "trusted-ca-file",
+                                             "client-crl-file",
+                                             "client-cert-allowed-hostname",
+                                             "cipher-suites",
+                                             "tls-min-version",
+                                             "cors",
+                                             "host-whitelist"};
+
+__attribute__((format(printf, 3, 4))) static void
+add_finding(const struct inspection *inspection, bool is_blocker, const char *format, ...)
+{
+    char text[2 * MS_ERR_TEXT_BYTES];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    for (char *c = text; *c != '\0'; c++) {
+        *c = isascii(*c) && isprint((unsigned char)*c) ? *c : '?';
+    }
+    if (json_object_get(inspection->reported, text) == NULL) {
+        (void)json_object_set_new(inspection->reported, text, json_true());
+        inspection->report(inspection->ctx, is_blocker, text);
+    }
+}
+
+/* Returns the response, or NULL. `err` then says why, and otherwise calls the response invalid. */
+static json_t *get_json(struct s3_http *http, const char *endpoint, const char *path,
+                        struct ms_err *err)
+{
+    char url[MS_CLIENT_URLS_BYTES + 32];
+    const struct s3_http_request request = {.method = "GET", .url = url, .is_probe = true};
+
+    (void)snprintf(url, sizeof(url), "%s%s", endpoint, path);
+    if (s3_http_send(http, &request, err) != MS_OK) {
+        return NULL;
+    }
+    (void)ms_err_set(err, MS_EPROTO, 0, "invalid response for %s", path);
+    /* Go's memory statistics are unsigned, and may not fit in a json_int_t. */
+    return json_loadb(http->body, http->body_bytes, JSON_DECODE_INT_AS_REAL, NULL);
+}
+
+static void check_flag(const struct inspection *inspection, const struct etcd_flag *flag,
+                       const struct etcd_setting *setting)
+{
+    if (setting->text == NULL || strcmp(setting->text, flag->usual) == 0) {
+        return;
+    }
+    if (flag->treatment == ETCD_IGNORED || flag->treatment == ETCD_REJECTED) {
+        add_finding(inspection, false, "etcd runs with %s, which metastore %s%s%s", setting->origin,
+                    flag->treatment == ETCD_IGNORED ? "ignores" : "rejects",
+                    flag->note[0] != '\0' ? ". " : "", flag->note);
+    }
+    for (size_t i = 0; i < sizeof(flags_to_match) / sizeof(flags_to_match[0]); i++) {
+        if (strcmp(flag->name, flags_to_match[i]) == 0) {
+            /* Only the flags for automatic compaction have no single counterpart. */
+            add_finding(inspection, false, "etcd runs with %s=%.256s%s; check the target's --%s",
+                        setting->origin, setting->text, flag->type == ETCD_DURATION ? "ms" : "",
+                        flag->target[0] != '\0' ? flag->target : "history and --history-retention");
+        }
+    }
+}
+
+/* Checks a JSON array of arguments. Returns false if it is invalid. */
+static bool check_command_line(const struct inspection *inspection, const json_t *arguments,
+                               struct etcd_settings *settings)
+{
+    char *const no_environment[] = {NULL};
+    const size_t count = json_array_size(arguments);
+    char *argv[ARGUMENTS_MAX];
+    const struct etcd_flag *flag;
+    const char *file;
+    struct ms_err err;
+
+    if (count == 0 || count > ARGUMENTS_MAX) {
+        return false;
+    }
+    *settings = (struct etcd_settings){0};
+    for (size_t i = 0; i < count; i++) {
+        const char *argument = json_string_value(json_array_get(arguments, i));
+
+        if (argument == NULL) {
+            return false;
+        }
+        argv[i] = etcd_settings_format(settings, "%s", argument);
+    }
+    if (etcd_settings_read(settings, (int)count, argv, no_environment, &err) != MS_OK) {
+        add_finding(inspection, false, "cannot check all of etcd's flags: %s", err.text);
+    }
+    for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {
+        check_flag(inspection, flag, &settings->of[i]);
+    }
+    file = etcd_settings_get(settings, "config-file")->text;
+    add_finding(
+        inspection, false,
+        "etcd's settings from %.256s are not visible; compare them with the target's options",
+        file != NULL ? file : "the environment or a configuration file");
+    return true;
+}
+
+static void check_v2_keys(struct inspection *inspection, const char *endpoint)
+{
+    struct ms_err err;
+    json_t *response = get_json(&inspection->http, endpoint, "/v2/keys", &err);
+    const json_t *root = json_object_get(response, "node");
+
+    if (json_array_size(json_object_get(root, "nodes")) > 0) {
+        add_finding(inspection, true,
+                    "etcd has v2 keys, which metastore neither copies nor serves; move their "
+                    "clients to the v3 API, and delete the keys");
+    } else if (root == NULL && inspection->http.status != 404) {
+        add_finding(inspection, false, "cannot check %s for v2 keys: %s", endpoint, err.text);
+    }
+    json_decref(response);
+}
+
+static void check_endpoint(struct inspection *inspection, const char *endpoint,
+                           struct etcd_settings *settings)
+{
+    struct ms_err err;
+    json_t *variables = get_json(&inspection->http, endpoint, "/debug/vars", &err);
+
+    if (inspection->http.status == 0) {
+        add_finding(inspection, false, "cannot check the flags and the v2 keys of %s: %s", endpoint,
+                    err.text);
+    } else if (strcmp(s3_http_header(&inspection->http, "Server"), "metastore") != 0) {
+        if (!check_command_line(inspection, json_object_get(variables, "cmdline"), settings)) {
+            add_finding(inspection, false, "cannot check the flags of %s: %s", endpoint, err.text);
+        }
+        check_v2_keys(inspection, endpoint);
+    }
+    json_decref(variables);
+}
+
+static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes)
+{
+    const struct connection_ticker *ticker = ctx;
+
+    (void)what;
+    (void)done_bytes;
+    (void)total_bytes;
+    if (ticker->tick != NULL) {
+        ticker->tick(ticker->ctx);
+    }
+}
+
+void copy_preflight_inspect(const struct client *source, copy_finding_fn *report, void *ctx)
+{
+    const struct connection_tls *tls = &source->options.tls;
+    struct connection_ticker ticker = source->ticker;
+    const struct backup_monitor monitor = {
+        .progress = on_progress, .ctx = &ticker, .cancel_fd = source->interrupt_fd};
+    struct inspection inspection = {
+        .http = {.monitor = &monitor,
+                 .ca_file = tls->cacert,
+                 .cert_file = tls->cert,
+                 .key_file = tls->key},
+        .reported = json_object(),
+        .report = report,
+        .ctx = ctx,
+    };
+    struct etcd_settings *settings = malloc(sizeof(*settings));
+    const int rc = settings != NULL ? s3_http_init(&inspection.http, NULL) : MS_ENOMEM;
+
+    if (rc != MS_OK) {
+        add_finding(&inspection, false, "cannot check the source's flags and v2 keys: %s",
+                    rc == MS_ENOMEM ? "out of memory" : "install libcurl 7.88 or later and Expat");
+    }
+    for (size_t i = 0; rc == MS_OK && i < source->endpoint_count; i++) {
+        check_endpoint(&inspection, source->endpoints[i], settings);
+    }
+    s3_http_fini(&inspection.http);
+    json_decref(inspection.reported);
+    free(settings);
+}
