@@ -192,13 +192,24 @@ test-lifetimes:
 	@$(MAKE) $(BUILDING) all etcd $(BUILD)/patroni $(BUILD)/tests/lifetimes/go_client
 	@tests/lifetimes/run.py $(LIFETIMES_SECONDS) $(BUILD)/patroni $(BUILD)/tests/lifetimes/go_client
 
+# Takes over from an etcd that holds DATA_MB of data. T selects round numbers, debian (Debian's own
+# etcd), auth, patroni or patroni-auth. ENGINE selects the storage engine instead of a random one.
+ROUNDS ?= 20
+DATA_MB ?= 1
+.PHONY: test-takeover
+test-takeover:
+	@deploy/install-deps.sh test golang-go golang-etcd-server-dev
+	@$(MAKE) $(BUILDING) all etcd $(REFERENCE_DIR) $(BUILD)/patroni $(BUILD)/tests/takeover/workload
+	@tests/takeover/run.py --etcd $(REFERENCE_DIR)/etcd --workload $(BUILD)/tests/takeover/workload \
+	    --patroni $(BUILD)/patroni --rounds $(ROUNDS) --data-mb $(DATA_MB) $(ENGINE:%=--engine %) $(T)
+
 # Installing these packages would start services.
 $(BUILD)/patroni:
 	@deploy/unpack-packages.sh --depends '^(python3-|postgresql-|lib)' $@ python3-etcd patroni postgresql
 
 # Debian 13 has etcd 3.5, whose client has another import path.
 GO_ETCD := /usr/share/gocode/src/go.etcd.io/etcd
-$(BUILD)/tests/lifetimes/go_client: tests/lifetimes/go_client.go
+$(BUILD)/tests/lifetimes/go_client $(BUILD)/tests/takeover/workload: $(BUILD)/%: %.go
 	@mkdir -p $(@D)
 	$(call step,GO,$<)
 	$(Q)sed '$(if $(wildcard $(GO_ETCD)/client/v3),s|etcd/clientv3|etcd/client/v3|)' $< >$@.go
@@ -240,8 +251,9 @@ test-links:
 .PHONY: test-kubernetes
 test-kubernetes:
 	@deploy/install-deps.sh build curl iproute2 openssl
-	@$(MAKE) $(BUILDING) all etcd
-	@tests/kubernetes/run.sh $(BUILD) "memory $(if $(filter 1,$(ROCKSDB)),rocksdb)" $(T)
+	@$(MAKE) $(BUILDING) all etcd $(REFERENCE_DIR)
+	@ETCD=$(abspath $(REFERENCE_DIR))/etcd \
+	    tests/kubernetes/run.sh $(BUILD) "memory $(if $(filter 1,$(ROCKSDB)),rocksdb)" $(T)
 
 # Checks the alert rules and the dashboard. Debian 13 has promtool in a package of its own.
 .PHONY: test-monitoring

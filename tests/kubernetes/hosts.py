@@ -60,9 +60,9 @@ class Host:
         """Returns the command that runs kubeadm on this host."""
         return [*self.enter, kube("kubeadm"), f"--rootfs={self.root}", *arguments.split()]
 
-    def init(self, etcd=None):
+    def init(self, etcd=None, elects_leader=False):
         """Writes the certificates, kubeconfig files and manifests of a new cluster."""
-        arguments = {"controllers": "deployment,replicaset,serviceaccount", "leader-elect": "false"}
+        arguments = {"controllers": "deployment,replicaset,serviceaccount", "leader-elect": str(elects_leader).lower()}
         self.write_config(
             {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": self.address},
              "nodeRegistration": {"name": self.name, "criSocket": "unix:///none"}},
@@ -91,10 +91,14 @@ class Host:
         return json.loads(run(kube("kubectl"), "patch", "--local", f"--filename={self.manifest_path(pod)}",
                               "--type=merge", "--patch={}", "--output=json"))
 
+    def pod_command(self, pod):
+        """Returns a static pod's command, with the paths of this host."""
+        return [re.sub(r"=(/etc/kubernetes|/var/lib/etcd)", rf"={self.root}\1", word)
+                for word in self.manifest(pod)["spec"]["containers"][0]["command"]]
+
     def start_pod(self, pod, program=None, environment=None):
         """Runs a static pod's command. `program` replaces its first word, as another image would."""
-        first, *arguments = self.manifest(pod)["spec"]["containers"][0]["command"]
-        arguments = [re.sub(r"=(/etc/kubernetes|/var/lib/etcd)", rf"={self.root}\1", a) for a in arguments]
+        first, *arguments = self.pod_command(pod)
         start(f"{self.name}-{pod}", self.enter + (program or [kube(first)]) + arguments, environment)
 
     def start_metastore(self):

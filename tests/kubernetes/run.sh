@@ -1,15 +1,16 @@
 #!/bin/sh
 # Usage: run.sh BUILD ENGINES [SCENARIO...]
 #
-# Runs the Kubernetes scenarios (storage, incidents, kubeadm and migration) on each storage engine.
+# Runs the Kubernetes scenarios (storage, incidents, kubeadm, migration, takeover) on each engine.
 # KUBE_BIN names a directory with kube-apiserver, kube-controller-manager, kubeadm and kubectl. If
 # it is not set, micromamba installs conda-forge's build of these programs below build/.
+# ETCD names the etcd that the scenario takeover replaces.
 set -eu
 here=$(dirname "$0")
 METASTORE_BUILD=$(realpath "$1")
 engines=$2
 shift 2
-[ $# -gt 0 ] || set -- storage incidents kubeadm migration
+[ $# -gt 0 ] || set -- storage incidents kubeadm migration takeover
 
 KUBE_BIN=$("$here/programs.sh")
 export KUBE_BIN

@@ -16,6 +16,7 @@ from fixture import TIMEOUT_S, free_ports, until
 
 # PostgreSQL does not run as root.
 USER = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
+TTL_S = 20  # Patroni allows no shorter TTL
 NOTICED = re.compile(r"demot|invalid auth token|user name is empty|permission denied|CERTIFICATE_|UNKNOWN_CA"
                      r"|lease disappeared|not owner of the lease", re.IGNORECASE)
 
@@ -33,11 +34,10 @@ class Database:
                 "scope": "test", "name": name,
                 "restapi": {"listen": self.api, "connect_address": self.api},
                 "etcd3": {"hosts": group.cluster.addresses, "use_proxies": True, "protocol": "https",
-                          "username": "patroni", "password": PASSWORD, "cacert": group.cluster.pki.root_file,
+                          **group.login, "cacert": group.cluster.pki.root_file,
                           "cert": group.certificate, "key": group.certificate},
                 "watchdog": {"mode": "off"},
-                # Patroni allows no shorter TTL.
-                "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 9,
+                "bootstrap": {"dcs": {"ttl": TTL_S, "loop_wait": 1, "retry_timeout": 9,
                                       "postgresql": {"use_pg_rewind": True}},
                               "initdb": [{"auth": "trust"}, {"locale": "C"}, "no-sync"]},
                 "postgresql": {"listen": self.address, "connect_address": self.address, "data_dir": self.path,
@@ -61,6 +61,12 @@ class Database:
                 open(os.path.join(self.path, "postmaster.pid"), encoding="ascii") as file:
             os.kill(int(file.readline()), signal.SIGQUIT)
 
+    def call(self, method, path, body=None):
+        """Sends a request to Patroni's REST API."""
+        request = urllib.request.Request(f"http://{self.api}{path}", body and json.dumps(body).encode(), method=method)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
+            return response.read()
+
     def psql(self, **options):
         return subprocess.Popen([self.group.programs + "/psql", "-XAtq", "-v", "ON_ERROR_STOP=1",
                                  f"postgresql://postgres@{self.address}"], stdin=subprocess.PIPE,
@@ -74,8 +80,9 @@ class Database:
 class Databases:
     """One Patroni cluster. `packages` holds the unpacked Debian packages that are not installed."""
 
-    def __init__(self, cluster, packages, count, stack):
+    def __init__(self, cluster, packages, count, stack, password=PASSWORD):
         self.cluster, self.stack = cluster, stack
+        self.login = {"username": "patroni", "password": password} if password else {}
         self.certificate = cluster.pki.enroll("patroni")
         self.home = os.path.join(cluster.directory, "patroni")
         os.mkdir(self.home)
@@ -113,21 +120,30 @@ class Databases:
         self.session = self.stack.enter_context(self.primary.psql())
         self.session.stdin.write("create table steps (number serial);\n")
 
-    def check(self):
+    def write(self):
         print("insert into steps default values returning 'written';", file=self.session.stdin, flush=True)
         assert self.session.stdout.readline() == "written\n", "PostgreSQL ended the session on the primary"
+
+    def check(self, expected=None):
+        """`expected` is the lowercase text of an error that Patroni may log."""
+        self.write()
         assert self.leader_key() == self.elected, "Patroni lost its leader key"
         for database in self.all:
             assert database.process.poll() is None, f"Patroni {database.name} exited"
             with open(database.log_path, errors="replace") as log:
                 for line in log:
-                    assert not NOTICED.search(line), f"Patroni {database.name}: {line}"
+                    assert not NOTICED.search(line) or (expected and expected in line.lower()), \
+                        f"Patroni {database.name}: {line}"
+
+    def pause(self, is_paused):
+        """Does what `patronictl pause --wait` or `patronictl resume --wait` does."""
+        self.primary.call("PATCH", "/config", {"pause": is_paused})
+        until(lambda: all(json.loads(database.call("GET", "/patroni")).get("pause", False) == is_paused
+                          for database in self.all), "Patroni to pause or resume", 0.3)
 
     def switch_and_fail_over(self):
         first, second = self.primary, next(database for database in self.all if database is not self.primary)
-        body = json.dumps({"leader": first.name, "candidate": second.name}).encode()
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        opener.open(f"http://{first.api}/switchover", body, TIMEOUT_S).close()
+        first.call("POST", "/switchover", {"leader": first.name, "candidate": second.name})
         self.wait_for_primary([second], len(self.all) - 1, "switchover")
         second.kill()
         self.wait_for_primary([database for database in self.all if database is not second], len(self.all) - 2,
