@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "common/kv/op.h"
 #include "common/os/file.h"
 
 static int write_error(struct ms_err *err)

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "common/ipc/offline.h"
+#include "common/kv/command.h"
 #include "storaged/engine/engine.h"
 
 /* The fields are private. */

@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/base/clock.h"
+
 /* Changes are collected for this long, because each write also costs the source some requests. */
 #define BATCH_MS 50
 

@@ -3,6 +3,7 @@
  */
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/follower.h"

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
+
 #define CONNECT_MS 1000
 
 int peers_list(struct client *source, char dst[static MS_STANDBY_PEER_URLS_BYTES_MAX + 1],

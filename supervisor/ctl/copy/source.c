@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/download.h"

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "supervisor/ctl/cli/child.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/copy/commands.h"

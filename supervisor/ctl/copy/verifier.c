@@ -2,6 +2,8 @@
 
 #include <sys/param.h>
 
+#include "common/base/clock.h"
+
 /* The pause after a page, and after a pass, is this many times its duration. */
 #define PAUSE_FACTOR      9
 #define PASS_PAUSE_MS_MIN 30000
