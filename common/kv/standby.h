@@ -45,12 +45,11 @@ enum ms_standby_flag {
     MS_STANDBY_WAS_STANDBY = 16,
     /*
      * set only with MS_STANDBY_DEMOTED: another cluster has taken over, so this one must not serve
-     * linearizable reads of keys either
+     * linearizable reads of keys either, until it is promoted or a mirror attaches
      */
     MS_STANDBY_SUPERSEDED = 32,
     MS_STANDBY_FENCING = 64, /* a takeover has begun, so the source may be fenced */
-    /* set only with MS_STANDBY_FENCING: the source is fenced, and the standby has all of its data
-     */
+    /* set only with MS_STANDBY_FENCING: the standby has all data of the fenced source */
     MS_STANDBY_DRAINED = 128,
 };
 #define MS_STANDBY_INCONSISTENT (MS_STANDBY_COPYING_KEYS | MS_STANDBY_COPYING_USERS)

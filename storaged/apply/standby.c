@@ -253,12 +253,14 @@ static void demote(struct apply_step *step, const struct ms_import_mirror *mirro
         step->apply->standby.role == MS_STANDBY_ACTIVE && !ms_standby_is_demoted_primary(position);
 
     become_standby(step, mirror);
+    /* A superseded cluster keeps the ID by which its takeover is finished or aborted. */
     *position = (struct ms_standby_position){
-        .mirror_id = mirror->position.mirror_id,
+        .mirror_id = (position->flags & MS_STANDBY_SUPERSEDED) != 0 ? position->mirror_id
+                                                                    : mirror->position.mirror_id,
         .source_id = mirror->position.source_id,
         .flags = MS_STANDBY_DEMOTED | (mirror->position.flags & MS_STANDBY_SUPERSEDED) |
                  (was_standby ? MS_STANDBY_WAS_STANDBY : 0) |
-                 (position->flags & MS_STANDBY_INCONSISTENT)};
+                 (position->flags & (MS_STANDBY_INCONSISTENT | MS_STANDBY_SUPERSEDED))};
 }
 
 static void promote(struct apply_step *step, const struct ms_import *import)

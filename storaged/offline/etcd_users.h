@@ -1,5 +1,5 @@
 /*
- * Extracts the users and roles from a snapshot in etcd's format, for `metastorectl import --from`.
+ * Extracts the users and roles from a snapshot in etcd's format, for `metastorectl mirror`.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_ETCD_USERS_H
 #define METASTORE_STORAGED_OFFLINE_ETCD_USERS_H

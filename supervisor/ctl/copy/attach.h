@@ -50,8 +50,7 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err);
 /*
  * Checks that the source still has the history that the standby has copied. A restore can lose that
  * history and still keep the cluster ID. Returns MS_ECORRUPT if the history differs, and
- * MS_ECOMPACTED if the source has compacted the last copied
- * revision.
+ * MS_ECOMPACTED if the source has compacted the last copied revision.
  */
 int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err *err);
 

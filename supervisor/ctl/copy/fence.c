@@ -105,7 +105,9 @@ int fence_raise(struct fence *fence, uint64_t epoch, struct ms_err *err)
     if (rc != MS_OK || fence->is_etcd) {
         return rc;
     }
-    return fence->is_raised && !is_own(fence, fence->state.state.position.mirror_id, epoch)
+    return fence_is_superseded(fence) ||
+                   (fence->is_raised &&
+                    !is_own(fence, fence->state.state.position.mirror_id, epoch))
                ? ms_err_set(err, MS_EBUSY, 0, "another takeover has replaced this one")
                : change_role(fence, MS_MIRROR_DEMOTE, id_of(fence, epoch), 0, err);
 }
@@ -118,15 +120,21 @@ int fence_supersede(struct fence *fence, struct ms_err *err)
 
 int fence_lift(struct fence *fence, uint64_t epoch, struct ms_err *err)
 {
-    const int rc = fence_read(fence, err);
+    int rc = fence_read(fence, err);
 
     if (rc != MS_OK || !fence->is_raised) {
         return rc;
     }
-    if (fence->is_etcd) {
-        return visit_alarms(fence, epoch, err);
-    }
-    return is_own(fence, fence->state.state.position.mirror_id, epoch)
+    /* A metastore cluster has an alarm if it was fenced before it reached cluster version 3. */
+    rc = visit_alarms(fence, epoch, err);
+    return rc == MS_OK && !fence->is_etcd &&
+                   is_own(fence, fence->state.state.position.mirror_id, epoch)
                ? change_role(fence, MS_MIRROR_TAKE_OVER, 0, 0, err)
-               : MS_OK;
+               : rc;
+}
+
+bool fence_is_superseded(const struct fence *fence)
+{
+    return fence->state.state.role == MS_STANDBY_ACTIVE &&
+           (fence->state.state.position.flags & MS_STANDBY_SUPERSEDED) != 0;
 }

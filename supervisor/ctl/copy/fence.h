@@ -34,4 +34,7 @@ int fence_supersede(struct fence *fence, struct ms_err *err);
 /* Lifts this standby's fences up to `epoch`, if there are any. */
 int fence_lift(struct fence *fence, uint64_t epoch, struct ms_err *err);
 
+/* Returns true if fence_supersede() was in effect when the source was last read. */
+bool fence_is_superseded(const struct fence *fence);
+
 #endif

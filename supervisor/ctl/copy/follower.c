@@ -371,6 +371,10 @@ static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
     rc = rc == MS_OK ? sync_users(follower, err) : rc;
     rc = rc == MS_OK ? copier_catch_up(&follower->copier, err) : rc;
     rc = rc == MS_OK ? heartbeat(follower, err) : rc;
+    /* A read at the standby's revision can meet a restored source before a heartbeat does. */
+    if (rc == MS_EINVAL && message_error_has(err, "is a future revision")) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "it is at a later revision than the source");
+    }
     return rc == MS_ECORRUPT ? copy_attach_diverge(&follower->attachment, err) : rc;
 }
 

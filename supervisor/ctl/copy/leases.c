@@ -118,10 +118,8 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
         if (ttls_s[i] != 0 || have_keys) {
-            grants[grant_count] = (struct v3_import_lease){.id = (int64_t)ids[i],
-                                                           .ttl = MAX(ttls_s[i], 1),
-
-                                                           .action = V3_IMPORT_GRANT};
+            grants[grant_count] = (struct v3_import_lease){
+                .id = (int64_t)ids[i], .ttl = MAX(ttls_s[i], 1), .action = V3_IMPORT_GRANT};
             rc = remember(leases, &grants[grant_count++], ttls_s[i] == 0, err);
         }
     }

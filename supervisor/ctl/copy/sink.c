@@ -15,8 +15,7 @@
 /* Maximum length of a key in an error message. */
 #define SHOWN_BYTES_MAX 200
 
-/* Completes a request and sends it. Its position is at the revision of its last key, if it has one.
- */
+/* Completes and sends a request. Its position is at the revision of its last key, if any. */
 static int send_request(struct copy_sink *sink, struct v3_import_request request,
                         struct v3_import_mirror mirror, struct ms_err *err)
 {

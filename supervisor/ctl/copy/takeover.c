@@ -22,10 +22,8 @@
 #include "supervisor/ctl/copy/follower.h"
 #include "supervisor/ctl/copy/peers.h"
 #include "supervisor/ctl/copy/preflight.h"
-#include "supervisor/ctl/keys/quote.h"
 
-/* While etcd stops, its members are probed at this interval, and its fence is checked this briefly.
- */
+/* While etcd stops: the interval between probes, and the timeout for checking the fence. */
 #define POLL_MS  50
 #define CHECK_MS 250
 
@@ -41,6 +39,7 @@ struct takeover {
     struct fence fence;
     bool is_forced;
     unsigned blockers;
+    bool has_seen_peer; /* A peer port of the drained source has accepted a connection. */
 };
 
 /* Appends advice to an error. */
@@ -61,7 +60,9 @@ static void report(void *ctx, bool is_blocker, const char *text)
 
     takeover->blockers += is_blocker;
     (void)fputs(is_blocker ? "blocker: " : "warning: ", stderr);
-    (void)quote_print(stderr, bytes_of(text));
+    for (; *text != '\0'; text++) {
+        (void)fputc(*text >= ' ' && *text <= '~' ? *text : '?', stderr);
+    }
     (void)fputc('\n', stderr);
 }
 
@@ -106,11 +107,30 @@ static int check_key_lengths(struct takeover *takeover, struct ms_err *err)
     return rc;
 }
 
+/* Fails if an abort has cleared MS_STANDBY_DRAINED, but left the source unable to serve reads. */
+static int check_no_abort(struct takeover *takeover, struct ms_err *err)
+{
+    const struct ms_standby *state = &takeover->standby.state;
+    int rc;
+
+    if (state->role != MS_STANDBY_ACTIVE ||
+        (state->position.flags & (MS_STANDBY_FENCING | MS_STANDBY_DRAINED)) != MS_STANDBY_FENCING) {
+        return MS_OK;
+    }
+    rc = fence_read(&takeover->fence, err);
+    return rc == MS_OK && fence_is_superseded(&takeover->fence)
+               ? ms_err_set(err, MS_EBUSY, 0,
+                            "an abort is unfinished; run the command with --abort first")
+               : rc;
+}
+
 static int preflight(struct takeover *takeover, struct ms_err *err)
 {
     struct fence *fence = &takeover->fence;
-    int rc = copy_attach_check(&takeover->follower.attachment, &takeover->standby, err);
+    int rc = check_no_abort(takeover, err);
 
+    rc = rc == MS_OK ? copy_attach_check(&takeover->follower.attachment, &takeover->standby, err)
+                     : rc;
     rc = rc == MS_OK ? fence_read(fence, err) : rc;
     if (rc == MS_OK && fence->obstacle != NULL) {
         report(takeover, true, fence->obstacle);
@@ -150,6 +170,11 @@ static int roll_back(struct takeover *takeover, int status, struct ms_err *err)
     int rc;
 
     (void)ctl_signals_read(takeover->sink->client->interrupt_fd);
+    if (status == MS_EPEER &&
+        copy_standby_read(takeover->sink->client, &takeover->standby, &ignored) == MS_OK &&
+        takeover->standby.state.role == MS_STANDBY_PROMOTED) {
+        return advise(status, "the target has been promoted, so stop the source", err);
+    }
     rc = fence_lift(&takeover->fence, takeover->sink->epoch, &ignored);
     rc = rc == MS_OK ? store_step(takeover, 0, &ignored) : rc;
     return advise(
@@ -195,6 +220,18 @@ static int revoke_drained(struct takeover *takeover, struct ms_err *err)
     return rc == MS_OK ? store_step(takeover, MS_STANDBY_FENCING, err) : rc;
 }
 
+/* Fails if something other than this standby's takeover keeps the source from accepting writes. */
+static int check_writable(const struct fence *fence, struct ms_err *err)
+{
+    if (fence->obstacle == NULL && fence->state.state.role != MS_STANDBY_ACTIVE) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EBUSY, 0, "the target is not taking over, but %s",
+                      fence->obstacle != NULL
+                          ? fence->obstacle
+                          : "the source is demoted; \"mirror promote\" makes it writable");
+}
+
 static int abort_takeover(struct takeover *takeover, struct ms_err *err)
 {
     const struct ms_standby *state = &takeover->standby.state;
@@ -204,17 +241,18 @@ static int abort_takeover(struct takeover *takeover, struct ms_err *err)
         return advise(rc, "an abort needs the source to be running", err);
     }
     if (!takeover->fence.is_raised && (state->position.flags & MS_STANDBY_FENCING) == 0) {
-        return MS_OK;
+        return check_writable(&takeover->fence, err);
     }
     if (state->role != MS_STANDBY_ACTIVE || (state->position.flags & MS_STANDBY_DEMOTED) != 0) {
         return ms_err_set(
             err, MS_EBUSY, 0,
-            "the source is fenced, but the target has been demoted or replaced since, and may have accepted writes");
+            "the source is fenced, but the target has been demoted or replaced since, and may have accepted writes; if it has not, disarm etcd's alarm, or promote a metastore source");
     }
     rc = revoke_drained(takeover, err);
     rc = rc == MS_OK ? fence_lift(&takeover->fence, takeover->sink->epoch, err) : rc;
     rc = rc == MS_OK ? store_step(takeover, 0, err) : rc;
-    return rc == MS_OK ? MS_OK : advise(rc, "repeat the abort", err);
+    return rc == MS_OK ? check_writable(&takeover->fence, err)
+                       : advise(rc, "repeat the abort", err);
 }
 
 /* ---- stopping the source ---- */
@@ -228,6 +266,9 @@ static int check_fence(struct takeover *takeover, struct ms_err *err)
 
     if (rc == MS_OK && !fence->is_raised) {
         rc = ms_err_set(err, MS_EBUSY, 0, "the source's fence has been lifted");
+    } else if (rc == MS_OK && fence->is_etcd && fence->obstacle != NULL) {
+        /* etcd enforces only its latest alarm, and NOSPACE lets deletions through. */
+        rc = ms_err_set(err, MS_EBUSY, 0, "%s", fence->obstacle);
     }
     rc = rc == MS_OK && fence->is_etcd ? follower_check_unchanged(&takeover->follower, err) : rc;
     if (rc == MS_EBUSY && store_step(takeover, MS_STANDBY_FENCING, &ignored) != MS_OK) {
@@ -265,6 +306,29 @@ static bool has_quorum(const struct peer_survey *peers)
            peers->counts[PEER_STOPPED] + peers->counts[PEER_UNREACHABLE];
 }
 
+/*
+ * Probes the members. A peer port that was never seen open proves little, because a URL such as
+ * etcd's default, localhost:2380, can name the wrong machine. The source must then fail a read too.
+ */
+static int survey(struct takeover *takeover, struct peer_survey *peers, struct ms_err *err)
+{
+    const struct client *source = takeover->fence.source;
+    struct page now;
+    int rc = peers_survey(source, takeover->sink->position.peer_urls, peers, err);
+
+    takeover->has_seen_peer |= peers->counts[PEER_RUNNING] > 0;
+    if (rc != MS_OK || takeover->has_seen_peer) {
+        return rc;
+    }
+    rc = copy_source_probe(&takeover->follower.copier.source, &now, err);
+    if (rc == MS_OK || rc == MS_EPERM) {
+        *peers = (struct peer_survey){.counts[PEER_RUNNING] = 1};
+        (void)snprintf(peers->examples[PEER_RUNNING], sizeof(peers->examples[0]), "%.*s",
+                       (int)sizeof(peers->examples[0]) - 1, source->endpoints[source->current]);
+    }
+    return rc == MS_EINTR ? rc : MS_OK;
+}
+
 static int wait_until_stopped(struct takeover *takeover, struct ms_err *err)
 {
     struct client *source = takeover->fence.source;
@@ -272,7 +336,7 @@ static int wait_until_stopped(struct takeover *takeover, struct ms_err *err)
     struct peer_survey peers;
     int rc;
 
-    while ((rc = peers_survey(source, takeover->sink->position.peer_urls, &peers, err)) == MS_OK &&
+    while ((rc = survey(takeover, &peers, err)) == MS_OK &&
            (peers.counts[PEER_RUNNING] > 0 ||
             (peers.counts[PEER_UNREACHABLE] > 0 && !takeover->is_forced))) {
         if (client_has_passed(complain_at) && peers.counts[PEER_RUNNING] == 0) {
@@ -302,7 +366,7 @@ static int wait_until_stopped(struct takeover *takeover, struct ms_err *err)
 static int stop_etcd(struct takeover *takeover, struct ms_err *err)
 {
     struct peer_survey peers;
-    int rc = peers_survey(takeover->fence.source, takeover->sink->position.peer_urls, &peers, err);
+    int rc = survey(takeover, &peers, err);
 
     if (rc == MS_OK && has_quorum(&peers)) {
         rc = check_fence(takeover, err);
@@ -312,8 +376,7 @@ static int stop_etcd(struct takeover *takeover, struct ms_err *err)
             err, MS_EBUSY, 0,
             "the source is down, and was fenced long ago; start it, or add --force if nobody has disarmed its alarm since");
     }
-    if (rc == MS_OK &&
-        peers.counts[PEER_RUNNING] + peers.counts[PEER_UNREACHABLE] + takeover->blockers > 0) {
+    if (rc == MS_OK && peers.counts[PEER_RUNNING] + peers.counts[PEER_UNREACHABLE] > 0) {
         rc = run_program(takeover, err);
     }
     return rc == MS_OK ? wait_until_stopped(takeover, err) : rc;

@@ -30,8 +30,7 @@ static const struct bytes *find_difference(const struct records *a, const struct
     return i < b->count ? &b->at[i].key : NULL;
 }
 
-/* The standby's page bounds the range, because etcd counts all keys of a range, whatever the limit.
- */
+/* The standby's page bounds the range, because etcd counts all its keys despite a limit. */
 static int compare_page(struct scan *standby, struct client *source, uint64_t *size_bytes,
                         struct ms_err *err)
 {
