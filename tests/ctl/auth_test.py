@@ -129,10 +129,10 @@ class Auth(NodeCase):
 
     def test_source_and_target_of_an_import_have_their_own_credentials(self):
         self.enable()
-        self.run_lines("put /app/k v")
+        self.run_lines("put /app/k v", "user grant-role alice root")
         self.start_cluster(1)
         self.run_lines("user add root:rootpw", "auth enable")
-        args = ("import", "--from", self.node.url, "--from-prefix=/app/", "--once", "--user=root", "--password-file=-")
+        args = ("import", "--from", self.node.url, "--once", "--user=root", "--password-file=-")
         self.ctl(*args, stdin="rootpw\n", status=FAILED)
         self.assertIn("--from-user", self.stderr)
         self.ctl(*args, "--from-user=alice", "--from-password-file=-", stdin="rootpw\ns3cret\n")

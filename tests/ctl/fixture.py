@@ -193,11 +193,13 @@ class Case(unittest.TestCase):
         until(lambda: all(self.local_status(path)["node"]["cluster_version"] >= version for path in admin_sockets))
 
     def start_etcd(self, *options, scheme="http"):
+        """Starts self.etcd, and returns its URL."""
         url, peer = (f"{scheme}://127.0.0.1:{port}" for scheme, port in zip([scheme, "http"], free_ports(2)))
-        self.start_server("etcd", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
-                          f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", "--bcrypt-cost=4",
-                          f"--initial-cluster=default={peer}", "--heartbeat-interval=10", "--election-timeout=100",
-                          *options)
+        self.etcd = self.start_server(
+            "etcd", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
+            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", "--bcrypt-cost=4",
+            f"--initial-cluster=default={peer}", "--heartbeat-interval=10", "--election-timeout=100", *options)
+        self.etcd.url, self.etcd.socket = url.partition("://")[2], None
         return url
 
     def freeze(self, node):

@@ -7,6 +7,7 @@ import pathlib
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import tarfile
 
@@ -186,13 +187,22 @@ class Interruptions(Case):
         self.ctl("import", "--unchecked", stdin=as_export(KEYS))
         pathlib.Path(self.dir, "export").write_text(self.ctl("export"))
         expected = self.content()
-        target, = self.start_cluster(1)
-        self.wait_for_cluster_version(2, target.socket)
-        for command in (CTL, "import", "export"), (CTL, "import", "--from", source.url, "--once", "--replace"):
-            def verify(_):
-                self.execute(*command)
-                self.assertEqual(self.content(), expected)
+        targets = []
 
-            self.sweep(command, lambda: self.execute("curl", "-sS", "--noproxy", "*", "-XDELETE",
-                                                     f"{target.url}/key/?prefix=true"),
-                       verify, [signal.SIGKILL], counts_sends=True)
+        def reset():
+            for target in targets:
+                self.kill(target)
+                for file in target.stdin, target.stdout, target.log:
+                    file.close()
+                self.remove(pathlib.Path(target.socket).parents[1].name)
+            targets[:] = self.start_cluster(1)
+            self.wait_for_cluster_version(3, targets[0].socket)
+
+        for command in (CTL, "import", "export"), (CTL, "import", "--from", source.url, "--once"):
+            def verify(_):
+                again = subprocess.run(command, env=self.env, cwd=self.dir, capture_output=True, text=True)
+                self.assertTrue(again.returncode == 0 or "has been promoted" in again.stderr, again.stderr)
+                self.assertEqual(self.content(), expected)
+                self.ctl("put", "/after", "v")
+
+            self.sweep(command, reset, verify, [signal.SIGKILL], counts_sends=True)

@@ -2,21 +2,20 @@
 import os
 import signal
 
-from fixture import COMPACTED, CTL, FAILED, NOT_FOUND, NodeCase, free_ports, needs_etcd, suspend, until
+from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, NodeCase, free_ports, needs_etcd, suspend, until
 
 
 class Migration(NodeCase):
     def start_cluster(self, size, *options):
         """Also waits for the cluster version that imports and users require."""
         nodes = super().start_cluster(size, *options)
-        self.wait_for_cluster_version(2, *(node.socket for node in nodes))
+        self.wait_for_cluster_version(3, *(node.socket for node in nodes))
         return nodes
 
     def follow(self, *args):
         """Starts an import, and waits until it has caught up."""
         migration = self.spawn(CTL, "import", "--from", *args)
-        self.assertRegex(migration.line(), "^state copied")
-        self.assertRegex(migration.line(), "^state equal")
+        self.assertTrue(any(line.startswith("state following") for line in iter(migration.line, "")))
         return migration
 
     def test_revisions_never_go_backward_even_if_the_import_is_killed(self):
@@ -24,35 +23,27 @@ class Migration(NodeCase):
         for key, value in [("/lock/z", "holder"), ("/lock/a", "waiter"), ("/same", "1"), ("/same", "2")]:
             self.ctl("put", key, value)
         self.start_cluster(1)
-        self.ctl("put", "/same", "2")
-        migration = self.follow(self.node.url, "--replace")
-        last = int(self.raw(*source, "put", "/lock/z", "changed"))
-        self.assertRegex(migration.line(), f"^state equal.*revision {last}$")
-        migration.kill()
-        migration.status()
+        self.kill(self.follow(self.node.url))
+        self.ctl("put", "/early", "", status=FAILED)
+        self.ctl(*source, "put", "/lock/z", "changed")
+        self.ctl("import", "--from", self.node.url, "--once")
+        self.assertEqual(self.json("list"), self.json(*source, "list"))
 
         last = int(self.raw(*source, "put", "/unseen", ""))
-        for old, new in zip(self.json(*source, "list"), self.json("list")):
-            self.assertGreater(new["mod_revision"], last)
-            self.assertEqual(new, old | {"mod_revision": new["mod_revision"]})
         self.ctl("watch", "/", f"--since={last + 1}", status=COMPACTED)
         self.assertGreater(int(self.raw("lock", "/other", "--", "printenv", "METASTORECTL_REVISION")), last)
-
-        before = self.json("list")
-        self.ctl("import", "--from", self.node.url, "--replace", "--once")
-        self.assertEqual(self.json("list")[:-1], before)
-        self.assertEqual(self.content(), self.content(*source))
+        self.ctl("import", "--from", self.node.url, "--once", status=CONDITION)
+        self.assertIn("has been promoted", self.stderr)
 
     def test_leases_are_held_until_the_import_ends(self):
         source = ("-e", self.node.url)
         unused, revoked = (self.raw("lease", "grant", "600") for _ in range(2))
         self.ctl("put", "/revoked", "", "--lease", revoked)
         self.start_cluster(1)
-        migration = self.spawn(CTL, "import", "--from", self.node.url, "--timeout=1000")
-        self.assertRegex(migration.line(), "^state copied")
+        migration = self.follow(self.node.url)
         held = self.json("lease", "show", unused)[0]
         self.assertEqual(held["ttl"], 600)
-        self.assertGreater(held["remaining"], 600)
+        self.assertEqual(held["remaining"], 600)
 
         self.ctl(*source, "lease", "revoke", revoked)
         late = self.raw(*source, "lease", "grant", "700")
@@ -60,17 +51,6 @@ class Migration(NodeCase):
         self.assertEqual(migration.stop(), 0)
         self.assertLessEqual(self.json("lease", "show", unused)[0]["remaining"], 600)
         self.ctl("get", "/revoked", status=NOT_FOUND)
-
-    def test_a_lease_that_the_target_has_lost_is_copied_again_with_its_keys(self):
-        lease = self.raw("lease", "grant", "600")
-        self.ctl("put", "/k", "v", "--lease", lease)
-        self.start_cluster(1)
-        migration = self.follow(self.node.url)
-        self.ctl("lease", "revoke", lease)
-        self.ctl("-e", self.node.url, "put", "/other", "")
-        self.assertRegex(migration.line(), "^state copied, keys 2")
-        self.assertEqual(migration.stop(), 0)
-        self.assertEqual(self.content(), self.content("-e", self.node.url))
 
     def test_the_largest_value_is_copied_and_a_larger_one_is_named(self):
         source, = self.start_cluster(1, "--max-request-bytes=64K")
@@ -92,8 +72,8 @@ class Migration(NodeCase):
         suspend(apid)
         try:
             migration = self.spawn("sh", "-c", 'exec "$@" 2>&1', "sh", CTL, "import", "--from", source, "--once",
-                                   "-e", target)
-            self.assertRegex(migration.line(), r"^connecting, .* \d+ s$")
+                                   "--interval=1", "-e", target)
+            self.assertEqual(migration.line(), "state connecting")
         finally:
             os.kill(apid, signal.SIGCONT)
         self.assertEqual(migration.status(), 0)
@@ -118,8 +98,8 @@ class Migration(NodeCase):
         migration.kill()
         migration.status()
 
-        migration = self.follow(etcd, "--from-user=root:r", "--replace")
-        self.ctl("user", "add", "intruder:pw")
+        migration = self.follow(etcd, "--from-user=root:r")
+        self.ctl("--user=root:r", "user", "add", "intruder:pw", status=FAILED)
         self.assertEqual(migration.stop(), 0)
         for query in ("user list", "role list", "user get alice", "role get app"):
             self.assertEqual(self.ctl("--user=root:r", *query.split()), self.ctl(*source, *query.split()))
@@ -127,25 +107,24 @@ class Migration(NodeCase):
             self.ctl(f"--user={user}", "get", "k", status=FAILED)
             self.assertIn("authentication failed", self.stderr)
 
-    def test_import_reports_the_users_that_it_keeps(self):
-        run = ("import", "--from", self.node.url, "--once", "--user=admin:pw")
+    def test_a_copy_reports_the_users_that_it_keeps(self):
+        run = ("mirror", "--from", self.node.url, "--once", "--user=admin:pw")
         source = ("-e", self.node.url)
         self.start_cluster(1)
         self.change((), "user add root:old", "user add admin:pw", "user grant-role admin root", "user add gone:pw",
                     "user grant-role gone root", "auth enable")
+        self.ctl(*run, status=CONDITION)
+        self.assertIn('already has the user "gone"', self.stderr)
+        self.ctl("--user=admin:pw", "mirror", "demote", "--from", self.node.url)
         self.ctl(*run)
-        self.assertIn('"gone" is not in the source but stays', self.stderr)
-        self.ctl(*run, "--replace")
         self.assertRegex(self.stderr, '"admin" is not in the source.*logged in')
         self.assertIn("stays enabled", self.stderr)
         self.assertEqual(self.raw("--user=root:old", "user", "list").split(), ["admin", "root"])
 
         self.change(source, "user add root:new", "user add admin:other", "role add app", "user grant-role admin app")
-        self.ctl(*run, "--replace")
+        self.ctl(*run)
         self.assertIn('"admin" keeps its password and the root role', self.stderr)
         self.assertEqual(self.json("--user=root:new", "user", "get", "admin")[0]["roles"], ["app", "root"])
-        self.ctl(*run, "--from-prefix=/k/")
-        self.assertIn("users and roles are not copied", self.stderr)
 
     @needs_etcd
     def test_users_come_from_an_etcd_with_certificates_and_without_a_gateway(self):
@@ -160,8 +139,8 @@ class Migration(NodeCase):
 
         change("put /app/k v", "user add root:rootpw", "user add alice:old", "user add gone:pw", "role add app",
                "role grant-permission app read /app/ --prefix", "user grant-role alice app", "auth enable")
-        migration = self.follow(etcd, "--from-cacert=cert", "--from-cert=cert", "--from-key=key")
-        self.assertEqual(self.raw("user", "list").split(), ["alice", "gone", "root"])
+        migration = self.follow(etcd, "--from-cacert=cert", "--from-cert=cert", "--from-key=key", "--user=root:rootpw")
+        self.assertEqual(self.raw("--user=root:rootpw", "user", "list").split(), ["alice", "gone", "root"])
         change("user delete gone")
         self.execute("etcdctl", "--endpoints", etcd, "--cacert=cert", "--cert=cert", "--key=key", "user", "passwd",
                      "alice", "--interactive=false", stdin="new\n")

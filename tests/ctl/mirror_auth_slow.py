@@ -1,7 +1,7 @@
 """The order of keys and changes of users in a standby. `make test-slow` runs these tests."""
 import subprocess
 
-from fixture import CTL, FAILED, USAGE, needs_etcd, until
+from fixture import CTL, FAILED, needs_etcd, until
 from mirror_fixture import MirrorCase
 
 
@@ -44,8 +44,7 @@ class Authentication(MirrorCase):
 
     @needs_etcd
     def test_a_mirror_that_cannot_enable_it_copies_nothing(self):
-        for options, status in (((), FAILED), (("--from-user=root:r",), USAGE),
-                                (("--from-user=reader:x", "--user=reader:x"), FAILED)):
+        for options, status in (((), FAILED), (("--from-user=reader:x", "--user=reader:x"), FAILED)):
             def scenario():
                 mirror = self.follow(*options, source=self.url)
                 self.change("auth enable", "put /secret v")

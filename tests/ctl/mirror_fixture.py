@@ -2,6 +2,7 @@
 import json
 import re
 import subprocess
+import tempfile
 import time
 
 from fixture import CTL, ApiCase, Process, until
@@ -23,12 +24,25 @@ class MirrorCase(ApiCase):
         self.source, = self.start_cluster(1, *source)
         self.node, = self.start_cluster(1, *options)
 
+    def start_beside_etcd(self, *options, source=()):
+        self.start_etcd(f"--data-dir={tempfile.mkdtemp(dir=self.dir)}", *source)
+        self.source = self.etcd
+        self.node, = self.start_cluster(1, *options)
+        self.wait_for_cluster_version(3, self.node.socket)
+
+    def change_source(self, *lines):
+        """Runs commands at the source, and returns the output of the last one."""
+        return [self.at_source(*line.split()) for line in lines][-1]
+
+    def compact_source(self):
+        self.post(self.source, "kv/compaction", revision=self.at_source("put", "/compacted", ""), physical=True)
+
     def at_source(self, *args, **options):
         return self.raw("-e", self.source.url, *args, **options)
 
     def start_mirror(self, *args, source=None):
         """Starts a mirror. Its warnings and errors appear between its lines of output."""
-        command = (CTL, "mirror", "--from", source or self.source.url, *args)
+        command = (CTL, "mirror", *args, "--from", source or self.source.url)
         mirror = self.enterContext(Process(command, bufsize=0, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                            env=self.env, cwd=self.dir))
         self.addCleanup(mirror.kill)
@@ -58,8 +72,7 @@ class MirrorCase(ApiCase):
               and not state["inconsistent"])
 
     def keys(self, url, *options):
-        """Returns everything about the keys that a standby preserves."""
-        return [key | {"mod_revision": 0} for key in self.json("-e", url, *options, "list")]
+        return self.json("-e", url, *options, "list")
 
     def assert_mirrored(self):
         self.assertEqual(self.keys(self.node.url), self.keys(self.source.url))

@@ -1,4 +1,5 @@
 """Failures and rare paths of a standby. `make test-slow` runs these tests."""
+import itertools
 import json
 import os
 import pathlib
@@ -26,13 +27,6 @@ class Interruptions(MirrorCase):
         """Runs a mirror whose writes to the standby fail after the given number of calls."""
         with proxy(self.node, False, grpc_error(3, "injected"), MIRROR_CALL, skip=calls) as url:
             self.once("-e", url, status=FAILED)
-
-    def sent_by_source(self):
-        metrics = self.execute("curl", "-fsS", "--noproxy", "*", f"{self.source.url}/metrics")
-        return int(re.search(r"^etcd_network_client_grpc_sent_bytes_total (\d+)$", metrics, re.M)[1])
-
-    def compact_source(self):
-        self.post(self.source, "kv/compaction", revision=self.at_source("put", "/compacted", ""))
 
     def test_outages_of_either_side_are_retried(self):
         self.start_pair()
@@ -87,7 +81,7 @@ class Interruptions(MirrorCase):
         self.once()
         for forward in (True, False):
             self.at_source("put", "/k", str(forward))
-            # The calls are: read the state, attach, raise the revision, and write the key.
+            # The calls are: read the state, attach, report the lag, and write the key.
             with proxy(self.node, forward, None, MIRROR_CALL, skip=3) as url:
                 self.once("-e", url)
             self.assert_mirrored()
@@ -160,48 +154,45 @@ class Interruptions(MirrorCase):
         self.once()
         self.assert_mirrored()
 
+    def interrupt_seed(self):
+        """Lets the mirror make more and more calls, until it has written some keys of its seed."""
+        before = self.status()["node"]["revision"]
+        for calls in itertools.count(2):
+            self.interrupt(calls)
+            if self.status()["node"]["revision"] > before:
+                return
+
     def test_an_interrupted_copy_is_inconsistent_and_resumes(self):
         self.start_pair()
-        self.fill(3000)
-        self.fill(20, "v" * 50_000)
-        self.interrupt(6)  # after the first page, which has the large values
+        self.wait_for_cluster_version(3, self.node.socket)
+        self.at_source("put", "/leased", "v", "--ttl=600")
+        self.fill(3000, "v" * 1000)
+        self.interrupt_seed()
         self.assertTrue(0 < int(self.raw("list", "--count")) < 3000)
+        # The standby has a key whose lease is still missing.
+        self.ctl("backup", "file")
+        self.ctl("check", "file")
+        self.node.stop()
+        self.node = self.restart(self.node)
         self.assertIn("inconsistent", self.ctl("status"))
         self.assertEqual(self.metric("metastore_standby_inconsistent"), 1)
         self.ctl("mirror", "promote", status=CONDITION)
         self.assertIn("--force", self.stderr)
         self.at_source("del", "/many/000000")
         self.at_source("put", "/many/002999", "changed")
-        sent = self.sent_by_source()
         self.once()
-        self.assertLess(self.sent_by_source() - sent, 500_000)
         self.assert_mirrored()
         self.assertFalse(self.standby()["inconsistent"])
-
-    def test_a_standby_behind_the_compaction_is_resynchronized(self):
-        self.start_pair()
-        for key in ("/deleted", "/changed", "/recreated", "/recreated", "/same", "/restored"):
-            self.at_source("put", key, "1")
-        self.once()
-        same = self.json("get", "/same")
-        for line in ("del /deleted", "put /changed 2", "del /recreated", "put /recreated 1", "put /restored 2",
-                     "put /restored 1"):
-            self.at_source(*line.split())
-        self.compact_source()
-        mirror = self.follow()
-        self.assertRegex(mirror.startup, "(?s)comparing all keys again.*compacted.*state copying")
-        self.assert_mirrored()
-        self.assertEqual(self.json("get", "/same"), same)
 
     def test_an_incomplete_resynchronization_is_promoted_only_by_force(self):
         self.start_pair()
         self.fill(1)
         self.once()
-        self.fill(3000)
+        self.fill(3000, "v" * 1000)
         self.compact_source()
         self.interrupt(3)  # before the first keys
         self.assertFalse(self.standby()["inconsistent"])
-        self.interrupt(5)
+        self.interrupt_seed()
         self.ctl("mirror", "promote", status=CONDITION)
         self.ctl("mirror", "promote", "--force")
         self.assertIn("incomplete", self.stderr)
@@ -211,10 +202,10 @@ class Interruptions(MirrorCase):
 class Sources(MirrorCase):
     def test_another_source_or_a_target_with_keys_needs_a_demotion(self):
         self.start_pair()
-        self.at_source("put", "/first", "")
-        self.ctl("put", "/own", "")
+        self.change_source("put /first v", "put /second v")
+        self.ctl("put", "/first", "v")
         self.once(status=CONDITION)
-        self.assertIn("already has 1 keys", self.stderr)
+        self.assertIn("is not empty", self.stderr)
         self.ctl("mirror", "demote", "--from", self.source.url)
         self.once()
         self.assert_mirrored()
@@ -252,24 +243,24 @@ class Sources(MirrorCase):
         self.once("--user=mirror:m")
         self.assertEqual(self.raw("--user=root:r", "user", "list").split(), ["mirror", "root"])
 
-    def test_a_demoted_cluster_takes_over_a_lower_key_version(self):
+    def test_a_demoted_cluster_with_writes_of_its_own_is_not_overwritten(self):
         self.start_pair()
         self.at_source("put", "/k", "same")
         self.once()
         self.ctl("mirror", "promote")
         self.ctl("put", "/k", "same")
         self.ctl("mirror", "demote", "--from", self.source.url)
-        self.once()
-        self.assertEqual(self.json("get", "/k")[0]["version"], 1)
-        self.assert_mirrored()
+        self.once(status=CONDITION)
+        self.assertIn("replace it with an empty cluster", self.stderr)
+        self.assertEqual(self.json("get", "/k")[0]["version"], 2)
 
     def test_a_demoted_cluster_accepts_only_the_source_that_was_named(self):
         wrong, = self.start_cluster(1)
         self.start_pair()
-        self.at_source("put", "/source", "")
+        self.change_source("put /own v", "put /own v", "put /source v")
         for source, status in ((DEAD_URL, UNAVAILABLE), (self.node.url, USAGE)):
             self.ctl("mirror", "demote", "--from", source, status=status)
-            self.ctl("put", "/own", "")
+            self.ctl("put", "/own", "v")
 
         self.ctl("mirror", "demote")
         self.once(status=CONDITION)
@@ -339,16 +330,16 @@ class Sources(MirrorCase):
             pathlib.Path(empty).mkdir()
             self.source = self.restart(self.source, f"--data-dir={empty}", f"--memory-dir={empty}")
             if not is_ahead:
-                self.expect(mirror, "source has lost changes")
+                self.expect(mirror, "differs from the source")
                 self.assertEqual(mirror.status(), CONDITION)
             for value in "123":
                 self.at_source("put", "/k", value)
             self.once(status=CONDITION)
-            self.assertIn("source has lost changes", self.stderr)
+            self.assertIn("differs from the source", self.stderr)
             self.assertEqual((self.raw("get", "/k"), self.standby()["diverged"]), ("original", True))
         self.ctl("mirror", "demote", "--from", self.source.url)
-        self.once()
-        self.assertEqual(self.content(), self.content("-e", self.source.url))
+        self.once(status=CONDITION)
+        self.assertEqual(self.raw("get", "/k"), "original")
 
     def test_promotion_passes_a_source_that_was_restored_unseen(self):
         self.start_pair()
@@ -384,6 +375,9 @@ class Sources(MirrorCase):
         for line in ("put /a 1", "put /gone 1", "user add root:pw", "auth enable"):
             self.execute(*etcdctl, *line.split())
         options = ("--from-cacert=cert", "--from-cert=cert", "--from-key=key", "--user=root:pw")
+        self.once(*options[:-1], source=etcd, status=USAGE)
+        self.assertIn("--user", self.stderr)
+        self.assertEqual(self.raw("list", "--count"), "0")
         self.once(*options, source=etcd)
         self.execute(*etcdctl, "del", "/gone")
         mirror = self.follow(*options, source=etcd)
@@ -398,7 +392,7 @@ class Behavior(MirrorCase):
         self.start_pair()
         mirror = self.follow("--interval=1")
         for _ in range(6):
-            self.assertRegex(mirror.line(), "^state following, revision 1, lag_revisions 0, lag_seconds [0-2]$")
+            self.assertRegex(mirror.line(), "^state following, revision 1, lag_revisions 0, lag_seconds [0-2](,|$)")
         self.assertLessEqual(self.metric("metastore_standby_lag_seconds"), 2)
         mirror.kill()
         until(lambda: self.metric("metastore_standby_lag_seconds") > 3)
@@ -463,10 +457,7 @@ class Behavior(MirrorCase):
                      "auth enable"):
             self.at_source(*line.split())
         self.ctl("mirror", "demote", "--from", self.source.url, "--from-user=alice:a", status=FAILED)
-        self.assertIn(f"the source http://{self.source.url} must be allowed", self.stderr)
-        self.once("--from-user=mirror:m", status=USAGE)
-        self.assertIn("--user", self.stderr)
-        self.assertEqual(self.raw("list", "--count"), "0")
+        self.assertIn(f"the source http://{self.source.url} needs the root role", self.stderr)
 
         mirror = self.follow("--from-user=mirror:m", "--user=mirror:m")
         self.ctl("get", "/app/k", status=FAILED)

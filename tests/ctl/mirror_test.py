@@ -1,6 +1,10 @@
 """The main path of a standby. `make test-slow` runs the slow tests in mirror*_slow.py."""
-from fixture import COMPACTED, CONDITION, FAILED, USAGE, b64, until
+import json
+import os
+
+from fixture import COMPACTED, CONDITION, CTL, FAILED, STORAGES, USAGE, as_export, b64, needs_etcd, until
 from mirror_fixture import MirrorCase
+from proxy import grpc_error, proxy
 
 
 class Mirror(MirrorCase):
@@ -15,8 +19,7 @@ class Mirror(MirrorCase):
         self.assert_mirrored()
 
         for line in ("put /k 2", "del /k", "del / --prefix", "lease grant 5", f"lease revoke {lease}", "lock l",
-                     f"lease keep-alive {lease} --once", "user add u:p", "role add r",
-                     f"import --from {self.source.url} --replace --once"):
+                     f"lease keep-alive {lease} --once", "user add u:p", "role add r"):
             self.ctl(*line.split(), status=FAILED)
             self.assertIn("read-only standby", self.stderr, line)
         for method, path, body in (("PUT", "/k", "2"), ("DELETE", "/k", None), ("PUT", "/k?ttl=5", "2"),
@@ -79,12 +82,94 @@ class Mirror(MirrorCase):
         self.ctl("mirror", "promote")
         self.ctl("put", "/after", "v")
 
+    def test_a_source_that_lacks_the_revision_of_the_standby_has_diverged(self):
+        self.start_pair()
+        self.wait_for_cluster_version(3, self.node.socket)
+        error = grpc_error(11, "etcdserver: mvcc: required revision is a future revision")
+        with proxy(self.source, False, error, "/etcdserverpb.Lease/LeaseLeases") as url:
+            self.once(source=url, status=CONDITION)
+        self.assertTrue(self.standby()["diverged"])
+
     def test_keys_do_not_overtake_auth_enable(self):
         self.start_pair()
         self.wait_for_cluster_version(2, self.source.socket)
         self.at_source("user", "add", "root:r")
-        mirror = self.follow("--from-user=root:r")
+        self.follow("--from-user=root:r")
         self.at_source("auth", "enable")
         self.at_source("--user=root:r", "put", "/secret", "v")
-        self.assertEqual(mirror.status(), USAGE)
-        self.assertEqual((self.raw("list"), self.standby()["inconsistent"]), ("", False))
+        until(lambda: self.standby()["source_revision"] == 2)
+        self.ctl("get", "/secret", status=FAILED)
+        self.assertEqual(self.raw("--user=root:r", "get", "/secret"), "v")
+
+
+@needs_etcd
+class History(MirrorCase):
+    def events(self, node, first, last_key):
+        watch, events = self.spawn(CTL, "--json", "-e", node.url, "watch", "/", f"--since={first}"), []
+        while not events or events[-1]["key"] != last_key:
+            events.append(json.loads(watch.line()))
+        watch.kill()
+        return events
+
+    def write_history(self):
+        lease = self.at_source("lease", "grant", "600")
+        self.change_source("put /a 1", "put /a 2", f"put /leased v --lease={lease}", "del /a", "put /a 3")
+        self.at_source("txn", stdin="then put /z 1\nthen del /a\nthen put /b 2")
+        self.at_source("lease", "revoke", lease)
+
+    def assert_intact(self):
+        """Checks that the standby's data survives a backup and a restart."""
+        self.ctl("backup", f"{self.node.pid}.backup")
+        self.ctl("check", f"{self.node.pid}.backup")
+        self.assertEqual(self.node.stop(), 0)
+        self.ctl("check", os.path.dirname(self.node.socket))
+        self.node = self.restart(self.node)
+
+    def test_a_standby_has_the_history_and_the_compactions_of_its_source(self):
+        for storage in STORAGES:
+            self.start_beside_etcd(*storage)
+            self.write_history()
+            self.post(self.source, "kv/compaction", revision=3)
+            self.follow()
+            self.write_history()
+            last = int(self.at_source("put", "/end", ""))
+            self.wait_for(last)
+            self.assertEqual(self.events(self.node, 3, "/end"), self.events(self.source, 3, "/end"))
+            for revision in range(3, last + 1):
+                self.assertEqual(*(self.keys(node.url, f"--revision={revision}") for node in (self.node, self.source)))
+            self.ctl("list", "--revision=2", status=COMPACTED)
+            self.post(self.source, "kv/compaction", revision=11)
+            until(lambda: self.metric("etcd_debugging_mvcc_compact_revision") == 11)
+            self.assertGreater(self.standby()["verified_revision"], 0)
+            self.assertGreater(self.standby()["source_size_bytes"], 0)
+
+    def test_a_standby_behind_the_compaction_is_seeded_again(self):
+        for start, storage in zip((self.start_beside_etcd, self.start_pair), STORAGES * 2):
+            start(*storage)
+            keys = ("/deleted", "/changed", "/recreated", "/recreated", "/same", "/next", "/last")
+            last = int(self.change_source(*(f"put {key} 1" for key in keys)))
+            self.once()
+            watch = self.spawn(CTL, "watch", "/", "-oraw", f"--since={last}")
+            self.assertEqual(watch.line(), "1")
+            self.change_source("put /next 2", "del /deleted", "put /changed 2", "del /recreated", "put /recreated 1",
+                               "del /last")
+            self.post(self.source, "kv/compaction", revision=last + 6, physical=True)
+            self.once()
+            self.assertIn("catching up from a snapshot", self.stderr)
+            self.assertEqual((watch.status(), watch.stdout.read()), (COMPACTED, b""))
+            self.assert_intact()
+            self.assert_mirrored()
+
+    def test_the_verification_finds_a_value_that_differs(self):
+        for key in "/000", "/064", "/199":  # The second page starts at /064.
+            self.start_pair()
+            for node in self.source, self.node:
+                pairs = {f"/{number:03}": "v" for number in range(200)} | {key: node.url}
+                self.ctl("-e", node.url, "import", stdin=as_export(pairs.items()))
+            self.wait_for_cluster_version(3, self.node.socket)
+            self.ctl("mirror", "demote", "--from", self.source.url)
+            self.once(status=CONDITION)
+            self.assertIn(f"the key {key} differs", self.stderr)
+            self.assertTrue(self.standby()["diverged"])
+            self.ctl("mirror", "takeover", "--from", self.source.url, "--force", status=CONDITION)
+            self.at_source("put", "/k", "v")

@@ -55,7 +55,6 @@ class Contents:
         self.optional = set()  # writes whose outcome is unknown, or that a recovery may have lost
         self.unconfirmed = set()  # writes that a recovery may move above `floor`
         self.floor = 0  # the highest revision of all earlier clusters
-        self.mirrored = 0  # writes up to this revision came through a mirror, which changes mod revisions
 
     def begin_write(self):
         with self.history.lock:
@@ -92,8 +91,7 @@ class Contents:
             self.require_none(found.keys() - self.required - self.optional, "discarded writes came back")
             for write, key in found.items():
                 self.confirm(write, key.create_revision)
-                require(key.mod_revision == key.create_revision or key.create_revision <= self.mirrored,
-                        "a committed key changed its revision", key)
+                require(key.mod_revision == key.create_revision, "a committed key changed its revision", key)
             self.require_none({write for write in self.required - self.unconfirmed - found.keys()
                                if self.revisions[write] < last}, "a node served a partial store")
             for slot in range(SLOTS):
@@ -128,5 +126,5 @@ class Contents:
                              if self.revisions.get(write, 0) <= at_most}
             copy.unconfirmed = self.unconfirmed | {write for write, revision in self.revisions.items()
                                                    if revision > committed}
-            copy.floor, copy.mirrored = max(self.history.writes, default=0), self.mirrored
+            copy.floor = max(self.history.writes, default=0)
         return copy

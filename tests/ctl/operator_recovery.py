@@ -8,6 +8,8 @@ from operator_base import OperatorCase, has_open
 from operator_fixture import Cluster, quorum
 from operator_model import require
 
+DIVERGED = "the standby differs from the source"
+
 Backup = collections.namedtuple("Backup", "sources contents")
 
 
@@ -185,14 +187,20 @@ class RecoverySteps(OperatorCase):
         """Brings the standby up to date, and leaves a mirror running."""
         self.stop_mirror()
         source = ("--from", self.cluster.endpoints())
+        if self.standby and self.standby_source is not self.cluster:
+            process = self.launch(*self.at_standby(*source, "--once"))
+            require(self.finish(process) is None, "a standby followed another cluster", self.standby.members)
+            self.interrupt_and_insist(self.standby, *self.at_standby("demote", *source))
+            # The standby can only continue if the recovery of its source has not lost what it has copied.
+            self.standby.wait_for("a mirror", lambda: self.run_ctl(*self.at_standby(*source, "--once"))
+                                  or DIVERGED in self.stderr)
+            if DIVERGED in self.stderr:
+                self.crash(self.standby.members)
+                self.standby = None
         if not self.standby:
             self.standby = self.bootstrap(self.random.choice([1, 1, 3]))
             for member in self.standby.members:
                 self.standby.wait_for("cluster version 3", lambda: self.status(member)["node"]["cluster_version"] >= 3)
-        elif self.standby_source is not self.cluster:
-            process = self.launch(*self.at_standby(*source, "--once"))
-            require(self.finish(process) is None, "a standby followed another cluster", self.standby.members)
-            self.interrupt_and_insist(self.standby, *self.at_standby("demote", *source))
         self.standby_source = self.cluster
         self.interrupt_and_insist(self.standby, *self.at_standby(*source, "--once"))
         self.mirror = self.launch(*self.at_standby(*source))
@@ -201,14 +209,10 @@ class RecoverySteps(OperatorCase):
             self.take_down(victim)
             self.start(victim)
 
-    def promote_standby(self, is_complete):
-        old, new = self.cluster, self.standby
-        command = self.at_standby("promote")
-        copied = self.interrupt_and_insist(new, *command)["source_revision"]
-        self.note(f"  source_revision {copied}")
+    def serve_standby(self, contents):
+        new = self.standby
         self.stop_mirror()
-        new.contents = old.contents.copy() if is_complete else old.contents.copy(copied, at_most=copied)
-        new.contents.mirrored = copied
+        new.contents = contents
         for member in new.members:
             member.served, member.initial = 0, set()
             new.verify(member)
@@ -219,7 +223,9 @@ class RecoverySteps(OperatorCase):
         self.step_mirror()
         self.pause(0.5)
         self.end_cluster()
-        self.promote_standby(is_complete=False)
+        copied = self.interrupt_and_insist(self.standby, *self.at_standby("promote"))["source_revision"]
+        self.note(f"  source_revision {copied}")
+        self.serve_standby(self.cluster.contents.copy(copied, at_most=copied))
         self.standby = None
 
     def step_switch_over(self):
@@ -227,10 +233,8 @@ class RecoverySteps(OperatorCase):
         self.step_mirror()
         old = self.cluster
         self.start(*old.members)
-        self.interrupt_and_insist(old, "-e", old.endpoints(), "mirror", "demote", "--from", self.standby.endpoints())
-        self.stop_mirror()
-        self.interrupt_and_insist(self.standby, *self.at_standby("--from", old.endpoints(), "--once"))
+        self.interrupt_and_insist(self.standby, *self.at_standby("takeover", "--from", old.endpoints()))
         self.load.stop()
         self.repeatable.clear()
-        self.promote_standby(is_complete=True)
+        self.serve_standby(old.contents.copy())
         self.standby, self.standby_source = old, self.cluster

@@ -117,7 +117,6 @@ static const struct rpc_case rpc_cases[] = {
     {ID_TOP, USER, "{}", "", NULL},
     {ID_BACKUP, ROOT, NULL, "", NULL},
     {ID_BACKUP, ROOT, NULL, "\010\001", NULL},
-    {ID_IMPORT, ROOT, NULL, "", NULL},
     {ID_MIRROR, ROOT, NULL, "", "invalid import request"},
     {ID_DEMOTE_CLUSTER, ROOT, NULL, "", "invalid import request"},
     {ID_PROMOTE_STANDBY, ROOT, NULL, "", "invalid import request"},

@@ -28,11 +28,12 @@ static enum ms_result_code apply_body(struct machine *m, const uint8_t *body, co
 
 static enum ms_result_code import_keys(struct machine *m, const struct ms_kv *kvs, uint32_t count)
 {
+    const struct ms_import import = {FLOOR, .key_count = count};
     uint8_t body[256];
-    uint8_t *at = ms_import_put_header(&(struct ms_import){FLOOR, .key_count = count}, body);
+    uint8_t *at = ms_import_put_header(&import, body);
 
     for (uint32_t i = 0; i < count; i++) {
-        at = ms_import_put_key(&kvs[i], at);
+        at = ms_import_put_key(&import, &kvs[i], at);
     }
     return apply_body(m, body, at);
 }

@@ -24,9 +24,10 @@ static enum ms_result_code apply_mirror(struct machine *m, struct ms_import_mirr
         const struct ms_kv kv = {.key = (const uint8_t *)key,
                                  .key_bytes = strlen(key),
                                  .create_revision = 2,
+                                 .mod_revision = mirror.position.revision,
                                  .version = 1};
 
-        end = ms_import_put_key(&kv, end);
+        end = ms_import_put_key(&import, &kv, end);
     }
     command.body = body;
     command.body_bytes = (size_t)(end - body);
@@ -36,11 +37,12 @@ static enum ms_result_code apply_mirror(struct machine *m, struct ms_import_mirr
 static enum ms_result_code act(struct machine *m, enum ms_mirror_action action, uint64_t epoch,
                                uint32_t part, const char *key)
 {
-    const struct ms_import_mirror mirror = {.action = action,
-                                            .epoch = epoch,
-                                            .time_ms = NOW_MS,
-                                            .part = part,
-                                            .position = {.source_id = SOURCE_ID, .revision = 5}};
+    const struct ms_import_mirror mirror = {
+        .action = action,
+        .epoch = epoch,
+        .time_ms = NOW_MS,
+        .part = part,
+        .position = {.source_id = SOURCE_ID, .revision = revision_of(m) + 4}};
 
     return apply_mirror(m, mirror, key);
 }
@@ -122,7 +124,7 @@ static void run_staging(struct machine *m)
     cr_assert(key_count(m) == 0 && apply_standby(m->apply)->position.revision == 0);
     cr_assert_eq(act(m, MS_MIRROR_WRITE, 1, 2, "d"), MS_RESULT_OK);
     cr_assert(key_count(m) == 3 && apply_standby(m->apply)->position.revision == 5);
-    cr_assert_eq(revision_of(m), FLOOR + 1);
+    cr_assert_eq(revision_of(m), 5);
 
     cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 0, "e"), MS_RESULT_OK);
     cr_assert_eq(act(m, MS_MIRROR_PROMOTE, 0, 0, NULL), MS_RESULT_OK);
@@ -159,4 +161,43 @@ static void run_promotions(struct machine *m)
 Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_the_clock)
 {
     for_each_engine(run_promotions);
+}
+
+static enum ms_result_code act_with_flags(struct machine *m, enum ms_mirror_action action,
+                                          uint32_t flags, const char *key)
+{
+    const struct ms_import_mirror mirror = {
+        .action = action,
+        .epoch = apply_standby(m->apply)->epoch,
+        .position = {.source_id = SOURCE_ID, .revision = 5, .flags = flags}};
+
+    return apply_mirror(m, mirror, key);
+}
+
+static void run_takeover(struct machine *m)
+{
+    const uint32_t drained = MS_STANDBY_FENCING | MS_STANDBY_DRAINED;
+
+    prepare(m);
+    cr_assert_eq(act_with_flags(m, MS_MIRROR_WRITE, MS_STANDBY_FENCING, "a"), MS_RESULT_OK);
+    cr_assert_eq(act_with_flags(m, MS_MIRROR_WRITE, 0, "same revision"), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_TAKE_OVER, 1, 0, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act_with_flags(m, MS_MIRROR_WRITE, drained | MS_STANDBY_COPYING_USERS, NULL),
+                 MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_TAKE_OVER, 1, 0, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act_with_flags(m, MS_MIRROR_WRITE, drained, NULL), MS_RESULT_OK);
+    machine_reopen(m);
+    cr_assert_eq(act(m, MS_MIRROR_TAKE_OVER, 0, 0, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_TAKE_OVER, 1, 0, NULL), MS_RESULT_OK);
+    cr_assert(apply_standby(m->apply)->role == MS_STANDBY_PROMOTED && revision_of(m) == 5);
+
+    cr_assert_eq(act_with_flags(m, MS_MIRROR_DEMOTE, MS_STANDBY_SUPERSEDED, NULL), MS_RESULT_OK);
+    cr_assert_eq(act_with_flags(m, MS_MIRROR_DEMOTE, 0, NULL), MS_RESULT_OK);
+    cr_assert_eq(apply_standby(m->apply)->position.flags,
+                 MS_STANDBY_DEMOTED | MS_STANDBY_SUPERSEDED);
+}
+
+Test(apply_standby, only_a_drained_standby_takes_over_and_it_keeps_its_revision)
+{
+    for_each_engine(run_takeover);
 }

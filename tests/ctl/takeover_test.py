@@ -1,0 +1,253 @@
+"""`metastorectl mirror takeover` and its failures. `make test-takeover` runs it under load."""
+import concurrent.futures
+import socket
+
+from fixture import CONDITION, CTL, FAILED, UNAVAILABLE, b64, free_ports, needs_etcd
+from mirror_fixture import MirrorCase
+from proxy import grpc_error, proxy
+
+PROMOTE_CALL, DEMOTE_CALL = "/metastorepb.Migration/Promote", "/metastorepb.Migration/Demote"
+INJECTED = grpc_error(3, "injected")
+
+
+class TakeoverCase(MirrorCase):
+    def take_over(self, *args, source=None, **options):
+        """Returns the last state that the command has printed, if any."""
+        lines = self.json("mirror", "takeover", "--from", source or self.source.url, *args, **options)
+        return lines[-1]["state"] if lines else None
+
+    def assert_fails(self, pattern, *args, status=CONDITION, **options):
+        self.take_over(*args, status=status, **options)
+        self.assertRegex(self.stderr, pattern)
+
+    def assert_writable(self, writable):
+        """Checks that only the given one of the two clusters, or none, accepts writes."""
+        for node in self.source, self.node:
+            code = self.execute("curl", "-sS", "--noproxy", "*", "-o/dev/null", "-w%{http_code}",
+                                f"{node.url}/v3/kv/put", "-d", f'{{"key": "{b64("/written")}"}}')
+            self.assertEqual(code == "200", node is writable, f"{node.args[0]}: {code}")
+
+
+class FromMetastore(TakeoverCase):
+    def setUp(self):
+        super().setUp()
+        self.start_pair()
+        self.wait_for_cluster_version(3, self.source.socket, self.node.socket)
+        self.at_source("put", "/k", "v", "--ttl=600")
+
+    def fail_before_the_promotion(self):
+        with proxy(self.node, False, INJECTED, PROMOTE_CALL) as url:
+            self.assert_fails("run the command again to finish", "-e", url, status=FAILED)
+        self.assert_writable(None)
+
+    def assert_superseded(self):
+        self.assertIn("has taken over", self.execute("curl", "-sS", "--noproxy", "*", f"{self.source.url}/k"))
+
+    def test_a_switchover_and_its_reverse_keep_revisions_and_leases(self):
+        lease = self.at_source("lease", "grant", "600")
+        for revision in 3, 5:
+            self.assertEqual(self.at_source("put", "/last", "v"), str(revision))
+            expected = self.keys(self.source.url)
+            for _ in range(2):
+                self.assertEqual(self.take_over(), "promoted")
+            self.assertEqual(self.keys(self.node.url), expected)
+            self.assertEqual(self.raw("list", "--revision=2"), "/k")
+            self.ctl("lease", "keep-alive", lease, "--once")
+            self.assert_fails("too late to abort", "--abort")
+            self.assert_superseded()
+            self.assert_writable(self.node)
+            self.source, self.node = self.node, self.source
+            self.env["METASTORE_ENDPOINTS"] = self.node.url
+
+    def test_an_interrupted_takeover_is_aborted_or_finished_even_after_a_demotion(self):
+        for options, state, writable in (["--abort"], "aborted", self.source), ([], "promoted", self.node):
+            self.fail_before_the_promotion()
+            self.at_source("mirror", "demote")
+            self.assert_superseded()
+            self.assertEqual(self.take_over(*options), state)
+            self.assert_writable(writable)
+        self.assertEqual(self.json("get", "/written")[0]["mod_revision"], 4)
+
+    def test_an_interrupted_abort_must_be_repeated(self):
+        self.fail_before_the_promotion()
+        with proxy(self.source, False, INJECTED, PROMOTE_CALL) as url:
+            self.assert_fails("repeat the abort", "--abort", source=url, status=FAILED)
+        self.assert_fails("with --abort first")
+        self.take_over("--abort")
+        self.assert_writable(self.source)
+
+    def test_an_abort_by_another_operator_prevents_the_promotion(self):
+        self.assert_fails("another command has replaced", "--", CTL, "--json", "-e", self.node.url, "mirror",
+                          "takeover", "--abort", "--from", self.source.url)
+        self.assert_writable(self.source)
+
+    def test_the_source_stays_fenced_if_another_operator_promotes_the_target(self):
+        with proxy(self.source, True, None, DEMOTE_CALL, None, lambda: self.ctl("mirror", "promote")) as url:
+            self.assert_fails("the target has been promoted", source=url)
+        self.assert_writable(self.node)
+
+    def test_a_failure_behind_the_fence_gives_the_source_back(self):
+        with proxy(self.source, True, INJECTED, DEMOTE_CALL) as url:
+            self.assert_fails("the takeover was aborted", source=url, status=FAILED)
+        self.assert_writable(self.source)
+
+    def test_a_target_that_is_not_empty_is_rejected(self):
+        self.ctl("put", "/own", "v")
+        self.assert_fails("the target is not empty", "--force")
+        self.assertEqual((self.raw("list"), self.standby()), ("/own", None))
+        self.at_source("put", "/k", "v")
+
+
+@needs_etcd
+class FromEtcd(TakeoverCase):
+    def stop_command(self):
+        return "--", "sh", "-c", f"kill -KILL {self.source.pid}"
+
+    def drain(self, *args):
+        """Starts a takeover, which then waits for etcd to stop."""
+        takeover = self.start_mirror("takeover", *args)
+        self.expect(takeover, "stop all members")
+        return takeover
+
+    def etcdctl(self, *args):
+        return self.execute("etcdctl", "--endpoints", self.source.url, *args)
+
+    def start_three_members(self):
+        ports = free_ports(6)
+        clients, peers = ([f"http://127.0.0.1:{port}" for port in part] for part in (ports[:3], ports[3:]))
+        cluster = ",".join(f"{number}={peer}" for number, peer in enumerate(peers))
+
+        def start(number):
+            return self.start_server(
+                "etcd", f"--name={number}", f"--initial-cluster={cluster}", "--heartbeat-interval=20",
+                f"--listen-client-urls={clients[number]}", f"--advertise-client-urls={clients[number]}",
+                f"--listen-peer-urls={peers[number]}", f"--initial-advertise-peer-urls={peers[number]}",
+                "--election-timeout=300")
+
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            members = list(pool.map(start, range(3)))
+        for member, client, peer in zip(members, clients, peers):
+            member.url, member.socket, member.peer_url = client, None, peer
+        self.source = members[0]
+        self.node, = self.start_cluster(1)
+        return members
+
+    def test_a_killed_takeover_is_aborted_or_finished_and_a_restarted_etcd_stays_fenced(self):
+        self.start_beside_etcd()
+        lease = self.at_source("lease", "grant", "600")
+        self.kill(self.drain())
+        self.assert_writable(None)
+        self.once(status=CONDITION)
+        self.assertIn("a takeover is in progress", self.stderr)
+        self.assertEqual(self.take_over("--abort"), "aborted")
+        self.assert_writable(self.source)
+
+        self.kill(self.drain())
+        self.kill(self.source)
+        self.source.status()
+        self.assert_fails("an abort needs the source", "--abort", status=UNAVAILABLE)
+        self.assertEqual(self.take_over(), "promoted")
+        self.assertEqual(self.raw("put", "/k", "v", "--lease", lease), "3")
+        self.source = self.restart(self.source)
+        self.assert_fails("too late to abort", "--abort")
+        self.assert_writable(self.node)
+
+    def test_the_preflight_check_lists_its_findings_and_changes_nothing(self):
+        self.start_beside_etcd(source=["--enable-v2", "--max-txn-ops=999"])
+        self.assertEqual(self.take_over("--dry-run"), "ready")
+        self.assertRegex(self.stderr, "warning: .*--max-txn-ops=999")
+        self.execute("curl", "-fsS", "--noproxy", "*", "-XPUT", f"{self.source.url}/v2/keys/old", "-dvalue=v")
+        self.assert_fails("blocker: etcd has v2 keys")
+        self.etcdctl("put", "k" * 70_000, "v")
+        self.assert_fails("(?s)blocker: etcd has v2 keys.*blocker: the key that starts with kkk", "--dry-run")
+        self.assertIsNone(self.standby())
+        self.assert_fails("has 70000 bytes", "--force", status=FAILED)
+        self.assert_writable(self.source)
+
+    def test_an_alarm_blocks_the_takeover_and_is_not_disarmed(self):
+        self.start_beside_etcd()
+        for alarm in "NOSPACE", "CORRUPT":
+            self.post(self.source, "maintenance/alarm", action="ACTIVATE", alarm=alarm, memberID=1)
+            for option in "--force", "--abort":
+                self.assert_fails(f"has a {alarm} alarm", option)
+            self.assertIn(alarm, self.etcdctl("alarm", "disarm"))
+
+    def test_a_fence_that_is_lifted_or_overridden_stops_the_takeover(self):
+        self.start_beside_etcd()
+        takeover = self.drain()
+        self.post(self.source, "maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=1)
+        self.expect(takeover, "has a NOSPACE alarm")
+        self.etcdctl("alarm", "disarm")
+        self.kill(self.drain())
+        self.etcdctl("alarm", "disarm")
+        self.assert_writable(self.source)
+        self.assert_fails("fence has been lifted", *self.stop_command())
+        self.take_over(*self.stop_command())
+        self.assertEqual(self.raw("list"), "/written")
+
+    def test_only_one_of_two_targets_takes_over(self):
+        other, = self.start_cluster(1)
+        self.wait_for_cluster_version(3, other.socket)
+        self.start_beside_etcd()
+        takeover = self.drain()
+        for option in "--force", "--abort":
+            self.assert_fails("another cluster is taking over", "-e", other.url, option)
+        self.assert_writable(None)
+        self.assertEqual(self.take_over(*self.stop_command()), "promoted")
+        self.assertEqual(takeover.status(), 0)
+
+    def test_a_source_that_was_restored_is_not_fenced(self):
+        self.start_beside_etcd()
+        self.etcdctl("snapshot", "save", "snapshot")
+        self.at_source("put", "/k", "lost")
+        self.once()
+        self.etcdctl("snapshot", "restore", "snapshot", "--data-dir=restored",
+                     *(flag for flag in self.source.args if flag.startswith("--initial-")))
+        self.source = self.restart(self.source, "--data-dir=restored")
+        self.at_source("put", "/k", "other")
+        self.assert_fails("was restored")
+        self.assert_writable(self.source)
+        self.assertEqual(self.raw("get", "/k"), "lost")
+
+    def test_the_user_of_the_source_needs_the_root_role(self):
+        self.start_beside_etcd()
+        self.change_source("user add root:r", "role add root", "user grant-role root root", "user add app:a",
+                           "auth enable")
+        self.assert_fails("--from-user", status=FAILED)
+        self.assert_fails("needs the root role", "--from-user=app:a", status=FAILED)
+        self.at_source("--user=root:r", "put", "/k", "v")
+        self.take_over("--from-user=root:r", *self.stop_command())
+        self.ctl("--user=app:a", "get", "/k", status=FAILED)
+        self.assertEqual(self.raw("--user=root:r", "get", "/k"), "v")
+
+    def test_a_source_without_a_member_or_without_a_quorum_is_not_fenced(self):
+        _, second, third = self.start_three_members()
+        self.once()
+        self.kill(third)
+        self.assert_fails(f"blocker: cannot connect to the member at {third.peer_url}")
+        self.kill(second)
+        self.assert_fails(self.source.url, "--force", "--timeout=2", status=UNAVAILABLE)
+        self.restart(second)
+        self.assertEqual(self.etcdctl("alarm", "list"), "")
+        self.assertFalse(self.standby()["takeover"])
+
+    def test_a_member_that_cannot_be_reached_does_not_count_as_stopped(self):
+        self.start_beside_etcd()
+        self.kill(self.drain())
+        self.kill(self.source)
+        self.source.status()
+        port = next(int(flag.rpartition(":")[2]) for flag in self.source.args if flag.startswith("--listen-peer"))
+        # The kernel ignores further connection attempts once the backlog is full.
+        with socket.create_server(("127.0.0.1", port), backlog=0), socket.create_connection(("127.0.0.1", port)):
+            self.assert_fails("cannot tell whether the member .* add --force", "--timeout=2", status=UNAVAILABLE)
+            self.assertTrue(self.standby()["takeover"])
+            self.assertEqual(self.take_over("--force"), "promoted")
+
+    def test_a_closed_peer_port_does_not_hide_a_source_that_still_serves(self):
+        self.start_beside_etcd(source=[f"--listen-peer-urls=http://127.0.0.1:{free_ports(1)[0]}"])
+        self.kill(self.drain("--force"))
+        self.kill(self.drain())
+        self.assert_writable(None)
+        self.kill(self.source)
+        self.source.status()
+        self.assertEqual(self.take_over(), "promoted")
