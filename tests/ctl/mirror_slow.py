@@ -338,8 +338,9 @@ class Sources(MirrorCase):
             self.assertIn("differs from the source", self.stderr)
             self.assertEqual((self.raw("get", "/k"), self.standby()["diverged"]), ("original", True))
         self.ctl("mirror", "demote", "--from", self.source.url)
-        self.once(status=CONDITION)
-        self.assertEqual(self.raw("get", "/k"), "original")
+        self.once()
+        self.assert_mirrored()
+        self.ctl("get", "/k", "--revision=2", status=COMPACTED)
 
     def test_promotion_passes_a_source_that_was_restored_unseen(self):
         self.start_pair()

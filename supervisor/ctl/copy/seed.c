@@ -100,12 +100,13 @@ static int compare_old_keys(struct seed *seed, struct ms_err *err)
 static int write_changes(struct seed *seed, struct ms_err *err)
 {
     struct copy_sink *sink = seed->sink;
-    /* The history from before a demotion need not be the source's. */
+    /* The values from before a demotion need not be the source's. Only current ones are verified.
+     */
     const bool has_own_history = sink->position.revision == 0 && seed->revision > 1;
     int rc = MS_OK;
 
     sink->compact_revision =
-        MAX(seed->snapshot.compact_revision, has_own_history ? seed->revision : 0);
+        has_own_history ? seed->snapshot.revision : seed->snapshot.compact_revision;
     sink->position.flags |= MS_STANDBY_COPYING_KEYS;
     sink->position.verified_revision = 0;
     while (rc == MS_OK && seed->item.key.len_bytes > 0) {
