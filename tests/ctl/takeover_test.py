@@ -91,6 +91,10 @@ class FromMetastore(TakeoverCase):
             self.assert_fails("the takeover was aborted", source=url, status=FAILED)
         self.assert_writable(self.source)
 
+    def test_an_election_in_the_source_is_waited_for(self):
+        with proxy(self.source, False, grpc_error(14, "etcdserver: leader changed"), "/etcdserverpb.KV/Range") as url:
+            self.assertEqual(self.take_over("--dry-run", source=url), "ready")
+
     def test_a_target_that_is_not_empty_is_rejected(self):
         self.ctl("put", "/own", "v")
         self.assert_fails("the target is not empty", "--force")
@@ -224,6 +228,7 @@ class FromEtcd(TakeoverCase):
         _, second, third = self.start_three_members()
         self.once()
         self.kill(third)
+        third.status()
         self.assert_fails(f"blocker: cannot connect to the member at {third.peer_url}")
         self.kill(second)
         self.assert_fails(self.source.url, "--force", "--timeout=2", status=UNAVAILABLE)

@@ -213,7 +213,7 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     if (rc != MS_OK) {
         grpc_end(started);
     }
-    client->has_reached_node |= rc != MS_EUNAVAILABLE;
+    client->has_reached_node |= rc != MS_EUNAVAILABLE || message_error_has(err, "leader changed");
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
         /* The node may be unreachable, so the next call must not reuse the connection. */
         grpc_disconnect(client->channel);

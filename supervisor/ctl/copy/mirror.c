@@ -27,6 +27,11 @@ int ctl_migrate(struct command_context *ctx, struct ms_err *err)
     struct follower follower;
     int rc = follower_init(&follower, ctx, err);
 
+    /* An outage at the start is probably a wrong address, which a mirror would retry forever. */
+    if (rc == MS_OK && (client_find_node(&ctx->client, err) == MS_EUNAVAILABLE ||
+                        client_find_node(&follower.source.client, err) == MS_EUNAVAILABLE)) {
+        rc = MS_EUNAVAILABLE;
+    }
     if (rc == MS_OK && !arguments_has(ctx->arguments, OPTION_ONCE)) {
         rc = follower_run(&follower, false, err);
         if (rc == MS_OK && strcmp(follower.state, "following") != 0) {
