@@ -193,15 +193,23 @@ test-lifetimes:
 	@tests/lifetimes/run.py $(LIFETIMES_SECONDS) $(BUILD)/patroni $(BUILD)/tests/lifetimes/go_client
 
 # Takes over from an etcd that holds DATA_MB of data. T selects round numbers, debian (Debian's own
-# etcd), auth, patroni or patroni-auth. ENGINE selects the storage engine instead of a random one.
+# etcd), auth, patroni, patroni-auth or one of TAKEOVER_PAGES. ENGINE selects the storage engine
+# instead of a random one.
+TAKEOVER_PAGES := systemd kubeadm
 ROUNDS ?= 20
 DATA_MB ?= 1
 .PHONY: test-takeover
 test-takeover:
-	@deploy/install-deps.sh test golang-go golang-etcd-server-dev
+	@deploy/install-deps.sh test golang-go golang-etcd-server-dev curl iproute2
 	@$(MAKE) $(BUILDING) all etcd $(REFERENCE_DIR) $(BUILD)/patroni $(BUILD)/tests/takeover/workload
+ifneq ($(filter-out $(TAKEOVER_PAGES),$(or $(T),all)),)
 	@tests/takeover/run.py --etcd $(REFERENCE_DIR)/etcd --workload $(BUILD)/tests/takeover/workload \
-	    --patroni $(BUILD)/patroni --rounds $(ROUNDS) --data-mb $(DATA_MB) $(ENGINE:%=--engine %) $(T)
+	    --patroni $(BUILD)/patroni --rounds $(ROUNDS) --data-mb $(DATA_MB) $(ENGINE:%=--engine %) \
+	    $(filter-out $(TAKEOVER_PAGES),$(T))
+endif
+ifneq ($(filter $(TAKEOVER_PAGES),$(or $(T),$(TAKEOVER_PAGES))),)
+	@tests/takeover/guides.sh $(BUILD) $(REFERENCE_DIR) $(filter $(TAKEOVER_PAGES),$(T))
+endif
 
 # Installing these packages would start services.
 $(BUILD)/patroni:
