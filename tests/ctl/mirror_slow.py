@@ -509,20 +509,18 @@ class Behavior(MirrorCase):
         self.start_pair()
         section = GUIDE.read_text().split("\n## Planned switchover\n")[1].split("\n## ")[0]
         commands = re.findall(r"^ *metastorectl (.*)$", section, re.M)
-        self.assertEqual(len(commands), 4)
+        self.assertEqual(len(commands), 2)
         for key in ("/once", "/twice", "/twice"):
             self.at_source("put", key, "v", *(["--ttl=600"] if key == "/once" else []))
         self.once()
         for _ in range(2):
             last = int(self.at_source("put", "/last", "v"))
             expected = self.keys(self.source.url)
-            demote, catch_up, promote, reverse = (
+            take_over, reverse = (
                 command.replace("$PRIMARY", self.source.url).replace("$STANDBY", self.node.url).split()
                 for command in commands)
-            self.ctl(*demote)
+            self.assertIn("state promoted", self.ctl(*take_over))
             self.at_source("put", "/late", "", status=FAILED)
-            self.assertIn("state synchronized", self.ctl(*catch_up))
-            self.ctl(*promote)
             self.assertEqual(self.keys(self.node.url), expected)
             self.ctl(*reverse, "--once")
             self.source, self.node = self.node, self.source
