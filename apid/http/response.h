@@ -72,7 +72,7 @@
     X(MEMBER_IS_KEY, 409,                                                                     \
       "a key has the same name as this member; delete the key first, with PATCH / and null")  \
     X(SUPERSEDED, 503, "another cluster has taken over from this one; connect to it")         \
-    X(STANDBY, 409, "the cluster is a read-only standby; write to its source, or promote it") \
+    X(STANDBY, 409, "the cluster is a read-only standby; send writes to the primary cluster") \
     X(COMPACTED, 410, "the requested revision has been compacted")                            \
     X(CONDITION_FAILED, 412, "the If-Match or If-None-Match condition failed")                \
     X(CLUSTER_VERSION, 501, "the request requires a later cluster version")                   \

@@ -108,7 +108,7 @@ class Interruptions(MirrorCase):
             newer = self.follow()
             self.assertNotIn("copying", newer.startup)
             if round_number % 2 == 0:
-                self.expect(older, "another mirror has taken over")
+                self.expect(older, "another mirror or a takeover")
                 self.assertEqual(older.status(), CONDITION)
             for _ in range(5):
                 self.assertLessEqual(len({(key["value"], key["mod_revision"]) for key in self.json("list", "/t/")}), 1)

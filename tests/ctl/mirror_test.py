@@ -160,6 +160,19 @@ class History(MirrorCase):
             self.assert_intact()
             self.assert_mirrored()
 
+    def test_an_unfinished_seed_deletes_no_key_that_the_source_has(self):
+        self.start_pair("--max-request-bytes=1100000")
+        self.at_source("put", "/k", "old")
+        self.once()
+        for number in range(8):
+            self.at_source("put", f"/filler{number}", stdin="x" * 1000000)
+        self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", stdin="x" * 1200000))
+        self.once(status=FAILED)
+        self.assertEqual((self.standby()["inconsistent"], self.raw("get", "/k")), (True, "old"))
+        self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", "new"))
+        self.once()
+        self.assert_mirrored()
+
     def test_the_verification_finds_a_value_that_differs(self):
         for key in "/000", "/064", "/199":  # The second page starts at /064.
             self.start_pair()

@@ -2,7 +2,7 @@
 import concurrent.futures
 import socket
 
-from fixture import CONDITION, CTL, FAILED, UNAVAILABLE, b64, free_ports, needs_etcd
+from fixture import CONDITION, CTL, FAILED, UNAVAILABLE, USAGE, b64, free_ports, needs_etcd
 from mirror_fixture import MirrorCase
 from proxy import grpc_error, proxy
 
@@ -94,6 +94,14 @@ class FromMetastore(TakeoverCase):
     def test_an_election_in_the_source_is_waited_for(self):
         with proxy(self.source, False, grpc_error(14, "etcdserver: leader changed"), "/etcdserverpb.KV/Range") as url:
             self.assertEqual(self.take_over("--dry-run", source=url), "ready")
+
+    def test_a_mistyped_stop_command_or_source_is_rejected(self):
+        for program in "./missing", "missing", "/":
+            self.assert_fails("not an executable file", "--", program, status=USAGE)
+        self.assertIsNone(self.standby())
+        self.take_over("--", "true")
+        other, = self.start_cluster(1)
+        self.assert_fails("but --from is cluster", "-e", self.node.url, source=other.url)
 
     def test_a_target_that_is_not_empty_is_rejected(self):
         self.ctl("put", "/own", "v")

@@ -53,7 +53,7 @@ enum v3_code {
     X(NO_SPACE, RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")                   \
     X(CORRUPT, DATA_LOSS, "etcdserver: corrupt cluster")                                           \
     X(STANDBY, FAILED_PRECONDITION, \
-      "etcdserver: the cluster is a read-only standby; write to its source, or promote it") \
+      "etcdserver: the cluster is a read-only standby; send writes to the primary cluster") \
     X(SUPERSEDED, UNAVAILABLE, "etcdserver: " MS_OUTAGE_SUPERSEDED_TEXT) \
     X(FENCED, FAILED_PRECONDITION, "etcdserver: the mirror is fenced") \
     X(INCONSISTENT, FAILED_PRECONDITION, "etcdserver: the standby is inconsistent") \

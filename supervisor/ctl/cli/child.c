@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -115,4 +117,34 @@ int child_reap(struct child *child, struct ms_err *err)
     }
     child_set_reaped(child, status);
     return MS_OK;
+}
+
+static bool is_executable(const char *path)
+{
+    struct stat st;
+
+    return stat(path, &st) == 0 && S_ISREG(st.st_mode) && access(path, X_OK) == 0;
+}
+
+bool child_can_run(const char *program)
+{
+    const char *dirs = getenv("PATH");
+    char path[PATH_MAX];
+
+    if (strchr(program, '/') != NULL) {
+        return is_executable(program);
+    }
+    for (dirs = dirs != NULL ? dirs : "/bin:/usr/bin";; dirs++) {
+        const int len_bytes = (int)strcspn(dirs, ":");
+
+        (void)snprintf(path, sizeof(path), "%.*s%s%s", len_bytes, dirs, len_bytes > 0 ? "/" : "",
+                       program);
+        if (is_executable(path)) {
+            return true;
+        }
+        dirs += len_bytes;
+        if (*dirs == '\0') {
+            return false;
+        }
+    }
 }

@@ -48,4 +48,7 @@ void child_set_reaped(struct child *child, int wait_status);
 /* Waits for the child to exit and sets child->status. */
 int child_reap(struct child *child, struct ms_err *err);
 
+/* Returns true if `program` is an executable file, or is in PATH if it has no slash. */
+bool child_can_run(const char *program);
+
 #endif

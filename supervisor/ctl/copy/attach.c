@@ -41,7 +41,7 @@ static int check_still_attached(const struct copy_attachment *attachment,
                (standby->position.flags & MS_STANDBY_DEMOTED) != 0) {
         reason = "the target has been demoted or replaced";
     } else if (standby->position.mirror_id != attachment->mirror_id) {
-        reason = "another mirror has taken over the standby";
+        reason = "another mirror or a takeover has replaced it";
     }
     return reason != NULL ? ms_err_set(err, MS_EEXIST, 0, "this mirror is fenced: %s", reason)
                           : MS_OK;
@@ -117,9 +117,9 @@ static int check_target(const struct copy_attachment *attachment, const struct c
     int rc;
 
     if (standby->role == MS_STANDBY_PROMOTED) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the target has been promoted; to overwrite its data with the "
-                          "source's, " DEMOTE_ADVICE);
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "the target has been promoted, so its copy is finished; if the source has since taken over from it, " DEMOTE_ADVICE);
     }
     if (standby->role == MS_STANDBY_ACTIVE && position->source_id == 0) {
         return ms_err_set(err, MS_EBUSY, 0,
@@ -189,8 +189,8 @@ static int check_source(struct client *client, const struct copy_standby *target
     return MS_OK;
 }
 
-static int read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
-                           struct ms_err *err)
+int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
+                                struct ms_err *err)
 {
     struct client_options options = all->options;
     struct client client;
@@ -221,7 +221,7 @@ int copy_attach_check_endpoints(const struct client *client, struct ms_err *err)
 
     for (size_t i = 0; client->endpoint_count > 1 && i < client->endpoint_count; i++) {
         uint64_t id = 0;
-        const int rc = read_cluster_id(client, i, &id, err);
+        const int rc = copy_attach_read_cluster_id(client, i, &id, err);
 
         if (rc != MS_OK && rc != MS_EUNAVAILABLE) {
             return rc;

@@ -60,4 +60,8 @@ int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err 
  */
 int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err);
 
+/* Asks one of a client's endpoints for its cluster ID. Returns the errors of client_invoke(). */
+int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
+                                struct ms_err *err);
+
 #endif

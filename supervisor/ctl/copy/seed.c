@@ -15,6 +15,7 @@ struct seed {
     int fd;
     struct buffer input;
     struct record item; /* The next item, which points into `input`. Its key is empty at the end. */
+    uint64_t next_revision; /* Of that item. */
 };
 
 /* Consumes len_bytes, or fewer at the end of the file. */
@@ -42,6 +43,7 @@ static int next_item(struct seed *seed, struct ms_err *err)
     if (rc != MS_OK || bytes.len_bytes != (size_t)item.key_bytes + item.value_bytes) {
         return rc != MS_OK ? rc : ms_err_set(err, MS_EIO, 0, "the temporary file is truncated");
     }
+    seed->next_revision = item.next_revision;
     seed->item = (struct record){.key = {bytes.data, item.key_bytes},
                                  .value = {bytes.data + item.key_bytes, item.value_bytes},
                                  .create_revision = item.create_revision,
@@ -55,6 +57,14 @@ static int next_item(struct seed *seed, struct ms_err *err)
 static bool has_old_key(const struct seed *seed)
 {
     return seed->item.key.len_bytes > 0 && seed->item.mod_revision <= seed->revision;
+}
+
+/* Returns true if the item's key needs no deletion: no readable revision lacks it in the source. */
+static bool is_kept(const struct seed *seed)
+{
+    return seed->item.mod_revision != 0 ||
+           (seed->next_revision != 0 &&
+            seed->next_revision <= MAX(seed->snapshot.compact_revision, seed->revision + 1));
 }
 
 /* Handles a key of the standby whose version the snapshot does not have. */
@@ -84,7 +94,7 @@ static int compare_old_keys(struct seed *seed, struct ms_err *err)
                           : has_old_key(seed) ? bytes_compare(seed->item.key, found->key)
                                               : 1;
 
-        if (order > 0) {
+        if (order > 0 || (order == 0 && !is_kept(seed))) {
             rc = delete_key(seed, found->key, err);
         } else if (seed->item.mod_revision != 0 &&
                    (order < 0 || found->mod_revision != seed->item.mod_revision)) {
@@ -100,8 +110,7 @@ static int compare_old_keys(struct seed *seed, struct ms_err *err)
 static int write_changes(struct seed *seed, struct ms_err *err)
 {
     struct copy_sink *sink = seed->sink;
-    /* The values from before a demotion need not be the source's. Only current ones are verified.
-     */
+    /* Old values from before a demotion are never verified, and need not be the source's. */
     const bool has_own_history = sink->position.revision == 0 && seed->revision > 1;
     int rc = MS_OK;
 

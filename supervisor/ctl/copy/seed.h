@@ -2,7 +2,7 @@
  * Brings a standby's keys and history up to a snapshot of the source, from any earlier revision.
  *
  * The snapshot's changes after the standby's revision are written as they are. If the source has
- * compacted some of them, the keys that they replaced are deleted first. That history is compacted
+ * compacted some of them, the keys that they removed are deleted first. That history is compacted
  * in the standby too, so the result equals the source. An interrupted seed is such an earlier
  * revision.
  */

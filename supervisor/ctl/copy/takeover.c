@@ -406,12 +406,33 @@ static int stop_and_promote(struct takeover *takeover, struct ms_err *err)
 
 /* ---- the command ---- */
 
+/* After a takeover, --from is either down, the old source, or an address that the target has taken.
+ */
+static int check_same_source(const struct takeover *takeover, struct ms_err *err)
+{
+    const uint64_t source_id = takeover->standby.state.position.source_id;
+    uint64_t id = 0;
+    const int rc = copy_attach_read_cluster_id(takeover->fence.source, 0, &id, err);
+
+    if (id != 0 && id != source_id && id != takeover->standby.cluster_id) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target has taken over from cluster %" PRIx64
+                          ", but --from is cluster %" PRIx64,
+                          source_id, id);
+    }
+    return rc == MS_EINTR ? rc : MS_OK;
+}
+
 static int take_over(struct takeover *takeover, struct ms_err *err)
 {
     const struct ms_standby *state = &takeover->standby.state;
     int rc = MS_OK;
 
     if ((state->position.flags & MS_STANDBY_DRAINED) != 0) {
+        rc = state->role == MS_STANDBY_PROMOTED ? check_same_source(takeover, err) : MS_OK;
+        if (rc != MS_OK) {
+            return rc;
+        }
         takeover->sink->epoch = state->epoch;
         takeover->sink->position = state->position;
         takeover->follower.synced_ms = state->synced_ms;
@@ -468,6 +489,11 @@ int ctl_mirror_takeover(struct command_context *ctx, struct ms_err *err)
                                 .is_forced = arguments_has(ctx->arguments, OPTION_FORCE)};
     int rc = follower_init(&takeover.follower, ctx, err);
 
+    if (rc == MS_OK && ctx->arguments->program != NULL &&
+        !child_can_run(ctx->arguments->program[0])) {
+        rc = ms_err_set(err, MS_EUSAGE, 0, "the stop command %s is not an executable file",
+                        ctx->arguments->program[0]);
+    }
     takeover.follower.attachment.is_takeover = true;
     rc = rc == MS_OK ? run(&takeover, err) : rc;
     follower_fini(&takeover.follower);
