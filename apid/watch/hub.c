@@ -21,9 +21,6 @@
  */
 #define SEND_BYTES_PER_ITERATION ((size_t)8 << 20)
 
-/* A message counts as this many more bytes, so that small ones also take only milliseconds. */
-#define MESSAGE_COST_BYTES 1024
-
 static const uint8_t end_of_all[] = {0};
 
 /* ---- matching ---- */
@@ -406,7 +403,6 @@ void watch_send(struct watch_hub *hub)
 
     streams_authorize(hub);
     while (sent_bytes < SEND_BYTES_PER_ITERATION && messages_send_next(hub, &sent_bytes)) {
-        sent_bytes += MESSAGE_COST_BYTES;
     }
     if (has_new_events) {
         ms_metrics_observe(hub->options.metrics, MS_HISTOGRAM_WATCH_DELAY,
