@@ -234,7 +234,7 @@ test-slow: deps
 # Runs backups, archiving and restores against MinIO. T selects tests by name.
 .PHONY: test-backup
 test-backup: deps
-	@$(MAKE) $(BUILDING) all
+	@$(MAKE) $(BUILDING) all etcd
 	@minio=$$(tests/backup/minio.sh) && MINIO=$$minio PYTHONPATH=tests/ctl \
 	    python3 -B -m unittest discover -v -s tests/backup -p '*_test.py' $(if $(T),-k '$(T)')
 

@@ -29,13 +29,17 @@
 /* The tarball has Debian's libcurl, which does not look for Red Hat's certificates. */
 #define RED_HAT_CA_FILE "/etc/pki/tls/certs/ca-bundle.crt"
 
-#define FUNCTIONS(X)                                                                    \
-    X(curl_easy_init)                                                                   \
-    X(curl_easy_cleanup)                                                                \
-    X(curl_easy_reset)                                                                  \
-    X(curl_easy_setopt)                                                                 \
-    X(curl_easy_perform) X(curl_easy_getinfo) X(curl_easy_header) X(curl_easy_strerror) \
-        X(curl_slist_append) X(curl_slist_free_all)
+#define FUNCTIONS(X)      \
+    X(curl_easy_init)     \
+    X(curl_easy_cleanup)  \
+    X(curl_easy_reset)    \
+    X(curl_easy_setopt)   \
+    X(curl_easy_perform)  \
+    X(curl_easy_getinfo)  \
+    X(curl_easy_header)   \
+    X(curl_easy_strerror) \
+    X(curl_slist_append)  \
+    X(curl_slist_free_all)
 
 static const char *const names[] = {FUNCTIONS(MS_DYNLIB_NAME)};
 

@@ -5,10 +5,13 @@
 
 #include "common/os/dynlib.h"
 
-#define FUNCTIONS(X)                                                           \
-    X(XML_ParserCreate)                                                        \
-    X(XML_ParserFree) X(XML_Parse) X(XML_SetUserData) X(XML_SetElementHandler) \
-        X(XML_SetCharacterDataHandler)
+#define FUNCTIONS(X)         \
+    X(XML_ParserCreate)      \
+    X(XML_ParserFree)        \
+    X(XML_Parse)             \
+    X(XML_SetUserData)       \
+    X(XML_SetElementHandler) \
+    X(XML_SetCharacterDataHandler)
 
 static const char *const names[] = {FUNCTIONS(MS_DYNLIB_NAME)};
 

@@ -51,11 +51,6 @@ class Salvage(Case):
             node.dir = pathlib.Path(node.socket).parent
         return nodes
 
-    def settled_index(self, node):
-        """Returns the index of the last entry. The status can lag behind the response to a write."""
-        self.json("list")
-        return self.local_status(node)["node"]["last_index"]
-
     def copy(self, node):
         shutil.rmtree(f"{self.dir}/copy", ignore_errors=True)
         self.execute("cp", "-a", node.dir.parent, "copy")
@@ -98,18 +93,18 @@ class Salvage(Case):
         for storage in STORAGES:
             node, = self.start_with_log(1, *storage)
             self.wait_for_cluster_version(2, node.socket)
-            self.fill(range(11))
-            flipped = self.settled_index(node)
-            keys = self.fill(range(11, KEYS))
-            last = self.settled_index(node)
+            self.fill(range(10))
+            intact = self.local_status(node)["node"]["last_index"]
+            keys = self.fill(range(10, KEYS))
+            last = self.local_status(node)["node"]["last_index"]
             self.kill(node)
             remove_states(node.dir)
             flip_entry(node.dir, 10)
             output, found = self.salvage(node, node.dir)
             self.assertEqual(found, keys[:10])
-            self.assertIn(f"missing: the writes in entries {flipped} to {last},", output)
             report = json.loads(self.ctl("--json", "restore", node.dir, "--data-dir", f"{node.dir}.json", "--salvage"))
-            self.assertEqual(report["last_index"], flipped - 1)
+            self.assertIn(report["last_index"] - intact, (0, 1))  # A timestamp can precede the corrupt entry.
+            self.assertIn(f"missing: the writes in entries {report['last_index'] + 1} to {last},", output)
             self.assertEqual(report["salvage"], {"last_lost_index": last, "is_end_unknown": False})
 
             self.execute(*node.args, "--force-new-cluster", status=FAILED)
