@@ -25,12 +25,12 @@ static int write_item(struct seed_writer *writer, const struct ms_offline_change
 
 static int end_key(struct seed_writer *writer, struct ms_err *err)
 {
-    /* A store at revision 1 has no keys to compare. */
-    const int rc = writer->base.key_bytes > 0 && writer->revision > 1
+    const int rc = writer->base.mod_revision != 0 || writer->changes_next
                        ? write_item(writer, &writer->base, writer->key, writer->key, err)
                        : MS_OK;
 
     writer->base = (struct ms_offline_change){0};
+    writer->changes_next = false;
     return rc;
 }
 
@@ -55,9 +55,8 @@ static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct 
     for (size_t i = 0; i < count; i++) {
         if (revs[i].revision <= writer->revision) {
             writer->base.mod_revision = revs[i].tombstone ? 0 : revs[i].revision;
-        } else if (writer->base.next_revision == 0) {
-            writer->base.next_revision = revs[i].revision;
         }
+        writer->changes_next |= revs[i].revision == writer->revision + 1;
     }
     return rc;
 }

@@ -16,6 +16,7 @@ struct seed_writer {
     uint64_t revision;
     /* The revisions of one key can arrive in several calls, so the key is written later. */
     struct ms_offline_change base;
+    bool changes_next;
     uint8_t key[MS_KEY_BYTES_MAX];
 };
 

@@ -1,10 +1,15 @@
 #include "supervisor/ctl/copy/seed.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <unistd.h>
+#include <xxhash.h>
 
+#include "common/base/array.h"
 #include "common/os/file.h"
 
 struct seed {
@@ -15,7 +20,9 @@ struct seed {
     int fd;
     struct buffer input;
     struct record item; /* The next item, which points into `input`. Its key is empty at the end. */
-    uint64_t next_revision; /* Of that item. */
+    /* Sorted hashes of the standby's keys that the compacted history changed, but never deleted. */
+    uint64_t *survivors;
+    size_t survivor_count;
 };
 
 /* Consumes len_bytes, or fewer at the end of the file. */
@@ -43,7 +50,6 @@ static int next_item(struct seed *seed, struct ms_err *err)
     if (rc != MS_OK || bytes.len_bytes != (size_t)item.key_bytes + item.value_bytes) {
         return rc != MS_OK ? rc : ms_err_set(err, MS_EIO, 0, "the temporary file is truncated");
     }
-    seed->next_revision = item.next_revision;
     seed->item = (struct record){.key = {bytes.data, item.key_bytes},
                                  .value = {bytes.data + item.key_bytes, item.value_bytes},
                                  .create_revision = item.create_revision,
@@ -59,12 +65,45 @@ static bool has_old_key(const struct seed *seed)
     return seed->item.key.len_bytes > 0 && seed->item.mod_revision <= seed->revision;
 }
 
-/* Returns true if the item's key needs no deletion: no readable revision lacks it in the source. */
-static bool is_kept(const struct seed *seed)
+static uint64_t hash_of(const struct record *record)
 {
-    return seed->item.mod_revision != 0 ||
-           (seed->next_revision != 0 &&
-            seed->next_revision <= MAX(seed->snapshot.compact_revision, seed->revision + 1));
+    return XXH3_64bits_withSeed(record->key.data, record->key.len_bytes, record->create_revision);
+}
+
+/* Reads the file up to the compact revision, and rewinds it. */
+static int find_survivors(struct seed *seed, struct ms_err *err)
+{
+    const struct record *item = &seed->item;
+    size_t capacity = 0;
+    int rc;
+
+    while ((rc = next_item(seed, err)) == MS_OK && item->key.len_bytes > 0 &&
+           item->mod_revision <= seed->snapshot.compact_revision) {
+        if (item->is_deletion || item->create_revision > seed->revision) {
+            continue;
+        }
+        if (MS_ARRAY_RESERVE(&seed->survivors, &capacity, seed->survivor_count + 1) != MS_OK) {
+            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+        }
+        seed->survivors[seed->survivor_count++] = hash_of(item);
+    }
+    if (seed->survivor_count > 0) {
+        qsort(seed->survivors, seed->survivor_count, sizeof(*seed->survivors),
+              ms_array_compare_u64);
+    }
+    (void)buffer_take(&seed->input, buffer_peek(&seed->input).len_bytes);
+    seed->activity->done = 0;
+    return rc == MS_OK && lseek(seed->fd, 0, SEEK_SET) != 0
+               ? ms_err_set(err, MS_EIO, errno, "cannot rewind the temporary file")
+               : rc;
+}
+
+static bool is_survivor(const struct seed *seed, const struct record *record)
+{
+    const uint64_t hash = hash_of(record);
+
+    return seed->survivor_count > 0 && bsearch(&hash, seed->survivors, seed->survivor_count,
+                                               sizeof(hash), ms_array_compare_u64) != NULL;
 }
 
 /* Handles a key of the standby whose version the snapshot does not have. */
@@ -94,8 +133,8 @@ static int compare_old_keys(struct seed *seed, struct ms_err *err)
                           : has_old_key(seed) ? bytes_compare(seed->item.key, found->key)
                                               : 1;
 
-        if (order > 0 || (order == 0 && !is_kept(seed))) {
-            rc = delete_key(seed, found->key, err);
+        if (order > 0) {
+            rc = is_survivor(seed, found) ? MS_OK : delete_key(seed, found->key, err);
         } else if (seed->item.mod_revision != 0 &&
                    (order < 0 || found->mod_revision != seed->item.mod_revision)) {
             rc = copy_sink_differs(seed->item.key, seed->revision, err);
@@ -149,12 +188,14 @@ int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *ac
     rc = rc == MS_OK ? copier->before_write(copier->ctx, seed.snapshot.revision, err) : rc;
     *activity = (struct copy_activity){
         "writing", .total = rc == MS_OK && fstat(seed.fd, &file) == 0 ? (uint64_t)file.st_size : 0};
+    rc = rc == MS_OK && revision > 1 ? find_survivors(&seed, err) : rc;
     rc = rc == MS_OK ? next_item(&seed, err) : rc;
     rc = rc == MS_OK ? compare_old_keys(&seed, err) : rc;
     rc = rc == MS_OK ? write_changes(&seed, err) : rc;
     activity->what = NULL;
     copy_sink_fini(seed.sink);
     buffer_fini(&seed.input);
+    free(seed.survivors);
     ms_file_close(seed.fd);
     return rc;
 }
