@@ -39,6 +39,8 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
     node->standby_lag_s = ms_status_get(&storaged->standby_lag_s);
     node->standby_verified_revision = ms_status_get(&storaged->standby_verified_revision);
     node->standby_source_bytes = ms_status_get(&storaged->standby_source_bytes);
+    node->size_bytes = ms_status_get(&storaged->size_bytes);
+    node->resident_bytes = ms_status_get(&page->supervisor.resident_bytes);
     node->is_standby_taking_over = ms_status_get(&storaged->is_standby_taking_over) != 0;
     node->backup_interval_s = ms_status_get(&page->supervisor.backup_interval_s);
     node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);

@@ -46,6 +46,8 @@ struct ms_node_status {
     uint64_t standby_lag_s;
     uint64_t standby_verified_revision;
     uint64_t standby_source_bytes;
+    uint64_t size_bytes;
+    uint64_t resident_bytes;
     bool is_standby_taking_over;
     raft_index snapshot_index;
     uint64_t revision;

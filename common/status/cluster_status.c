@@ -325,6 +325,8 @@ static bool build_standby(const struct ms_node_status *node, struct v3_arena *ar
                                                .diverged = node->has_standby_diverged,
                                                .verified_revision = node->standby_verified_revision,
                                                .source_size_bytes = node->standby_source_bytes,
+                                               .size_bytes = node->size_bytes,
+                                               .resident_bytes = node->resident_bytes,
                                                .takeover = node->is_standby_taking_over};
     return true;
 }

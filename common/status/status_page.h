@@ -180,6 +180,7 @@ struct ms_supervisor_status {
     struct ms_status_value backup_time_s;          /* Unix time of the newest scheduled backup */
     struct ms_status_value backup_size_bytes;
     struct ms_status_value backup_failures;
+    struct ms_status_value resident_bytes;     /* of all processes of the node */
     struct ms_status_value archive_interval_s; /* 0 if the log is not archived */
     struct ms_status_value archived_at_ns;     /* read it with ms_status_page_archive_lag_s() */
     struct ms_status_hold archive_hold;        /* not a revision, but the last archived log index */

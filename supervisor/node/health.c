@@ -161,6 +161,7 @@ void health_measure(struct supervisor *s)
         }
     }
     ms_metrics_set(s->metrics, MS_METRIC_RESIDENT_BYTES, bytes);
+    ms_status_set(&s->status_page->supervisor.resident_bytes, bytes);
     /* A counter must not decrease, even if a worker's entry in /proc could not be read. */
     s->cpu_ns = MAX(s->cpu_ns, cpu_ns);
     ms_metrics_set(s->metrics, MS_METRIC_CPU_TIME, s->cpu_ns);

@@ -142,6 +142,7 @@ class History(MirrorCase):
             until(lambda: self.metric("etcd_debugging_mvcc_compact_revision") == 11)
             self.assertGreater(self.standby()["verified_revision"], 0)
             self.assertGreater(self.standby()["source_size_bytes"], 0)
+            until(lambda: self.standby()["size_bytes"] > 0 and self.standby()["resident_bytes"] > 0)
 
     def test_a_standby_behind_the_compaction_is_seeded_again(self):
         for start, storage in zip((self.start_beside_etcd, self.start_pair), STORAGES * 2):
