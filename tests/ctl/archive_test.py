@@ -82,6 +82,7 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual(self.plan()["keys"], 1)
         shutil.rmtree(self.path(self.node.socket).parent)
         self.node = self.restart(self.node)
+        self.wait_for_cluster_version(3, self.node)
         self.archived(self.put("a") and self.put("b"))
         self.rejects("several clusters")
 
