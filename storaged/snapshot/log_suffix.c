@@ -223,9 +223,10 @@ int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err
         return MS_OK;
     }
     if (ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK) {
-        struct ms_op_tree *scratch = malloc(sizeof(*scratch));
+        const bool is_op = command.kind == MS_COMMAND_OP; /* Others need no tree, which is large. */
+        struct ms_op_tree *scratch = is_op ? malloc(sizeof(*scratch)) : NULL;
 
-        if (scratch == NULL) {
+        if (is_op && scratch == NULL) {
             return ms_err_set(err, MS_ENOMEM, 0, "out of memory while checking a log entry");
         }
         required = ms_command_required_version(&command, scratch);
