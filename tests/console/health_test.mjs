@@ -84,8 +84,9 @@ scenario('without a quorum, a session continues and a login shows the reason', a
     await Promise.all(others.map((node) => node.kill()));
     await see('No quorum', panelOf(page));
 
-    /* A new apid has a new key for signing tokens, which it cannot replicate now. */
-    await leader.killWorker('apid');
+    /* A restarted node has a new key for signing tokens, which it cannot replicate now. */
+    await leader.kill();
+    await leader.start(leader.options, '/livez');
     await press('Log out');
     await logIn('alice', 'pw');
     await see(/needs a quorum to log you in.*unavailable: no quorum/, page.getByRole('dialog'));

@@ -125,14 +125,14 @@ class Databases:
         assert self.session.stdout.readline() == "written\n", "PostgreSQL ended the session on the primary"
 
     def check(self, expected=None):
-        """`expected` is the lowercase text of an error that Patroni may log."""
+        """`expected` is a pattern for the errors that Patroni may log."""
         self.write()
         assert self.leader_key() == self.elected, "Patroni lost its leader key"
         for database in self.all:
             assert database.process.poll() is None, f"Patroni {database.name} exited"
             with open(database.log_path, errors="replace") as log:
                 for line in log:
-                    assert not NOTICED.search(line) or (expected and expected in line.lower()), \
+                    assert not NOTICED.search(line) or (expected and re.search(expected, line)), \
                         f"Patroni {database.name}: {line}"
 
     def pause(self, is_paused):

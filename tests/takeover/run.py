@@ -28,6 +28,8 @@ from fixture import until
 STATES = ["copying", "following", "verified", "fenced", "drained", "promoted"]
 VICTIMS = ["node", "raftd", "storaged", "apid", "cluster", "command"]
 STOP_INTERVAL_S = 0.3  # long enough for the clients to notice if both clusters serve them
+# While one thread of Patroni logs in again, its other threads send requests without a token.
+LOGIN_ERRORS = "(?i)invalid auth token|user name is empty"
 ENGINES = ["memory"] + ["rocksdb"] * (os.environ.get("ROCKSDB") != "0")
 
 
@@ -133,9 +135,9 @@ def under_patroni(password, directory, stack, rng):
     # The leader key outlives this time only if Patroni renews its lease at metastore.
     expiry = time.monotonic() + 1.5 * TTL_S
     until(clusters.members[0].is_address_healthy, "metastore to listen on etcd's address")
-    until(lambda: databases.check("invalid auth token") or time.monotonic() > expiry, "the TTL to pass", 1)
+    until(lambda: databases.check(LOGIN_ERRORS) or time.monotonic() > expiry, "the TTL to pass", 1)
     databases.pause(False)
-    databases.check("invalid auth token")
+    databases.check(LOGIN_ERRORS)
     databases.wait_for_primary([databases.primary], 1, "replica")
     return "the primary kept its leader key and its session"
 
