@@ -23,6 +23,7 @@
 /*
  * Returns the lowest cluster version that allows this command in the Raft log. Returns
  * MS_COMMAND_VERSION_UNKNOWN if the command's operation cannot be decoded. Overwrites *scratch.
+ * `scratch` may be NULL unless the command is an MS_COMMAND_OP.
  */
 uint32_t ms_command_required_version(const struct ms_command *command, struct ms_op_tree *scratch);
 
