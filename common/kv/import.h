@@ -97,7 +97,7 @@ enum ms_mirror_action {
      * revision of the source cluster.
      */
     MS_MIRROR_PROMOTE = 7,
-    MS_MIRROR_FORCE_PROMOTE = 8, /* also promotes an inconsistent standby */
+    MS_MIRROR_FORCE_PROMOTE = 8, /* also promotes an inconsistent or superseded standby */
     /*
      * Makes a standby writable at its present revision. Fails unless `epoch` is the current epoch,
      * and the standby has MS_STANDBY_DRAINED or is a demoted primary.

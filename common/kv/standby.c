@@ -24,6 +24,7 @@ size_t ms_standby_position_encode(const struct ms_standby_position *position, ui
     ms_le_put_u32(dst + 44, (uint32_t)urls_bytes);
     ms_le_put_u64(dst + 48, position->verified_revision);
     ms_le_put_u64(dst + 56, position->source_bytes);
+    ms_le_put_u64(dst + 64, position->source_index);
     memcpy(dst + POSITION_BYTES, position->peer_urls, urls_bytes);
     return POSITION_BYTES + urls_bytes;
 }
@@ -42,6 +43,7 @@ bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
                                         .auth_fingerprint = ms_le_get_u64(data + 32),
                                         .verified_revision = ms_le_get_u64(data + 48),
                                         .source_bytes = ms_le_get_u64(data + 56),
+                                        .source_index = ms_le_get_u64(data + 64),
                                         .flags = ms_le_get_u32(data + 40)};
     memcpy(out->peer_urls, data + POSITION_BYTES, len_bytes - POSITION_BYTES);
     return (out->flags & ~(uint32_t)MS_STANDBY_FLAGS) == 0 &&

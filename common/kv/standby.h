@@ -8,7 +8,7 @@
  *
  *   position  0 8 mirror id, 8 8 source id, 16 8 revision, 24 8 source revision,
  *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the peer URLs,
- *             48 8 verified revision, 56 8 source size, 64 . peer URLs
+ *             48 8 verified revision, 56 8 source size, 64 8 source index, 72 . peer URLs
  *   state     0 4 role, 4 4 staged parts, 8 8 epoch, 16 8 sync time, 24 8 promotion index,
  *             32 8 staged keys, 40 8 staged bytes, 48 . position
  */
@@ -22,11 +22,13 @@
 #include "common/base/types.h"
 
 #define MS_STANDBY_PEER_URLS_BYTES_MAX 1024
-#define MS_STANDBY_POSITION_BYTES_MAX  (64 + MS_STANDBY_PEER_URLS_BYTES_MAX)
+#define MS_STANDBY_POSITION_BYTES_MAX  (72 + MS_STANDBY_PEER_URLS_BYTES_MAX)
 #define MS_STANDBY_BYTES_MAX           (48 + MS_STANDBY_POSITION_BYTES_MAX)
 
 /* Maximum size of the encoded keys that are staged for one atomic write. */
 #define MS_STANDBY_STAGED_BYTES_MAX (UINT64_C(256) << 20)
+
+#define MS_STANDBY_EPOCH_COUNTER UINT64_C(0xffffffff)
 
 /* The numbers of the following two enums are stored on disk. */
 enum ms_standby_role {
@@ -68,8 +70,9 @@ struct ms_standby_position {
     uint64_t auth_fingerprint;
     /* every key has been compared with the source at this revision or a later one; 0 if never */
     uint64_t verified_revision;
-    uint64_t source_bytes; /* the size of the source's database, or 0 if it is unknown */
-    uint32_t flags;        /* a set of enum ms_standby_flag */
+    uint64_t source_bytes;   /* the size of the source's database, or 0 if it is unknown */
+    raft_index source_index; /* the highest applied index that the source has reported */
+    uint32_t flags;          /* a set of enum ms_standby_flag */
     /* with MS_STANDBY_FENCING: the comma-separated peer URLs of the etcd members that must stop */
     char peer_urls[MS_STANDBY_PEER_URLS_BYTES_MAX + 1];
 };
@@ -79,7 +82,8 @@ struct ms_standby {
     enum ms_standby_role role;
     /*
      * Increases whenever a mirror process attaches, and on each promotion or demotion. Writes that
-     * carry an older epoch are rejected, which fences off the previous mirror.
+     * carry an older epoch are rejected, which fences off the previous mirror. The bits outside
+     * MS_STANDBY_EPOCH_COUNTER are random, and tell apart standbys that have the same cluster ID.
      */
     uint64_t epoch;
     /*

@@ -111,6 +111,9 @@ static enum ms_result_code check_action(const struct apply_step *step,
                    ? MS_RESULT_OK
                    : MS_RESULT_FENCED;
     case MS_MIRROR_PROMOTE:
+        if (is_active && (standby->position.flags & MS_STANDBY_SUPERSEDED) != 0) {
+            return MS_RESULT_FENCED;
+        }
         return is_active && (standby->position.flags & MS_STANDBY_INCONSISTENT) != 0
                    ? MS_RESULT_INCONSISTENT
                    : MS_RESULT_OK;
@@ -220,6 +223,9 @@ static void become_standby(struct apply_step *step, const struct ms_import_mirro
 {
     struct ms_standby *standby = &step->apply->standby;
 
+    if (standby->role == MS_STANDBY_NEVER) {
+        standby->epoch = mirror->position.mirror_id & ~MS_STANDBY_EPOCH_COUNTER;
+    }
     if (standby->role != MS_STANDBY_ACTIVE) {
         standby->role = MS_STANDBY_ACTIVE;
         standby->synced_ms = mirror->time_ms;

@@ -15,6 +15,7 @@
 #include "common/base/decimal.h"
 #include "common/os/file.h"
 #include "supervisor/backup/s3_settings.h"
+#include "supervisor/backup/s3_xml.h"
 
 #define SCHEME "s3://"
 
@@ -68,6 +69,7 @@ bool s3_is_url(const char *path)
 int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_err *err)
 {
     struct s3 *s3 = calloc(1, sizeof(*s3));
+    struct ms_err cause;
     int rc;
 
     if (s3 == NULL) {
@@ -75,6 +77,9 @@ int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_e
     }
     s3->http.monitor = monitor;
     rc = s3_http_init(&s3->http, err);
+    if (rc == MS_OK && s3_xml_parse("", NULL, NULL, &cause) == MS_EUNAVAILABLE) {
+        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "S3 needs Expat: %s", cause.text);
+    }
     if (rc != MS_OK) {
         s3_destroy(s3);
         return rc;

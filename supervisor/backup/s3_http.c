@@ -66,9 +66,8 @@ int s3_http_init(struct s3_http *http, struct ms_err *err)
     struct ms_err cause;
 
     if (ms_dynlib_load("libcurl.so.4", names, sizeof(names) / sizeof(names[0]), &library, &cause) !=
-            MS_OK ||
-        s3_xml_parse("", NULL, NULL, &cause) == MS_EUNAVAILABLE) {
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "S3 needs libcurl 7.88 or later and Expat: %s",
+        MS_OK) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "libcurl 7.88 or later is required: %s",
                           cause.text);
     }
     http->activity = "connecting";

@@ -1,6 +1,6 @@
 /*
- * Sends blocking HTTP requests to S3 and to the services that issue its credentials. The
- * preflight check of a takeover also uses this module to query etcd.
+ * Sends blocking HTTP requests to S3 and to the services that issue its credentials. The mirror
+ * also uses this module to query etcd.
  *
  * libcurl is loaded on first use, and signs the requests (AWS Signature Version 4). A request is
  * repeated with exponential backoff if it fails for a reason that may pass.
@@ -54,8 +54,7 @@ struct s3_http {
     void *curl;
 };
 
-/* Returns MS_EUNAVAILABLE if a library is missing, or MS_ENOMEM. Call s3_http_fini() in any case.
- */
+/* Returns MS_EUNAVAILABLE if libcurl is missing, or MS_ENOMEM. Call s3_http_fini() in any case. */
 int s3_http_init(struct s3_http *http, struct ms_err *err);
 
 /* Closes the connection, and frees the response. */

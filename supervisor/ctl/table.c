@@ -146,7 +146,7 @@ const struct ctl_command ctl_commands[] = {
      "make a standby writable, and fence its mirror",
      "Promotion does not contact the source. The revision jumps above the source's,\n"
      "the history is compacted, and all leases start their TTL. Exits with status 4\n"
-     "if a copy is incomplete, unless --force is given.\n",
+     "if a copy is incomplete or another cluster has taken over, except with --force.\n",
      .run_data = ctl_mirror_promote},
     {{"mirror", "demote", 0, 0, "mirror demote [--from URLS]",
       .options = OPTIONS_DATA | OPTIONS_SOURCE},

@@ -1,6 +1,8 @@
 """The main path of a standby. `make test-slow` runs the slow tests in mirror*_slow.py."""
 import json
 import os
+import signal
+import time
 
 from fixture import COMPACTED, CONDITION, CTL, FAILED, STORAGES, USAGE, as_export, b64, needs_etcd, until
 from mirror_fixture import MirrorCase
@@ -172,6 +174,43 @@ class History(MirrorCase):
         self.assertEqual((self.standby()["inconsistent"], self.raw("get", "/k")), (True, "old"))
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", "new"))
         self.once()
+        self.assert_mirrored()
+
+    def test_a_last_revision_that_changes_a_key_twice_is_no_difference(self):
+        self.start_beside_etcd()
+        self.at_source("put", "/k", "old")
+        self.post(self.source, "kv/txn", success=[{"request_delete_range": {"key": b64("/"), "range_end": b64("\0")}},
+                                                  {"request_put": {"key": b64("/k"), "value": b64("new")}}])
+        for _ in range(2):
+            self.once()
+            self.assert_mirrored()
+
+    def test_a_lease_that_is_granted_again_gets_its_new_ttl(self):
+        def ttl_of(lease):
+            return int(self.post(self.node, "lease/timetolive", ID=lease).get("grantedTTL", 0))
+
+        self.start_pair()
+        for lease in 1, 2:
+            self.post(self.source, "lease/grant", ID=lease, TTL=600)
+        mirror = self.follow()
+        mirror.send_signal(signal.SIGSTOP)
+        for lease in 1, 2:
+            self.post(self.source, "lease/revoke", ID=lease)
+            self.post(self.source, "lease/grant", ID=lease, TTL=900)
+        revision = self.at_source("put", "/k", "v", "--lease=1")
+        mirror.send_signal(signal.SIGCONT)
+        self.wait_for(revision)
+        self.assertEqual(ttl_of(1), 900)
+        until(lambda: ttl_of(2) == 900)
+
+    def test_the_rate_limit_slows_down_a_snapshot(self):
+        self.start_pair()
+        self.wait_for_cluster_version(3, self.node.socket)
+        for _ in range(4):
+            self.at_source("put", "/k", stdin="x" * (1 << 20))
+        began = time.monotonic()
+        self.once("--max-rate=1")
+        self.assertGreater(time.monotonic() - began, 4)
         self.assert_mirrored()
 
     def test_the_verification_finds_a_value_that_differs(self):

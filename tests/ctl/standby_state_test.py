@@ -22,7 +22,7 @@ class StandbyState(MirrorCase):
                             f"-Htoken:{self.token}", stdin=struct.pack(">BI", 0, len(message)) + message)
 
     def migrate(self, method, action, flags, source_id=0, epoch=0, verified=0, size=0):
-        position = struct.pack("<5Q2I2Q", 1, source_id, verified, verified, 0, flags, 0, verified, size)
+        position = struct.pack("<5Q2I3Q", 1, source_id, verified, verified, 0, flags, 0, verified, size, 0)
         mirror = bytes([8, action, 16, epoch, 34, len(position)]) + position
         self.assertIn("grpc-status: 0", self.grpc(f"metastorepb.Migration/{method}", bytes([34, len(mirror)]) + mirror))
 
@@ -48,7 +48,7 @@ class StandbyState(MirrorCase):
             for self.node in reversed(nodes):
                 self.assert_superseded()
             self.assertIn(TEXT.encode(), watch.read())
-            self.ctl("mirror", "promote")
+            self.ctl("mirror", "promote", "--force")
             for self.node in nodes:
                 self.assertEqual(self.send("GET", "/k"), b"v")
             for node in nodes:
@@ -65,7 +65,7 @@ class StandbyState(MirrorCase):
         self.node = self.restart(self.node)
         self.ctl("backup", "file")
         self.assert_superseded()
-        self.assertIn(TEXT, self.ctl("status"))
+        until(lambda: f"unavailable: {TEXT}" in self.ctl("status"))
         self.once()
         self.assertEqual(self.raw("get", "/k"), "new")
 
@@ -99,7 +99,7 @@ class StandbyState(MirrorCase):
         self.assertIn(TEXT, self.ctl("--user=root:root-secret", "status"))
         self.call("auth/authenticate", status=400, name="root", password="wrong")
         self.assertIn(TEXT, str(self.call("lease/keepalive", "root:root-secret", 503, ID=1)))
-        self.ctl("--user=root:root-secret", "mirror", "promote")
+        self.ctl("--user=root:root-secret", "mirror", "promote", "--force")
 
     def test_the_progress_of_a_takeover_is_shown(self):
         self.node, = self.start_cluster(1)

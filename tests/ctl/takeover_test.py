@@ -1,13 +1,17 @@
 """`metastorectl mirror takeover` and its failures. `make test-takeover` runs it under load."""
 import concurrent.futures
+import os
 import socket
+import struct
 
-from fixture import CONDITION, CTL, FAILED, UNAVAILABLE, USAGE, b64, free_ports, needs_etcd
+from fixture import CONDITION, CTL, FAILED, STORAGES, UNAVAILABLE, USAGE, b64, free_ports, needs_etcd
+from flood import field, varint
 from mirror_fixture import MirrorCase
 from proxy import grpc_error, proxy
 
 PROMOTE_CALL, DEMOTE_CALL = "/metastorepb.Migration/Promote", "/metastorepb.Migration/Demote"
 INJECTED = grpc_error(3, "injected")
+STATE_BYTES, POSITION_BYTES = 48, 72  # without the peer URLs
 
 
 class TakeoverCase(MirrorCase):
@@ -19,6 +23,14 @@ class TakeoverCase(MirrorCase):
     def assert_fails(self, pattern, *args, status=CONDITION, **options):
         self.take_over(*args, status=status, **options)
         self.assertRegex(self.stderr, pattern)
+
+    def start_twins(self):
+        """Replaces the target by two single nodes with the same cluster ID, and returns the second one."""
+        twins = [self.start_node(port, f"{self.dir}/{port}/1", f"--data-dir={self.dir}/{port}") for port in free_ports(2)]
+        self.wait_for_cluster_version(3, *(twin.socket for twin in twins))
+        self.assertEqual(*(self.post(twin, "maintenance/status")["header"]["cluster_id"] for twin in twins))
+        self.node, self.env["METASTORE_ENDPOINTS"] = twins[0], twins[0].url
+        return twins[1]
 
     def assert_writable(self, writable):
         """Checks that only the given one of the two clusters, or none, accepts writes."""
@@ -86,6 +98,32 @@ class FromMetastore(TakeoverCase):
             self.assert_fails("the target has been promoted", source=url)
         self.assert_writable(self.node)
 
+    def test_no_other_command_makes_a_superseded_source_writable(self):
+        other = self.start_twins()
+        self.once("-e", other.url)
+        self.take_over()
+        self.assert_fails("another cluster has taken over", "-e", other.url, "--abort")
+        self.at_source("mirror", "promote", status=CONDITION)
+        self.assert_writable(self.node)
+
+    def test_a_target_whose_quota_is_too_small_does_not_take_over(self):
+        for storage in STORAGES:
+            self.node, = self.start_cluster(1, "--quota-backend-bytes=2000000", *storage)
+            self.wait_for_cluster_version(3, self.node.socket)
+            for number in range(4):
+                self.at_source("put", f"/{number}", stdin=os.urandom(500_000).hex())
+            for option in "--force", "--dry-run":
+                self.assert_fails("raise its --quota-backend-bytes", option)
+            self.assert_writable(self.source)
+
+    def test_a_changed_password_of_the_login_is_not_lost(self):
+        self.change_source("user add root:old", "user add other:o", "user grant-role other root", "auth enable")
+        self.once("--from-user=root:old")
+        self.at_source("--user=other:o", "user", "passwd", "root", "--new-user-password=new")
+        self.assert_fails("blocker: the target would keep its own password", "--from-user=root:new", "--user=root:old")
+        self.take_over("--from-user=other:o")
+        self.assertEqual(self.raw("--user=root:new", "get", "/k"), "v")
+
     def test_a_failure_behind_the_fence_gives_the_source_back(self):
         with proxy(self.source, True, INJECTED, DEMOTE_CALL) as url:
             self.assert_fails("the takeover was aborted", source=url, status=FAILED)
@@ -124,6 +162,22 @@ class FromEtcd(TakeoverCase):
     def etcdctl(self, *args):
         return self.execute("etcdctl", "--endpoints", self.source.url, *args)
 
+    def backdate_last_copy(self, lag_ms):
+        """Stores the standby's position again with a lag. See common/v3/import.def and common/kv/standby.h."""
+        def call(mirror):
+            request = field(4, mirror)
+            self.execute("curl", "-fsS", "--noproxy", "*", "--http2-prior-knowledge", "-oresponse", "--data-binary", "@-",
+                         "-Hcontent-type: application/grpc", f"{self.node.url}/metastorepb.Migration/Mirror",
+                         stdin=struct.pack(">BI", 0, len(request)) + request)
+            with open(f"{self.dir}/response", "rb") as response:
+                return response.read()
+
+        read, write, has_lag = b"\x08\x01", b"\x08\x03", b"\x30\x01"
+        response = call(read + field(4, bytes(POSITION_BYTES)))
+        state = response[response.rindex(b"http://") - STATE_BYTES - POSITION_BYTES:]
+        epoch, = struct.unpack_from("<Q", state, 8)
+        call(write + b"\x10" + varint(epoch) + field(4, state[STATE_BYTES:]) + has_lag + b"\x38" + varint(lag_ms))
+
     def start_three_members(self):
         ports = free_ports(6)
         clients, peers = ([f"http://127.0.0.1:{port}" for port in part] for part in (ports[:3], ports[3:]))
@@ -158,9 +212,11 @@ class FromEtcd(TakeoverCase):
         self.kill(self.source)
         self.source.status()
         self.assert_fails("an abort needs the source", "--abort", status=UNAVAILABLE)
-        self.assertEqual(self.take_over(), "promoted")
+        self.assertEqual(self.take_over("--", "touch", "switched"), "promoted")
+        self.assertIn("switched", os.listdir(self.dir))
         self.assertEqual(self.raw("put", "/k", "v", "--lease", lease), "3")
         self.source = self.restart(self.source)
+        self.assert_fails("the source is running at")
         self.assert_fails("too late to abort", "--abort")
         self.assert_writable(self.node)
 
@@ -197,10 +253,36 @@ class FromEtcd(TakeoverCase):
         self.take_over(*self.stop_command())
         self.assertEqual(self.raw("list"), "/written")
 
-    def test_only_one_of_two_targets_takes_over(self):
-        other, = self.start_cluster(1)
-        self.wait_for_cluster_version(3, other.socket)
+    def test_a_change_during_the_stop_command_stops_the_takeover(self):
         self.start_beside_etcd()
+        for change, error in ("role add late", "changed behind the fence"), ("alarm disarm", "fence has been lifted"):
+            self.assert_fails(error, "--", "sh", "-c",
+                              f"etcdctl --endpoints {self.source.url} {change} >&2 && exec sleep infinity")
+        self.assert_writable(self.source)
+        self.take_over(*self.stop_command())
+        self.assertEqual((self.raw("list"), self.raw("role", "list")), ("/written", "late"))
+
+    def test_no_snapshot_is_downloaded_behind_the_fence(self):
+        self.start_beside_etcd()
+        self.at_source("user", "add", "app:a")
+        self.drain()
+        metrics = self.execute("curl", "-fsS", "--noproxy", "*", f"{self.source.url}/metrics")
+        # One is for the users, and one for the keys.
+        self.assertRegex(metrics, r'grpc_server_started_total{grpc_method="Snapshot".*} 2\n')
+
+    def test_a_source_that_is_down_is_not_trusted_to_have_kept_an_old_fence(self):
+        self.start_beside_etcd()
+        self.kill(self.drain())
+        self.kill(self.source)
+        self.source.status()
+        self.backdate_last_copy(601_000)
+        self.assert_fails("was fenced long ago")
+        self.assertEqual(self.take_over("--force"), "promoted")
+
+    def test_only_one_of_two_targets_takes_over(self):
+        self.start_beside_etcd()
+        other = self.start_twins()
+        self.once("-e", other.url)
         takeover = self.drain()
         for option in "--force", "--abort":
             self.assert_fails("another cluster is taking over", "-e", other.url, option)
@@ -209,17 +291,21 @@ class FromEtcd(TakeoverCase):
         self.assertEqual(takeover.status(), 0)
 
     def test_a_source_that_was_restored_is_not_fenced(self):
-        self.start_beside_etcd()
-        self.etcdctl("snapshot", "save", "snapshot")
-        self.at_source("put", "/k", "lost")
-        self.once()
-        self.etcdctl("snapshot", "restore", "snapshot", "--data-dir=restored",
-                     *(flag for flag in self.source.args if flag.startswith("--initial-")))
-        self.source = self.restart(self.source, "--data-dir=restored")
-        self.at_source("put", "/k", "other")
-        self.assert_fails("was restored")
-        self.assert_writable(self.source)
-        self.assertEqual(self.raw("get", "/k"), "lost")
+        for is_compacted in False, True:
+            self.start_beside_etcd()
+            self.etcdctl("snapshot", "save", "snapshot")
+            self.change_source(*["lease grant 600"] * 10, "put /k lost")  # Leases raise only the Raft index.
+            self.once()
+            data_dir = f"--data-dir=restored-{is_compacted}"
+            self.etcdctl("snapshot", "restore", "snapshot", data_dir,
+                         *(flag for flag in self.source.args if flag.startswith("--initial-")))
+            self.source = self.restart(self.source, data_dir)
+            self.at_source("put", "/k", "other")
+            if is_compacted:
+                self.compact_source()
+            self.assert_fails("was restored")
+            self.assert_writable(self.source)
+            self.assertEqual(self.raw("get", "/k"), "lost")
 
     def test_the_user_of_the_source_needs_the_root_role(self):
         self.start_beside_etcd()

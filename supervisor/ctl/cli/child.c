@@ -106,6 +106,14 @@ void child_set_reaped(struct child *child, int wait_status)
         WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : EXIT_OF_SIGNAL(WTERMSIG(wait_status));
 }
 
+bool child_is_running(const struct child *child)
+{
+    siginfo_t info = {0};
+
+    return waitid(P_PID, (id_t)child->pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+           info.si_pid == 0;
+}
+
 int child_reap(struct child *child, struct ms_err *err)
 {
     const pid_t pid = child->pid;

@@ -45,6 +45,9 @@ int child_start(struct child *child, const struct child_options *options, struct
 /* Records that the child has been reaped with this status from waitpid(). */
 void child_set_reaped(struct child *child, int wait_status);
 
+/* Returns true if a child that was started has not exited yet. Does not reap it. */
+bool child_is_running(const struct child *child);
+
 /* Waits for the child to exit and sets child->status. */
 int child_reap(struct child *child, struct ms_err *err);
 

@@ -26,6 +26,7 @@ int scan_page(struct client *client, struct query query, struct page *page, stru
 
         page->revision = message_header_revision(response->header);
         page->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
+        page->member_id = response->header != NULL ? response->header->member_id : 0;
         page->total = (uint64_t)response->count;
         page->has_more = response->more;
         rc = client_check_cluster(client, response->header, err);

@@ -15,6 +15,7 @@ struct page {
     uint64_t revision; /* The store's current revision, regardless of the revision requested. */
     uint64_t total;    /* Number of keys in the range, ignoring limit and filters. */
     uint64_t cluster_id;
+    uint64_t member_id;
     bool has_more;
 };
 

@@ -193,6 +193,7 @@ int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint6
                                 struct ms_err *err)
 {
     struct client_options options = all->options;
+    const struct v3_status_response *status = NULL;
     struct client client;
     int rc;
 
@@ -201,13 +202,9 @@ int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint6
     rc = client_init(&client, &options, err);
     client.interrupt_fd = all->interrupt_fd;
     client.ticker = all->ticker;
+    rc = rc == MS_OK ? copy_source_status(&(struct copy_source){.client = &client}, &status, err)
+                     : rc;
     if (rc == MS_OK) {
-        rc = client_invoke(&client, CLIENT_LOCAL, V3_CALL_STATUS, &(struct v3_status_request){},
-                           err);
-    }
-    if (rc == MS_OK) {
-        const struct v3_status_response *status = client.response.fields;
-
         *cluster_id = status->header != NULL ? status->header->cluster_id : 0;
     }
     client_fini(&client);
@@ -342,6 +339,20 @@ static int compare_change(struct client *target, const struct record *change, st
     return rc == MS_OK && !is_same ? copy_sink_differs(change->key, change->mod_revision, err) : rc;
 }
 
+/* One transaction of etcd can both delete and write a key. */
+static bool is_changed_again(const struct records *changes, size_t index)
+{
+    const struct record *change = &changes->at[index];
+
+    for (size_t i = index + 1;
+         i < changes->count && changes->at[i].mod_revision == change->mod_revision; i++) {
+        if (bytes_compare(changes->at[i].key, change->key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /*
  * Reads the changes of the last copied revision from the source again, and compares them with the
  * standby's data.
@@ -358,7 +369,9 @@ static int compare_last_changes(struct copier *copier, struct ms_err *err)
     for (size_t i = 0; rc == MS_OK && i < MIN(changes->count, CHANGES_COMPARED_MAX) &&
                        changes->at[i].mod_revision == revision;
          i++) {
-        rc = compare_change(copier->sink.client, &changes->at[i], err);
+        rc = is_changed_again(changes, i)
+                 ? MS_OK
+                 : compare_change(copier->sink.client, &changes->at[i], err);
     }
     client_watcher_fini(&watcher);
     return rc == MS_EAGAIN ? MS_OK : rc;
@@ -377,4 +390,22 @@ int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err 
         rc = rc == MS_OK && position->revision > 1 ? compare_last_changes(copier, err) : rc;
     }
     return rc;
+}
+
+int copy_attach_check_log(struct copy_attachment *attachment, struct ms_err *err)
+{
+    struct copier *copier = attachment->copier;
+    const struct v3_status_response *status = NULL;
+    struct page now = {0};
+    int rc = copier_read_revision(copier, attachment->revision, err);
+
+    /* Only the member that has served a linearizable read is known to have caught up. */
+    rc = rc == MS_OK ? copy_source_probe(&copier->source, &now, err) : rc;
+    rc = rc == MS_OK ? copy_source_status(&copier->source, &status, err) : rc;
+    if (rc != MS_OK || status->raft_applied_index >= copier->sink.position.source_index) {
+        return rc;
+    }
+    return status->header != NULL && status->header->member_id == now.member_id
+               ? ms_err_set(err, MS_ECORRUPT, 0, "the source's Raft index has gone backward")
+               : ms_err_set(err, MS_EUNAVAILABLE, 0, "a member of the source is lagging");
 }

@@ -64,4 +64,10 @@ int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err);
 int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
                                 struct ms_err *err);
 
+/*
+ * Replaces copy_attach_check_history() if that history is gone. Returns MS_ECORRUPT if the source's
+ * revision or Raft index has gone backward. A restore of etcd can raise only the revision.
+ */
+int copy_attach_check_log(struct copy_attachment *attachment, struct ms_err *err);
+
 #endif

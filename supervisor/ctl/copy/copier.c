@@ -151,16 +151,15 @@ static int read_compact_revision(struct copier *copier, struct ms_err *err)
 static int refresh(struct copier *copier, struct ms_err *err)
 {
     const struct ms_instant began = ms_clock_now();
-    struct client *client = copier->source.client;
+    struct ms_standby_position *position = &copier->sink.position;
+    const struct v3_status_response *status = NULL;
     int rc = copy_leases_sync(&copier->leases, err);
 
     rc = rc == MS_OK ? read_compact_revision(copier, err) : rc;
-    rc = rc == MS_OK ? client_invoke(client, CLIENT_LOCAL, V3_CALL_STATUS,
-                                     &(struct v3_status_request){}, err)
-                     : rc;
+    rc = rc == MS_OK ? copy_source_status(&copier->source, &status, err) : rc;
     if (rc == MS_OK) {
-        copier->sink.position.source_bytes =
-            (uint64_t)((const struct v3_status_response *)client->response.fields)->db_size;
+        position->source_bytes = (uint64_t)status->db_size;
+        position->source_index = MAX(position->source_index, status->raft_applied_index);
     }
     copier->refresh_at = ms_clock_add_ms(
         ms_clock_now(),

@@ -1,16 +1,19 @@
 #include "supervisor/ctl/copy/fence.h"
 
-/* The low bits of a fence's ID are the epoch, and the others those of the standby's cluster ID. */
-#define EPOCH_MASK UINT64_C(0xffffffff)
-
-static uint64_t id_of(const struct fence *fence, uint64_t epoch)
+/* The cluster ID distinguishes a standby from one that was restored from its backup. */
+static uint64_t id_of(const struct fence *fence)
 {
-    return (fence->standby_id & ~EPOCH_MASK) | (epoch & EPOCH_MASK);
+    return (fence->standby_id & ~MS_STANDBY_EPOCH_COUNTER) ^ *fence->epoch;
 }
 
-static bool is_own(const struct fence *fence, uint64_t id, uint64_t epoch_max)
+static bool is_own(const struct fence *fence, uint64_t id)
 {
-    return id >= id_of(fence, 0) && id <= id_of(fence, epoch_max);
+    return (id ^ id_of(fence)) <= MS_STANDBY_EPOCH_COUNTER;
+}
+
+static bool may_lift(const struct fence *fence, uint64_t id)
+{
+    return is_own(fence, id) && id <= id_of(fence);
 }
 
 static int change_alarm(const struct fence *fence, enum v3_alarm_action action, uint64_t id,
@@ -22,8 +25,8 @@ static int change_alarm(const struct fence *fence, enum v3_alarm_action action, 
     return client_invoke(fence->source, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &request, err);
 }
 
-/* Reads the alarms, and disarms the fences up to lifted_epoch. No fence has epoch 0. */
-static int visit_alarms(struct fence *fence, uint64_t lifted_epoch, struct ms_err *err)
+/* Reads the alarms, and with `lifts` disarms those that this command may lift. */
+static int visit_alarms(struct fence *fence, bool lifts, struct ms_err *err)
 {
     struct message response = {0};
     int rc = client_read(fence->source, V3_CALL_ALARM,
@@ -37,10 +40,10 @@ static int visit_alarms(struct fence *fence, uint64_t lifted_epoch, struct ms_er
         if (alarm->alarm != V3_ALARM_CORRUPT) {
             /* Disarming it would make etcd ignore the fence. */
             fence->obstacle = "the source has a NOSPACE alarm; free space and disarm it first";
-        } else if (!is_own(fence, alarm->member_id, EPOCH_MASK)) {
+        } else if (!is_own(fence, alarm->member_id)) {
             fence->obstacle =
                 "the source has a CORRUPT alarm: a member is corrupt, or another cluster is taking over";
-        } else if (is_own(fence, alarm->member_id, lifted_epoch)) {
+        } else if (lifts && may_lift(fence, alarm->member_id)) {
             rc = change_alarm(fence, V3_ALARM_DEACTIVATE, alarm->member_id, err);
         } else {
             fence->is_raised = true;
@@ -61,8 +64,10 @@ static int read_role(struct fence *fence, struct ms_err *err)
         if (!ms_standby_is_demoted_primary(position) ||
             (position->source_id != 0 && position->source_id != fence->standby_id)) {
             fence->obstacle = "the source is a standby of another cluster";
-        } else {
-            fence->is_raised = is_own(fence, position->mirror_id, EPOCH_MASK);
+        } else if (is_own(fence, position->mirror_id)) {
+            fence->is_raised = true;
+        } else if (fence_is_superseded(fence)) {
+            fence->obstacle = "another cluster has taken over from the source";
         }
     }
     return fence->is_etcd ? MS_OK : rc;
@@ -75,7 +80,7 @@ int fence_read(struct fence *fence, struct ms_err *err)
     fence->is_raised = false;
     fence->obstacle = NULL;
     rc = read_role(fence, err);
-    return rc == MS_OK ? visit_alarms(fence, 0, err) : rc;
+    return rc == MS_OK ? visit_alarms(fence, false, err) : rc;
 }
 
 /* Fails with MS_EPEER if the source's role has changed since fence_read(). */
@@ -92,11 +97,10 @@ static int change_role(struct fence *fence, enum ms_mirror_action action, uint64
     return copy_standby_call(fence->source, &request, &fence->state, err);
 }
 
-int fence_raise(struct fence *fence, uint64_t epoch, struct ms_err *err)
+int fence_raise(struct fence *fence, struct ms_err *err)
 {
     /* Of two standbys that raise an alarm and then read the alarms, at least one sees the other. */
-    int rc =
-        fence->is_etcd ? change_alarm(fence, V3_ALARM_ACTIVATE, id_of(fence, epoch), err) : MS_OK;
+    int rc = fence->is_etcd ? change_alarm(fence, V3_ALARM_ACTIVATE, id_of(fence), err) : MS_OK;
 
     rc = rc == MS_OK ? fence_read(fence, err) : rc;
     if (rc == MS_OK && fence->obstacle != NULL) {
@@ -106,10 +110,9 @@ int fence_raise(struct fence *fence, uint64_t epoch, struct ms_err *err)
         return rc;
     }
     return fence_is_superseded(fence) ||
-                   (fence->is_raised &&
-                    !is_own(fence, fence->state.state.position.mirror_id, epoch))
+                   (fence->is_raised && !may_lift(fence, fence->state.state.position.mirror_id))
                ? ms_err_set(err, MS_EBUSY, 0, "another takeover has replaced this one")
-               : change_role(fence, MS_MIRROR_DEMOTE, id_of(fence, epoch), 0, err);
+               : change_role(fence, MS_MIRROR_DEMOTE, id_of(fence), 0, err);
 }
 
 int fence_supersede(struct fence *fence, struct ms_err *err)
@@ -118,7 +121,7 @@ int fence_supersede(struct fence *fence, struct ms_err *err)
                        MS_STANDBY_SUPERSEDED, err);
 }
 
-int fence_lift(struct fence *fence, uint64_t epoch, struct ms_err *err)
+int fence_lift(struct fence *fence, struct ms_err *err)
 {
     int rc = fence_read(fence, err);
 
@@ -126,9 +129,8 @@ int fence_lift(struct fence *fence, uint64_t epoch, struct ms_err *err)
         return rc;
     }
     /* A metastore cluster has an alarm if it was fenced before it reached cluster version 3. */
-    rc = visit_alarms(fence, epoch, err);
-    return rc == MS_OK && !fence->is_etcd &&
-                   is_own(fence, fence->state.state.position.mirror_id, epoch)
+    rc = visit_alarms(fence, true, err);
+    return rc == MS_OK && !fence->is_etcd && may_lift(fence, fence->state.state.position.mirror_id)
                ? change_role(fence, MS_MIRROR_TAKE_OVER, 0, 0, err)
                : rc;
 }

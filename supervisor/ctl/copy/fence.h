@@ -12,13 +12,14 @@
 
 #include "supervisor/ctl/copy/standby.h"
 
-/* Set the first two fields, and call fence_read() before the other functions. */
+/* Set the first three fields, and call fence_read() before the other functions. */
 struct fence {
     struct client *source;
-    uint64_t standby_id;  /* The standby's cluster ID. */
-    bool is_etcd;         /* Also true for a metastore cluster that is too old to be demoted. */
-    bool is_raised;       /* The source has a fence of this standby. */
-    const char *obstacle; /* Describes any other alarm or fence of the source, or is NULL. */
+    uint64_t standby_id;   /* The standby's cluster ID. */
+    const uint64_t *epoch; /* The standby's epoch, as this command knows it. */
+    bool is_etcd;          /* Also true for a metastore cluster that is too old to be demoted. */
+    bool is_raised;        /* The source has a fence of this standby. */
+    const char *obstacle;  /* Describes any other alarm or fence of the source, or is NULL. */
     struct copy_standby state; /* Of a source that is not an etcd. */
 };
 
@@ -26,13 +27,13 @@ struct fence {
 int fence_read(struct fence *fence, struct ms_err *err);
 
 /* Fences the source. Returns MS_EBUSY if it also has an obstacle. */
-int fence_raise(struct fence *fence, uint64_t epoch, struct ms_err *err);
+int fence_raise(struct fence *fence, struct ms_err *err);
 
 /* Makes a fenced source that is not an etcd reject linearizable reads too. */
 int fence_supersede(struct fence *fence, struct ms_err *err);
 
-/* Lifts this standby's fences up to `epoch`, if there are any. */
-int fence_lift(struct fence *fence, uint64_t epoch, struct ms_err *err);
+/* Lifts this standby's fences up to the epoch, if there are any. */
+int fence_lift(struct fence *fence, struct ms_err *err);
 
 /* Returns true if fence_supersede() was in effect when the source was last read. */
 bool fence_is_superseded(const struct fence *fence);

@@ -316,7 +316,7 @@ static int start(struct follower *follower, struct ms_err *err)
     }
     follower->stored = *position;
     follower->synced_ms = follower->attachment.synced_ms;
-    rc = follower->needs_seed ? copier_read_revision(copier, follower->attachment.revision, err)
+    rc = follower->needs_seed ? copy_attach_check_log(&follower->attachment, err)
                               : copy_attach_check_history(&follower->attachment, err);
     /*
      * Copy the users before the keys. Otherwise the standby could serve the keys before
@@ -400,8 +400,10 @@ int follower_check_unchanged(struct follower *follower, struct ms_err *err)
 
     rc =
         rc == MS_OK ? copy_source_auth_revision(&follower->copier.source, &auth_revision, err) : rc;
-    return rc == MS_OK && (now.revision != position->revision ||
-                           auth_fingerprint(follower, auth_revision) != position->auth_fingerprint)
+    return rc == MS_OK &&
+                   (now.revision != position->revision ||
+                    auth_fingerprint(follower, auth_revision) != position->auth_fingerprint ||
+                    (auth_revision == 0 && copy_users_are_outdated(&follower->users)))
                ? ms_err_set(err, MS_EBUSY, 0,
                             "the source's keys or users have changed behind the fence")
                : rc;

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "common/base/array.h"
 #include "common/base/clock.h"
@@ -13,6 +14,12 @@
  * are expiring, because etcd applies all pending entries before it responds.
  */
 #define TTL_ATTEMPTS_MAX 6
+
+/*
+ * A lease can be revoked and granted with another TTL between two listings. Its TTL is therefore
+ * read again for a new key, and each listing reads about this many TTLs again, in rotation.
+ */
+#define TTLS_PER_ROUND 64
 
 _Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch are read at once");
 
@@ -44,6 +51,12 @@ static struct lease *find(const struct copy_leases *leases, uint64_t id)
     struct ms_id_node *node = ms_hash_table_find_id(&leases->table, id);
 
     return node != NULL ? lease_of(&node->link) : NULL;
+}
+
+/* Returns true if `lease`, which may be NULL, was copied with its TTL and has not ended. */
+static bool is_live(const struct lease *lease)
+{
+    return lease != NULL && lease->ttl_s != 0 && lease->ended_by == 0 && !lease->is_placeholder;
 }
 
 void copy_leases_init(struct copy_leases *leases, const struct copy_source *source,
@@ -117,7 +130,10 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
     int rc = count > 0 ? read_ttls(leases, ids, count, ttls_s, err) : MS_OK;
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        if (ttls_s[i] != 0 || have_keys) {
+        const struct lease *lease = find(leases, ids[i]);
+
+        if (is_live(lease) ? ttls_s[i] != 0 && ttls_s[i] != lease->ttl_s
+                           : ttls_s[i] != 0 || have_keys) {
             grants[grant_count] = (struct v3_import_lease){
                 .id = (int64_t)ids[i], .ttl = MAX(ttls_s[i], 1), .action = V3_IMPORT_GRANT};
             rc = remember(leases, &grants[grant_count++], ttls_s[i] == 0, err);
@@ -170,8 +186,9 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
              * If the key was modified after the copied lease ended, a client has granted a new
              * lease with the same id. That lease must be copied again.
              */
-            const bool is_copied = lease != NULL && lease->ttl_s != 0 &&
-                                   (lease->ended_by == 0 || key->mod_revision <= lease->ended_by);
+            const bool is_copied =
+                lease != NULL && lease->ttl_s != 0 &&
+                (lease->ended_by == 0 ? key->version > 1 : key->mod_revision <= lease->ended_by);
 
             if (key->lease != 0 && !is_copied) {
                 ids[count++] = key->lease;
@@ -227,19 +244,22 @@ int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, stru
 
 /*
  * Processes the lease ids that the source has listed. For each lease that is already copied,
- * records in seen_round that it still exists. Moves the ids that must still be copied to the front
+ * records in seen_round that it still exists. Moves the ids whose TTLs must be read to the front
  * of `ids`, and returns their number.
  */
 static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t count)
 {
+    const size_t rounds = count / TTLS_PER_ROUND + 1;
     size_t new_count = 0;
 
     for (size_t i = 0; i < count; i++) {
         struct lease *lease = find(leases, ids[i]);
 
-        if (lease != NULL && lease->ttl_s != 0 && lease->ended_by == 0 && !lease->is_placeholder) {
+        if (is_live(lease)) {
             lease->seen_round = leases->round;
-        } else {
+        }
+        if (!is_live(lease) ||
+            XXH3_64bits(&ids[i], sizeof(ids[i])) % rounds == leases->round % rounds) {
             ids[new_count++] = ids[i];
         }
     }

@@ -1,19 +1,18 @@
 #include "supervisor/ctl/copy/preflight.h"
 
-#include <ctype.h>
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "supervisor/backup/s3_http.h"
+#include "supervisor/ctl/copy/etcd_http.h"
 #include "supervisor/etcd/settings.h"
 
 #define ARGUMENTS_MAX (2 * ETCD_FLAGS_MAX)
 
 struct inspection {
-    struct s3_http http;
+    struct etcd_http http;
     json_t *reported; /* An object whose keys are the findings so far. */
     copy_finding_fn *report;
     void *ctx;
@@ -47,29 +46,23 @@ add_finding(const struct inspection *inspection, bool is_blocker, const char *fo
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    for (char *c = text; *c != '\0'; c++) {
-        *c = isascii(*c) && isprint((unsigned char)*c) ? *c : '?';
-    }
     if (json_object_get(inspection->reported, text) == NULL) {
-        (void)json_object_set_new(inspection->reported, text, json_true());
+        (void)json_object_set_new_nocheck(inspection->reported, text, json_true());
         inspection->report(inspection->ctx, is_blocker, text);
     }
 }
 
 /* Returns the response, or NULL. `err` then says why, and otherwise calls the response invalid. */
-static json_t *get_json(struct s3_http *http, const char *endpoint, const char *path,
+static json_t *get_json(struct etcd_http *http, const char *endpoint, const char *path,
                         struct ms_err *err)
 {
-    char url[MS_CLIENT_URLS_BYTES + 32];
-    const struct s3_http_request request = {.method = "GET", .url = url, .is_probe = true};
-
-    (void)snprintf(url, sizeof(url), "%s%s", endpoint, path);
-    if (s3_http_send(http, &request, err) != MS_OK) {
+    if (etcd_http_get(http, endpoint, path, err) != MS_OK) {
         return NULL;
     }
     (void)ms_err_set(err, MS_EPROTO, 0, "invalid response for %s", path);
     /* Go's memory statistics are unsigned, and may not fit in a json_int_t. */
-    return json_loadb(http->body, http->body_bytes, JSON_DECODE_INT_AS_REAL, NULL);
+    return json_loadb(http->connection.body, http->connection.body_bytes, JSON_DECODE_INT_AS_REAL,
+                      NULL);
 }
 
 static void check_flag(const struct inspection *inspection, const struct etcd_flag *flag,
@@ -140,7 +133,7 @@ static void check_v2_keys(struct inspection *inspection, const char *endpoint)
         add_finding(inspection, true,
                     "etcd has v2 keys, which metastore neither copies nor serves; move their "
                     "clients to the v3 API, and delete the keys");
-    } else if (root == NULL && inspection->http.status != 404) {
+    } else if (root == NULL && inspection->http.connection.status != 404) {
         add_finding(inspection, false, "cannot check %s for v2 keys: %s", endpoint, err.text);
     }
     json_decref(response);
@@ -152,10 +145,10 @@ static void check_endpoint(struct inspection *inspection, const char *endpoint,
     struct ms_err err;
     json_t *variables = get_json(&inspection->http, endpoint, "/debug/vars", &err);
 
-    if (inspection->http.status == 0) {
+    if (inspection->http.connection.status == 0) {
         add_finding(inspection, false, "cannot check the flags and the v2 keys of %s: %s", endpoint,
                     err.text);
-    } else if (strcmp(s3_http_header(&inspection->http, "Server"), "metastore") != 0) {
+    } else if (strcmp(s3_http_header(&inspection->http.connection, "Server"), "metastore") != 0) {
         if (!check_command_line(inspection, json_object_get(variables, "cmdline"), settings)) {
             add_finding(inspection, false, "cannot check the flags of %s: %s", endpoint, err.text);
         }
@@ -164,44 +157,22 @@ static void check_endpoint(struct inspection *inspection, const char *endpoint,
     json_decref(variables);
 }
 
-static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes)
-{
-    const struct connection_ticker *ticker = ctx;
-
-    (void)what;
-    (void)done_bytes;
-    (void)total_bytes;
-    if (ticker->tick != NULL) {
-        ticker->tick(ticker->ctx);
-    }
-}
-
 void copy_preflight_inspect(const struct client *source, copy_finding_fn *report, void *ctx)
 {
-    const struct connection_tls *tls = &source->options.tls;
-    struct connection_ticker ticker = source->ticker;
-    const struct backup_monitor monitor = {
-        .progress = on_progress, .ctx = &ticker, .cancel_fd = source->interrupt_fd};
-    struct inspection inspection = {
-        .http = {.monitor = &monitor,
-                 .ca_file = tls->cacert,
-                 .cert_file = tls->cert,
-                 .key_file = tls->key},
-        .reported = json_object(),
-        .report = report,
-        .ctx = ctx,
-    };
+    struct inspection inspection = {.reported = json_object(), .report = report, .ctx = ctx};
     struct etcd_settings *settings = malloc(sizeof(*settings));
-    const int rc = settings != NULL ? s3_http_init(&inspection.http, NULL) : MS_ENOMEM;
+    struct ms_err err;
+    const int rc = settings != NULL ? etcd_http_init(&inspection.http, source, &err)
+                                    : ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
 
     if (rc != MS_OK) {
         add_finding(&inspection, false, "cannot check the source's flags and v2 keys: %s",
-                    rc == MS_ENOMEM ? "out of memory" : "install libcurl 7.88 or later and Expat");
+                    err.text);
     }
     for (size_t i = 0; rc == MS_OK && i < source->endpoint_count; i++) {
         check_endpoint(&inspection, source->endpoints[i], settings);
     }
-    s3_http_fini(&inspection.http);
+    etcd_http_fini(&inspection.http);
     json_decref(inspection.reported);
     free(settings);
 }

@@ -7,7 +7,7 @@
 
 #include "supervisor/ctl/client/client.h"
 
-/* Receives one sentence. A blocker would make a takeover lose data. */
+/* Receives one sentence, which can quote any bytes. A blocker would make a takeover lose data. */
 typedef void copy_finding_fn(void *ctx, bool is_blocker, const char *text);
 
 /*

@@ -24,6 +24,11 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
                           "source is incomplete; let the mirror finish, or use --force to accept "
                           "missing and outdated data");
     }
+    if (rc == MS_EPEER) {
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "cannot promote the cluster: another one has taken over from it; abort that takeover, or use --force if the other cluster is lost");
+    }
     if (rc != MS_OK) {
         return rc;
     }

@@ -45,6 +45,16 @@ int copy_source_probe(const struct copy_source *source, struct page *out, struct
     return scan_page(source->client, query, out, err);
 }
 
+int copy_source_status(const struct copy_source *source, const struct v3_status_response **out,
+                       struct ms_err *err)
+{
+    const int rc = client_invoke(source->client, CLIENT_LOCAL, V3_CALL_STATUS,
+                                 &(struct v3_status_request){}, err);
+
+    *out = source->client->response.fields;
+    return rc == MS_OK ? client_check_cluster(source->client, (*out)->header, err) : rc;
+}
+
 /*
  * Checks that the source and the target are different clusters. Copying a cluster into itself would
  * never end, because each copied change would be copied again.

@@ -30,6 +30,10 @@ struct copy_source {
 /* Reads the source's current revision and cluster id into *out, without reading any keys. */
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err);
 
+/* Reads the status of one member. *out is valid until the next call of the client. */
+int copy_source_status(const struct copy_source *source, const struct v3_status_response **out,
+                       struct ms_err *err);
+
 /*
  * Returns MS_EUSAGE if the source and the target are the same cluster. The check may grant a lease
  * in the target, so do not call it on a standby, which is read-only.

@@ -107,6 +107,39 @@ static int check_key_lengths(struct takeover *takeover, struct ms_err *err)
     return rc;
 }
 
+/* A standby ignores its quota, which applies again after the promotion. */
+static int check_quota(const struct takeover *takeover, struct ms_err *err)
+{
+    const struct copy_source target = {.client = takeover->sink->client};
+    const struct v3_status_response *status = NULL;
+    const int rc = copy_source_status(&target, &status, err);
+
+    return rc == MS_OK && status->db_size_quota > 0 && status->db_size >= status->db_size_quota
+               ? ms_err_set(err, MS_EBUSY, 0,
+                            "the target would reject writes, because its %" PRId64
+                            " bytes exceed its quota; raise its --quota-backend-bytes",
+                            status->db_size)
+               : rc;
+}
+
+/* The mirror never changes the password with which it logs in to the target. */
+static void check_password(struct takeover *takeover)
+{
+    const struct client_options *source = &takeover->fence.source->options;
+    const struct client_options *target = &takeover->sink->client->options;
+
+    if (target->user == NULL) {
+        return;
+    }
+    if (source->user == NULL || strcmp(source->user, target->user) != 0) {
+        report(takeover, false, "changes of the password of --user are not copied");
+    } else if (strcmp(source->password, target->password) != 0) {
+        report(
+            takeover, true,
+            "the target would keep its own password for --user; log in to it as another user with the root role");
+    }
+}
+
 /* Fails if an abort has cleared MS_STANDBY_DRAINED, but left the source unable to serve reads. */
 static int check_no_abort(struct takeover *takeover, struct ms_err *err)
 {
@@ -143,6 +176,10 @@ static int preflight(struct takeover *takeover, struct ms_err *err)
     if (rc == MS_OK && arguments_has(takeover->follower.ctx->arguments, OPTION_DRY_RUN)) {
         rc = check_key_lengths(takeover, err);
     }
+    if (rc == MS_OK) {
+        check_password(takeover);
+        rc = check_quota(takeover, err);
+    }
     return rc == MS_OK && takeover->blockers > 0 &&
                    (!takeover->is_forced || fence->obstacle != NULL)
                ? ms_err_set(err, MS_EBUSY, 0, "the takeover is blocked for the reasons above")
@@ -175,7 +212,7 @@ static int roll_back(struct takeover *takeover, int status, struct ms_err *err)
         takeover->standby.state.role == MS_STANDBY_PROMOTED) {
         return advise(status, "the target has been promoted, so stop the source", err);
     }
-    rc = fence_lift(&takeover->fence, takeover->sink->epoch, &ignored);
+    rc = fence_lift(&takeover->fence, &ignored);
     rc = rc == MS_OK ? store_step(takeover, 0, &ignored) : rc;
     return advise(
         status, rc == MS_OK ? "the takeover was aborted" : "run the command again, or with --abort",
@@ -188,6 +225,7 @@ static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
     struct fence *fence = &takeover->fence;
     int rc = follower_run(follower, true, err);
 
+    rc = rc == MS_OK ? check_quota(takeover, err) : rc;
     if (rc != MS_OK) {
         return fence->is_raised
                    ? advise(rc, "the source is still fenced; --abort lifts the fence", err)
@@ -198,7 +236,7 @@ static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
     if (rc != MS_OK) {
         return advise(rc, "run the command again, or with --abort", err);
     }
-    rc = fence_raise(fence, takeover->sink->epoch, err);
+    rc = fence_raise(fence, err);
     if (rc == MS_OK) {
         follower_set_state(follower, "fenced");
         rc = follower_drain(follower, err);
@@ -246,10 +284,10 @@ static int abort_takeover(struct takeover *takeover, struct ms_err *err)
     if (state->role != MS_STANDBY_ACTIVE || (state->position.flags & MS_STANDBY_DEMOTED) != 0) {
         return ms_err_set(
             err, MS_EBUSY, 0,
-            "the source is fenced, but the target has been demoted or replaced since, and may have accepted writes; if it has not, disarm etcd's alarm, or promote a metastore source");
+            "the source is fenced, but the target has been demoted since, and may have accepted writes; if it has not, disarm etcd's alarm, or promote a metastore source");
     }
     rc = revoke_drained(takeover, err);
-    rc = rc == MS_OK ? fence_lift(&takeover->fence, takeover->sink->epoch, err) : rc;
+    rc = rc == MS_OK ? fence_lift(&takeover->fence, err) : rc;
     rc = rc == MS_OK ? store_step(takeover, 0, err) : rc;
     return rc == MS_OK ? check_writable(&takeover->fence, err)
                        : advise(rc, "repeat the abort", err);
@@ -273,29 +311,6 @@ static int check_fence(struct takeover *takeover, struct ms_err *err)
     rc = rc == MS_OK && fence->is_etcd ? follower_check_unchanged(&takeover->follower, err) : rc;
     if (rc == MS_EBUSY && store_step(takeover, MS_STANDBY_FENCING, &ignored) != MS_OK) {
         return advise(rc, "do not stop the source", err);
-    }
-    return rc;
-}
-
-static int run_program(const struct takeover *takeover, struct ms_err *err)
-{
-    const struct child_options options = {.argv = takeover->follower.ctx->arguments->program,
-                                          .event = "drained",
-                                          .key = "",
-                                          .revision = takeover->sink->position.revision};
-    struct child child = {0};
-    int rc;
-
-    if (options.argv == NULL) {
-        if (takeover->fence.is_etcd) {
-            (void)fputs("stop all members of the source now\n", stderr);
-        }
-        return MS_OK;
-    }
-    rc = child_start(&child, &options, err);
-    rc = rc == MS_OK ? child_reap(&child, err) : rc;
-    if (rc == MS_OK && child.status != 0) {
-        (void)fprintf(stderr, "warning: %s exited with status %d\n", options.argv[0], child.status);
     }
     return rc;
 }
@@ -329,9 +344,53 @@ static int survey(struct takeover *takeover, struct peer_survey *peers, struct m
     return rc == MS_EINTR ? rc : MS_OK;
 }
 
-static int wait_until_stopped(struct takeover *takeover, struct ms_err *err)
+/* Checks the fence, and pauses. The members are stopping, so only a change is an error. */
+static int guard_fence(struct takeover *takeover, const struct peer_survey *peers,
+                       struct ms_err *err)
 {
     struct client *source = takeover->fence.source;
+    int rc;
+
+    source->not_after = ms_clock_add_ms(ms_clock_now(), CHECK_MS);
+    rc = has_quorum(peers) ? check_fence(takeover, err) : MS_OK;
+    source->not_after = CLIENT_NEVER;
+    return rc != MS_EBUSY ? client_pause(source, ms_clock_add_ms(ms_clock_now(), POLL_MS), err)
+                          : rc;
+}
+
+/* Runs the stop command. After an error, it is killed when this process exits. */
+static int run_program(struct takeover *takeover, struct ms_err *err)
+{
+    const struct child_options options = {.argv = takeover->follower.ctx->arguments->program,
+                                          .event = "drained",
+                                          .key = "",
+                                          .revision = takeover->sink->position.revision};
+    struct child child = {0};
+    int rc;
+
+    if (options.argv == NULL) {
+        if (takeover->fence.is_etcd) {
+            (void)fputs("stop all members of the source now\n", stderr);
+        }
+        return MS_OK;
+    }
+    rc = child_start(&child, &options, err);
+    while (rc == MS_OK && takeover->fence.is_etcd && child_is_running(&child)) {
+        struct peer_survey peers;
+
+        rc = survey(takeover, &peers, err);
+        rc = rc == MS_OK ? guard_fence(takeover, &peers, err) : rc;
+    }
+    rc = rc == MS_OK ? child_reap(&child, err) : rc;
+    if (rc == MS_OK && child.status != 0) {
+        (void)fprintf(stderr, "warning: %s exited with status %d\n", options.argv[0], child.status);
+    }
+    return rc;
+}
+
+static int wait_until_stopped(struct takeover *takeover, struct ms_err *err)
+{
+    const struct client *source = takeover->fence.source;
     struct ms_instant complain_at = ms_clock_add_ms(ms_clock_now(), source->options.timeout_ms);
     struct peer_survey peers;
     int rc;
@@ -350,12 +409,7 @@ static int wait_until_stopped(struct takeover *takeover, struct ms_err *err)
                           peers.examples[PEER_RUNNING]);
             complain_at = ms_clock_add_ms(ms_clock_now(), source->options.timeout_ms);
         }
-        /* The members are stopping, so only a response that shows a change is an error. */
-        source->not_after = ms_clock_add_ms(ms_clock_now(), CHECK_MS);
-        rc = has_quorum(&peers) ? check_fence(takeover, err) : MS_OK;
-        source->not_after = CLIENT_NEVER;
-        rc = rc != MS_EBUSY ? client_pause(source, ms_clock_add_ms(ms_clock_now(), POLL_MS), err)
-                            : rc;
+        rc = guard_fence(takeover, &peers, err);
         if (rc != MS_OK) {
             break;
         }
@@ -376,9 +430,8 @@ static int stop_etcd(struct takeover *takeover, struct ms_err *err)
             err, MS_EBUSY, 0,
             "the source is down, and was fenced long ago; start it, or add --force if nobody has disarmed its alarm since");
     }
-    if (rc == MS_OK && peers.counts[PEER_RUNNING] + peers.counts[PEER_UNREACHABLE] > 0) {
-        rc = run_program(takeover, err);
-    }
+    /* Even if etcd is down, an earlier stop command may have been killed before its last step. */
+    rc = rc == MS_OK ? run_program(takeover, err) : rc;
     return rc == MS_OK ? wait_until_stopped(takeover, err) : rc;
 }
 
@@ -406,21 +459,35 @@ static int stop_and_promote(struct takeover *takeover, struct ms_err *err)
 
 /* ---- the command ---- */
 
-/* After a takeover, --from is either down, the old source, or an address that the target has taken.
- */
-static int check_same_source(const struct takeover *takeover, struct ms_err *err)
+/* After a takeover, an endpoint of --from is down, superseded, or taken by the target. */
+static int check_old_source(const struct takeover *takeover, struct ms_err *err)
 {
-    const uint64_t source_id = takeover->standby.state.position.source_id;
-    uint64_t id = 0;
-    const int rc = copy_attach_read_cluster_id(takeover->fence.source, 0, &id, err);
+    const struct ms_standby_position *position = &takeover->standby.state.position;
+    const struct client *source = takeover->fence.source;
 
-    if (id != 0 && id != source_id && id != takeover->standby.cluster_id) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the target has taken over from cluster %" PRIx64
-                          ", but --from is cluster %" PRIx64,
-                          source_id, id);
+    for (size_t i = 0; i < source->endpoint_count; i++) {
+        uint64_t id = 0;
+
+        if (copy_attach_read_cluster_id(source, i, &id, err) == MS_EINTR) {
+            return MS_EINTR;
+        }
+        if (id == 0 || id == takeover->standby.cluster_id) {
+            continue;
+        }
+        if (id != position->source_id) {
+            return ms_err_set(err, MS_EBUSY, 0,
+                              "the target has taken over from cluster %" PRIx64
+                              ", but --from is cluster %" PRIx64,
+                              position->source_id, id);
+        }
+        if (position->peer_urls[0] != '\0') {
+            return ms_err_set(
+                err, MS_EBUSY, 0,
+                "the target has taken over, but the source is running at %s, and can serve outdated reads and renew leases; stop it",
+                source->endpoints[i]);
+        }
     }
-    return rc == MS_EINTR ? rc : MS_OK;
+    return MS_OK;
 }
 
 static int take_over(struct takeover *takeover, struct ms_err *err)
@@ -429,11 +496,10 @@ static int take_over(struct takeover *takeover, struct ms_err *err)
     int rc = MS_OK;
 
     if ((state->position.flags & MS_STANDBY_DRAINED) != 0) {
-        rc = state->role == MS_STANDBY_PROMOTED ? check_same_source(takeover, err) : MS_OK;
+        rc = state->role == MS_STANDBY_PROMOTED ? check_old_source(takeover, err) : MS_OK;
         if (rc != MS_OK) {
             return rc;
         }
-        takeover->sink->epoch = state->epoch;
         takeover->sink->position = state->position;
         takeover->follower.synced_ms = state->synced_ms;
     } else {
@@ -465,6 +531,7 @@ static int run(struct takeover *takeover, struct ms_err *err)
     const bool is_abort = arguments_has(arguments, OPTION_ABORT);
     int rc = copy_standby_read(takeover->sink->client, &takeover->standby, err);
 
+    takeover->sink->epoch = takeover->standby.state.epoch;
     takeover->fence.standby_id = takeover->standby.cluster_id;
     takeover->fence.source->cluster_id = takeover->standby.state.position.source_id;
     if (rc != MS_OK || (!is_abort && !arguments_has(arguments, OPTION_DRY_RUN))) {
@@ -486,6 +553,7 @@ int ctl_mirror_takeover(struct command_context *ctx, struct ms_err *err)
 {
     struct takeover takeover = {.sink = &takeover.follower.copier.sink,
                                 .fence.source = &takeover.follower.source.client,
+                                .fence.epoch = &takeover.follower.copier.sink.epoch,
                                 .is_forced = arguments_has(ctx->arguments, OPTION_FORCE)};
     int rc = follower_init(&takeover.follower, ctx, err);
 

@@ -8,10 +8,31 @@
 #include "common/auth/state.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
+#include "supervisor/ctl/copy/etcd_http.h"
 
 #define ROOT "root"
 
 /* ---- reading the source ---- */
+
+/* Like copy_source_auth_revision(), but also tries the metrics of etcd 3.4, which is slower. */
+static int read_revision(const struct copy_source *source, uint64_t *revision, struct ms_err *err)
+{
+    bool is_enabled = false;
+    struct page now;
+    int rc = copy_source_auth_state(source, revision, &is_enabled, err);
+
+    if (rc != MS_OK || *revision != 0) {
+        return rc;
+    }
+    /* A member reports what it has applied, so make it catch up first. */
+    rc = copy_source_probe(source, &now, err);
+    if (rc == MS_OK) {
+        const uint64_t reported = etcd_http_auth_revision(source->client, now.member_id);
+
+        *revision = reported != 0 ? 2 * reported + is_enabled : 0;
+    }
+    return rc;
+}
 
 static int read_changes(struct copy_users *users, struct buffer *changes, struct ms_err *err)
 {
@@ -193,10 +214,14 @@ static int reset_user(const struct pass *pass, const char *name, struct ms_auth_
     int rc = client_auth_roles_of(users->sink->client, name, &roles, err);
     const char *reason = login_reason(pass, name, &roles);
     const bool keeps_root = reason != NULL || is_required_root(users, name);
+    const bool keeps_password = reason != NULL && users->sink->client->options.user != NULL;
 
     if (rc == MS_OK && reason != NULL) {
-        warn_kept("user", name, "keeps its password and the root role", reason);
-    } else if (rc == MS_OK) {
+        warn_kept("user", name,
+                  keeps_password ? "keeps its password and the root role" : "keeps the root role",
+                  reason);
+    }
+    if (rc == MS_OK && !keeps_password) {
         change.argument = hash;
         rc = copy_sink_write_auth(users->sink, &change, err);
     }
@@ -396,11 +421,9 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
     struct buffer changes = {.limit_bytes = 2 * MS_AUTH_STATE_BYTES_MAX};
     uint64_t revision = 0;
     bool has_any = false;
-    int rc = copy_source_has_users(users->source, &has_any, err);
+    int rc = read_revision(users->source, &revision, err);
 
-    if (rc == MS_OK && has_any) {
-        rc = copy_source_auth_revision(users->source, &revision, err);
-    }
+    rc = rc == MS_OK ? copy_source_has_users(users->source, &has_any, err) : rc;
     if (rc == MS_OK && revision != 0 && revision == users->auth_revision) {
         return update_target(users, err);
     }
@@ -416,6 +439,16 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
     users->changes = changes;
     users->auth_revision = revision;
     return update_target(users, err);
+}
+
+bool copy_users_are_outdated(const struct copy_users *users)
+{
+    uint64_t revision = 0;
+    struct ms_err ignored;
+
+    return users->auth_revision != 0 &&
+           read_revision(users->source, &revision, &ignored) == MS_OK && revision != 0 &&
+           revision != users->auth_revision;
 }
 
 int copy_users_enable(struct copy_users *users, struct ms_err *err)

@@ -34,6 +34,9 @@ struct copy_users {
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
 
+/* Returns true if the source is known to have changed since the last copy_users_sync(). */
+bool copy_users_are_outdated(const struct copy_users *users);
+
 /* Enables authentication in the target if the source had it enabled at the last copy. */
 int copy_users_enable(struct copy_users *users, struct ms_err *err);
 
