@@ -163,7 +163,7 @@ libh2o-source: $(H2O_FETCHED)
 # Builds in a sub-make, because pkg-config returns the library flags only after `deps` has run.
 run:
 	@deploy/install-deps.sh build
-	@test -x $(BUILD)/metastore || echo "building $(words $(SRC)) files on $$(nproc) cores (less than a minute on two cores)"
+	@test -x $(BUILD)/metastore || echo "building $(words $(SRC)) files on $$(nproc) cores (up to two minutes on two cores)"
 	@start=$$(date +%s); $(MAKE) $(BUILDING) all && echo "built in $$(($$(date +%s) - start)) s; starting a node (press Ctrl-C to stop it)"
 	@exec $(BUILD)/metastore
 
