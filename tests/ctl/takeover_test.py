@@ -24,13 +24,13 @@ class TakeoverCase(MirrorCase):
         self.take_over(*args, status=status, **options)
         self.assertRegex(self.stderr, pattern)
 
-    def start_twins(self):
+    def start_two_clusters(self):
         """Replaces the target by two single nodes with the same cluster ID, and returns the second one."""
-        twins = [self.start_node(port, f"{self.dir}/{port}/1", f"--data-dir={self.dir}/{port}") for port in free_ports(2)]
-        self.wait_for_cluster_version(3, *(twin.socket for twin in twins))
-        self.assertEqual(*(self.post(twin, "maintenance/status")["header"]["cluster_id"] for twin in twins))
-        self.node, self.env["METASTORE_ENDPOINTS"] = twins[0], twins[0].url
-        return twins[1]
+        nodes = [self.start_node(port, f"{self.dir}/{port}/1", f"--data-dir={self.dir}/{port}") for port in free_ports(2)]
+        self.wait_for_cluster_version(3, *(node.socket for node in nodes))
+        self.assertEqual(*(self.post(node, "maintenance/status")["header"]["cluster_id"] for node in nodes))
+        self.node, self.env["METASTORE_ENDPOINTS"] = nodes[0], nodes[0].url
+        return nodes[1]
 
     def assert_writable(self, writable):
         """Checks that only the given one of the two clusters, or none, accepts writes."""
@@ -99,7 +99,7 @@ class FromMetastore(TakeoverCase):
         self.assert_writable(self.node)
 
     def test_no_other_command_makes_a_superseded_source_writable(self):
-        other = self.start_twins()
+        other = self.start_two_clusters()
         self.once("-e", other.url)
         self.take_over()
         self.assert_fails("another cluster has taken over", "-e", other.url, "--abort")
@@ -281,7 +281,7 @@ class FromEtcd(TakeoverCase):
 
     def test_only_one_of_two_targets_takes_over(self):
         self.start_beside_etcd()
-        other = self.start_twins()
+        other = self.start_two_clusters()
         self.once("-e", other.url)
         takeover = self.drain()
         for option in "--force", "--abort":
