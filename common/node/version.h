@@ -14,10 +14,9 @@
 
 /* The initial cluster version, which a cluster keeps until its version is first raised. */
 #define MS_CLUSTER_VERSION_1 1u
-/* Released in 0.2.0. The commands of this version and their results must not change. */
+/* Released in 0.2.0. The commands of a released version and their results must not change. */
 #define MS_CLUSTER_VERSION_2 2u
-/* Not released yet. Adds zones, leader priorities, standbys, timestamps and separated RocksDB
- * values. */
+/* Released in 0.3.0. Adds zones, standbys, timestamps and separated RocksDB values. */
 #define MS_CLUSTER_VERSION_3 3u
 
 /*
