@@ -1,6 +1,9 @@
 """The main path of a standby. `make test-slow` runs the slow tests in mirror*_slow.py."""
+import contextlib
+import http.client
 import json
 import os
+import re
 import signal
 import time
 
@@ -126,6 +129,28 @@ class History(MirrorCase):
         self.assertEqual(self.node.stop(), 0)
         self.ctl("check", os.path.dirname(self.node.socket))
         self.node = self.restart(self.node)
+
+    def test_a_backlog_is_read_with_several_watches_and_each_change_arrives_once(self):
+        self.start_beside_etcd(source=["--unsafe-no-fsync"])
+        self.once()
+        # A watch of "/" misses one revision of etcd's second batch, which therefore ends later.
+        keys = ["other" if number == 1500 else f"/{number}" for number in range(3200)]
+        with contextlib.closing(http.client.HTTPConnection(self.source.url)) as etcd:
+            def send(*request):
+                etcd.request(*request)
+                return etcd.getresponse().read().decode()
+
+            def count_watches():
+                return int(re.search(r'grpc_server_started_total{grpc_method="Watch".* (\d+)', send("GET", "/metrics"))[1])
+
+            for key in keys:
+                send("POST", "/v3/kv/put", json.dumps({"key": b64(key)}))
+            before = count_watches()
+            self.assertNotIn("copying", self.once())
+            self.assertGreaterEqual(count_watches() - before, 3)
+        keys.remove("other")
+        for node in self.source, self.node:
+            self.assertEqual([event["key"] for event in self.events(node, 2, keys[-1])], keys)
 
     def test_a_standby_has_the_history_and_the_compactions_of_its_source(self):
         for storage in STORAGES:

@@ -529,13 +529,21 @@ int client_begin_stream(const struct client *client, struct grpc_channel *channe
 {
     const struct connection_wait wait = client_wait(
         client, within(client->options.timeout_ms / client->endpoint_count, client->not_after));
-    const struct grpc_request start = request_of(client, &(struct call){kind, method, request});
     int rc;
 
     grpc_disconnect(channel);
     rc = grpc_connect(channel, client->endpoints[client->current], &wait, err);
     if (rc == MS_OK) {
-        rc = grpc_begin(channel, &start, out, err);
+        rc = client_add_stream(client, channel, kind, method, request, out, err);
     }
     return rc == MS_EAGAIN ? MS_EUNAVAILABLE : rc;
+}
+
+int client_add_stream(const struct client *client, struct grpc_channel *channel,
+                      enum client_call kind, enum v3_call_id method, const void *request,
+                      struct grpc_call **out, struct ms_err *err)
+{
+    const struct grpc_request start = request_of(client, &(struct call){kind, method, request});
+
+    return grpc_begin(channel, &start, out, err);
 }

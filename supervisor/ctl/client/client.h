@@ -135,6 +135,11 @@ int client_begin_stream(const struct client *client, struct grpc_channel *channe
                         enum client_call kind, enum v3_call_id method, const void *request,
                         struct grpc_call **out, struct ms_err *err);
 
+/* Like client_begin_stream(), but uses the channel's present connection, and does not block. */
+int client_add_stream(const struct client *client, struct grpc_channel *channel,
+                      enum client_call kind, enum v3_call_id method, const void *request,
+                      struct grpc_call **out, struct ms_err *err);
+
 /* Returns the limits for waiting until the given time, or until the client is interrupted. */
 struct connection_wait client_wait(const struct client *client, struct ms_instant until);
 

@@ -1,6 +1,7 @@
 #include "supervisor/ctl/client/watcher.h"
 
 #include <inttypes.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/clock.h"
@@ -15,6 +16,21 @@
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
 
+/* watchBatchMaxRevs in etcd. */
+#define BATCH_REVISIONS UINT64_C(1000)
+
+/* Limits the batches that are requested together, because the server holds them in memory. */
+#define READ_AHEAD_BYTES_MAX (4u << 20)
+
+/* Ends all watches except the first `kept`. */
+static void close_watches(struct client_watcher *watcher, size_t kept)
+{
+    while (watcher->watch_count > kept) {
+        grpc_end(watcher->watches[--watcher->watch_count].call);
+    }
+    watcher->wanted_count = 0;
+}
+
 void client_watcher_init(struct client_watcher *watcher, struct client *client, struct query keys,
                          uint64_t revision)
 {
@@ -23,7 +39,7 @@ void client_watcher_init(struct client_watcher *watcher, struct client *client, 
 
 void client_watcher_fini(struct client_watcher *watcher)
 {
-    grpc_end(watcher->call);
+    close_watches(watcher, 0);
     grpc_channel_destroy(watcher->channel);
     records_fini(&watcher->changes);
 }
@@ -34,44 +50,94 @@ static void schedule_check(struct client_watcher *watcher)
         ms_clock_add_ms(ms_clock_now(), MIN(watcher->client->options.timeout_ms / 2, IDLE_MS_MAX));
 }
 
-static void close_watch(struct client_watcher *watcher)
+/* Opens one more watch. The first one gets a new connection. */
+static int add_watch(struct client_watcher *watcher, uint64_t revision, struct ms_err *err)
 {
-    grpc_end(watcher->call);
-    watcher->call = NULL;
-}
-
-static int open_watch(struct client_watcher *watcher, struct ms_err *err)
-{
-    struct v3_watch_progress_request progress = {};
-    const struct v3_watch_request ask = {.which = V3_WATCH_PROGRESS, .progress_request = &progress};
     struct query keys = watcher->keys;
     struct v3_arena arena;
     int rc;
 
     v3_arena_init(&arena, SIZE_MAX);
     rc = query_resolve(&keys, &arena, err);
-    close_watch(watcher);
-    watcher->endpoint = watcher->client->current;
-    if (rc == MS_OK && watcher->channel == NULL) {
-        rc = grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err);
-    }
     if (rc == MS_OK) {
         struct v3_watch_create_request watch = {.key = keys.request.key,
                                                 .range_end = keys.request.range_end,
-                                                .start_revision = (int64_t)watcher->next_revision,
+                                                .start_revision = (int64_t)revision,
                                                 .progress_notify = true};
         const struct v3_watch_request create = {.which = V3_WATCH_CREATE, .create_request = &watch};
 
-        rc = client_begin_stream(watcher->client, watcher->channel, CLIENT_IDEMPOTENT,
-                                 V3_CALL_WATCH, &create, &watcher->call, err);
+        rc = (watcher->watch_count == 0 ? client_begin_stream : client_add_stream)(
+            watcher->client, watcher->channel, CLIENT_IDEMPOTENT, V3_CALL_WATCH, &create,
+            &watcher->watches[watcher->watch_count].call, err);
+    }
+    if (rc == MS_OK) {
+        watcher->watches[watcher->watch_count++].start_revision = revision;
     }
     v3_arena_fini(&arena);
-    return rc == MS_OK && watcher->request_progress ? grpc_send(watcher->call, &ask, err) : rc;
+    return rc;
+}
+
+static int open_watch(struct client_watcher *watcher, struct ms_err *err)
+{
+    struct v3_watch_progress_request progress = {};
+    const struct v3_watch_request ask = {.which = V3_WATCH_PROGRESS, .progress_request = &progress};
+    int rc = MS_OK;
+
+    close_watches(watcher, 0);
+    watcher->endpoint = watcher->client->current;
+    if (watcher->channel == NULL) {
+        rc = grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err);
+    }
+    rc = rc == MS_OK ? add_watch(watcher, watcher->next_revision, err) : rc;
+    return rc == MS_OK && watcher->request_progress ? grpc_send(watcher->watches[0].call, &ask, err)
+                                                    : rc;
+}
+
+/* Decides how far to read ahead after a message of len_bytes, which began at first_revision. */
+static void plan_read_ahead(struct client_watcher *watcher, const struct v3_watch_response *message,
+                            size_t len_bytes, uint64_t first_revision)
+{
+    const uint64_t latest = message_header_revision(message->header);
+
+    /* The response to a progress request would be lost with the first watch. */
+    if (watcher->watch_count == 1 && !watcher->request_progress &&
+        watcher->next_revision == first_revision + BATCH_REVISIONS &&
+        latest > watcher->next_revision) {
+        const uint64_t batches = 1 + (latest - watcher->next_revision) / BATCH_REVISIONS;
+        const size_t limit = MIN(READ_AHEAD_BYTES_MAX / len_bytes, CLIENT_WATCHER_CALLS_MAX);
+
+        watcher->wanted_count = MIN(batches, limit);
+    }
+}
+
+/* Opens the planned watches, and changes over to the second one once the first has reached it. */
+static int read_ahead(struct client_watcher *watcher, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    while (rc == MS_OK && watcher->watch_count < watcher->wanted_count) {
+        rc = add_watch(watcher, watcher->next_revision + watcher->watch_count * BATCH_REVISIONS,
+                       err);
+    }
+    watcher->wanted_count = 0;
+    if (watcher->watch_count < 2 || watcher->next_revision < watcher->watches[1].start_revision) {
+        return rc;
+    }
+    if (watcher->next_revision > watcher->watches[1].start_revision) {
+        /* The batch was longer than expected, so the second watch would repeat changes. */
+        close_watches(watcher, 1);
+    } else {
+        grpc_end(watcher->watches[0].call);
+        watcher->watch_count--;
+        memmove(watcher->watches, watcher->watches + 1,
+                watcher->watch_count * sizeof(watcher->watches[0]));
+    }
+    return rc;
 }
 
 static bool is_at_current_node(const struct client_watcher *watcher)
 {
-    return watcher->call != NULL && watcher->endpoint == watcher->client->current;
+    return watcher->watch_count > 0 && watcher->endpoint == watcher->client->current;
 }
 
 /*
@@ -84,7 +150,7 @@ static int on_broken(struct client_watcher *watcher, struct ms_err *err)
         ms_clock_add_ms(ms_clock_now(), ++watcher->failures * FAILURE_PAUSE_MS);
     int rc;
 
-    close_watch(watcher);
+    close_watches(watcher, 0);
     client_next_endpoint(watcher->client);
     if (watcher->failures == FAILURES_MAX) {
         watcher->failures = 0;
@@ -160,10 +226,12 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
 static int receive(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err)
 {
     const struct connection_wait wait = client_wait(watcher->client, until);
+    const uint64_t first_revision = watcher->next_revision;
     struct message message = {0};
     struct bytes encoded;
-    int rc = grpc_receive(watcher->call, &wait, &encoded, err);
+    int rc = read_ahead(watcher, err);
 
+    rc = rc == MS_OK ? grpc_receive(watcher->watches[0].call, &wait, &encoded, err) : rc;
     if (rc == MS_OK) {
         schedule_check(watcher);
         rc = message_decode(&message, &v3_watch_response_type, encoded, err);
@@ -171,10 +239,13 @@ static int receive(struct client_watcher *watcher, struct ms_instant until, stru
     if (rc == MS_OK) {
         rc = handle_message(watcher, message.fields, err);
     }
+    if (rc == MS_OK) {
+        plan_read_ahead(watcher, message.fields, encoded.len_bytes, first_revision);
+    }
     message_fini(&message);
     if (rc == MS_EPERM) {
         /* Resume on the same node after a new login. */
-        close_watch(watcher);
+        close_watches(watcher, 0);
         if (client_handle_denial(watcher->client, err) && ++watcher->failures < FAILURES_MAX) {
             return MS_EAGAIN;
         }

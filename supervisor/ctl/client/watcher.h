@@ -5,6 +5,10 @@
  * If the connection breaks, the watch resumes after the last delivered revision. A hung node keeps
  * the connection open but sends nothing. To detect such a node, the watcher periodically sends it a
  * read.
+ *
+ * etcd sends a watch that has fallen behind only one batch of revisions every 100 ms, which is less
+ * than it can write. It reads the whole backlog each time, but only once for all watches. So the
+ * watcher reads ahead: it opens one more watch at the start of each of the next batches.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
@@ -12,6 +16,8 @@
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"
+
+#define CLIENT_WATCHER_CALLS_MAX 10
 
 struct client_watcher {
     /*
@@ -30,8 +36,14 @@ struct client_watcher {
     struct client *client;
     struct query keys;
     struct grpc_channel *channel;
-    struct grpc_call *call; /* NULL while the watch is not open. */
-    size_t endpoint;        /* Index of the endpoint on which the watch is open. */
+    /* The watch that delivers the next changes, followed by those that read ahead. */
+    struct {
+        struct grpc_call *call;
+        uint64_t start_revision;
+    } watches[CLIENT_WATCHER_CALLS_MAX];
+    size_t watch_count;  /* 0 while no watch is open. */
+    size_t wanted_count; /* How many watches the backlog calls for. */
+    size_t endpoint;     /* Index of the endpoint on which the watch is open. */
     struct ms_instant check_at;
     /* Number of watch failures since the server last confirmed the creation of a watch. */
     unsigned failures;
