@@ -136,8 +136,8 @@ const struct ctl_command ctl_commands[] = {
      "Compares all keys, fences the source, copies the rest, and promotes the standby\n"
      "at the same revision. Before the promotion, it runs the command after \"--\", and\n"
      "waits until all members of an etcd have stopped. If it is interrupted, run it\n"
-     "again, or with --abort. --force gives up v2 keys, and counts the members that\n"
-     "cannot be reached as stopped.\n"
+     "again, or with --abort. --force gives up v2 keys and a changed password of\n"
+     "--user, and counts the members that cannot be reached as stopped.\n"
      "  metastorectl mirror takeover --from etcd1:2379 --dry-run\n"
      "  metastorectl mirror takeover --from etcd1:2379 -- ./stop-etcd\n",
      .run_data = ctl_mirror_takeover},

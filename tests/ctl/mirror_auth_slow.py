@@ -59,3 +59,16 @@ class Authentication(MirrorCase):
         self.follow("--from-user=root:r", "--user=root:r")
         self.change("user delete reader", "put /secret v")
         self.assert_never_readable("--user=reader:x")
+
+    def test_a_mirror_that_logs_in_with_a_certificate_copies_the_password_of_root(self):
+        self.execute("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=root",
+                     "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "root.key", "-out", "root.pem")
+        self.start(is_etcd=False)
+        self.change("auth enable", "put /secret v")
+        self.node, = self.start_cluster(1, "--tls-cert=root.pem", "--tls-key=root.key", "--tls-client-ca=root.pem")
+        tls = "--cacert=root.pem", "--cert=root.pem", "--key=root.key"
+        self.once(*tls, "--from-user=root:r")
+        self.change("user passwd root --new-user-password=new")
+        self.once(*tls, "--from-user=root:new")
+        self.ctl(*tls, "--user=root:r", "get", "/secret", status=FAILED)
+        self.assertEqual(self.raw(*tls, "--user=root:new", "get", "/secret"), "v")

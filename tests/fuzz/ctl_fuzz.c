@@ -4,9 +4,11 @@
  */
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/record.h"
+#include "supervisor/ctl/copy/etcd_http.h"
 #include "supervisor/ctl/keys/quote.h"
 #include "supervisor/ctl/keys/txn_parser.h"
 
@@ -111,6 +113,14 @@ static void round_trip_export(struct bytes input)
     json_decref(json);
 }
 
+static void read_metrics(struct bytes input)
+{
+    char *text = strndup(input.data, input.len_bytes);
+
+    (void)etcd_http_find_auth_revision(text, 1);
+    free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct bytes input = {(const char *)data, size};
@@ -118,6 +128,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     read_response(input);
     read_in_chunks(input);
+    read_metrics(input);
     round_trip_quoting(input);
     round_trip_export(input);
     (void)txn_parser_parse(input, &request, NULL);

@@ -52,7 +52,7 @@ int etcd_http_get(struct etcd_http *http, const char *endpoint, const char *path
     return s3_http_send(&http->connection, &request, err);
 }
 
-static uint64_t find_auth_revision(const char *metrics, uint64_t member_id)
+uint64_t etcd_http_find_auth_revision(const char *metrics, uint64_t member_id)
 {
     const char *value = strstr(metrics, AUTH_REVISION_METRIC);
     uint64_t revision;
@@ -75,7 +75,7 @@ uint64_t etcd_http_auth_revision(const struct client *source, uint64_t member_id
 
     if (etcd_http_init(&http, source, &ignored) == MS_OK &&
         etcd_http_get(&http, source->endpoints[source->current], "/metrics", &ignored) == MS_OK) {
-        revision = find_auth_revision(http.connection.body, member_id);
+        revision = etcd_http_find_auth_revision(http.connection.body, member_id);
     }
     etcd_http_fini(&http);
     return revision;

@@ -33,4 +33,7 @@ int etcd_http_get(struct etcd_http *http, const char *endpoint, const char *path
  */
 uint64_t etcd_http_auth_revision(const struct client *source, uint64_t member_id);
 
+/* Returns the auth revision in a page of metrics, or 0 if it has none or is another member's. */
+uint64_t etcd_http_find_auth_revision(const char *metrics, uint64_t member_id);
+
 #endif
