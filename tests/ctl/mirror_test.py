@@ -1,6 +1,7 @@
 """The main path of a standby. `make test-slow` runs the slow tests in mirror*_slow.py."""
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import re
@@ -130,27 +131,51 @@ class History(MirrorCase):
         self.ctl("check", os.path.dirname(self.node.socket))
         self.node = self.restart(self.node)
 
-    def test_a_backlog_is_read_with_several_watches_and_each_change_arrives_once(self):
+    def test_each_change_of_a_backlog_arrives_once(self):
         self.start_beside_etcd(source=["--unsafe-no-fsync"])
         self.once()
-        # A watch of "/" misses one revision of etcd's second batch, which therefore ends later.
-        keys = ["other" if number == 1500 else f"/{number}" for number in range(3200)]
-        with contextlib.closing(http.client.HTTPConnection(self.source.url)) as etcd:
-            def send(*request):
-                etcd.request(*request)
-                return etcd.getresponse().read().decode()
+        etcd = self.enterContext(contextlib.closing(http.client.HTTPConnection(self.source.url)))
 
-            def count_watches():
-                return int(re.search(r'grpc_server_started_total{grpc_method="Watch".* (\d+)', send("GET", "/metrics"))[1])
+        def send(*request):
+            etcd.request(*request)
+            return etcd.getresponse().read().decode()
 
-            for key in keys:
-                send("POST", "/v3/kv/put", json.dumps({"key": b64(key)}))
+        def count_watches():
+            return int(re.search(r'started_total{grpc_method="Watch".* (\d+)', send("GET", "/metrics"))[1])
+
+        def assert_history(node):
+            self.assertEqual(self.raw("-e", node.url, "watch", "/", "--since=2", f"--limit={len(keys)}").split(), keys)
+
+        def reads_ahead():
             before = count_watches()
-            self.assertNotIn("copying", self.once())
-            self.assertGreaterEqual(count_watches() - before, 3)
+            assert_history(self.source)
+            return count_watches() > before + 1
+
+        # A watch of "/" misses one revision of etcd's third batch, which therefore ends later.
+        keys = ["other" if number == 2500 else f"/{number}" for number in range(3200)]
+        for key in keys:
+            send("POST", "/v3/kv/put", json.dumps({"key": b64(key), "value": b64(key)}))
         keys.remove("other")
-        for node in self.source, self.node:
-            self.assertEqual([event["key"] for event in self.events(node, 2, keys[-1])], keys)
+        self.assertIn("verified_revision 3201", self.once())
+        assert_history(self.node)
+        until(reads_ahead, "a watch that is faster than etcd")
+
+    def test_a_deletion_in_the_compact_revision_is_not_lost(self):
+        self.start_beside_etcd()
+        self.at_source("put", "/gone", "v")
+        self.once()
+        self.at_source("txn", stdin="then del /gone\nthen put /new v")
+        # The mirror's first watch compares its last revision, and the second one follows.
+        watches = itertools.count(1)
+
+        def on_watch():
+            if next(watches) == 2:
+                self.post(self.source, "kv/compaction", revision=3, physical=True)
+
+        with proxy(self.source, True, None, "/etcdserverpb.Watch/Watch", None, on_watch) as url:
+            self.once(source=url)
+        self.assertGreater(next(watches), 2)
+        self.assert_mirrored()
 
     def test_a_standby_has_the_history_and_the_compactions_of_its_source(self):
         for storage in STORAGES:

@@ -19,8 +19,11 @@
 /* watchBatchMaxRevs in etcd. */
 #define BATCH_REVISIONS UINT64_C(1000)
 
-/* Limits the batches that are requested together, because the server holds them in memory. */
-#define READ_AHEAD_BYTES_MAX (4u << 20)
+/* How much is requested at once, if the next batches are as large as the last one. */
+#define READ_AHEAD_BYTES (4u << 20)
+
+/* Reading ahead starts after this much silence, which shows that the server is the slow side. */
+#define READ_AHEAD_DELAY_MS 20
 
 /* Ends all watches except the first `kept`. */
 static void close_watches(struct client_watcher *watcher, size_t kept)
@@ -104,24 +107,17 @@ static void plan_read_ahead(struct client_watcher *watcher, const struct v3_watc
         watcher->next_revision == first_revision + BATCH_REVISIONS &&
         latest > watcher->next_revision) {
         const uint64_t batches = 1 + (latest - watcher->next_revision) / BATCH_REVISIONS;
-        const size_t limit = MIN(READ_AHEAD_BYTES_MAX / len_bytes, CLIENT_WATCHER_CALLS_MAX);
+        const size_t limit = MIN(READ_AHEAD_BYTES / len_bytes, CLIENT_WATCHER_CALLS_MAX);
 
         watcher->wanted_count = MIN(batches, limit);
     }
 }
 
-/* Opens the planned watches, and changes over to the second one once the first has reached it. */
-static int read_ahead(struct client_watcher *watcher, struct ms_err *err)
+/* Changes over to the second watch once the first has reached it. */
+static void change_over(struct client_watcher *watcher)
 {
-    int rc = MS_OK;
-
-    while (rc == MS_OK && watcher->watch_count < watcher->wanted_count) {
-        rc = add_watch(watcher, watcher->next_revision + watcher->watch_count * BATCH_REVISIONS,
-                       err);
-    }
-    watcher->wanted_count = 0;
     if (watcher->watch_count < 2 || watcher->next_revision < watcher->watches[1].start_revision) {
-        return rc;
+        return;
     }
     if (watcher->next_revision > watcher->watches[1].start_revision) {
         /* The batch was longer than expected, so the second watch would repeat changes. */
@@ -132,7 +128,31 @@ static int read_ahead(struct client_watcher *watcher, struct ms_err *err)
         memmove(watcher->watches, watcher->watches + 1,
                 watcher->watch_count * sizeof(watcher->watches[0]));
     }
-    return rc;
+}
+
+/* Waits for the next message, and opens the planned watches if it is not already on its way. */
+static int read_message(struct client_watcher *watcher, struct ms_instant until, struct bytes *out,
+                        struct ms_err *err)
+{
+    const struct connection_wait wait = client_wait(watcher->client, until);
+    const size_t wanted_count = watcher->wanted_count;
+    int rc = MS_OK;
+
+    watcher->wanted_count = 0;
+    if (wanted_count > 1) {
+        const struct connection_wait delay =
+            client_wait(watcher->client, ms_clock_add_ms(ms_clock_now(), READ_AHEAD_DELAY_MS));
+        const int status = grpc_receive(watcher->watches[0].call, &delay, out, err);
+
+        if (status != MS_EAGAIN) {
+            return status;
+        }
+    }
+    for (size_t i = 1; rc == MS_OK && i < wanted_count; i++) {
+        rc = add_watch(watcher, watcher->next_revision + i * BATCH_REVISIONS, err);
+    }
+    change_over(watcher);
+    return rc == MS_OK ? grpc_receive(watcher->watches[0].call, &wait, out, err) : rc;
 }
 
 static bool is_at_current_node(const struct client_watcher *watcher)
@@ -225,13 +245,11 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
 
 static int receive(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err)
 {
-    const struct connection_wait wait = client_wait(watcher->client, until);
     const uint64_t first_revision = watcher->next_revision;
     struct message message = {0};
     struct bytes encoded;
-    int rc = read_ahead(watcher, err);
+    int rc = read_message(watcher, until, &encoded, err);
 
-    rc = rc == MS_OK ? grpc_receive(watcher->watches[0].call, &wait, &encoded, err) : rc;
     if (rc == MS_OK) {
         schedule_check(watcher);
         rc = message_decode(&message, &v3_watch_response_type, encoded, err);

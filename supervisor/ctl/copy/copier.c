@@ -62,6 +62,15 @@ static int count_keys(struct client *client, struct query query, uint64_t revisi
     return rc;
 }
 
+/* Returns MS_ECOMPACTED if the source cannot be read at the revision any more. */
+static int check_readable(const struct copier *copier, uint64_t revision, struct ms_err *err)
+{
+    uint64_t count;
+
+    return count_keys(copier->source.client, query_key((struct bytes){"\0", 1}), revision, &count,
+                      err);
+}
+
 int copier_compare_counts(struct copier *copier, struct ms_err *err)
 {
     const uint64_t revision = copier->sink.position.revision;
@@ -80,13 +89,45 @@ int copier_compare_counts(struct copier *copier, struct ms_err *err)
 
 /* ---- changes ---- */
 
+/*
+ * If a watch has fallen behind, older releases of etcd omit the deletions of the compact revision
+ * from it. So if that revision is among the pending ones, the number of keys must add up.
+ */
+static int check_deletions(const struct copier *copier, struct ms_err *err)
+{
+    const struct copy_sink *sink = &copier->sink;
+    const struct query all = query_prefix(bytes_of(""));
+    uint64_t expected = 0;
+    uint64_t count = 0;
+    int rc = check_readable(copier, sink->position.revision, err);
+
+    if (rc != MS_ECOMPACTED) {
+        return rc;
+    }
+    rc = count_keys(copier->source.client, all, copy_sink_revision(sink), &expected, err);
+    if (rc == MS_ECOMPACTED) {
+        return MS_OK; /* The compact revision is a later one. */
+    }
+    rc = rc == MS_OK ? count_keys(sink->client, all, sink->position.revision, &count, err) : rc;
+    for (size_t i = 0; i < sink->pending.count; i++) {
+        const struct record *change = &sink->pending.at[i];
+
+        count = change->is_deletion ? count - 1 : count + (change->version == 1);
+    }
+    return rc == MS_OK && count != expected
+               ? ms_err_set(err, MS_ECOMPACTED, 0, "the source's watch skipped a deletion")
+               : rc;
+}
+
 static int flush(struct copier *copier, struct ms_err *err)
 {
     struct copy_sink *sink = &copier->sink;
-    int rc = sink->pending.count > 0
-                 ? copier->before_write(copier->ctx, copy_sink_revision(sink), err)
-                 : MS_OK;
+    int rc = MS_OK;
 
+    if (sink->pending.count > 0) {
+        rc = copier->before_write(copier->ctx, copy_sink_revision(sink), err);
+        rc = rc == MS_OK ? check_deletions(copier, err) : rc;
+    }
     rc = rc == MS_OK ? copy_leases_ensure(&copier->leases, &sink->pending, err) : rc;
     return rc == MS_OK ? copy_sink_flush(sink, err) : rc;
 }
@@ -129,12 +170,10 @@ static int read_compact_revision(struct copier *copier, struct ms_err *err)
 {
     uint64_t *known = &copier->sink.compact_revision;
     uint64_t highest = copier->sink.position.revision;
-    uint64_t count;
 
     for (uint64_t tried = MAX(*known, 1); tried != 0 && tried < highest;
          tried = *known + (highest - *known) / 2) {
-        const int rc = count_keys(copier->source.client, query_key((struct bytes){"\0", 1}), tried,
-                                  &count, err);
+        const int rc = check_readable(copier, tried, err);
 
         if (rc == MS_OK) {
             highest = tried;

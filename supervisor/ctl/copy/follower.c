@@ -332,19 +332,22 @@ static int start(struct follower *follower, struct ms_err *err)
                : copier_start(copier, err);
 }
 
-/* Does whatever is due, and waits briefly for changes. */
-static int step(struct follower *follower, bool is_once, struct ms_err *err)
+/* Does whatever is due, and waits briefly for changes. The comparison starts at verify_revision. */
+static int step(struct follower *follower, bool is_once, uint64_t verify_revision,
+                struct ms_err *err)
 {
     struct copy_verifier *verifier = &follower->verifier;
     struct copier *copier = &follower->copier;
+    const bool may_verify = copier->sink.position.revision >= verify_revision;
     int rc = MS_OK;
 
-    if (client_has_passed(verifier->due_at)) {
+    if (may_verify && client_has_passed(verifier->due_at)) {
         rc = copy_verifier_step(verifier, &copier->source, &copier->sink, is_once, err);
         follower->activity =
             (struct copy_activity){"verifying", verifier->keys, verifier->standby.total};
     }
-    rc = rc == MS_OK ? copier_follow(copier, verifier->due_at, err) : rc;
+    rc =
+        rc == MS_OK ? copier_follow(copier, may_verify ? verifier->due_at : CLIENT_NEVER, err) : rc;
     if (rc != MS_OK || !client_has_passed(follower->heartbeat_at)) {
         return rc;
     }
@@ -360,13 +363,14 @@ static int step(struct follower *follower, bool is_once, struct ms_err *err)
 static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
 {
     int rc = start(follower, err);
+    const uint64_t backlog_end = follower->copier.sink.position.source_revision;
 
     rc = rc == MS_OK ? heartbeat(follower, err) : rc;
     while (rc == MS_OK && (!is_once || follower->verifier.passes == 0)) {
         follower_set_state(follower, "following");
         rc = ctl_signals_pending(follower->ctx->client.interrupt_fd)
                  ? ms_err_set(err, MS_EINTR, 0, "interrupted")
-                 : step(follower, is_once, err);
+                 : step(follower, is_once, backlog_end, err);
     }
     rc = rc == MS_OK ? sync_users(follower, err) : rc;
     rc = rc == MS_OK ? copier_catch_up(&follower->copier, err) : rc;
