@@ -1,6 +1,6 @@
 /*
- * A semaphore starts each job, and an eventfd signals its completion. Both also act as memory
- * barriers between the two threads.
+ * A semaphore starts each job, and an eventfd signals its completion. POSIX does not promise that
+ * an eventfd synchronizes memory, so an atomic flag hands the job's data back.
  */
 #include "common/os/work_thread.h"
 
@@ -33,6 +33,7 @@ static void *thread_main(void *ctx)
             return NULL;
         }
         work->run(work->ctx);
+        atomic_store(&work->has_run, true);
         ms_eventfd_signal(work->done_fd);
     }
 }
@@ -119,7 +120,7 @@ void ms_work_thread_start(struct ms_work_thread *work)
 
 bool ms_work_thread_collect(struct ms_work_thread *work)
 {
-    if (!ms_eventfd_reset(work->done_fd)) {
+    if (!ms_eventfd_reset(work->done_fd) || !atomic_load(&work->has_run)) {
         return false;
     }
     work->busy = false;

@@ -27,6 +27,7 @@ struct ms_work_thread {
     bool has_low_priority;
     atomic_bool cancel; /* the job polls this flag and stops early if it is set */
     atomic_bool requested;
+    atomic_bool has_run; /* stored after every job */
     /* semaphore that wakes the background thread when a job is requested or the thread must exit */
     sem_t wake;
     pthread_t thread;
