@@ -153,7 +153,7 @@ class Untrusted(ApiCase):
         self.survive("headers", "body", connections=400)
 
     def test_uploads_with_a_token_do_not_count_toward_the_budget(self):
-        self.start()
+        self.start(f"--request-timeout={TIMEOUT_S}s")
         token, connections = self.log_in(ROOT), [self.connect() for _ in range(150)]
         for connection in connections:
             connection.putrequest("PUT", "/value")
@@ -162,6 +162,7 @@ class Untrusted(ApiCase):
             connection.endheaders(bytes(MIB - 1))
         for connection in connections:
             connection.send(b"!")
+        for connection in connections:
             self.assertEqual(connection.getresponse().status, 204)
 
     def test_decompression(self):

@@ -168,7 +168,8 @@ Test(membership, new_member_is_ready_when_it_has_the_data)
     char path[32];
 
     short_log = true;
-    memset(value, 'v', sizeof(value) - 1);
+    /* A sanitizer makes the snapshot slow enough with less data. */
+    memset(value, 'v', sizeof(value) / (node_is_sanitized() ? 10 : 1) - 1);
     start_three();
     for (int i = 0; i < 60; i++) {
         (void)snprintf(path, sizeof(path), "/key-%d", i);

@@ -103,7 +103,8 @@ static inline void assert_writable_again(void)
         if (http_put(client, "/again", "yes", &response) == 204) {
             return;
         }
-        ASSERT_STATUS(response.status, 507);
+        /* A write can also time out while it waits for the snapshot that frees the space. */
+        cr_assert(response.status == 507 || response.status == 504, "status %d", response.status);
         /* Poll, because the node sends no notification when it accepts writes again. */
         (void)usleep(50000);
     }
