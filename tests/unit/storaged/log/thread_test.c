@@ -12,6 +12,7 @@
 #include "tests/unit/storaged/link_fixture.h"
 #include "tests/unit/storaged/store_fixture.h"
 
+/* Instances are static, because GCC 12 with AddressSanitizer misaligns `status` on the stack. */
 struct thread_fixture {
     char root[FIXTURE_PATH_BYTES];
     char dir[FIXTURE_PATH_BYTES + 8];
@@ -115,7 +116,7 @@ static void collect(struct thread_fixture *f, struct log_thread_events *events)
 
 Test(log_thread, appends_are_acknowledged_once_durable)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct ms_log_durable durable = {0};
     uint64_t seq = 0;
@@ -172,7 +173,7 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
 Test(log_thread, partial_large_entry_from_a_dead_raftd_is_discarded)
 {
     static uint8_t data[3 << 20];
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct ms_log_durable durable;
 
@@ -189,7 +190,7 @@ Test(log_thread, partial_large_entry_from_a_dead_raftd_is_discarded)
 
 Test(log_thread, many_messages_share_a_sync)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct ms_log_durable durable = {0};
     struct log_store_stats stats;
@@ -215,7 +216,7 @@ Test(log_thread, many_messages_share_a_sync)
 
 Test(log_thread, entries_from_a_dead_raftd_are_kept_and_reported_to_the_next)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct ms_log_durable durable;
 
@@ -255,7 +256,7 @@ Test(log_thread, protocol_violations_only_close_the_link)
 {
     const struct log_entry model = {.term = 1};
     struct ms_log_append append = {.seq = 1, .first_index = 1, .count = 2};
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct ms_log_durable durable;
 
@@ -294,7 +295,7 @@ static void wait_for_prealloc(const struct thread_fixture *f)
 
 Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct ms_log_space space = {0};
     struct ms_ipc_message message;
@@ -354,7 +355,7 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
 
 Test(log_thread, a_disk_error_stops_the_thread)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct log_thread_events events;
 
@@ -400,7 +401,7 @@ static void expect_durable(struct thread_fixture *f, uint64_t seq, raft_index la
 
 Test(log_thread, a_snapshot_is_installed_in_order_with_appends)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct log_state now;
 
@@ -429,7 +430,7 @@ Test(log_thread, an_outdated_snapshot_request_is_ignored)
 {
     const struct log_thread_snapshot_done request = {
         .snapshot_index = 3, .snapshot_term = 1, .compact_index = 2};
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct log_state now;
 
@@ -450,7 +451,7 @@ Test(log_thread, an_outdated_snapshot_request_is_ignored)
 
 Test(log_thread, installing_a_missing_snapshot_is_a_protocol_error)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
 
     fixture_init(&f);
@@ -465,7 +466,7 @@ Test(log_thread, installing_a_missing_snapshot_is_a_protocol_error)
 
 Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
 {
-    struct thread_fixture f;
+    static struct thread_fixture f;
     struct ms_log_state state;
     struct log_thread_events events;
     struct log_state now;
@@ -501,7 +502,7 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
 Test(log_thread, dropping_a_link_is_reported_if_its_last_message_is_invalid, .timeout = 60)
 {
     const struct ms_log_append wrong_sequence = {.seq = 2};
-    struct thread_fixture f;
+    static struct thread_fixture f;
     bool was_asleep = false;
 
     fixture_init(&f);
