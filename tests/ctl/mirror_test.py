@@ -3,10 +3,12 @@ import contextlib
 import http.client
 import itertools
 import json
+import math
 import os
 import re
 import signal
 import time
+import types
 
 from fixture import COMPACTED, CONDITION, CTL, FAILED, STORAGES, USAGE, as_export, b64, needs_etcd, until
 from mirror_fixture import MirrorCase
@@ -161,21 +163,38 @@ class History(MirrorCase):
         until(reads_ahead, "a watch that is faster than etcd")
 
     def test_a_deletion_in_the_compact_revision_is_not_lost(self):
-        self.start_beside_etcd()
-        self.at_source("put", "/gone", "v")
-        self.once()
-        self.at_source("txn", stdin="then del /gone\nthen put /new v")
-        # The mirror's first watch compares its last revision, and the second one follows.
-        watches = itertools.count(1)
+        def count_sent_events():
+            metrics = self.execute("curl", "-fsS", "--noproxy", "*", f"{self.source.url}/metrics")
+            return int(re.search(r"^etcd_debugging_mvcc_events_total (\d+)", metrics, re.M)[1])
 
         def on_watch():
+            nonlocal sent
+            # The mirror's first watch compares its last revision, and the second one follows.
             if next(watches) == 2:
                 self.post(self.source, "kv/compaction", revision=3, physical=True)
+                sent = count_sent_events()
 
-        with proxy(self.source, True, None, "/etcdserverpb.Watch/Watch", None, on_watch) as url:
-            self.once(source=url)
-        self.assertGreater(next(watches), 2)
-        self.assert_mirrored()
+        def on_read():
+            nonlocal compacts_again
+            if compacts_again and count_sent_events() > sent:
+                compacts_again = False
+                self.compact_source()
+
+        for compacts_again in (False, True):
+            self.start_beside_etcd()
+            self.at_source("put", "/gone", "v")
+            self.once()
+            watch = self.spawn(CTL, "watch", "/", "-oraw", "--since=2", "--limit=3")
+            self.assertEqual(watch.line(), "v")
+            self.at_source("txn", stdin="then del /gone\nthen put /new new")
+            watches, sent = itertools.count(1), math.inf
+            with (proxy(self.source, True, None, "/etcdserverpb.Watch/Watch", None, on_watch) as inner,
+                  proxy(types.SimpleNamespace(url=inner), True, None, "/etcdserverpb.KV/Range", None, on_read) as url):
+                self.once(source=url)
+            self.assertEqual((sent < math.inf, compacts_again), (True, False))
+            # The standby never shows half of the transaction.
+            self.assertIn((watch.status(), watch.stdout.read()), [(COMPACTED, b""), (0, b"\nnew\n")])
+            self.assert_mirrored()
 
     def test_a_standby_has_the_history_and_the_compactions_of_its_source(self):
         for storage in STORAGES:

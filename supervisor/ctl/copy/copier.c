@@ -91,7 +91,8 @@ int copier_compare_counts(struct copier *copier, struct ms_err *err)
 
 /*
  * If a watch has fallen behind, older releases of etcd omit the deletions of the compact revision
- * from it. So if that revision is among the pending ones, the number of keys must add up.
+ * from it. So if that revision is among the pending ones, the number of keys must add up. If it is
+ * a later one, nothing can prove that the changes are complete, and the count fails.
  */
 static int check_deletions(const struct copier *copier, struct ms_err *err)
 {
@@ -105,9 +106,6 @@ static int check_deletions(const struct copier *copier, struct ms_err *err)
         return rc;
     }
     rc = count_keys(copier->source.client, all, copy_sink_revision(sink), &expected, err);
-    if (rc == MS_ECOMPACTED) {
-        return MS_OK; /* The compact revision is a later one. */
-    }
     rc = rc == MS_OK ? count_keys(sink->client, all, sink->position.revision, &count, err) : rc;
     for (size_t i = 0; i < sink->pending.count; i++) {
         const struct record *change = &sink->pending.at[i];
