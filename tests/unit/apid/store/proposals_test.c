@@ -13,7 +13,7 @@ Test(proposals, pending_proposal_is_resent_with_the_same_id)
     struct ms_op_id again;
     int fd;
 
-    fixture_start(2000);
+    fixture_start(TEST_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     first = fixture_expect_proposal("/a", &command);
@@ -42,7 +42,7 @@ Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
     const char *response;
     int fd;
 
-    fixture_start(300);
+    fixture_start(TEST_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
@@ -50,6 +50,7 @@ Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
     fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_NO_LEADER);
     fixture_run_once();
     cr_assert_eq(fixture.apid.store->deadlines.count, 1);
+    store_pump(fixture.apid.store, ms_clock_add_ms(ms_clock_now(), TEST_TIMEOUT_MS));
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     fixture_expect_part(response, "unknown");
@@ -70,7 +71,7 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
     struct ms_op_id id;
     int fd;
 
-    fixture_start(2000);
+    fixture_start(TEST_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
@@ -96,7 +97,7 @@ Test(proposals, removal_of_the_node_fails_the_call_immediately)
     const char *response;
     int fd;
 
-    fixture_start(60000);
+    fixture_start(TEST_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
@@ -113,7 +114,7 @@ Test(proposals, retry_later_rejection_cancels_only_that_copy)
     struct ms_command command;
     int fd;
 
-    fixture_start(60000);
+    fixture_start(TEST_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_RETRY_LATER);
@@ -129,7 +130,7 @@ Test(proposals, call_fails_when_all_copies_are_rejected)
     struct ms_op_id id;
     int fd;
 
-    fixture_start(2000);
+    fixture_start(TEST_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
@@ -150,7 +151,7 @@ Test(proposals, lost_proposals_are_proposed_again)
     struct ms_op_id again;
     int fds[2];
 
-    fixture_start(2000);
+    fixture_start(TEST_TIMEOUT_MS);
     fds[0] = fixture_connect(fixture.port);
     fds[1] = fixture_connect(fixture.port);
     fixture_start_put(fds[0], "/a", "v");
@@ -228,14 +229,16 @@ Test(proposals, nothing_is_repeated_while_the_link_to_the_leader_is_saturated)
 
 Test(proposals, nothing_is_repeated_on_the_leader_or_without_one)
 {
+    struct ms_command command;
     int fd;
 
-    fixture_start(4000);
+    fixture_start(TEST_TIMEOUT_MS);
     fixture.apid.store->options.election_timeout_ms = 50;
     fixture_status_of(MS_RAFT_LEADER, 1, 1);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
-    cr_assert_eq(count_proposals(200), 1);
+    (void)fixture_expect_proposal("/a", &command);
+    cr_assert_eq(count_proposals(200), 0);
     fixture_status_of(MS_RAFT_CANDIDATE, 0, 1);
     cr_assert_eq(count_proposals(200), 0);
     cr_assert_eq(ms_metrics_get(fixture.apid.rest.metrics, MS_METRIC_API_RESENT), 0);
@@ -278,7 +281,7 @@ Test(proposals, full_ring_keeps_everything_in_order)
     char key[16];
     int fds[CLIENTS];
 
-    fixture_start(4000);
+    fixture_start(TEST_TIMEOUT_MS);
     memset(value, 'v', 512);
     value[512] = '\0';
     for (int i = 0; i < CLIENTS; i++) {
