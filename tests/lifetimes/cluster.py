@@ -111,6 +111,8 @@ class Member:
                 with contextlib.suppress(OSError):  # the member may have closed the connection already
                     socket.socket.shutdown(connection, socket.SHUT_WR)
                 connection.recv(1)
+            except BrokenPipeError:  # the member closed without an alert, and OpenSSL could not send its own
+                return None
             except ssl.SSLError as error:
                 return (re.findall(r"ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA)", str(error)) or [None])[0]
         return None

@@ -20,13 +20,15 @@ static void check_heartbeat_overtakes(bool has_key)
     struct peers *sender = network_node(network, 1)->peers;
     struct fixture_node *two = network_node(network, 2);
     const uint64_t first_limit = peers_in_flight_limit(sender, 2);
+    const uint64_t handshake_bytes = entries_of(network)->stream.bytes_sent;
     struct peers_transit transit;
 
     cr_assert_gt(peers_round_trip_us(sender, 2), 0);
     cr_assert_eq(network_send_entry(network, 1, 2, LARGE_BYTES, 'x'), MS_OK);
     cr_assert_eq(network_send_heartbeat(network, 1, 2, 7), MS_OK);
     peers_flush(sender);
-    cr_assert_leq(entries_of(network)->stream.bytes_sent, PEER_FLOW_WINDOW_INITIAL + 1024,
+    cr_assert_leq(entries_of(network)->stream.bytes_sent - handshake_bytes,
+                  PEER_FLOW_WINDOW_INITIAL + 1024,
                   "the socket must not be given more than the window");
     cr_assert(peers_poll_transit(sender, 2).has_outgoing_backlog);
     network_until(network, two->message_count >= 1);
