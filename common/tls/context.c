@@ -21,6 +21,9 @@
  */
 #define CA_NAMES_BYTES_MAX 16384
 
+/* The strength that OpenSSL's security level 1 requires. SHA-1 and MD5 have less. */
+#define SIGNATURE_BITS_MIN 80
+
 /* Size of a buffer for the OpenSSL names of all cipher suites that a setting can list. */
 #define SUITES_BYTES (2 * MS_CONFIG_LIST_BYTES)
 
@@ -124,6 +127,15 @@ void ms_tls_allow_weak_chain(SSL_CTX *context)
     SSL_CTX_set_security_callback(context, check_security);
 }
 
+bool ms_tls_has_weak_signature(const SSL_CTX *context, X509 *certificate)
+{
+    int bits = 0;
+
+    return SSL_CTX_get_security_level(context) > 0 && X509_self_signed(certificate, 0) != 1 &&
+           X509_get_signature_info(certificate, NULL, NULL, &bits, NULL) == 1 &&
+           bits < SIGNATURE_BITS_MIN;
+}
+
 /*
  * Uses the first certificate as the node's certificate, and adds later certificates to its chain.
  */
@@ -131,6 +143,10 @@ static bool add_to_chain(SSL_CTX *context, X509 *certificate)
 {
     if (SSL_CTX_get0_certificate(context) != NULL) {
         return SSL_CTX_add1_chain_cert(context, certificate) == 1;
+    }
+    if (ms_tls_has_weak_signature(context, certificate)) {
+        ERR_raise(ERR_LIB_SSL, SSL_R_CA_MD_TOO_WEAK);
+        return false;
     }
     if (SSL_CTX_use_certificate(context, certificate) != 1) {
         return false;

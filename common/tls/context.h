@@ -63,6 +63,12 @@ struct ms_tls_validity ms_tls_context_validity(SSL_CTX *context, enum ms_tls_fil
  */
 void ms_tls_allow_weak_chain(SSL_CTX *context);
 
+/*
+ * Returns true if the other side of a context would reject the signature of a certificate as too
+ * weak. Only older releases of OpenSSL check that when they load the context's own certificates.
+ */
+bool ms_tls_has_weak_signature(const SSL_CTX *context, X509 *certificate);
+
 /* Returns the issuer of `certificate` that expires last among `candidates`, or NULL. */
 X509 *ms_tls_find_issuer(const STACK_OF(X509) * candidates, X509 *certificate);
 

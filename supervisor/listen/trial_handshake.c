@@ -110,9 +110,14 @@ static void check_chain(const char *path, SSL_CTX *context, const STACK_OF(X509)
     SSL_CTX *strict = SSL_CTX_new(TLS_method());
     STACK_OF(X509) *chain = NULL;
     X509 *issuer;
+    bool is_weak;
 
     SSL_CTX_get0_chain_certs(context, &chain);
-    if (strict != NULL && SSL_CTX_set1_chain(strict, chain) != 1) {
+    is_weak = strict != NULL && SSL_CTX_set1_chain(strict, chain) != 1;
+    for (int i = 0; !is_weak && i < sk_X509_num(chain); i++) {
+        is_weak = ms_tls_has_weak_signature(context, sk_X509_value(chain, i));
+    }
+    if (is_weak) {
         (void)ms_err_set(
             &out->results[TRIAL_STRENGTH], MS_EINVAL, 0,
             "TLS certificate %s is followed by a CA with a weak key or signature; delete that CA from the file, or reissue it if the chain needs it",

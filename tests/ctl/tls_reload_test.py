@@ -78,7 +78,7 @@ class Reload(Case):
 
         old_sub, weak_sub = authority(self.ca, "sub", life=EXPIRED), authority(self.ca, "sub", digest="sha1")
         cases = [(name, issue(**options), reason) for name in ("server", "peer", "dialing") for options, reason in [
-            ({"life": FUTURE}, "not yet valid"), ({"life": EXPIRED}, "has expired"),
+            ({"life": FUTURE}, "not yet valid"), ({"life": EXPIRED}, "has expired"), ({"digest": "sha1"}, "SHA-1"),
             ({"usages": [SERVER if name == "dialing" else CLIENT]}, "extended key usage")]]
         cases += [(name, issue(hosts=["other"]), "not valid for the host") for name in ("server", "peer", "dialing")]
         cases += [("server", self.chain(Certificate(old_sub), old_sub), "has expired"),
