@@ -68,7 +68,13 @@ else
 fi
 go=$(PATH=$(printf '%s:' /usr/lib/go-*/bin) command -v go)
 if [ -n "$go" ] && [ -d /usr/share/gocode/src/go.etcd.io/etcd ]; then
-    GO111MODULE=off GOFLAGS= GOPATH=/usr/share/gocode GOCACHE=$build/go-cache "$go" build -o "$work/bin/" ./go/... || exit 1
+    cp -r go "$work/src"
+    # Since etcd 3.5, the client has another import path.
+    if [ -d /usr/share/gocode/src/go.etcd.io/etcd/client/v3 ]; then
+        sed -i 's|etcd/clientv3|etcd/client/v3|' "$work"/src/*/*.go
+    fi
+    env -C "$work/src" GO111MODULE=off GOFLAGS= GOPATH=/usr/share/gocode GOCACHE="$build/go-cache" \
+        "$go" build -o "$work/bin/" ./... || exit 1
     programs[go]=$work/bin/%
 else
     echo "SKIP: the Go examples need golang-go and golang-etcd-server-dev"
