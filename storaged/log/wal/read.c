@@ -287,6 +287,7 @@ int wal_term(struct log_store *store, raft_index index, raft_term *out, struct m
     struct wal_reader reader;
     struct log_entry entry;
     struct log_state state;
+    uint64_t offset;
     int rc;
 
     log_store_state(store, &state);
@@ -307,7 +308,12 @@ int wal_term(struct log_store *store, raft_index index, raft_term *out, struct m
         return MS_OK;
     }
     reader_init(&reader, wal);
-    rc = reader_get(&reader, index, &entry, err);
+    rc = reader_locate(&reader, index, &offset, err);
+    if (rc == MS_OK) {
+        /* Read-ahead helps to index a segment, but is wasted on the steps of a binary search. */
+        reader.window.chunk_bytes = WAL_BLOCK_BYTES;
+        rc = reader_get(&reader, index, &entry, err);
+    }
     if (rc == MS_OK) {
         *out = entry.term;
     }

@@ -1,5 +1,5 @@
 /*
- * Tests segment recycling, full and failing disks, and crashes of the WAL's writer. See
+ * Tests reads, segment recycling, full and failing disks, and crashes of the WAL's writer. See
  * log/store_test.c for the log store conformance tests and recover_test.c for corruption.
  */
 #include <errno.h>
@@ -10,6 +10,47 @@
 #include "storaged/log/wal/private.h"
 #include "tests/support/timeouts.h"
 #include "tests/unit/storaged/log/wal/fixture.h"
+
+/* ---- reading -------------------------------------------------------------------------------- */
+
+/* Returns the number of bytes that this thread has read from files. */
+static uint64_t bytes_read(void)
+{
+    FILE *file = fopen("/proc/thread-self/io", "re");
+    char line[64];
+
+    if (file == NULL) {
+        cr_skip_test("the kernel has no I/O accounting");
+    }
+    cr_assert_not_null(fgets(line, sizeof(line), file));
+    (void)fclose(file);
+    return strtoull(line + strlen("rchar:"), NULL, 10);
+}
+
+/* After raftd restarts, storaged searches for the start of every term while writes wait. */
+Test(wal, looking_up_a_term_reads_only_its_batch)
+{
+    enum {
+        ENTRIES = 40
+    };
+    struct wal_fixture f;
+    struct log_store *store;
+
+    wal_fixture_init(&f);
+    (void)wal_fixture_make_log(f.dir, ENTRIES, 100);
+    store = wal_fixture_open(f.dir, NULL);
+    wal_fixture_check(store); /* This indexes all segments. */
+    for (raft_index index = 1; index < ENTRIES; index++) {
+        const uint64_t before = bytes_read();
+        raft_term term;
+
+        cr_assert_eq(log_store_term(store, index, &term, NULL), MS_OK);
+        cr_assert_eq(term, 1);
+        cr_assert_lt(bytes_read() - before, 2 * WAL_BLOCK_BYTES);
+    }
+    log_store_destroy(store);
+    wal_fixture_fini(&f);
+}
 
 /* ---- recycling ------------------------------------------------------------------------------ */
 
