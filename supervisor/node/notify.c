@@ -65,7 +65,7 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
 
 int notify_ready(struct ms_err *err)
 {
-    return send_state("READY=1", REQUIRED, err);
+    return send_state("READY=1", BEST_EFFORT, err);
 }
 
 int notify_reloading(struct ms_err *err)

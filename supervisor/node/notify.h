@@ -12,7 +12,7 @@
 
 #include "common/base/err.h"
 
-/* Sends READY=1. Blocks briefly if the socket is full. */
+/* Sends READY=1. Never blocks. */
 int notify_ready(struct ms_err *err);
 
 /* Sends RELOADING=1. Blocks briefly if the socket is full. */

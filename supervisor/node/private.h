@@ -106,10 +106,8 @@ struct supervisor {
     struct reload reload;
     struct in_use_marker in_use_marker;
     struct ms_instant last_tick; /* Time when the liveness timer last fired. */
-    /*
-     * True if the last status notification failed because the service manager's socket was full.
-     * The notification must then be retried.
-     */
+    /* Whether the service manager has yet to be sent READY=1, and the current status line. */
+    bool ready_pending;
     bool status_pending;
 
     /* The following fields are used in NODE_STOPPING. */
@@ -253,11 +251,14 @@ void stop_drained(struct supervisor *s, struct worker *worker);
  */
 void service_status_workers_changed(struct supervisor *s);
 
+/* Reports readiness to the service manager, as soon as its socket has room. */
+void service_status_ready(struct supervisor *s);
+
 /*
- * Sends the current status line to the service manager. Sets status_pending if the service
- * manager's socket is full.
+ * Sends the pending notifications. They stay pending while the service manager's socket is full, so
+ * the liveness timer calls this function too.
  */
-void service_status_send(struct supervisor *s);
+void service_status_send_pending(struct supervisor *s);
 
 /* Logs a warning if rc, the result of a notify function, is not MS_OK. */
 void service_status_log_failure(int rc, const struct ms_err *err);

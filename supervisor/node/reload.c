@@ -53,7 +53,6 @@ static bool is_in_progress(const struct reload *reload)
 static void finish(struct supervisor *s)
 {
     struct reload *reload = &s->reload;
-    struct ms_err err = {0};
 
     (void)uv_timer_stop(&reload->deadline);
     if (reload->errors.used > 0) {
@@ -67,7 +66,7 @@ static void finish(struct supervisor *s)
          * Report readiness even after a failed reload, because the node keeps serving with its
          * previous settings.
          */
-        service_status_log_failure(notify_ready(&err), &err);
+        service_status_ready(s);
     }
     admin_on_reloaded(s->admin, reload->errors.used > 0 ? reload->errors.text : NULL,
                       reload->notices.text);
@@ -165,6 +164,7 @@ int reload_begin(struct supervisor *s, struct ms_err *err)
         return ms_err_set(err, MS_EBUSY, 0, "the node is stopping");
     }
     if (s->state == NODE_SERVING) {
+        s->ready_pending = false; /* The end of this reload reports readiness. */
         service_status_log_failure(notify_reloading(&notify_err), &notify_err);
     }
     rc = (s->options->etcd != NULL ? etcd_command_reload : ms_config_reload)(
@@ -172,7 +172,7 @@ int reload_begin(struct supervisor *s, struct ms_err *err)
     if (rc != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "failed to reload the configuration", err);
         if (s->state == NODE_SERVING && !is_in_progress(reload)) {
-            service_status_log_failure(notify_ready(&notify_err), &notify_err);
+            service_status_ready(s);
         }
         return rc;
     }

@@ -22,37 +22,50 @@ static size_t count_running(const struct supervisor *s)
     return running;
 }
 
-/*
- * Sends the node's status line to the service manager. If the service manager's socket is full, the
- * periodic liveness timer retries later with an up-to-date status.
- */
-void service_status_send(struct supervisor *s)
+/* Returns true if a notification must be sent again. Logs any other failure. */
+static bool needs_retry(int rc, const struct ms_err *err)
+{
+    if (rc != MS_EAGAIN) {
+        service_status_log_failure(rc, err);
+    }
+    return rc == MS_EAGAIN;
+}
+
+void service_status_send_pending(struct supervisor *s)
 {
     struct ms_err err = {0};
-    int rc;
 
     if (s->state != NODE_SERVING) {
         return;
     }
-    rc = notify_status(&err, "serving on %.160s, %zu of %zu workers running", s->listeners.api.urls,
-                       count_running(s), s->workers.count);
-    s->status_pending = rc == MS_EAGAIN;
-    if (!s->status_pending) {
-        service_status_log_failure(rc, &err);
+    if (s->ready_pending) {
+        s->ready_pending = needs_retry(notify_ready(&err), &err);
     }
+    if (s->status_pending) {
+        const int rc = notify_status(&err, "serving on %.160s, %zu of %zu workers running",
+                                     s->listeners.api.urls, count_running(s), s->workers.count);
+
+        s->status_pending = needs_retry(rc, &err);
+    }
+}
+
+void service_status_ready(struct supervisor *s)
+{
+    s->ready_pending = true;
+    service_status_send_pending(s);
 }
 
 void service_status_workers_changed(struct supervisor *s)
 {
     size_t running = count_running(s);
-    struct ms_err err = {0};
 
     if (s->state == NODE_STARTING && running == s->workers.count) {
         s->state = NODE_SERVING;
         backup_schedule_on_serving(s->backups);
         ms_log(MS_LOG_INFO, "serving", MS_F_STR("listen", s->listeners.api.urls),
                MS_F_U64("workers", running));
-        service_status_log_failure(notify_ready(&err), &err);
+        service_status_ready(s);
     }
-    service_status_send(s);
+    s->status_pending = true;
+    service_status_send_pending(s);
 }

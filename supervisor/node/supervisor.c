@@ -116,9 +116,7 @@ static void on_liveness(uv_timer_t *timer)
     if (has_applied(s)) {
         in_use_marker_write(&s->in_use_marker);
     }
-    if (s->status_pending) {
-        service_status_send(s);
-    }
+    service_status_send_pending(s);
 }
 
 /* ---- setup ----------------------------------------------------------------------------------- */

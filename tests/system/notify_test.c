@@ -3,16 +3,19 @@
  * the place of systemd.
  */
 #include <arpa/inet.h>
+#include <errno.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/ptrace.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "tests/system/fixture.h"
+#include "tests/system/wait.h"
 
 SYSTEM_SUITE(notify);
 
@@ -26,6 +29,41 @@ Test(notify, ready_and_stopping_are_notified)
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, text, sizeof(text)));
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
+    node_finish(&node);
+}
+
+/* Fills the socket's queue. Each message has a new sender, so that no send buffer fills first. */
+static void fill_notify_socket(void)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    ssize_t sent;
+
+    files_path(address.sun_path, sizeof(address.sun_path), "%s", node.ready_path);
+    do {
+        const int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+
+        sent = sendto(fd, "X=1", 3, 0, (struct sockaddr *)&address, sizeof(address));
+        cr_assert(sent > 0 || errno == EAGAIN);
+        (void)close(fd);
+    } while (sent > 0);
+}
+
+Test(notify, ready_waits_for_room_in_the_socket)
+{
+    static const char *const events[] = {"msg=\"serving\"", "configuration reloaded"};
+
+    for (size_t i = 0; i < 2; i++) {
+        fill_notify_socket();
+        if (i == 0) {
+            node_spawn(&node, &(struct node_launch){0});
+        } else {
+            cr_assert_eq(kill(node.pid, SIGHUP), 0);
+        }
+        WAIT_FOR(files_exist(node.log_path) && node_log_has(&node, events[i]));
+        /* The supervisor responds only after its first attempt to report readiness. */
+        (void)admin_worker(&node, "raftd");
+        node_wait_ready(&node);
+    }
     node_finish(&node);
 }
 
