@@ -169,7 +169,9 @@ Test(etcd, an_alarm_outlives_a_crash_of_storaged)
     node_start(&node, NULL);
     (void)snprintf(body, sizeof(body), alarm, "ACTIVATE");
     ASSERT_STATUS(call("/v3/maintenance/alarm", body), 200);
-    (void)admin_kill_worker(&node, "storaged", SIGSEGV);
+    (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGSEGV));
+    /* apid rejects a put by itself, but only the new storaged can complete a deletion. */
+    ASSERT_STATUS(call("/v3/kv/deleterange", "{\"key\":\"L2E=\"}"), 200);
     ASSERT_STATUS(call("/v3/kv/put", "{\"key\":\"L2E=\"}"), 429);
     cr_assert_str_eq(field("error", NULL), "etcdserver: mvcc: database space exceeded");
     ASSERT_STATUS(http_put(client, "/a", "1", &response), 507);
