@@ -251,7 +251,7 @@ void stop_drained(struct supervisor *s, struct worker *worker);
  */
 void service_status_workers_changed(struct supervisor *s);
 
-/* Reports readiness to the service manager, as soon as its socket has room. */
+/* Reports readiness to the service manager, as soon as its socket has space. */
 void service_status_ready(struct supervisor *s);
 
 /*

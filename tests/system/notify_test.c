@@ -48,7 +48,7 @@ static void fill_notify_socket(void)
     } while (sent > 0);
 }
 
-Test(notify, ready_waits_for_room_in_the_socket)
+Test(notify, ready_waits_for_space_in_the_socket)
 {
     static const char *const events[] = {"msg=\"serving\"", "configuration reloaded"};
 
