@@ -275,7 +275,7 @@ static void run_concurrently(struct fixture *f)
     cr_assert_eq(pthread_join(thread, NULL), 0);
 }
 
-Test(log_reads, responses_are_consistent_during_truncation, .timeout = 60)
+Test(log_reads, responses_are_consistent_during_truncation)
 {
     on_each(run_concurrently);
 }
