@@ -220,6 +220,8 @@ void raftd_requests_reject(struct raftd_requests *requests, bool all, enum ms_re
     size_t rejected =
         proposals_reject(&requests->proposals, requests->env->now, all, reason, &requests->api);
 
+    /* apid keeps waiting for a rejected proposal if an earlier copy of it is unaccounted for. */
+    requests->proposals_at_risk = requests->proposals_at_risk || rejected > 0;
     ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED, rejected);
     read_queue_reject(&requests->reads, requests->env->now, all, &requests->api);
 }

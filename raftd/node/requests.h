@@ -27,7 +27,7 @@ struct raftd_requests {
     struct proposals proposals;
     struct read_queue reads;
     bool draining; /* True once the node accepts no more requests. */
-    /* True if proposals were passed to the core and could be lost if the leader changes. */
+    /* True if an apid might be waiting for a proposal that the next leader does not have. */
     bool proposals_at_risk;
     /*
      * True if local proposals are waiting because storaged has temporarily paused writes to free

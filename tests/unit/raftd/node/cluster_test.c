@@ -518,6 +518,26 @@ Test(node_cluster, apid_is_notified_when_proposals_may_be_lost)
     cluster_destroy(cluster);
 }
 
+/* If the previous raftd lost a copy of the proposal, apid keeps waiting after the rejection. */
+Test(node_cluster, apid_is_notified_of_a_leader_after_a_rejection)
+{
+    struct cluster *cluster = cluster_create(3);
+    uint64_t seq;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_isolate(cluster, 1, true);
+    cluster_kill_raftd(cluster, 1);
+    cluster_restart_raftd(cluster, 1);
+    seq = api_propose_delete(cluster->worlds[1], 0);
+    cluster_tick(cluster, 40);
+    api_expect_rejection(cluster->worlds[1], 0, seq, MS_REJECTED_NO_LEADER);
+    cr_assert_not(got_proposals_lost(cluster->worlds[1]));
+    cluster_isolate(cluster, 1, false);
+    cluster_tick(cluster, 3);
+    cr_assert(got_proposals_lost(cluster->worlds[1]), "apid must resend once there is a leader");
+    cluster_destroy(cluster);
+}
+
 Test(node_cluster, apid_is_notified_when_leader_drops_proposal)
 {
     const struct ms_log_space full = {.level = MS_LOG_SPACE_FULL};
