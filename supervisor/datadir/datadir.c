@@ -47,11 +47,7 @@ static void on_alarm(int signo)
     (void)signo;
 }
 
-/*
- * Waits up to ORPHANS_EXIT_S seconds for the workers of a dead supervisor to release the data
- * directory lock.
- */
-static int wait_for_lock(int fd)
+bool datadir_wait_for_lock(int fd)
 {
     const struct itimerval limit = {.it_value = {.tv_sec = ORPHANS_EXIT_S}};
     const struct itimerval none = {0};
@@ -60,13 +56,13 @@ static int wait_for_lock(int fd)
     int result;
 
     if (sigaction(SIGALRM, &action, &before) != 0) {
-        return -1;
+        return false;
     }
     (void)setitimer(ITIMER_REAL, &limit, NULL);
     result = flock(fd, LOCK_EX);
     (void)setitimer(ITIMER_REAL, &none, NULL);
     (void)sigaction(SIGALRM, &before, NULL);
-    return result;
+    return result == 0;
 }
 
 /* Returns the pid stored in the lock file, or 0 if there is none. */
@@ -112,7 +108,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
                             (int)holder);
             goto out;
         }
-        if (wait_for_lock(fd) != 0) {
+        if (!datadir_wait_for_lock(fd)) {
             rc = ms_err_set(err, MS_EBUSY, 0,
                             "data dir %s is locked: pid %d has exited, but some of its workers "
                             "are still running",

@@ -112,6 +112,13 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
 /* Like datadir_inspect(), but takes no lock, and therefore also works while a node is running. */
 int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *err);
 
+/*
+ * Takes an exclusive flock() on fd, and gives the processes of a killed node a few seconds to
+ * release it. Uses SIGALRM, which only the calling thread may have unblocked. Returns false with
+ * errno set on failure: EINTR if the lock is still held.
+ */
+bool datadir_wait_for_lock(int fd);
+
 /* Calls fsync on a directory to make its entries durable. Returns MS_EIO on failure. */
 int datadir_sync(const char *path, struct ms_err *err);
 

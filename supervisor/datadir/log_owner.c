@@ -123,10 +123,11 @@ bool log_owner_resolve(const char *path, char log_dir[static PATH_MAX])
 static int lock_log(const char *log_dir, int *lock_fd, struct ms_err *err)
 {
     *lock_fd = open(log_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (*lock_fd < 0 ? errno == ENOENT : flock(*lock_fd, LOCK_EX | LOCK_NB) == 0) {
+    /* A killed supervisor can still hold this lock after it has released the data directory. */
+    if (*lock_fd < 0 ? errno == ENOENT : datadir_wait_for_lock(*lock_fd)) {
         return MS_OK;
     }
-    return errno == EWOULDBLOCK
+    return errno == EINTR
                ? ms_err_set(err, MS_EBUSY, 0, "the Raft log %s is in use by another node", log_dir)
                : ms_err_set(err, MS_EIO, errno, "cannot lock %s", log_dir);
 }

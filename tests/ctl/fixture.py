@@ -133,8 +133,9 @@ class Case(unittest.TestCase):
         return server
 
     def kill(self, server):
-        """Kills a server, and waits until its workers have exited and so released its ports."""
+        """Kills a server, and waits until it and its workers have exited and so released its ports and locks."""
         server.kill()
+        server.status()
         if not server.stdout.closed:
             server.stdout.read()
         while server.children:

@@ -1,10 +1,13 @@
 """Tests of --wal-dir and --log-file."""
+import fcntl
 import glob
 import os
+import pathlib
+import re
 import shutil
 import unittest
 
-from fixture import CTL, FAILED, USAGE, Case, free_ports
+from fixture import CTL, FAILED, USAGE, Case, free_ports, until
 
 
 class Paths(Case):
@@ -101,6 +104,20 @@ class Paths(Case):
         self.execute(*self.command, "--data-dir=copy", status=FAILED)
         self.assertIn("in use by another node", self.stderr)
         self.assertEqual(node.stop(), 0)
+
+    def test_a_restart_waits_until_the_killed_node_releases_the_log(self):
+        self.append("--wal-dir=logs")
+        lock = os.open(*self.logs_in("logs"), os.O_RDONLY)
+        self.addCleanup(os.close, lock)
+        fcntl.flock(lock, fcntl.LOCK_EX)  # like a supervisor that has released only its data directory so far
+
+        node = self.spawn(*self.command)
+        self.addCleanup(self.kill, node)
+        waiter = re.compile(rf"-> FLOCK .* WRITE {node.pid} ")
+        until(lambda: node.poll() is not None or waiter.search(pathlib.Path("/proc/locks").read_text()))
+        self.assertIsNone(node.poll())
+        fcntl.flock(lock, fcntl.LOCK_UN)
+        self.assertEqual(self.ctl("get", "key").strip(), "x")
 
     def test_the_target_of_the_operators_link_is_never_deleted(self):
         self.append()
