@@ -36,7 +36,13 @@ enum {
     BOUND_BYTES = 250 * 1000 * 1000,
     LARGE_VALUE_BYTES = 1024 * 1024,
     THREADS_MAX = 32,
-    DELETED_VALUES = 1000,
+    /*
+     * More than SPACE_SHRUNK_BYTES of values, but too few for a second automatic snapshot. The
+     * requested snapshot would have to wait for that one, which is slow on a busy machine.
+     */
+    DELETED_VALUES = 800,
+    /* More, because the values in RocksDB's memtable do not count toward that threshold. */
+    ROCKSDB_DELETED_VALUES = 1000,
     EMPTY_MEGABYTES = 4
 };
 
@@ -396,7 +402,7 @@ Test(disk_full, deleted_data_is_reclaimed_from_disk)
         cr_skip("needs root and mount namespaces");
     }
     node_start(&node, "--history-max-bytes", "16M", NULL);
-    for (int i = 0; i < DELETED_VALUES; i++) {
+    for (int i = 0; i < (on_rocksdb() ? ROCKSDB_DELETED_VALUES : DELETED_VALUES); i++) {
         char key[32];
         const struct http_request put = {
             .method = "PUT", .path = key, .body = value, .body_bytes = VALUE_BYTES};
