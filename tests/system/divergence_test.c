@@ -160,7 +160,10 @@ static void flip_in_lmdb(size_t at, char byte)
     globfree(&found);
 }
 
-/* Corrupts the test value in RocksDB's memtable, where no checksum protects it. */
+/*
+ * Corrupts the test value in RocksDB's memtable, where no checksum protects it. The cluster must be
+ * new, because the first flush moves the value to an SST file.
+ */
 static void flip_in_memtable(size_t at)
 {
     const pid_t pid = cluster_worker(&cluster, at, "storaged");
@@ -191,15 +194,6 @@ static void flip_in_memtable(size_t at)
     (void)fclose(maps);
     (void)close(fd);
     cr_assert_gt(count, 0);
-}
-
-static void flip(size_t at, const char *const *arguments)
-{
-    if (arguments == on_rocksdb) {
-        flip_in_memtable(at);
-    } else {
-        flip_in_lmdb(at, 'X');
-    }
 }
 
 static void assert_repaired(size_t at)
@@ -253,39 +247,62 @@ static void finish_idle(void)
     cluster_fini(&cluster, true);
 }
 
-static void repair_leader_and_follower(const char *const *arguments)
+/* Starts a cluster whose members agree on the test value. Returns the leader's array index. */
+static size_t begin_confirmed(const char *const *arguments)
 {
-    size_t first;
-    size_t second;
-
     (void)cluster_begin(arguments);
     put_value();
     wait_confirmed();
-    first = cluster_state_wait_leader(&cluster);
-    flip(first, arguments);
-    assert_repaired(first);
-    admin_wait_event(node_at(first), "quarantine", "quarantined");
-    admin_wait_event(node_at(first), "quarantine", "repaired");
-    admin_wait_event(node_at(next_of(first)), "alarm", "corrupt_raised");
+    return cluster_state_wait_leader(&cluster);
+}
+
+/* Asserts that a member is repaired, and that no other member considers itself diverged. */
+static void assert_only_repaired(size_t at)
+{
+    assert_repaired(at);
+    admin_wait_event(node_at(at), "quarantine", "quarantined");
+    admin_wait_event(node_at(at), "quarantine", "repaired");
+    admin_wait_event(node_at(next_of(at)), "alarm", "corrupt_raised");
+    cr_assert_not(node_log_has(node_at(next_of(at)), LOG_DETECTED));
+    cr_assert_not(node_log_has(node_at(next_of(next_of(at))), LOG_DETECTED));
+}
+
+Test(divergence, leader_and_follower_are_repaired_with_the_memory_engine)
+{
+    const size_t first = begin_confirmed(on_memory);
+    size_t second;
+
+    flip_in_lmdb(first, 'X');
+    assert_only_repaired(first);
 
     second = next_of(first) != cluster_state_wait_leader(&cluster) ? next_of(first)
                                                                    : next_of(next_of(first));
-    cr_assert_not(node_log_has(node_at(second), LOG_DETECTED));
-    flip(second, arguments);
+    flip_in_lmdb(second, 'X');
     assert_repaired(second);
     cr_assert_not(node_log_has(node_at(NODES - first - second), LOG_DETECTED));
     finish();
 }
 
-Test(divergence, leader_and_follower_are_repaired_with_the_memory_engine)
+Test(divergence, leader_is_repaired_with_rocksdb)
 {
-    repair_leader_and_follower(on_memory);
+    size_t at;
+
+    skip_without_rocksdb();
+    at = begin_confirmed(on_rocksdb);
+    flip_in_memtable(at);
+    assert_only_repaired(at);
+    finish();
 }
 
-Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
+Test(divergence, follower_is_repaired_with_rocksdb)
 {
+    size_t at;
+
     skip_without_rocksdb();
-    repair_leader_and_follower(on_rocksdb);
+    at = next_of(begin_confirmed(on_rocksdb));
+    flip_in_memtable(at);
+    assert_only_repaired(at);
+    finish();
 }
 
 /*
