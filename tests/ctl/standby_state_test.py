@@ -71,7 +71,9 @@ class StandbyState(MirrorCase):
 
     def test_a_member_learns_from_a_snapshot_that_it_is_superseded(self):
         for storage in STORAGES:
-            nodes = self.start_cluster(3, "--snapshot-count=10", "--snapshot-catch-up-entries=0", *storage)
+            # The first read on the lagging member waits until the snapshot is installed.
+            nodes = self.start_cluster(3, "--snapshot-count=10", "--snapshot-catch-up-entries=0",
+                                       "--request-timeout=1m", *storage)
             self.wait_for_cluster_version(3, *(node.socket for node in nodes))
             self.ctl("put", "/k", "v")
             nodes[2].stop()
