@@ -422,11 +422,9 @@ static bool is_quarantined(const void *ctx)
 
 Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
 {
-    const size_t at = next_of(cluster_begin(on_memory));
+    const size_t at = next_of(begin_confirmed(on_memory));
     struct halt halt;
 
-    put_value();
-    wait_confirmed();
     if (!halt_init(&halt, admin_worker(node_at(at), "storaged").pid, is_quarantined, &at)) {
         finish();
         cr_skip_test("ptrace is not permitted");
