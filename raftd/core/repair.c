@@ -10,7 +10,7 @@
  *    itself.
  * 2. If it does not know how many entries it has lost, its vote is *conditional*: it counts only in
  *    an election that every voter supports. The winner then has every entry of which an intact copy
- *    exists. This lets a cluster start after a power failure has torn the last write of all logs.
+ *    exists. This takes corruption as well as a power failure: a torn write alone is not a loss.
  * 3. The member names its repair in each heartbeat response. The leader then forgets the member's
  *    acknowledgments, and probes its log again. Until the repair ends, the member ignores the
  *    heartbeats' commit index, which relies on those acknowledgments.

@@ -117,13 +117,15 @@ static int load_loss(struct log_mark *mark, int dir_fd, uint64_t data_id, struct
     struct log_mark_record *record = &mark->record;
     struct disk_content content = {0};
     struct log_mark_record copy;
-    const int rc = disk_io_read_readable(dir_fd, LOSS_NAME, LOG_MARK_RECORD_BYTES, &content, err);
+    int rc = disk_io_read_readable(dir_fd, LOSS_NAME, LOG_MARK_RECORD_BYTES, &content, err);
 
     if (rc == MS_OK && content.len_bytes == LOG_MARK_RECORD_BYTES &&
         log_mark_decode(content.data, &copy) && (data_id == 0 || copy.data_id == data_id)) {
         record->loss.end = ms_log_position_max(record->loss.end, copy.loss.end);
         record->loss.uncertain_term = MAX(record->loss.uncertain_term, copy.loss.uncertain_term);
         record->generation = MAX(record->generation, copy.generation);
+    } else if (rc == MS_OK && !mark->is_known && content.has_unreadable) {
+        rc = ms_err_set(err, MS_EIO, EIO, "cannot read %s/" NAME " or " LOSS_NAME, mark->node_dir);
     }
     free(content.data);
     return rc;
@@ -210,6 +212,11 @@ static bool write_loss(const struct log_mark *mark, int dir_fd)
     return is_written;
 }
 
+static bool remove_loss(int dir_fd)
+{
+    return unlinkat(dir_fd, LOSS_NAME, 0) == 0 ? fsync(dir_fd) == 0 : errno == ENOENT;
+}
+
 static bool write_mark(struct log_mark *mark, int dir_fd)
 {
     if (mark->fd >= 0) {
@@ -220,6 +227,7 @@ static bool write_mark(struct log_mark *mark, int dir_fd)
 
 int log_mark_sync(struct log_mark *mark, struct ms_err *err)
 {
+    const bool has_loss = mark->record.loss.end.index != 0;
     const bool was_open = mark->fd >= 0;
     int dir_fd = -1;
     int rc = open_node_dir(mark, &dir_fd, err);
@@ -227,8 +235,8 @@ int log_mark_sync(struct log_mark *mark, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    if (!write_mark(mark, dir_fd) ||
-        (mark->record.loss.end.index != 0 && !write_loss(mark, dir_fd)) || fsync(dir_fd) != 0) {
+    if ((!has_loss && !remove_loss(dir_fd)) || !write_mark(mark, dir_fd) ||
+        (has_loss && !write_loss(mark, dir_fd)) || fsync(dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot write %s/" NAME, mark->node_dir);
     }
     if (rc != MS_OK && !was_open) {
@@ -300,20 +308,9 @@ int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct 
 
 int log_mark_end_repair(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
 {
-    int dir_fd = -1;
-    int rc = mark->is_started ? open_node_dir(mark, &dir_fd, err) : MS_OK;
-
-    if (dir_fd >= 0 &&
-        (unlinkat(dir_fd, LOSS_NAME, 0) == 0 ? fsync(dir_fd) != 0 : errno != ENOENT)) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot delete %s/" LOSS_NAME, mark->node_dir);
-    }
-    ms_file_close(dir_fd);
-    if (rc != MS_OK) {
-        return rc;
-    }
     (void)follow(&mark->record, log);
     mark->record.loss = (struct ms_log_loss){0};
-    return write_running(mark, true, err);
+    return mark->is_started ? log_mark_sync(mark, err) : MS_OK;
 }
 
 void log_mark_set_conf(struct log_mark *mark, node_id self, const uint8_t *conf, size_t conf_bytes)

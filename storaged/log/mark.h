@@ -1,11 +1,11 @@
 /*
  * The log mark: a second record, outside the Raft log, of what the log must contain.
  *
- * From the log alone, a corrupt last record looks like a torn write, and a lost one looks like no
- * write at all ("Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, section 3.3.3).
- * The mark tells them apart. It is updated after each sync of the log and before the
- * acknowledgment, so a log that ends before the mark has lost entries. It also keeps the term and
- * the vote safe while the log is corrupt.
+ * From the log alone, a corrupt last record can look like a torn write, and a lost one looks like
+ * no write at all ("Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018,
+ * section 3.3.3). The mark tells them apart. It is updated after each sync of the log and before
+ * the acknowledgment, so a log that ends before the mark has lost entries. It also keeps the term
+ * and the vote safe while the log is corrupt.
  *
  * A new term or vote is synced. A new end of the log is not, so a write still costs one sync. After
  * a power failure the mark may therefore be behind the log, but it is never ahead.
@@ -48,7 +48,7 @@ struct log_mark_record {
     node_id vote;
     struct ms_log_position end; /* The log is at least this up to date. */
     struct ms_log_loss loss;    /* What the log lacks until a leader has repaired it. */
-    uint64_t generation;        /* Number of times that files of the log were kept aside. */
+    uint64_t generation; /* Number of times that files of the log were set aside or put back. */
     uint64_t flags;
     uint64_t boot;
 };
@@ -74,7 +74,8 @@ bool log_mark_decode(const uint8_t *bytes, struct log_mark_record *out);
 /*
  * Reads the mark in node_dir, and modifies nothing. A mark that is missing, corrupt, or left by a
  * data directory with another id is not an error. data_id 0 accepts any id. Returns MS_ENOMEM, or
- * MS_EIO for a failure that is not corruption. On success, call log_mark_close().
+ * MS_EIO for a failure that is not corruption or that hides a recorded loss. On success, call
+ * log_mark_close().
  */
 int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, struct ms_err *err);
 
@@ -103,7 +104,7 @@ int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, str
  */
 int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err);
 
-/* Like log_mark_advance(), but also durably clears the loss. */
+/* Records the state of the log, and durably clears the loss. Fails like log_mark_sync(). */
 int log_mark_end_repair(struct log_mark *mark, const struct log_state *log, struct ms_err *err);
 
 /*

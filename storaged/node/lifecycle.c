@@ -237,6 +237,10 @@ static int create_check_and_repair(struct store_node *node, struct ms_err *err)
     if (rc == MS_OK) {
         rc = node_events_watch(node->epoll_fd, repair_fd(node->repair), NODE_EVENT_STATE_KEPT, err);
     }
+    if (rc == MS_OK) {
+        rc = log_reread_init(&node->log_reread, node->options.config, &node->parts.mark,
+                             node->options.page, err);
+    }
     return rc;
 }
 
@@ -332,6 +336,7 @@ static void close_node(struct store_node *node, bool stopped, uint64_t checkpoin
     archiver_fini(&node->archiver);
     checker_destroy(node->checker);
     repair_destroy(node->repair);
+    log_reread_fini(&node->log_reread);
     checkpointer_destroy(node->checkpointer);
     log_thread_stop(node->log);
     if (node->is_log_corrupt) {

@@ -574,6 +574,11 @@ int store_node_tick(struct store_node *node, struct ms_instant now, struct ms_er
             node, MS_EXIT_NO_SPACE,
             ms_err_set(err, MS_ENOSPC, 0, "the disk has space again; restarting to accept writes"));
     }
+    if (log_reread_tick(&node->log_reread, now)) {
+        return node_fail(node, MS_EXIT_DISK,
+                         ms_err_set(err, MS_EIO, 0,
+                                    "the lost log entries are readable; restarting to use them"));
+    }
     publisher_publish_periodic(&node->publisher);
     backup_router_tick(&node->backups, is_disk_full(node));
     rc = store_node_run(node, now, err);

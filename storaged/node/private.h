@@ -16,6 +16,7 @@
 #include "storaged/node/node.h"
 #include "storaged/node/publisher.h"
 #include "storaged/node/raftd_links.h"
+#include "storaged/recovery/log_reread.h"
 #include "storaged/recovery/recovery.h"
 #include "storaged/repair/checker.h"
 #include "storaged/repair/repair.h"
@@ -48,6 +49,7 @@ struct store_node {
 
     struct checker *checker;
     struct repair *repair;
+    struct log_reread log_reread;
 
     enum ms_exit exit_status;
     /*

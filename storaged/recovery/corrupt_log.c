@@ -38,20 +38,26 @@ int corrupt_log_path(const struct ms_config *config, uint64_t generation,
     return node_dirs_path(config, name, path, err);
 }
 
-/* Removes the files that were kept earlier. If that fails, they only waste space. */
-static void remove_generations(const char *path)
+void corrupt_log_discard(const struct ms_config *config)
 {
-    struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
+    char path[MS_CONFIG_PATH_BYTES];
+    struct ms_dir dir;
 
+    if (node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, NULL) != MS_OK) {
+        return;
+    }
+    dir = ms_dir_open(AT_FDCWD, path);
     while (ms_dir_next(&dir)) {
         (void)ms_dir_remove(dir.fd, dir.name, NULL);
     }
     (void)ms_dir_close(&dir, MS_OK, path, NULL);
 }
 
-static int keep_files(const char *log_path, const char *only, int to_fd, struct ms_err *err)
+/* Links or copies the files in `from` to to_fd. `only` and `needs_all` are as in the header. */
+static int transfer_files(const char *from, const char *only, bool needs_all, int to_fd,
+                          struct ms_err *err)
 {
-    struct ms_dir dir = ms_dir_open(AT_FDCWD, log_path);
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, from);
     int rc = MS_OK;
 
     if (dir.error == ENOENT) {
@@ -67,22 +73,30 @@ static int keep_files(const char *log_path, const char *only, int to_fd, struct 
         if (only != NULL || linkat(dir.fd, dir.name, to_fd, dir.name, 0) != 0) {
             rc = disk_io_copy_readable(dir.fd, dir.name, to_fd, dir.name, err);
         }
+        if (rc == MS_ECORRUPT && needs_all) {
+            rc = ms_err_set(err, MS_EIO, 0,
+                            "cannot read %s/%s, which may hold the last copy of an entry; if the "
+                            "other members are healthy, delete it or replace this member",
+                            from, dir.name);
+        } else if (rc == MS_ECORRUPT) {
+            rc = MS_OK;
+        }
     }
     if (rc == MS_OK && fsync(to_fd) != 0) {
-        rc = DISK_IO_ERROR(err, "cannot sync " MS_NODE_DIR_CORRUPT_LOG);
+        rc = DISK_IO_ERROR(err, "cannot sync the copy of %s", from);
     }
-    return ms_dir_close(&dir, rc, log_path, err);
+    return ms_dir_close(&dir, rc, from, err);
 }
 
-int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
-                     struct ms_err *err)
+int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *only,
+                     bool needs_all, struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     int to_fd = -1;
     int rc = node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err);
 
     if (rc == MS_OK && !ms_log_loss_is_pending(&mark->record.loss)) {
-        remove_generations(path);
+        corrupt_log_discard(config);
     }
     if (rc == MS_OK) {
         rc = disk_dir_open(path, NULL, err);
@@ -100,10 +114,37 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
         rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
     }
     if (rc == MS_OK) {
-        rc = keep_files(path, name, to_fd, err);
+        rc = transfer_files(path, only, needs_all, to_fd, err);
     }
     ms_file_close(to_fd);
     mark->record.generation += rc == MS_OK;
+    return rc;
+}
+
+static bool is_store_file(const char *name)
+{
+    return strcmp(name, "lost+found") != 0;
+}
+
+int corrupt_log_replace(const struct ms_config *config, const char *kept, struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int dir_fd = -1;
+    int rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
+
+    if (rc == MS_OK) {
+        rc = disk_dir_open(path, &dir_fd, err);
+    }
+    if (rc == MS_OK) {
+        rc = ms_dir_remove_files(dir_fd, is_store_file, path, err);
+    }
+    if (rc == MS_OK && fsync(dir_fd) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot sync %s", path);
+    }
+    if (rc == MS_OK && kept != NULL) {
+        rc = transfer_files(kept, NULL, true, dir_fd, err);
+    }
+    ms_file_close(dir_fd);
     return rc;
 }
 

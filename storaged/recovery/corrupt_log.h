@@ -28,12 +28,23 @@ int corrupt_log_path(const struct ms_config *config, uint64_t generation,
 
 /*
  * Durably keeps files of the log aside, and advances the generation in mark->record. The caller
- * must then sync the mark. If `name` is not NULL, that one file is copied. Otherwise all files are
+ * must then sync the mark. If `only` is not NULL, that one file is copied. Otherwise all files are
  * kept, as hard links if possible, so the caller must delete the originals and never modify them.
- * Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
+ * If `needs_all` is true, a copy that lacks unreadable blocks is a failure. Returns MS_ENOSPC,
+ * MS_EIO or MS_ENOMEM on failure.
  */
-int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
-                     struct ms_err *err);
+int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *only,
+                     bool needs_all, struct ms_err *err);
+
+/*
+ * Durably replaces the files of the log with those in the directory `kept`, or with none if that is
+ * NULL. The log's directory may be a link to another disk, and therefore stays. Returns MS_ENOSPC,
+ * MS_EIO or MS_ENOMEM on failure.
+ */
+int corrupt_log_replace(const struct ms_config *config, const char *kept, struct ms_err *err);
+
+/* Removes all kept files. If that fails, they only waste space. */
+void corrupt_log_discard(const struct ms_config *config);
 
 /* The log directories of one or more nodes, for log_salvage_run(). Zero-initialize this struct. */
 struct corrupt_log_sources {
@@ -48,8 +59,8 @@ struct corrupt_log_sources {
 
 /*
  * Adds the log of a stopped node. If that log was never repaired after corruption, also adds the
- * kept files. Uses only config->node_dir and config->raft_log. Returns MS_ENOMEM, MS_EINVAL or
- * MS_EIO on failure.
+ * kept files, newest first. Uses only config->node_dir and config->raft_log. Returns MS_ENOMEM,
+ * MS_EINVAL or MS_EIO on failure.
  */
 int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms_config *config,
                             struct ms_err *err);

@@ -11,15 +11,15 @@
 
 #include "common/base/log.h"
 #include "common/node/event.h"
-#include "common/os/dir.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/log/wal/prealloc.h"
+#include "storaged/log/wal/tail.h"
 #include "storaged/log/wal/wal.h"
 #include "storaged/recovery/corrupt_log.h"
 #include "storaged/recovery/rocks_setup.h"
 
-/* The uncertain term if there was no mark, so that even the member's term is unknown. */
+/* The uncertain term that 0.3.0 records if it has no mark, and so does not know its term. */
 #define ANY_TERM UINT64_MAX
 
 static bool is_in_rocks(const struct ms_config *config)
@@ -73,6 +73,8 @@ static int verify_wal(const char *path, const struct log_mark *mark, struct log_
     log_store_destroy(store);
     out->end = log_state_end(&state);
     out->has_invalid_tail = report.tail_truncated;
+    out->is_tail_torn = report.is_tail_torn;
+    out->tail_offset = report.tail_offset;
     (void)snprintf(out->tail_file, sizeof(out->tail_file), "%s", report.tail_file);
     return MS_OK;
 }
@@ -94,6 +96,7 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
     }
     rc = rocks_setup_find_torn_writes(path, &torn, err);
     out->has_invalid_tail = torn.log[0] != '\0' || torn.manifest[0] != '\0';
+    out->is_tail_torn = !torn.is_corrupt;
     (void)snprintf(out->tail_file, sizeof(out->tail_file), "%s",
                    torn.log[0] != '\0' ? torn.log : torn.manifest);
     if (rc == MS_OK && torn.manifest[0] != '\0') {
@@ -105,21 +108,29 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
     return rc;
 }
 
-int log_recovery_verify(const struct ms_config *config, const struct log_mark *mark,
-                        struct log_verification *out, struct ms_err *err)
+int log_recovery_verify(const struct ms_config *config, const char *path,
+                        const struct log_mark *mark, struct log_verification *out,
+                        struct ms_err *err)
 {
-    char path[MS_CONFIG_PATH_BYTES];
-    int rc = log_path(config, path, err);
+    int rc = MS_OK;
 
     *out = (struct log_verification){0};
-    if (rc == MS_OK && (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0) {
+    if ((mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0) {
         return ms_err_set(err, MS_ECORRUPT, 0, "an earlier read of %s has failed", path);
     }
-    if (rc == MS_OK && (access(path, F_OK) == 0 || errno != ENOENT)) {
+    if (access(path, F_OK) == 0 || errno != ENOENT) {
         rc = is_in_rocks(config) ? verify_rocks(path, mark, out, err)
                                  : verify_wal(path, mark, out, err);
     }
-    return rc == MS_OK ? check_reaches_mark(path, out->end, mark, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (out->has_invalid_tail && !out->is_tail_torn && !mark->is_exact) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the last write in %s/%s is corrupt, and may have been acknowledged",
+                          path, out->tail_file);
+    }
+    return check_reaches_mark(path, out->end, mark, err);
 }
 
 /* ---- opening --------------------------------------------------------------------------------- */
@@ -178,29 +189,40 @@ static int check_kind(const struct ms_config *config, const char *path, struct m
 }
 
 /*
- * Prepares for the truncation of an invalid last write that the mark does not cover. It is most
- * likely torn. But the mark's last update may be lost too, so the member must remain uncertain.
+ * Deals with a torn write, except that a WAL truncates it when it is opened. Corruption can have
+ * the same shape, so the write is kept aside and reported.
  */
-static int note_uncertain_tail(const struct ms_config *config, struct log_mark *mark,
-                               const char *file, struct ms_err *err)
+static int handle_torn_write(const struct ms_config *config, const char *path,
+                             struct log_mark *mark, const struct log_verification *found,
+                             struct ms_err *err)
 {
-    struct ms_log_loss *loss = &mark->record.loss;
-    /* RocksDB's files are kept by the code that truncates them. */
-    int rc = is_in_rocks(config) ? MS_OK : corrupt_log_keep(config, mark, file, err);
+    struct ms_node_event event = {
+        .kind = MS_EVENT_QUARANTINE, .severity = MS_EVENT_WARNING, .member = config->id};
+    const char *outcome;
+    bool is_corrected = false;
+    int rc;
 
-    if (rc == MS_ENOSPC) {
+    if (is_in_rocks(config)) {
+        rc = rocks_setup_truncate_log(path, err); /* This also keeps a copy. */
+    } else if ((rc = corrupt_log_keep(config, mark, found->tail_file, false, err)) == MS_ENOSPC) {
         ms_log_err(MS_LOG_WARN, "cannot keep a copy of the torn write", err);
-    } else if (rc != MS_OK) {
+        rc = MS_OK;
+    }
+    if (rc == MS_OK && !is_in_rocks(config) && !mark->is_exact) {
+        rc = wal_tail_correct(path, found->tail_file, found->tail_offset, &is_corrected, err);
+    }
+    if (rc != MS_OK) {
         return rc;
     }
-    ms_log(MS_LOG_WARN,
-           "the last write to the Raft log is invalid, as after a power failure; it is dropped, "
-           "unless another member has it",
-           MS_F_STR("file", file));
-    loss->uncertain_term = MAX(loss->uncertain_term, mark->is_known ? mark->record.term : ANY_TERM);
-    rc = log_mark_sync(mark, err);
-    /* Nothing is truncated on a read-only disk, so the next start finds the same write. */
-    return rc == MS_ENOSPC && (!mark->is_known || err->sys_errno == EROFS) ? MS_OK : rc;
+    (void)snprintf(event.cause, sizeof(event.cause), "%s",
+                   is_corrected ? "log_corrupt" : "torn_write");
+    outcome = is_corrected ? "it had a flipped bit, which was corrected; check the disk"
+                           : "it looks torn, as after a power failure, and was set aside";
+    ms_log(MS_LOG_WARN, "the last write to the Raft log is invalid", MS_F_STR("outcome", outcome),
+           MS_F_STR("file", found->tail_file));
+    ms_event_record(&event, "the last write to the Raft log of member %ju is invalid: %s",
+                    (uintmax_t)config->id, outcome);
+    return MS_OK;
 }
 
 /* Writes the mark's term and vote to the log, if the log has lost them. */
@@ -224,23 +246,34 @@ static int restore_vote(struct log_store *store, const struct log_mark *mark, st
     return rc == MS_OK ? log_salvage_sync(store, err) : rc;
 }
 
-/* Returns the result of reading the log in *corruption, and any other failure. */
-static int verify_and_truncate(const struct ms_config *config, const char *path,
-                               struct log_mark *mark, struct ms_err *corruption, struct ms_err *err)
+/* Like log_recovery_verify(), but believes a failure only if a second reading confirms it. */
+static bool verifies(const struct ms_config *config, const char *path, const struct log_mark *mark,
+                     struct log_verification *out, struct ms_err *corruption)
 {
-    struct log_verification found;
+    if (log_recovery_verify(config, path, mark, out, corruption) == MS_OK &&
+        !out->has_invalid_tail) {
+        return true;
+    }
+    *corruption = (struct ms_err){.status = MS_OK};
+    return log_recovery_verify(config, path, mark, out, corruption) == MS_OK;
+}
+
+/* Returns the result of reading the log in *found and *corruption, and any other failure. */
+static int verify_and_truncate(const struct ms_config *config, const char *path,
+                               struct log_mark *mark, struct log_verification *found,
+                               struct ms_err *corruption, struct ms_err *err)
+{
     int rc;
 
-    if (log_recovery_verify(config, mark, &found, corruption) != MS_OK || !found.has_invalid_tail) {
+    /* Nothing is truncated on a read-only disk, so the next start finds the same write. */
+    if (!verifies(config, path, mark, found, corruption) || !found->has_invalid_tail ||
+        disk_dir_is_read_only(path)) {
         return MS_OK;
     }
-    rc = note_uncertain_tail(config, mark, found.tail_file, err);
-    if (rc == MS_OK && is_in_rocks(config) && !disk_dir_is_read_only(path)) {
+    rc = handle_torn_write(config, path, mark, found, err);
+    if (rc == MS_OK && is_in_rocks(config)) {
         /* Opening the database deletes files, so first see what the truncation has left. */
-        rc = rocks_setup_truncate_log(path, err);
-        if (rc == MS_OK) {
-            (void)log_recovery_verify(config, mark, &found, corruption);
-        }
+        (void)verifies(config, path, mark, found, corruption);
     }
     return rc;
 }
@@ -248,6 +281,7 @@ static int verify_and_truncate(const struct ms_config *config, const char *path,
 int log_recovery_open(const struct ms_config *config, bool must_verify, struct log_mark *mark,
                       struct log_store **out, struct ms_err *corruption, struct ms_err *err)
 {
+    struct log_verification found = {.end = mark->record.end};
     char path[MS_CONFIG_PATH_BYTES];
     struct log_store *store = NULL;
     struct log_state state;
@@ -260,11 +294,11 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
     }
     if (rc == MS_OK &&
         (must_verify || (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0)) {
-        rc = verify_and_truncate(config, path, mark, corruption, err);
+        rc = verify_and_truncate(config, path, mark, &found, corruption, err);
     }
     /* The checkpointer does not know yet how much disk space must stay free for other files. */
     if (rc == MS_OK && corruption->status == MS_OK &&
-        open_store(config, path, mark->record.end, WAL_PREALLOC_RESERVE_ALL, &store, corruption) ==
+        open_store(config, path, found.end, WAL_PREALLOC_RESERVE_ALL, &store, corruption) ==
             MS_OK) {
         log_store_state(store, &state);
         *corruption = (struct ms_err){.status = MS_OK};
@@ -323,28 +357,6 @@ static int reject(bool is_vote_safe, const struct log_salvage_result *salvaged,
             " is missing or outdated; replace this member, or if it is the only one,");
 }
 
-static bool is_store_file(const char *name)
-{
-    return strcmp(name, "lost+found") != 0;
-}
-
-/* Deletes the old log. Its directory may be a link to another disk, and therefore stays. */
-static int remove_store(const char *path, struct ms_err *err)
-{
-    int dir_fd = -1;
-    int rc = disk_dir_open(path, &dir_fd, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = ms_dir_remove_files(dir_fd, is_store_file, path, err);
-    if (rc == MS_OK && fsync(dir_fd) != 0) {
-        rc = DISK_IO_ERROR(err, "cannot sync %s", path);
-    }
-    (void)close(dir_fd);
-    return rc;
-}
-
 /* Fills an empty log. `options` describes the salvage, whose result is `salvaged`. */
 static int fill_store(const struct log_mark *mark, const struct engine_snapshot_info *base,
                       struct log_salvage_options *options,
@@ -393,7 +405,7 @@ static int replace_store(const struct ms_config *config, struct log_mark *mark,
     int rc = log_path(config, path, err);
 
     if (rc == MS_OK) {
-        rc = remove_store(path, err);
+        rc = corrupt_log_replace(config, NULL, err);
     }
     if (rc == MS_OK) {
         rc = open_store(config, path, (struct ms_log_position){0}, 0, &options->target, err);
@@ -471,7 +483,7 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     if (!is_vote_safe || (loss.end.index != 0 && (mark->record.flags & LOG_MARK_HAS_PEERS) == 0)) {
         return reject(is_vote_safe, &salvaged, corruption, err);
     }
-    rc = is_kept ? MS_OK : corrupt_log_keep(config, mark, NULL, err);
+    rc = is_kept ? MS_OK : corrupt_log_keep(config, mark, NULL, loss.end.index != 0, err);
     if (rc == MS_OK) {
         mark->record.loss = loss;
         log_mark_set_flag(mark, LOG_MARK_REBUILDING, true);

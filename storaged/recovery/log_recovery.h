@@ -22,26 +22,29 @@
 /* What reading a whole log has found. */
 struct log_verification {
     struct ms_log_position end; /* The last intact entry. */
-    /*
-     * True if the last write is invalid. A power failure may have torn it, or it may have been
-     * acknowledged and then corrupted.
-     */
-    bool has_invalid_tail;
-    char tail_file[64]; /* The file that holds that write. */
+    bool has_invalid_tail;      /* True if the last write is invalid. */
+    bool is_tail_torn;          /* True if that write has the shape of a tear. */
+    char tail_file[64];         /* The file that holds that write. */
+    uint64_t tail_offset;       /* Where it begins, if the log is a WAL. */
 };
 
 /*
- * Reads the whole log of a node, compares it with the mark, and modifies nothing. Returns
- * MS_ECORRUPT, MS_EINVAL or MS_EIO if the log is corrupt or ends before the mark. A log that does
- * not exist counts as empty. May also return MS_ENOMEM, or MS_EUNAVAILABLE without RocksDB.
+ * Reads the whole log in the directory `path`, compares it with the mark, and modifies nothing. An
+ * invalid last write is accepted if it was never acknowledged: it is torn, or the mark is exact and
+ * does not cover it.
+ *
+ * Returns MS_ECORRUPT, MS_EINVAL or MS_EIO if the log is corrupt or ends before the mark. A log
+ * that does not exist counts as empty. May also return MS_ENOMEM, or MS_EUNAVAILABLE without
+ * RocksDB.
  */
-int log_recovery_verify(const struct ms_config *config, const struct log_mark *mark,
-                        struct log_verification *out, struct ms_err *err);
+int log_recovery_verify(const struct ms_config *config, const char *path,
+                        const struct log_mark *mark, struct log_verification *out,
+                        struct ms_err *err);
 
 /*
  * Opens the log, or creates it. If `must_verify` is true, as it must be after a possible power
- * failure, first reads the whole log. An invalid last write beyond the mark is then kept aside and
- * truncated, and the mark records the uncertainty about it.
+ * failure, first reads the whole log. An invalid last write that log_recovery_verify() accepts is
+ * then kept aside, reported and truncated.
  *
  * If the log is corrupt, returns MS_OK, sets *out to NULL and describes the corruption in
  * *corruption. Call log_recovery_rebuild() next. Otherwise the caller owns *out. Returns the other

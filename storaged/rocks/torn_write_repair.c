@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -82,19 +83,21 @@ static size_t block_end(size_t at)
     return at / BLOCK_BYTES * BLOCK_BYTES + BLOCK_BYTES;
 }
 
+static bool has_known_type(const struct log_bytes *log, size_t at)
+{
+    return log->data[at + 6] >= RECORD_FULL && log->data[at + 6] <= RECORD_LAST;
+}
+
 /* Returns the end offset of the record at `at`, or 0 if no valid record starts there. */
 static size_t record_end(const struct log_bytes *log, size_t at)
 {
     size_t end;
-    uint8_t type;
 
     if (at + HEADER_BYTES > log->len_bytes) {
         return 0;
     }
     end = at + HEADER_BYTES + ms_le_get_u16(log->data + at + 4);
-    type = log->data[at + 6];
-    return end <= block_end(at) && end <= log->len_bytes && type >= RECORD_FULL &&
-                   type <= RECORD_LAST &&
+    return end <= block_end(at) && end <= log->len_bytes && has_known_type(log, at) &&
                    ms_le_get_u32(log->data + at) == masked_crc(log, at + 6, end)
                ? end
                : 0;
@@ -187,6 +190,28 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
     }
     *at = complete;
     return true;
+}
+
+bool rocks_torn_write_has_shape(const uint8_t *data, size_t len_bytes, size_t at)
+{
+    struct log_bytes log = {.data = data, .len_bytes = len_bytes};
+    size_t limit;
+    size_t end;
+
+    init_crc(&log);
+    while ((end = record_end(&log, at)) != 0) {
+        at = next_record(end);
+    }
+    if (at + HEADER_BYTES > len_bytes) {
+        return true;
+    }
+    limit = MIN(block_end(at), len_bytes);
+    if (ms_le_get_u32(data + at) == masked_crc(&log, at + 6, limit)) {
+        return false; /* The record is complete, and its length field is corrupt. */
+    }
+    end = at + HEADER_BYTES + ms_le_get_u16(data + at + 4);
+    return disk_io_has_zero_sector(data, at, MIN(end, limit)) ||
+           (end > len_bytes && end <= block_end(at) && has_known_type(&log, at));
 }
 
 /*
@@ -355,9 +380,12 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
     return MS_OK;
 }
 
-/* Clears `name` unless that file ends with a torn write, whose offset is then stored in *at. */
+/*
+ * Clears `name` unless that file ends with an invalid write, whose offset is then stored in *at.
+ * Sets *is_corrupt if no tear explains that write.
+ */
 static int examine(int dir_fd, char name[NAME_BYTES], enum rocks_torn_write_rule rule, size_t *at,
-                   struct ms_err *err)
+                   bool *is_corrupt, struct ms_err *err)
 {
     struct disk_content content = {0};
     struct ms_err cause = {.status = MS_OK};
@@ -370,6 +398,8 @@ static int examine(int dir_fd, char name[NAME_BYTES], enum rocks_torn_write_rule
     rc = content.has_unreadable ? ms_err_set(err, MS_EIO, EIO, "cannot read %s", name) : MS_OK;
     if (rc != MS_OK || !rocks_torn_write_find(content.data, content.len_bytes, rule, at)) {
         name[0] = '\0';
+    } else if (!rocks_torn_write_has_shape(content.data, content.len_bytes, *at)) {
+        *is_corrupt = true;
     }
     free(content.data);
     return rc;
@@ -407,13 +437,13 @@ static int find_and_truncate(const char *directory, enum rocks_torn_write_rule r
     }
     rc = newest_log(dir_fd, out->log, err);
     if (rc == MS_OK) {
-        rc = examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, &log_at, err);
+        rc = examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, &log_at, &out->is_corrupt, err);
     }
     if (rc == MS_OK) {
         rc = current_manifest(dir_fd, out->manifest, err);
     }
     if (rc == MS_OK) {
-        rc = examine(dir_fd, out->manifest, rule, &manifest_at, err);
+        rc = examine(dir_fd, out->manifest, rule, &manifest_at, &out->is_corrupt, err);
     }
     if (rc == MS_OK && truncates && out->log[0] != '\0') {
         rc = truncate_file(dir_fd, out->log, log_at, "corrupt-log", err);

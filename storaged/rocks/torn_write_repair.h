@@ -2,10 +2,10 @@
  * Repairs torn writes at the end of RocksDB's write-ahead log and MANIFEST files.
  *
  * A power failure can leave any subset of a write's sectors on disk. RocksDB tolerates missing
- * sectors at the end of the file, but treats a hole inside the last record as corruption. That
+ * sectors at the end of the file, but treats a hole inside the last record as corruption. This
  * module truncates that record, and keeps a copy of the file as "corrupt-log" or
- * "corrupt-MANIFEST". A corrupt last record looks the same, so the caller must be able to tell
- * whether data is missing.
+ * "corrupt-MANIFEST". It treats a corrupt last record alike, so the caller must either check the
+ * record's shape first, or be able to tell whether data is missing.
  */
 #ifndef METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
 #define METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
@@ -52,6 +52,12 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
                            size_t *at);
 
 /*
+ * Returns true if a power failure can have left the invalid write at offset `at` of a file: the
+ * file ends inside it, or one of its sectors holds the zeros of space that was never written.
+ */
+bool rocks_torn_write_has_shape(const uint8_t *data, size_t len_bytes, size_t at);
+
+/*
  * Durably truncates torn writes from the newest log file (using ROCKS_TORN_WRITE_SINGLE) and from
  * the current MANIFEST (using `rule`). The database must not be open. Sets *repaired if anything
  * was truncated. Returns MS_EIO, MS_ENOSPC or MS_ENOMEM on failure.
@@ -63,6 +69,7 @@ int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule ru
 struct rocks_torn_writes {
     char log[ROCKS_TORN_WRITE_NAME_BYTES];
     char manifest[ROCKS_TORN_WRITE_NAME_BYTES];
+    bool is_corrupt; /* True if one of the two writes does not have the shape of a tear. */
 };
 
 /*

@@ -3,8 +3,8 @@
  *
  * Corruption of a known extent can hit any number of nodes at any time, and must never break
  * safety. Corruption of an unknown extent is safe only while an intact copy of each entry remains,
- * so it is limited to a minority of a fixed membership. A torn write looks the same but loses
- * nothing, so it can hit all nodes.
+ * so it is limited to a minority of a fixed membership. A corrupt write that was never acknowledged
+ * looks the same but loses nothing, so it can hit all nodes.
  */
 #include <sys/param.h>
 

@@ -13,6 +13,7 @@
 #define WAL_BATCH_MAGIC        0x4257534du /* "MSWB" */
 #define WAL_HEADER_CHECKSUM_AT 40u
 #define WAL_BATCH_MAGIC_AT     8u
+#define WAL_BATCH_LENGTH_AT    12u
 #define WAL_HARD_STATE_BYTES   24u
 #define WAL_CONF_BYTES         8u
 #define WAL_POSITION_BYTES     16u
@@ -163,7 +164,7 @@ size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_h
 
     assert(payload_bytes <= UINT32_MAX);
     ms_le_put_u32(batch + WAL_BATCH_MAGIC_AT, WAL_BATCH_MAGIC);
-    ms_le_put_u32(batch + 12, (uint32_t)payload_bytes);
+    ms_le_put_u32(batch + WAL_BATCH_LENGTH_AT, (uint32_t)payload_bytes);
     ms_le_put_u64(batch + 16, segment->sequence);
     ms_le_put_u64(batch + 24, number);
     memset(batch + len_bytes, 0, total - len_bytes);
@@ -175,7 +176,7 @@ size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_h
 bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint64_t *number,
                     size_t *len_bytes)
 {
-    uint64_t payload_bytes = ms_le_get_u32(start + 12);
+    uint64_t payload_bytes = ms_le_get_u32(start + WAL_BATCH_LENGTH_AT);
 
     if (ms_le_get_u32(start + WAL_BATCH_MAGIC_AT) != WAL_BATCH_MAGIC ||
         ms_le_get_u64(start + 16) != segment->sequence || payload_bytes % 8 != 0 ||
@@ -202,6 +203,21 @@ bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_he
     return ms_le_get_u64(batch) == XXH3_64bits_withSeed(batch + WAL_BATCH_MAGIC_AT,
                                                         len_bytes - WAL_BATCH_MAGIC_AT,
                                                         segment->salt);
+}
+
+bool wal_batch_has_wrong_length(uint8_t *batch, size_t max_bytes, const struct wal_header *segment)
+{
+    const uint32_t stored = ms_le_get_u32(batch + WAL_BATCH_LENGTH_AT);
+    size_t len_bytes = WAL_BATCH_HEADER_BYTES;
+    struct wal_record record;
+    bool is_valid;
+
+    while (wal_record_next(batch, max_bytes, &len_bytes, &record) == MS_OK) {
+    }
+    ms_le_put_u32(batch + WAL_BATCH_LENGTH_AT, (uint32_t)(len_bytes - WAL_BATCH_HEADER_BYTES));
+    is_valid = wal_batch_valid(batch, len_bytes, segment);
+    ms_le_put_u32(batch + WAL_BATCH_LENGTH_AT, stored);
+    return is_valid;
 }
 
 static int wal_decode_checkpoint(const uint8_t *body, size_t body_bytes,

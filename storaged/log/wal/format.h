@@ -182,6 +182,13 @@ bool wal_batch_resembles(const uint8_t *start, const struct wal_header *segment,
 bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_header *segment);
 
 /*
+ * Returns true if the checksum of an invalid batch is correct for the length that its records have,
+ * so that only its length field is corrupt. Reads at most max_bytes, which must include the header.
+ * Modifies that field, and then restores it.
+ */
+bool wal_batch_has_wrong_length(uint8_t *batch, size_t max_bytes, const struct wal_header *segment);
+
+/*
  * Decodes the record at *offset in a batch's payload and advances *offset past the record. Returns
  * MS_ENOENT at the end of the payload, and MS_ECORRUPT for an unknown or malformed record.
  */

@@ -166,9 +166,10 @@ static int recover_tail(struct wal_recovery *recovery, struct wal_segment_file *
                                  "found a corrupt record followed by valid records");
     }
     recovery->end = end;
-    recovery->truncate_tail = tail == WAL_TAIL_TORN;
+    recovery->truncate_tail = tail != WAL_TAIL_CLEAN;
     if (recovery->truncate_tail) {
         report->tail_truncated = true;
+        report->is_tail_torn = tail == WAL_TAIL_TORN;
         report->tail_offset = end;
         wal_segment_name(file->header.sequence, report->tail_file);
     }

@@ -7,10 +7,12 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
+#include "storaged/log/wal/tail.h"
 
 int wal_window_init(struct wal_window *window, int fd, struct ms_err *err)
 {
@@ -118,26 +120,22 @@ int wal_scan_batch(struct wal_window *window, const struct wal_header *segment, 
 
 bool wal_scan_was_written(const uint8_t *block, const struct wal_header *segment, uint64_t number)
 {
-    static const uint8_t zeros[WAL_BLOCK_BYTES];
-
     return segment->recycled ? wal_batch_resembles(block, segment, number)
-                             : memcmp(block, zeros, WAL_BLOCK_BYTES) != 0;
+                             : !disk_io_is_zero(block, WAL_BLOCK_BYTES);
 }
 
-/* Sets *torn if the file is too short, or shows signs of a write where the log ends. */
-static int scan_is_torn(struct wal_window *window, const struct wal_header *segment,
-                        const struct wal_tail_range *range, bool *torn, struct ms_err *err)
+/* Determines the shape of the invalid data from `offset` to the end of the segment. */
+static int scan_shape(struct wal_window *window, const struct wal_header *segment, uint64_t offset,
+                      enum wal_tail *tail, struct ms_err *err)
 {
-    const uint8_t *block;
-    int rc;
+    const size_t len_bytes = segment->size_bytes - offset;
+    const uint8_t *data;
+    const int rc = wal_window_get(window, offset, len_bytes, &data, err);
 
-    *torn = window->file_bytes < segment->size_bytes;
-    if (range->offset >= window->file_bytes) {
-        return MS_OK;
-    }
-    rc = wal_window_get(window, range->offset, WAL_BLOCK_BYTES, &block, err);
-    if (rc == MS_OK && wal_scan_was_written(block, segment, range->number)) {
-        *torn = true;
+    if (rc == MS_OK) {
+        *tail = wal_tail_is_torn(window->data + (offset - window->base), len_bytes, segment)
+                    ? WAL_TAIL_TORN
+                    : WAL_TAIL_INVALID;
     }
     return rc;
 }
@@ -146,25 +144,38 @@ int wal_scan_tail(struct wal_window *window, const struct wal_header *segment,
                   const struct wal_tail_range *range, enum wal_tail *tail, uint64_t *found,
                   struct ms_err *err)
 {
-    struct wal_batch batch;
-    bool torn;
-    int rc = scan_is_torn(window, segment, range, &torn, err);
+    const uint64_t end = MIN(range->end, MIN(window->file_bytes, segment->size_bytes));
+    bool was_written = false;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    for (uint64_t at = range->offset; at < range->end && at < window->file_bytes;
-         at += WAL_BLOCK_BYTES) {
+    for (uint64_t at = range->offset; at < end; at += WAL_BLOCK_BYTES) {
+        struct wal_batch batch;
+        const uint8_t *block;
+        int rc = wal_window_get(window, at, WAL_BLOCK_BYTES, &block, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        /*
+         * A tear can spare the first block of a write. The later blocks must be found and erased
+         * too, or the old sectors of the next tear would not be zeros.
+         */
+        if (at == range->offset || !segment->recycled) {
+            was_written |= wal_scan_was_written(block, segment, range->number);
+        }
         rc = wal_scan_batch(window, segment, at, &batch, err);
         if (rc == MS_OK) {
             *tail = WAL_TAIL_CORRUPT;
             *found = at;
-            return MS_OK;
         }
         if (rc != MS_ENOENT) {
             return rc;
         }
     }
-    *tail = torn ? WAL_TAIL_TORN : WAL_TAIL_CLEAN;
-    return MS_OK;
+    /* A segment has its full size before it is used, so a tear does not shorten it. */
+    if (window->file_bytes < segment->size_bytes) {
+        *tail = WAL_TAIL_INVALID;
+        return MS_OK;
+    }
+    *tail = WAL_TAIL_CLEAN;
+    return was_written ? scan_shape(window, segment, range->offset, tail, err) : MS_OK;
 }

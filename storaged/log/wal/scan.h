@@ -74,7 +74,8 @@ bool wal_scan_was_written(const uint8_t *block, const struct wal_header *segment
 
 enum wal_tail {
     WAL_TAIL_CLEAN,   /* Nothing was written after the last batch. */
-    WAL_TAIL_TORN,    /* A partial write follows the last batch, with no valid batch after it. */
+    WAL_TAIL_TORN,    /* What follows the last batch has the shape of a torn write. */
+    WAL_TAIL_INVALID, /* What follows the last batch is invalid, and no tear explains it. */
     WAL_TAIL_CORRUPT, /* Invalid data is followed by a valid batch. */
 };
 

@@ -50,10 +50,10 @@ struct wal_report {
     uint64_t segments;
     uint64_t read_bytes;
     bool direct;                    /* True if direct I/O is used for writes. */
-    bool tail_truncated;            /* True if a torn write was truncated. */
-    char tail_file[WAL_NAME_BYTES]; /* Segment that contained the torn write. */
-    /* Offset at which the segment with the torn write was truncated. */
-    uint64_t tail_offset;
+    bool tail_truncated;            /* True if an invalid last write was truncated. */
+    bool is_tail_torn;              /* True if that write had the shape of a tear (tail.h). */
+    char tail_file[WAL_NAME_BYTES]; /* Segment that contained that write. */
+    uint64_t tail_offset;           /* Offset at which that segment was truncated. */
 };
 
 /*

@@ -1,6 +1,9 @@
 /*
  * Tests how storaged starts with a corrupt Raft log, and what it then tells raftd.
  */
+#include <xxhash.h>
+
+#include "common/base/le.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
@@ -9,10 +12,14 @@
 #include "storaged/log/wal/format.h"
 #include "storaged/log/wal/wal.h"
 #include "storaged/recovery/corrupt_log.h"
+#include "tests/support/timeouts.h"
 #include "tests/unit/storaged/node/fixture.h"
 
-#define ENTRIES    10
-#define MARK_BYTES (DISK_BLOCK_BYTES + LOG_MARK_RECORD_BYTES)
+#define ENTRIES      10
+#define MARK_BYTES   (DISK_BLOCK_BYTES + LOG_MARK_RECORD_BYTES)
+#define MARK_BOOT_AT (LOG_MARK_RECORD_BYTES - 16)
+
+static uint8_t torn_bytes[] = "a sector of a torn write";
 
 TestSuite(node_corrupt_log, .timeout = 120);
 
@@ -132,15 +139,19 @@ static bool has_flipped_entry(const struct node_fixture *f, const char *director
     return find_bytes(f, directory, data, len_bytes, false) > 0;
 }
 
-static bool is_kept_aside(const struct node_fixture *f, raft_index index)
+/* Returns the directory of the files that were kept aside first. */
+static const char *kept_directory(const struct node_fixture *f)
 {
-    char directory[64];
+    static char directory[64];
 
     (void)snprintf(directory, sizeof(directory), MS_NODE_DIR_CORRUPT_LOG "/%s-1",
                    corrupt_log_store_name(&f->config));
-    return has_flipped_entry(f, directory, index) ||
-           (f->config.raft_log == MS_RAFT_LOG_ROCKSDB &&
-            has_flipped_entry(f, NODE_DIR_ROCKS_LOG, index));
+    return directory;
+}
+
+static bool is_kept_aside(const struct node_fixture *f, raft_index index)
+{
+    return has_flipped_entry(f, kept_directory(f), index);
 }
 
 static void save_mark(const struct node_fixture *f, struct saved_mark *out)
@@ -251,29 +262,175 @@ Test(node_corrupt_log, a_deleted_log_keeps_its_term_and_vote)
     fixture_fini(&f);
 }
 
-Test(node_corrupt_log, an_invalid_write_beyond_the_mark_leaves_uncertainty)
+/* Stores ENTRIES entries, and leaves the mark as a power failure can: behind, and not exact. */
+static void lose_power_after_last_write(struct node_fixture *f, uint32_t voters)
+{
+    struct saved_mark saved;
+
+    begin(f, voters, ENTRIES - 1);
+    save_mark(f, &saved);
+    fixture_append(f, ENTRIES);
+    stop(f);
+    for (uint8_t *slot = saved.bytes; slot < saved.bytes + MARK_BYTES; slot += DISK_BLOCK_BYTES) {
+        slot[MARK_BOOT_AT] ^= 1;
+        ms_le_put_u64(slot + MARK_BOOT_AT + 8, XXH3_64bits(slot, MARK_BOOT_AT + 8));
+    }
+    restore_mark(f, &saved);
+}
+
+/* Adds a write after the last one, of which only a late sector has reached the disk. */
+static void add_torn_write(const struct node_fixture *f)
+{
+    const int dir_fd = open_in_node(f, corrupt_log_store_name(&f->config), O_RDONLY);
+    struct ms_dir dir = ms_dir_open(dir_fd, ".");
+    uint8_t data[256];
+    const size_t len_bytes = fixture_encode_put(ENTRIES, data);
+
+    while (ms_dir_next(&dir)) {
+        struct disk_content content;
+        const uint8_t *last;
+
+        cr_assert_eq(disk_io_read_readable(dir_fd, dir.name, UINT64_MAX, &content, NULL), MS_OK);
+        last = memmem(content.data, content.len_bytes, data, len_bytes);
+        if (last != NULL) {
+            const int fd = ms_file_open(dir_fd, dir.name, O_WRONLY);
+            const uint64_t at = wal_round_to_blocks(last - content.data) + DISK_BLOCK_BYTES;
+
+            cr_assert(ms_file_write_at(fd, torn_bytes, sizeof(torn_bytes), (off_t)at));
+            (void)close(fd);
+        }
+        free(content.data);
+    }
+    (void)ms_dir_close(&dir, MS_OK, "the log", NULL);
+    (void)close(dir_fd);
+}
+
+Test(node_corrupt_log, a_torn_write_is_kept_aside_and_is_no_loss)
 {
     for (uint32_t voters = 1; voters <= 3; voters += 2) {
-        struct saved_mark saved;
         struct ms_log_state log;
         struct node_fixture f;
 
-        begin(&f, voters, ENTRIES - 1);
-        save_mark(&f, &saved);
-        fixture_append(&f, ENTRIES);
+        lose_power_after_last_write(&f, voters);
+        add_torn_write(&f);
+        log = start(&f);
+        cr_assert_eq(log.last_index, ENTRIES);
+        cr_assert_not(ms_log_loss_is_pending(&log.loss));
         stop(&f);
-        restore_mark(&f, &saved);
+        cr_assert_eq(find_bytes(&f,
+                                FIXTURE_RAFT_LOG == MS_RAFT_LOG_WAL ? kept_directory(&f)
+                                                                    : NODE_DIR_ROCKS_LOG,
+                                torn_bytes, sizeof(torn_bytes), false),
+                     1);
+        fixture_fini(&f);
+    }
+}
+
+Test(node_corrupt_log, a_corrupt_write_beyond_the_mark_leaves_uncertainty)
+{
+    for (int is_next_torn = 0; is_next_torn <= 1; is_next_torn++) {
+        struct node_fixture f;
+
+        lose_power_after_last_write(&f, 3);
+        if (is_next_torn) {
+            add_torn_write(&f);
+        }
         flip_entry(&f, ENTRIES);
         for (int attempt = 0; attempt < 2; attempt++) {
-            stop(&f);
-            log = start(&f);
+            const struct ms_log_state log = start(&f);
+
             cr_assert_eq(log.last_index, ENTRIES - 1);
-            cr_assert_eq(log.loss.end.index, 0);
             cr_assert_eq(log.loss.uncertain_term, 1);
+            stop(&f);
             cr_assert(is_kept_aside(&f, ENTRIES));
         }
         fixture_fini(&f);
     }
+}
+
+/* The first storaged after a power failure may be killed before it has read the log. */
+Test(node_corrupt_log, a_corrupt_write_beyond_the_mark_stops_the_only_voter)
+{
+    struct ms_err err = {.status = MS_OK};
+    struct node_fixture f;
+
+    lose_power_after_last_write(&f, 1);
+    flip_entry(&f, ENTRIES);
+    cr_assert_eq(fixture_try_start(&f, MS_END_NONE, &err), MS_ECORRUPT);
+    cr_assert_eq(fixture_try_start(&f, MS_END_KILLED, &err), MS_ECORRUPT);
+    cr_assert_not_null(strstr(err.text, "restore --salvage"), "%s", err.text);
+    fixture_fini(&f);
+}
+
+/* Undoes flip_entry() in the kept files, as if the disk had only returned wrong data. */
+static void end_fault(const struct node_fixture *f, raft_index index)
+{
+    uint8_t data[256];
+    const size_t len_bytes = fixture_encode_put(index, data);
+
+    data[len_bytes - 1] ^= 1;
+    cr_assert_eq(find_bytes(f, kept_directory(f), data, len_bytes, true), 1);
+}
+
+static void await_restart(struct node_fixture *f)
+{
+    struct ms_err err = {.status = MS_OK};
+
+    for (int waited_ms = 0; store_node_tick(f->node, ms_clock_now(), &err) != MS_EIO; waited_ms++) {
+        cr_assert_lt(waited_ms, TEST_TIMEOUT_MS);
+        (void)poll(NULL, 0, 1);
+    }
+    cr_assert_eq(store_node_exit(f->node), MS_EXIT_DISK);
+    stop(f);
+}
+
+Test(node_corrupt_log, a_loss_is_taken_back_once_the_fault_has_passed)
+{
+    for (raft_index index = 3; index <= ENTRIES; index += ENTRIES - 3) {
+        for (int is_next_torn = 0; is_next_torn <= 1; is_next_torn++) {
+            struct ms_log_state lost;
+            struct ms_log_state log;
+            struct node_fixture f;
+
+            lose_power_after_last_write(&f, 3);
+            if (is_next_torn) {
+                add_torn_write(&f);
+            }
+            flip_entry(&f, index);
+            lost = start(&f);
+            cr_assert(ms_log_loss_is_pending(&lost.loss));
+            end_fault(&f, index);
+            await_restart(&f);
+            if (is_next_torn) { /* Also let a first attempt crash after it has deleted the log. */
+                cr_assert_eq(corrupt_log_replace(&f.config, NULL, NULL), MS_OK);
+            }
+            for (int attempt = 0; attempt < 2; attempt++) {
+                log = start(&f);
+                cr_assert_eq(log.last_index, ENTRIES);
+                cr_assert_not(ms_log_loss_is_pending(&log.loss));
+                cr_assert_neq(log.generation, lost.generation);
+                stop(&f);
+            }
+            fixture_fini(&f);
+        }
+    }
+}
+
+Test(node_corrupt_log, kept_files_do_not_replace_later_entries)
+{
+    struct node_fixture f;
+
+    begin(&f, 3, ENTRIES);
+    stop(&f);
+    flip_entry(&f, 3);
+    (void)start(&f);
+    while (f.index <= ENTRIES) {
+        fixture_append(&f, f.index + 1);
+    }
+    stop(&f);
+    end_fault(&f, 3);
+    cr_assert_eq(start(&f).last_index, ENTRIES + 1);
+    fixture_fini(&f);
 }
 
 Test(node_corrupt_log, a_corrupt_mark_alone_is_harmless)

@@ -120,11 +120,18 @@ Test(check, invalid_last_write_is_reported_and_not_repaired)
     cr_assert_gt(last, MORE_ENTRIES);
     (void)close(fd);
     site_flip_bit(path, block(last + 1) + 100);
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "may have been acknowledged"),
+                       "%s", site_findings_text(&site));
+
+    /* Only the second sector of one more write has reached the disk. */
+    site_flip_bit(path, block(last + 1) + 100);
+    site_flip_bit(path, block(last + 2) + DISK_SECTOR_BYTES);
     cr_assert_eq(stat(path, &before), 0);
     cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "torn or corrupt"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "looks torn"), "%s",
                        site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 520"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 521"), "%s",
                        site_findings_text(&site));
     cr_assert_eq(stat(path, &after), 0);
     cr_assert_eq(before.st_mtim.tv_nsec, after.st_mtim.tv_nsec);

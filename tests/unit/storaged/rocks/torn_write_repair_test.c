@@ -1,6 +1,8 @@
 /*
  * Tests the detection of torn writes and corruption in a log file written by RocksDB.
  */
+#include <sys/param.h>
+
 #include "storaged/rocks/torn_write_repair.h"
 #include "tests/unit/storaged/log_stores.h"
 
@@ -114,6 +116,47 @@ Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
                      is_last, "a hole at %zu", hole);
         cr_assert(!is_last || (at <= hole && at >= log.ends[ENTRIES - 2]));
         log.data[hole] = kept;
+    }
+    fixture_remove_dir(log.root);
+}
+
+Test(rocks_tail, missing_sectors_have_the_shape_of_a_tear)
+{
+    static uint8_t torn[LOG_BYTES_MAX];
+    static struct log_file log;
+
+    write_log(&log);
+    for (size_t last = 1; last < ENTRIES; last++) {
+        const size_t begin = log.ends[last - 1];
+        const size_t end = log.ends[last];
+
+        for (size_t at = begin, next; at < end; at = next) {
+            next = MIN(end, (at / DISK_SECTOR_BYTES + 1) * DISK_SECTOR_BYTES);
+            memcpy(torn, log.data, end);
+            memset(torn + at, 0, next - at);
+            cr_assert(rocks_torn_write_has_shape(torn, end, begin), "a hole at %zu", at);
+            cr_assert(rocks_torn_write_has_shape(log.data, at + 1, begin), "an end at %zu", at);
+        }
+    }
+    fixture_remove_dir(log.root);
+}
+
+Test(rocks_tail, a_flipped_bit_does_not_have_the_shape_of_a_tear)
+{
+    static struct log_file log;
+    size_t begin;
+    size_t end;
+
+    write_log(&log);
+    begin = log.ends[0];
+    end = log.ends[1];
+    memset(log.data + end, 0, 2 * DISK_SECTOR_BYTES); /* The next write, if it is torn. */
+    for (size_t bit = 8 * begin; bit < 8 * end; bit += bit < 8 * (begin + 32) ? 1 : 251) {
+        log.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        cr_assert_not(rocks_torn_write_has_shape(log.data, end, begin), "bit %zu", bit);
+        cr_assert_not(rocks_torn_write_has_shape(log.data, end + 2 * DISK_SECTOR_BYTES, begin),
+                      "bit %zu before a torn write", bit);
+        log.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     fixture_remove_dir(log.root);
 }
