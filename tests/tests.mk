@@ -217,17 +217,18 @@ $(BUILD)/patroni:
 
 # Debian 13 has etcd 3.5, whose client has another import path.
 GO_ETCD := /usr/share/gocode/src/go.etcd.io/etcd
-$(BUILD)/tests/lifetimes/go_client $(BUILD)/tests/takeover/workload: $(BUILD)/%: %.go
+$(BUILD)/tests/ctl/resend_client $(BUILD)/tests/lifetimes/go_client $(BUILD)/tests/takeover/workload: $(BUILD)/%: %.go
 	@mkdir -p $(@D)
 	$(call step,GO,$<)
 	$(Q)sed '$(if $(wildcard $(GO_ETCD)/client/v3),s|etcd/clientv3|etcd/client/v3|)' $< >$@.go
 	$(Q)GO111MODULE=off GOFLAGS= GOPATH=/usr/share/gocode GOCACHE=$(abspath $(BUILD))/go-cache /usr/bin/go build -o $@ $@.go
 
-# Runs the slow tests of backups, standbys and automatic membership. T selects tests by name. Root
-# mounts file systems for them in a private namespace.
+# Runs the slow tests of backups, standbys, automatic membership and client retries. T selects tests
+# by name. Root mounts file systems for them in a private namespace.
 .PHONY: test-slow
 test-slow: deps
-	@$(MAKE) $(BUILDING) all
+	@deploy/install-deps.sh test golang-go golang-etcd-server-dev
+	@$(MAKE) $(BUILDING) all $(BUILD)/tests/ctl/resend_client
 	@if unshare -m true 2>/dev/null; then set -- env MS_TEST_MOUNTS=1 unshare -m; fi && \
 	    "$$@" python3 -B -m unittest discover -v -s tests/ctl -p '*_slow.py' $(if $(T),-k '$(T)')
 

@@ -12,7 +12,7 @@
 
 /*
  * Parses a grpc-timeout value, which is up to 8 digits followed by a unit letter. Returns the
- * timeout in milliseconds (at least 1), or 0 if the value is malformed.
+ * timeout in milliseconds (rounded up, and at least 1), or 0 if the value is malformed.
  */
 static uint64_t timeout_ms_of(h2o_iovec_t text)
 {
@@ -29,7 +29,7 @@ static uint64_t timeout_ms_of(h2o_iovec_t text)
     }
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         if (units[i].unit == text.base[text.len - 1]) {
-            value = value * units[i].multiplier / units[i].divisor;
+            value = (value * units[i].multiplier + units[i].divisor - 1) / units[i].divisor;
             return value > 0 ? value : 1;
         }
     }

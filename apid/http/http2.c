@@ -262,6 +262,7 @@ static void close_connection(struct http_connection *base, enum http_close how)
     if (how == HTTP_CLOSE_ANNOUNCE) {
         (void)nghttp2_submit_shutdown_notice(connection->session);
     } else {
+        connection->is_closing = true;
         (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE,
                                     nghttp2_session_get_last_proc_stream_id(connection->session),
                                     NGHTTP2_NO_ERROR, NULL, 0);

@@ -106,7 +106,8 @@ static bool has_memory(const struct http2_connection *connection, unsigned eight
 
 bool http2_may_open(const struct http2_connection *connection)
 {
-    return has_memory(connection, 8);
+    /* A client resends the requests beyond the final GOAWAY, so they must not run here. */
+    return !connection->is_closing && has_memory(connection, 8);
 }
 
 bool http2_admit(struct http_exchange *exchange, unsigned eighths)
@@ -125,6 +126,13 @@ bool http2_admit(struct http_exchange *exchange, unsigned eighths)
 
 void http2_reset(struct http2_stream *stream, uint32_t code)
 {
+    const bool causes_resend =
+        code == NGHTTP2_CANCEL || (code == NGHTTP2_REFUSED_STREAM && !stream->response_started);
+
+    if (causes_resend && stream->is_dispatched && !stream->input.is_partial) {
+        code = NGHTTP2_INTERNAL_ERROR;
+    }
+    stream->is_reset = true;
     (void)nghttp2_submit_rst_stream(stream->connection->session, NGHTTP2_FLAG_NONE, stream->id,
                                     code);
     http2_schedule_flush(stream->connection);

@@ -57,6 +57,7 @@ struct http2_connection {
     struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
     struct ms_instant busy_at;    /* Time at which the last stream ended or the connection began. */
     bool has_announced_close;     /* The connection has been idle, and has sent the first GOAWAY. */
+    bool is_closing; /* The final GOAWAY has been submitted, but perhaps not sent yet. */
     struct keepalive keepalive;
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
@@ -118,6 +119,7 @@ struct http2_stream {
     size_t unread_bytes;
     bool is_long_lived; /* The stream is counted in the connection's long_lived_count. */
     bool is_dispatched;
+    bool is_reset;    /* RST_STREAM has been submitted, but not sent yet. */
     bool is_pending;  /* True if this request is counted in the connection's pending_count. */
     bool is_complete; /* The client has sent the entire request. */
 
@@ -147,7 +149,7 @@ void http2_charge(struct http2_connection *connection, int32_t cost);
  */
 void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame *frame);
 
-/* Returns true if the memory limits allow another stream on this connection. */
+/* Returns true if the connection is not closing, and the memory limits allow another stream. */
 bool http2_may_open(const struct http2_connection *connection);
 
 /*
@@ -157,7 +159,11 @@ bool http2_may_open(const struct http2_connection *connection);
  */
 bool http2_admit(struct http_exchange *exchange, unsigned eighths);
 
-/* Sends RST_STREAM with the HTTP/2 error `code`. */
+/*
+ * Sends RST_STREAM with the HTTP/2 error `code`, and never dispatches the request afterwards. For a
+ * complete request that has been dispatched, INTERNAL_ERROR replaces a code after which etcd's
+ * client would resend it.
+ */
 void http2_reset(struct http2_stream *stream, uint32_t code);
 
 /* Removes the stream from the connection's count of pending responses, if it is counted. */

@@ -336,14 +336,21 @@ static bool may_dispatch(const struct http2_connection *connection)
            UNREAD_RESPONSES_MAX;
 }
 
-/* Dispatches waiting requests in order, for as long as may_dispatch() allows. */
+/*
+ * Dispatches waiting requests in order, for as long as may_dispatch() allows. Drops those that have
+ * been reset, because their clients may send them again.
+ */
 static void serve_waiting(struct http2_connection *connection)
 {
     struct ms_queue_node *node;
 
     while (may_dispatch(connection) && (node = ms_queue_first(&connection->waiting)) != NULL) {
+        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, waiting);
+
         ms_queue_remove(node);
-        dispatch_complete(MS_CONTAINER_OF(node, struct http2_stream, waiting));
+        if (!stream->is_reset) {
+            dispatch_complete(stream);
+        }
     }
 }
 

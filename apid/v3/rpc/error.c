@@ -26,6 +26,13 @@ const char *v3_error_text(enum v3_error error)
     return errors[error].text;
 }
 
+bool v3_error_causes_resend(enum v3_error error)
+{
+    return error == V3_ERROR_DEADLINE || error == V3_ERROR_LEARNER ||
+           error == V3_ERROR_NO_CREDENTIALS || error == V3_ERROR_INVALID_TOKEN ||
+           error == V3_ERROR_LOGIN_ENDED || error == V3_ERROR_NO_LEADER || error == V3_ERROR_BUSY;
+}
+
 int v3_http_status(enum v3_code code)
 {
     switch (code) {

@@ -137,6 +137,9 @@ enum v3_code v3_error_code(enum v3_error error);
 /* Returns the message of `error`, which is a string constant. */
 const char *v3_error_text(enum v3_error error);
 
+/* Returns true if etcd's Go client or metastorectl sends a write again after this error. */
+bool v3_error_causes_resend(enum v3_error error);
+
 /* Returns the HTTP status that the JSON gateway uses for a gRPC status code. */
 int v3_http_status(enum v3_code code);
 

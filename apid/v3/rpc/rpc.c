@@ -230,6 +230,10 @@ void rpc_reject(struct rpc *rpc, enum v3_error error)
     } else if (error == V3_ERROR_PERMISSION_DENIED) {
         ms_metrics_add(rpc->v3->metrics, MS_METRIC_AUTH_DENIALS, 1);
     }
+    /* This holds even after the client's deadline, because the client's timer can fire late. */
+    if (rpc->may_have_written && v3_error_causes_resend(error)) {
+        error = V3_ERROR_TIMED_OUT;
+    }
     rpc_end(rpc, v3_error_code(error), v3_error_text(error));
 }
 
@@ -263,6 +267,15 @@ static void on_store(void *ctx, const struct store_result *result)
     }
 }
 
+static void on_proposed(void *ctx, const struct store_result *result)
+{
+    struct rpc *rpc = ctx;
+
+    rpc->may_have_written =
+        result->status == STORE_OK ? result->code == MS_RESULT_OK : result->status >= STORE_TIMEOUT;
+    on_store(rpc, result);
+}
+
 /*
  * Completion callback of a membership change. result->code is an enum ms_member_code, which the
  * service interprets.
@@ -272,6 +285,8 @@ static void on_member_changed(void *ctx, const struct store_result *result)
     struct rpc *rpc = ctx;
 
     rpc->pending_call = NULL;
+    rpc->may_have_written = result->status == STORE_OK ? result->code != MS_MEMBER_NO_LEADER
+                                                       : result->status >= STORE_TIMEOUT;
     if (result->status != STORE_OK) {
         rpc_reject(rpc, v3_error_of_store(result->status));
     } else {
@@ -298,11 +313,12 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
 static void propose(struct rpc *rpc, const struct ms_command *command, const struct ms_op *op,
                     rpc_next *next)
 {
-    rpc->proposal =
-        (struct store_proposal){.call = begin_store_call(rpc, &rpc->proposal.call, on_store, next),
-                                .command = *command,
-                                .op = op};
+    rpc->proposal = (struct store_proposal){
+        .call = begin_store_call(rpc, &rpc->proposal.call, on_proposed, next),
+        .command = *command,
+        .op = op};
     rpc->proposal.command.user = rpc->user;
+    rpc->may_have_written = true;
     store_propose(rpc->v3->store, &rpc->proposal);
 }
 
@@ -405,6 +421,7 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
         .peer_url = (const char *)peer_url.data,
         .peer_url_bytes = peer_url.len_bytes,
     };
+    rpc->may_have_written = true;
     store_change_member(rpc->v3->store, &rpc->change);
 }
 

@@ -69,6 +69,8 @@ struct rpc {
      * Such a store call is not recorded in pending_call.
      */
     bool awaits_store;
+    /* The call's write has taken effect or still might, so the client must not send it again. */
+    bool may_have_written;
     struct v3_response_header header;
     /* Start of the request timeout. Store calls time out timeout_ms after this time. */
     struct ms_instant started;

@@ -379,6 +379,8 @@ static void on_written(void *ctx, const struct store_result *result)
         return;
     }
     rpc->awaits_store = false;
+    /* From now on, a call that fails withdraws its key, so the client may repeat it. */
+    rpc->may_have_written = false;
     if (error != V3_ERROR_NONE) {
         rpc_reject(rpc, error);
     } else {
@@ -431,5 +433,6 @@ void ticket_write(struct ticket *ticket)
         return;
     }
     ticket->rpc->awaits_store = true;
+    ticket->rpc->may_have_written = true;
     propose(ticket, ticket->rpc->user, on_written, on_write_overdue);
 }

@@ -26,6 +26,7 @@ struct http2_client {
     void (*run_server)(void); /* Runs one iteration of the server's event loop. */
     unsigned goaway_count;
     uint32_t goaway; /* Error code of the last GOAWAY frame. */
+    uint32_t reset;  /* Error code of the last RST_STREAM frame. */
     bool closed;
 };
 
@@ -109,6 +110,7 @@ static inline int http2_on_frame(nghttp2_session *session, const nghttp2_frame *
         client->goaway_count++;
         client->goaway = frame->goaway.error_code;
     } else if (frame->hd.type == NGHTTP2_RST_STREAM) {
+        client->reset = frame->rst_stream.error_code;
         http2_log_append(ctx, "reset", 5);
         return 0;
     }

@@ -132,7 +132,7 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
         if (is_for(input, "/whole")) {
             response.body = input->is_too_large ? "too large" : input->body.data;
             response.body_bytes = input->is_too_large ? 9 : input->body.len_bytes;
-            cr_assert_eq(input->timeout_ms, 2);
+            cr_assert_eq(input->timeout_ms, 3);
             cr_assert_eq(http_header(exchange, "x-word").len_bytes, 3);
             cr_assert_null(http_header(exchange, "x-other").data);
         }
