@@ -75,6 +75,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_MEMBER_LIST, USER, "{}", "", NULL},
     {ID_MEMBER_PROMOTE, ROOT, "{'ID':9}", "\010\011", "member not found"},
     {ID_ALARM, USER, "{}", "", NULL},
+    {ID_ALARM, USER, "{'alarm':9}", "\030\011", NULL},
     {ID_ALARM, ROOT, "{'action':2,'alarm':1}", "\010\002\030\001", NULL},
     {ID_STATUS, USER, "{}", "", NULL},
     {ID_DEFRAGMENT, ROOT, "{}", "", NULL},
@@ -283,6 +284,13 @@ static void check_rpc(struct identity *who, const struct rpc_case *row, const ch
               "%s as %s (%s): expected %s, got %d %s%s %s", path, who->name, who->header.line,
               error != NULL ? error : "success", response.status, response.body, response.error,
               grpc_message());
+    if (error == NULL && json_path != NULL) {
+        /* etcd omits the header from the same three responses. */
+        cr_assert_eq(response_has("\"header\":{\"cluster_id\""),
+                     row->id != ID_DEFRAGMENT && row->id != ID_SNAPSHOT &&
+                         row->id != ID_MOVE_LEADER,
+                     "%s: %s", path, response.body);
+    }
     if (is_permitted && row->id == ID_LEASE_REVOKE) {
         create_lease(1, "/t/leased");
     } else if (is_permitted && row->id == ID_AUTH_DISABLE) {

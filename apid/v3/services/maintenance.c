@@ -34,6 +34,11 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
     return converted != NULL;
 }
 
+static struct v3_response_header *current_header(struct rpc *rpc)
+{
+    return rpc_header(rpc, ms_status_get(&rpc->v3->status_page->storaged.revision));
+}
+
 /*
  * Responds with the alarms that clients have activated. If this member is out of space, the
  * response to the GET action also includes a NOSPACE alarm for this member.
@@ -43,7 +48,7 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
     const struct v3_alarm_request *request = rpc->request;
     const struct ms_alarm local_alarm = {.member = rpc_raft_status(rpc->v3)->self,
                                          .kind = MS_ALARM_NO_SPACE};
-    struct v3_alarm_response response = {0};
+    struct v3_alarm_response response = {.header = current_header(rpc)};
     struct v3_list alarms = {0};
     struct store_health health;
     bool ok = true;
@@ -79,7 +84,7 @@ void v3_maintenance_alarm(struct rpc *rpc)
     if ((unsigned)request->action > MS_ALARM_ACTION_MAX ||
         (unsigned)request->alarm > MS_ALARM_KIND_MAX) {
         /* Respond with an empty list of alarms if the action or the alarm type is unknown. */
-        rpc_respond(rpc, &(const struct v3_alarm_response){0});
+        rpc_respond(rpc, &(const struct v3_alarm_response){.header = current_header(rpc)});
     } else {
         rpc_propose(rpc, &command, on_alarms);
     }
@@ -150,7 +155,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
         return;
     }
     response = (struct v3_status_response){
-        .header = rpc_header(rpc, ms_status_get(&storaged_status(rpc)->revision)),
+        .header = current_header(rpc),
         .version = V3_TEXT(MS_ETCD_VERSION),
         .db_size = size_bytes,
         .leader = rpc->v3->raft.leader,
@@ -363,7 +368,7 @@ void v3_maintenance_downgrade(struct rpc *rpc)
 
     if (request->action == V3_DOWNGRADE_CANCEL) {
         const struct v3_downgrade_response response = {
-            .header = rpc_header(rpc, ms_status_get(&storaged_status(rpc)->revision)),
+            .header = current_header(rpc),
             .version = V3_TEXT(MS_ETCD_VERSION),
         };
 
