@@ -10,7 +10,7 @@ bool ms_client_urls_are_valid(const char *urls)
         const size_t url_bytes = strcspn(urls, ",");
         struct ms_peer_url parsed;
 
-        if (ms_peer_url_parse(urls, url_bytes, &parsed) != MS_OK) {
+        if (ms_peer_url_parse_listen(urls, url_bytes, &parsed) != MS_OK) {
             return false;
         }
         if (urls[url_bytes] == '\0') {

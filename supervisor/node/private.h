@@ -73,6 +73,7 @@ struct supervisor {
     uv_timer_t liveness_timer;
     uv_timer_t watchdog_timer;
     uv_timer_t takeover_timer;
+    uv_timer_t announce_timer;
 
     int program_fd;
     struct privileges_user user;
@@ -259,6 +260,14 @@ void service_status_ready(struct supervisor *s);
  * the liveness timer calls this function too.
  */
 void service_status_send_pending(struct supervisor *s);
+
+/* Returns true if the node is part of a working cluster, and has applied its committed entries. */
+bool service_status_has_caught_up(const struct ms_status_page *page);
+
+#define ANNOUNCE_CHECK_MS 20
+
+/* The callback of announce_timer. Logs etcd's readiness message once, because scripts await it. */
+void service_status_announce(uv_timer_t *timer);
 
 /* Logs a warning if rc, the result of a notify function, is not MS_OK. */
 void service_status_log_failure(int rc, const struct ms_err *err);

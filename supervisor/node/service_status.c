@@ -69,3 +69,23 @@ void service_status_workers_changed(struct supervisor *s)
     s->status_pending = true;
     service_status_send_pending(s);
 }
+
+bool service_status_has_caught_up(const struct ms_status_page *page)
+{
+    const raft_index applied = ms_status_get(&page->storaged.applied);
+    struct ms_raft_status raft;
+
+    return ms_status_page_read(page, false, &raft) == MS_OK &&
+           (raft.leader != 0 ? applied >= raft.catch_up_index
+                             : raft.sole_voter != 0 && applied >= raft.commit);
+}
+
+void service_status_announce(uv_timer_t *timer)
+{
+    const struct supervisor *s = timer->data;
+
+    if (s->state == NODE_SERVING && service_status_has_caught_up(s->status_page)) {
+        ms_log_plain(MS_LOG_INFO, "ready to serve client requests");
+        (void)uv_timer_stop(timer);
+    }
+}

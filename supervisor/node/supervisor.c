@@ -251,6 +251,9 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
     in_use_marker_init(&s->in_use_marker, &s->loop, &s->datadir, &s->config);
     start_timer(s, &s->liveness_timer, on_liveness, health_interval_ms(s));
     start_timer(s, &s->watchdog_timer, on_watchdog, notify_watchdog_interval_ms());
+    if (s->options->etcd != NULL) {
+        start_timer(s, &s->announce_timer, service_status_announce, ANNOUNCE_CHECK_MS);
+    }
     if (s->config.takeover_client_urls[0] != '\0') {
         ms_log(MS_LOG_INFO,
                "takeover addresses stay closed until the cluster is known to be promoted",

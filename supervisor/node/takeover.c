@@ -12,15 +12,7 @@
  */
 static bool is_promoted(const struct ms_status_page *page)
 {
-    const raft_index applied = ms_status_get(&page->storaged.applied);
-    struct ms_raft_status raft;
-
-    if (ms_status_get(&page->storaged.is_promoted) == 0 ||
-        ms_status_page_read(page, false, &raft) != MS_OK) {
-        return false;
-    }
-    return raft.leader != 0 ? applied >= raft.catch_up_index
-                            : raft.sole_voter != 0 && applied >= raft.commit;
+    return service_status_has_caught_up(page) && ms_status_get(&page->storaged.is_promoted) != 0;
 }
 
 /* Sends a client socket to the current API workers. Later ones receive it when they start. */

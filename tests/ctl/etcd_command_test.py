@@ -9,7 +9,7 @@ import socket
 import subprocess
 import unittest
 
-from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, free_ports, needs_etcd, until
+from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, UNAVAILABLE, USAGE, Case, free_ports, needs_etcd, until
 
 ETCD = os.path.join(os.path.dirname(NODE), "compat", "etcd")
 DEBIAN = pathlib.Path(shutil.which("etcd") or "/").parent  # see tests/support/fetch-etcd.sh
@@ -103,6 +103,18 @@ class EtcdCommand(Case):
                           "--experimental-watch-progress-notify-interval=5s")
         until(lambda: self.probe("readyz"))
         self.assertIn("user name is empty", self.post("127.0.0.1", "kv/range", {"key": "YQ=="}))
+
+    def test_a_member_is_announced_once_it_has_a_quorum(self):
+        peer, any_port = f"http://127.0.0.1:{self.metrics_port}", "http://127.0.0.1:0"
+        flags = *self.flags, f"--initial-cluster={self.settings['initial-cluster']},two={peer}"
+        self.start_server(ETCD, *flags, "--log-outputs=node.log")
+        self.ctl("--timeout=1", "get", "/key", status=UNAVAILABLE)
+        self.assertEqual(self.log("ready to serve client requests"), [])
+        self.start_server(ETCD, *flags, "--name=two", f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+                          f"--listen-client-urls={any_port}", f"--advertise-client-urls={any_port}")
+        until(lambda: self.log("ready to serve client requests"))
+        self.ctl("put", "/key", "value")
+        self.assertEqual(len(self.log("ready to serve client requests")), 1)
 
     def test_sighup_reads_the_yaml_file_again(self):
         file = pathlib.Path(self.dir, "etcd.yml")

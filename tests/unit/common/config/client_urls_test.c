@@ -16,6 +16,7 @@ Test(client_urls, validates_url_lists)
         {"http://10.0.0.1:9121", true},
         {"https://db.example.com:443", true},
         {"http://[::1]:9121,https://db-1:9121", true},
+        {"http://localhost:0", true},
         {"", false},
         {"db:9121", false},
         {"http://db", false},
