@@ -36,6 +36,24 @@ static void count_events(void *ctx, const struct watch_stream *stream,
     }
 }
 
+/* Returns true if the request's API is turned off on the socket on which it arrived. */
+static bool is_turned_off(const struct ms_restrictions *restrictions,
+                          const struct http_exchange *exchange, const struct request_input *input)
+{
+    struct request_text target = input->target;
+    enum api_kind kind;
+
+    if (restrictions->grpc_only == 0 && restrictions->grpc_urls_bytes == 0) {
+        return false;
+    }
+    if (request_text_starts_with(input->content_type, "application/grpc")) {
+        return http_forbids_grpc(exchange);
+    }
+    return (restrictions->grpc_only != 0 || !http_forbids_grpc(exchange)) &&
+           (target.data == NULL ||
+            !request_is_status_endpoint(request_text_split(&target, '?'), &kind));
+}
+
 /* Routes a request to the etcd v3 API, the web console or the REST API. */
 static void on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
@@ -44,6 +62,8 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
     if (http_is_monitoring(exchange)) {
         /* On a monitoring connection, only the status endpoints are served. */
         rest_on_request(&apid->rest, exchange, input);
+    } else if (is_turned_off(&apid->restrictions, exchange, input)) {
+        http_respond(exchange, &(struct response){.status = 404, .type = RESPONSE_EMPTY});
     } else if (v3_matches_request(input)) {
         v3_on_request(&apid->v3, exchange, input);
     } else if (console_matches_request(input)) {

@@ -211,7 +211,7 @@ static bool try_password(struct auth_call *call, const struct ms_auth *state,
 {
     const struct ms_auth_row *user;
 
-    if (call->credentials.kind != CREDENTIALS_PASSWORD) {
+    if (call->credentials.kind != CREDENTIALS_PASSWORD || call->auth->options.rejects_passwords) {
         return false;
     }
     user = ms_auth_find(state, MS_AUTH_ADD_USER, call->credentials.name);
@@ -371,7 +371,8 @@ static void check_login(struct auth_call *call)
     if (!state->is_enabled) {
         reject(call, MS_RESULT_AUTH_DISABLED);
     } else if (attempt->name.len_bytes == 0 || attempt->name.len_bytes > MS_AUTH_NAME_BYTES_MAX ||
-               attempt->password.len_bytes > MS_PASSWORD_BYTES_MAX) {
+               attempt->password.len_bytes > MS_PASSWORD_BYTES_MAX ||
+               call->auth->options.rejects_passwords) {
         reject(call, MS_RESULT_WRONG_PASSWORD);
     } else {
         call->deadline = ms_clock_add_ms(call->deadline, LOGIN_WAIT_MS);
@@ -525,6 +526,7 @@ int auth_create(const struct auth_options *options, struct auth **out, struct ms
     auth->identifier.status_page = options->status_page;
     auth->identifier.token_page = options->token_page;
     auth->identifier.token_ttl_ms = options->token_ttl_ms;
+    auth->identifier.token_lifetime_ms = options->token_lifetime_ms;
     auth->identifier.ignores_certificates = options->ignores_certificates;
     secret_cache_init(&auth->identifier.tokens);
     static_assert(MS_TOKEN_KEY_SEED_BYTES == crypto_sign_SEEDBYTES, "a seed for Ed25519");

@@ -26,11 +26,13 @@ struct auth_options {
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     struct ms_token_page *token_page;
-    const uint8_t *key_seed;   /* MS_TOKEN_KEY_SEED_BYTES that determine the signing key */
-    uint64_t token_ttl_ms;     /* time for which a token may be idle */
-    size_t password_threads;   /* see passwords_create() */
-    uint32_t bcrypt_cost;      /* cost of new password hashes, or 0 to use Argon2id */
-    bool ignores_certificates; /* a client certificate does not identify a user */
+    const uint8_t *key_seed;    /* MS_TOKEN_KEY_SEED_BYTES that determine the signing key */
+    uint64_t token_ttl_ms;      /* time for which a token may be idle */
+    uint64_t token_lifetime_ms; /* if not 0, replaces token_ttl_ms, and use extends no token */
+    size_t password_threads;    /* see passwords_create() */
+    uint32_t bcrypt_cost;       /* cost of new password hashes, or 0 to use Argon2id */
+    bool rejects_passwords;     /* every password counts as wrong */
+    bool ignores_certificates;  /* a client certificate does not identify a user */
 };
 
 /*

@@ -73,6 +73,9 @@ uint64_t identifier_cluster_id(const struct identifier *identifier)
  */
 uint64_t identifier_expiry_ms(const struct identifier *identifier, uint64_t now_ms)
 {
+    if (identifier->token_lifetime_ms != 0) {
+        return now_ms + identifier->token_lifetime_ms;
+    }
     return now_ms + identifier->token_ttl_ms + 2 * ms_token_margin_ms(identifier->token_ttl_ms);
 }
 
@@ -136,9 +139,10 @@ static struct identity identify_token(struct identifier *identifier, const struc
         secret_cache_add(&identifier->tokens, text.data, text.len_bytes, &token.claims);
     }
     /* A user without a role must not be able to fill the page, and so end the logins of others. */
-    *extend_at_ms = ms_auth_has_any_role(state, token.claims.user)
-                        ? extend(identifier, token.claims.id, expiry_ms, now_ms)
-                        : expiry_ms;
+    *extend_at_ms =
+        identifier->token_lifetime_ms == 0 && ms_auth_has_any_role(state, token.claims.user)
+            ? extend(identifier, token.claims.id, expiry_ms, now_ms)
+            : expiry_ms;
     return (struct identity){.user = token.claims.user};
 }
 

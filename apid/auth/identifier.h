@@ -21,6 +21,7 @@ struct identifier {
     const struct ms_status_page *status_page;
     struct ms_token_page *token_page;
     uint64_t token_ttl_ms;
+    uint64_t token_lifetime_ms; /* see struct auth_options */
     bool ignores_certificates;
     /*
      * True once this process has seen an up-to-date auth state. Before that, storaged might still

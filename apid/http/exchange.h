@@ -22,8 +22,11 @@ struct http_exchange;
 /* Returns true if the request's connection can carry several requests at once, as in HTTP/2. */
 bool http_is_multiplexed(const struct http_exchange *exchange);
 
-/* Returns true if the request arrived on a socket from http_listen_monitoring(). */
+/* Returns true if the request arrived on an MS_LISTENER_METRICS socket. */
 bool http_is_monitoring(const struct http_exchange *exchange);
+
+/* Returns true if the request arrived on an MS_LISTENER_HTTP socket. */
+bool http_forbids_grpc(const struct http_exchange *exchange);
 
 /*
  * Exempts the request's connection from the limits of untrusted.h until it closes. Call it when a

@@ -57,7 +57,9 @@ static void start_tls(struct http_connection *connection)
     const struct http_tls *tls = &connection->server->tls;
     struct sockaddr_storage address;
 
-    connection->tls = connection->is_monitoring ? tls->monitoring : tls->api;
+    connection->tls = connection->is_monitoring && !connection->server->options.verifies_monitoring
+                          ? tls->monitoring
+                          : tls->api;
     SSL_CTX_up_ref(connection->tls);
     /*
      * Make libh2o cache the client's address now, for later log messages. The address can no

@@ -45,6 +45,7 @@ struct http_options {
      * ms_allowed_hosts_match()), or NULL to allow all. Its content may change between requests.
      */
     const char *allowed_hosts;
+    bool verifies_monitoring; /* See struct ms_restrictions. */
     struct keepalive_options keepalive;
     /*
      * Called for each request. `input` is valid until the response ends or the client disconnects.

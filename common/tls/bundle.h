@@ -37,7 +37,8 @@ struct ms_tls_settings {
     char own_urls[MS_CONFIG_LIST_BYTES];
     uint32_t is_for_peers;
     uint32_t skips_host_check; /* Nonzero with --peer-tls-skip-host-check. */
-    uint32_t min_version;      /* enum ms_tls_version */
+    uint32_t no_tls_1_3;
+    uint32_t min_version; /* enum ms_tls_version */
     /* Nonzero if the other side may omit its certificate although a CA file is configured. */
     uint32_t allows_no_certificate;
     /* Nonzero if a peer may present any certificate, as with --peer-auto-tls. */

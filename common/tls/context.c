@@ -386,6 +386,7 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
     int rc;
 
     SSL_CTX_set_min_proto_version(context, only_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION);
+    SSL_CTX_set_max_proto_version(context, bundle->settings->no_tls_1_3 ? TLS1_2_VERSION : 0);
     SSL_CTX_set_options(context, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION |
                                      SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);

@@ -66,7 +66,9 @@ int etcd_command_load(struct etcd_command *command, int argc, char *const argv[]
     }
     sources = sources_of(command, environment);
     rc = ms_config_load_from(&sources, out, action, err);
-    if (rc != MS_OK) {
+    if (rc == MS_OK) {
+        out->restrictions = command->translation.restrictions;
+    } else {
         etcd_command_reword(command, err);
     }
     return rc;
@@ -89,6 +91,11 @@ int etcd_command_reload(int argc, char *const argv[], char *const environment[],
         rc = ms_config_reload_from(&sources, current, ignored, err);
         if (rc == MS_OK) {
             etcd_command_log_warnings(command);
+            if (memcmp(&current->restrictions, &command->translation.restrictions,
+                       sizeof(current->restrictions)) != 0) {
+                ms_log_plain(MS_LOG_WARN,
+                             "changed restrictions of access take effect after a restart");
+            }
         } else {
             etcd_command_reword(command, err);
         }

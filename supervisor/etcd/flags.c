@@ -24,9 +24,10 @@
     {                                                 \
         name, ETCD_##type, ETCD_BUILTIN, "", "", note \
     }
-#define IGNORED(name, type, usual, note)                 \
-    {                                                    \
-        name, ETCD_##type, ETCD_IGNORED, "", usual, note \
+#define IGNORED(name, type, reason, usual, note)                            \
+    {                                                                       \
+        name, ETCD_##type, ETCD_IGNORED, "", usual,                         \
+            sizeof(note) > 1 ? BECAUSE_##reason " " note : BECAUSE_##reason \
     }
 #define REJECTED(name, type, usual, note)                 \
     {                                                     \
@@ -35,9 +36,18 @@
 /* The name that a flag had before etcd 3.6. */
 #define EXPERIMENTAL(name, type) ALIAS("experimental-" name, type, name)
 
+/*
+ * The only reasons to ignore a flag. None covers a flag that restricts access or shortens a
+ * lifetime: such a flag must be honored (restrictions.h) or REJECTED.
+ */
+#define BECAUSE_TUNING      "It tunes etcd's internals."
+#define BECAUSE_DIAGNOSTICS "It affects only diagnostics."
+#define BECAUSE_ABSENT      "It belongs to a feature that is always off."
+#define BECAUSE_OBSOLETE    "etcd ignores it too."
+
 #define NO_DISCOVERY \
     "metastore has no discovery service. Use --initial-cluster or --discovery-srv instead."
-#define NO_V2        "metastore has no v2 API. A v2 request gets an error that says so."
+#define NO_V2        "A v2 request gets an error that says so."
 #define STATE_CHECKS "The members always compare hashes of their state."
 #define LEASE_TTLS   "The remaining TTLs of leases are always recorded."
 
@@ -53,8 +63,8 @@ static const struct etcd_flag flags[] = {
     COPY("wal-dir", STRING, "wal-dir", "", ""),
     COPY("listen-peer-urls", LIST, "listen-peer-urls", "http://localhost:2380", ""),
     COPY("listen-client-urls", LIST, "listen-client-urls", "http://localhost:2379", ""),
-    DERIVED("listen-client-http-urls", LIST, "", "", "Adds to --listen-client-urls. Every client URL serves both HTTP and gRPC."),
-    COPY("listen-metrics-urls", LIST, "listen-metrics", "", ""),
+    DERIVED("listen-client-http-urls", LIST, "", "", "These URLs serve everything but gRPC. The other client URLs then serve only gRPC, health checks and metrics."),
+    COPY("listen-metrics-urls", LIST, "listen-metrics", "", "As in etcd, an https URL requires the same certificates as a client URL."),
     DERIVED("snapshot-count", UINT, "snapshot-count", "", "0 selects the default, 10000."),
     LIMIT("snapshot-catchup-entries", UINT, "snapshot-catch-up-entries", "", ""),
     COPY("heartbeat-interval", UINT, "heartbeat-interval", "100", ""),
@@ -79,7 +89,7 @@ static const struct etcd_flag flags[] = {
     COPY("strict-reconfig-check", BOOL, "strict-reconfig-check", "true", ""),
     LIMIT("max-learners", INT, "max-learners", "1", ""),
     COPY("force-new-cluster", BOOL, "force-new-cluster", "", ""),
-    IGNORED("pre-vote", BOOL, "true", "Pre-vote is always on."),
+    IGNORED("pre-vote", BOOL, TUNING, "true", "Pre-vote is always on."),
 
     /* TLS for clients */
     COPY("cert-file", STRING, "tls-cert", "", ""),
@@ -90,12 +100,12 @@ static const struct etcd_flag flags[] = {
     COPY("auto-tls", BOOL, "auto-tls", "", ""),
     DERIVED("cipher-suites", LIST, "tls-cipher-suites", "", "Applies only to clients, because peers use TLS 1.3. Suites with 3DES or RC4 are left out, with a warning."),
     COPY("tls-min-version", STRING, "tls-min-version", "", ""),
-    IGNORED("tls-max-version", STRING, "TLS1.3", "TLS 1.3 cannot be turned off."),
+    DERIVED("tls-max-version", STRING, "", "TLS1.3", "Applies only to clients, because peers use TLS 1.3."),
     DERIVED("client-cert-allowed-hostname", LIST, "tls-client-allowed-names", "", "Only alternative names match. Requires --trusted-ca-file."),
     DERIVED("client-cert-allowed-cn", LIST, "tls-client-allowed-names", "", "Only the common name matches. etcd has this setting only in its YAML file, as allowed-cn."),
     BUILTIN("client-cert-file", STRING, "etcd's JSON gateway needs this certificate to connect to its own client port. metastore makes no such connection."),
     BUILTIN("client-key-file", STRING, ""),
-    IGNORED("self-signed-cert-validity", UINT, "", ""),
+    DERIVED("self-signed-cert-validity", UINT, "", "", "The validity of a new self-signed certificate, in years. The default is 10 instead of 1."),
 
     /* TLS between peers */
     COPY("peer-cert-file", STRING, "peer-tls-cert", "", ""),
@@ -113,8 +123,8 @@ static const struct etcd_flag flags[] = {
     /* HTTP and authentication */
     COPY("cors", LIST, "cors", "*", ""),
     COPY("host-whitelist", LIST, "allowed-hosts", "*", "IP addresses and the node's own names are always allowed."),
-    IGNORED("enable-grpc-gateway", BOOL, "true", "The JSON API is always on."),
-    IGNORED("auth-token", STRING, "simple", "Tokens are always signed with metastore's own keys, and are valid on every member."),
+    DERIVED("enable-grpc-gateway", BOOL, "", "true", "The value false turns off the JSON API, the REST API and the web console. Health checks and metrics stay on."),
+    DERIVED("auth-token", STRING, "", "simple", "With jwt, a token expires after its ttl (5m by default) even if it is used, and --auth-token-ttl does not apply. With an empty value, or jwt without priv-key, the member accepts no passwords. Tokens are always signed with metastore's own keys."),
     DERIVED("auth-token-ttl", UINT, "auth-token-ttl", "", "The value is in seconds. The default is 3600 instead of 300."),
     LIMIT("bcrypt-cost", UINT, "bcrypt-cost", "10", ""),
 
@@ -124,19 +134,19 @@ static const struct etcd_flag flags[] = {
     DERIVED("log-format", STRING, "log-format", "json", "The value is json or console."),
     DERIVED("log-outputs", LIST, "log-file", "", "Lists one or two of stderr, stdout and file names. The values default and systemd/journal mean stderr."),
     ALIAS("log-output", LIST, "log-outputs"),
-    IGNORED("logger", STRING, "zap", ""),
-    IGNORED("log-package-levels", STRING, "", ""),
-    IGNORED("enable-log-rotation", BOOL, "false", "Use logrotate with copytruncate."),
-    IGNORED("log-rotation-config-json", STRING, "", ""),
-    IGNORED("metrics", STRING, "basic", "The set of metrics is fixed."),
-    IGNORED("enable-pprof", BOOL, "false", ""),
-    IGNORED("warning-apply-duration", DURATION, "", "The log line of a slow request includes the time to apply it."),
+    IGNORED("logger", STRING, DIAGNOSTICS, "zap", ""),
+    IGNORED("log-package-levels", STRING, DIAGNOSTICS, "", ""),
+    IGNORED("enable-log-rotation", BOOL, DIAGNOSTICS, "false", "Use logrotate with copytruncate."),
+    IGNORED("log-rotation-config-json", STRING, DIAGNOSTICS, "", ""),
+    IGNORED("metrics", STRING, DIAGNOSTICS, "basic", "The set of metrics is fixed."),
+    IGNORED("enable-pprof", BOOL, DIAGNOSTICS, "false", ""),
+    IGNORED("warning-apply-duration", DURATION, DIAGNOSTICS, "", "The log line of a slow request includes the time to apply it."),
     LIMIT("warning-unary-request-duration", DURATION, "slow-request-threshold", "300ms", ""),
-    IGNORED("enable-distributed-tracing", BOOL, "false", ""),
-    IGNORED("distributed-tracing-address", STRING, "", ""),
-    IGNORED("distributed-tracing-service-name", STRING, "", ""),
-    IGNORED("distributed-tracing-instance-id", STRING, "", ""),
-    IGNORED("distributed-tracing-sampling-rate", INT, "", ""),
+    IGNORED("enable-distributed-tracing", BOOL, DIAGNOSTICS, "false", ""),
+    IGNORED("distributed-tracing-address", STRING, DIAGNOSTICS, "", ""),
+    IGNORED("distributed-tracing-service-name", STRING, DIAGNOSTICS, "", ""),
+    IGNORED("distributed-tracing-instance-id", STRING, DIAGNOSTICS, "", ""),
+    IGNORED("distributed-tracing-sampling-rate", INT, DIAGNOSTICS, "", ""),
 
     /* Corruption checks and feature gates */
     DERIVED("feature-gates", LIST, "", "", "InitialCorruptCheck, CompactHashCheck, LeaseCheckpoint and LeaseCheckpointPersist are always on. The other gates have no effect."),
@@ -148,36 +158,36 @@ static const struct etcd_flag flags[] = {
     BUILTIN("experimental-enable-lease-checkpoint-persist", BOOL, LEASE_TTLS),
 
     /* etcd's internals */
-    IGNORED("unsafe-no-fsync", BOOL, "false", "Writes are always synced to disk."),
-    IGNORED("max-snapshots", UINT, "", ""),
-    IGNORED("max-wals", UINT, "", ""),
-    IGNORED("initial-election-tick-advance", BOOL, "", ""),
-    IGNORED("backend-batch-interval", DURATION, "", ""),
-    IGNORED("backend-batch-limit", INT, "", ""),
-    IGNORED("backend-bbolt-freelist-type", STRING, "", ""),
-    IGNORED("bootstrap-defrag-threshold-megabytes", UINT, "", ""),
-    IGNORED("compaction-batch-limit", INT, "", ""),
-    IGNORED("compaction-sleep-interval", DURATION, "", ""),
-    IGNORED("downgrade-check-time", DURATION, "", ""),
-    IGNORED("next-cluster-version-compatible", BOOL, "false", ""),
-    IGNORED("memory-mlock", BOOL, "false", ""),
-    IGNORED("raft-read-timeout", DURATION, "", ""),
-    IGNORED("raft-write-timeout", DURATION, "", ""),
-    IGNORED("socket-reuse-port", BOOL, "false", ""),
-    IGNORED("socket-reuse-address", BOOL, "", ""),
-    IGNORED("experimental-stop-grpc-service-on-defrag", BOOL, "false", ""),
-    IGNORED("experimental-txn-mode-write-with-shared-buffer", BOOL, "", ""),
+    IGNORED("unsafe-no-fsync", BOOL, TUNING, "false", "Writes are always synced to disk."),
+    IGNORED("max-snapshots", UINT, TUNING, "", ""),
+    IGNORED("max-wals", UINT, TUNING, "", ""),
+    IGNORED("initial-election-tick-advance", BOOL, TUNING, "", ""),
+    IGNORED("backend-batch-interval", DURATION, TUNING, "", ""),
+    IGNORED("backend-batch-limit", INT, TUNING, "", ""),
+    IGNORED("backend-bbolt-freelist-type", STRING, TUNING, "", ""),
+    IGNORED("bootstrap-defrag-threshold-megabytes", UINT, TUNING, "", ""),
+    IGNORED("compaction-batch-limit", INT, TUNING, "", ""),
+    IGNORED("compaction-sleep-interval", DURATION, TUNING, "", ""),
+    IGNORED("downgrade-check-time", DURATION, ABSENT, "", ""),
+    IGNORED("next-cluster-version-compatible", BOOL, TUNING, "false", ""),
+    IGNORED("memory-mlock", BOOL, TUNING, "false", ""),
+    IGNORED("raft-read-timeout", DURATION, TUNING, "", ""),
+    IGNORED("raft-write-timeout", DURATION, TUNING, "", ""),
+    IGNORED("socket-reuse-port", BOOL, TUNING, "false", ""),
+    IGNORED("socket-reuse-address", BOOL, TUNING, "", ""),
+    IGNORED("experimental-stop-grpc-service-on-defrag", BOOL, TUNING, "false", ""),
+    IGNORED("experimental-txn-mode-write-with-shared-buffer", BOOL, TUNING, "", ""),
 
     /* The v2 API and its proxy */
-    IGNORED("enable-v2", BOOL, "false", NO_V2),
-    IGNORED("experimental-enable-v2v3", STRING, "", NO_V2),
-    IGNORED("v2-deprecation", STRING, "", ""),
+    IGNORED("enable-v2", BOOL, ABSENT, "false", NO_V2),
+    IGNORED("experimental-enable-v2v3", STRING, ABSENT, "", NO_V2),
+    IGNORED("v2-deprecation", STRING, ABSENT, "", ""),
     REJECTED("proxy", STRING, "off", "metastore has no proxy mode. Connect the clients to the members."),
-    IGNORED("proxy-failure-wait", UINT, "", ""),
-    IGNORED("proxy-refresh-interval", UINT, "", ""),
-    IGNORED("proxy-dial-timeout", UINT, "", ""),
-    IGNORED("proxy-write-timeout", UINT, "", ""),
-    IGNORED("proxy-read-timeout", UINT, "", ""),
+    IGNORED("proxy-failure-wait", UINT, ABSENT, "", ""),
+    IGNORED("proxy-refresh-interval", UINT, ABSENT, "", ""),
+    IGNORED("proxy-dial-timeout", UINT, ABSENT, "", ""),
+    IGNORED("proxy-write-timeout", UINT, ABSENT, "", ""),
+    IGNORED("proxy-read-timeout", UINT, ABSENT, "", ""),
 
     /* Discovery */
     REJECTED("discovery", STRING, "", NO_DISCOVERY),
@@ -185,19 +195,19 @@ static const struct etcd_flag flags[] = {
     COPY("discovery-srv-name", STRING, "discovery-srv-name", "", ""),
     REJECTED("discovery-endpoints", LIST, "", NO_DISCOVERY),
     REJECTED("discovery-token", STRING, "", NO_DISCOVERY),
-    IGNORED("discovery-fallback", STRING, "", ""),
-    IGNORED("discovery-proxy", STRING, "", ""),
-    IGNORED("discovery-dial-timeout", DURATION, "", ""),
-    IGNORED("discovery-request-timeout", DURATION, "", ""),
-    IGNORED("discovery-keepalive-time", DURATION, "", ""),
-    IGNORED("discovery-keepalive-timeout", DURATION, "", ""),
-    IGNORED("discovery-insecure-transport", BOOL, "", ""),
-    IGNORED("discovery-insecure-skip-tls-verify", BOOL, "", ""),
-    IGNORED("discovery-cert", STRING, "", ""),
-    IGNORED("discovery-key", STRING, "", ""),
-    IGNORED("discovery-cacert", STRING, "", ""),
-    IGNORED("discovery-user", STRING, "", ""),
-    IGNORED("discovery-password", STRING, "", ""),
+    IGNORED("discovery-fallback", STRING, ABSENT, "", ""),
+    IGNORED("discovery-proxy", STRING, ABSENT, "", ""),
+    IGNORED("discovery-dial-timeout", DURATION, ABSENT, "", ""),
+    IGNORED("discovery-request-timeout", DURATION, ABSENT, "", ""),
+    IGNORED("discovery-keepalive-time", DURATION, ABSENT, "", ""),
+    IGNORED("discovery-keepalive-timeout", DURATION, ABSENT, "", ""),
+    IGNORED("discovery-insecure-transport", BOOL, ABSENT, "", ""),
+    IGNORED("discovery-insecure-skip-tls-verify", BOOL, ABSENT, "", ""),
+    IGNORED("discovery-cert", STRING, ABSENT, "", ""),
+    IGNORED("discovery-key", STRING, ABSENT, "", ""),
+    IGNORED("discovery-cacert", STRING, ABSENT, "", ""),
+    IGNORED("discovery-user", STRING, ABSENT, "", ""),
+    IGNORED("discovery-password", STRING, ABSENT, "", ""),
 
     /* Earlier names */
     EXPERIMENTAL("backend-bbolt-freelist-type", STRING),
@@ -221,21 +231,21 @@ static const struct etcd_flag flags[] = {
     EXPERIMENTAL("watch-progress-notify-interval", DURATION),
 
     /* Flags that etcd itself ignores */
-    IGNORED("cluster-active-size", LEGACY, "", ""),
-    IGNORED("cluster-remove-delay", LEGACY, "", ""),
-    IGNORED("cluster-sync-interval", LEGACY, "", ""),
-    IGNORED("config", LEGACY, "", ""),
-    IGNORED("force", LEGACY, "", ""),
-    IGNORED("max-result-buffer", LEGACY, "", ""),
-    IGNORED("max-retry-attempts", LEGACY, "", ""),
-    IGNORED("peer-election-timeout", LEGACY, "", ""),
-    IGNORED("peer-heartbeat-interval", LEGACY, "", ""),
-    IGNORED("retry-interval", LEGACY, "", ""),
-    IGNORED("snapshot", LEGACY, "", ""),
-    IGNORED("test.coverprofile", LEGACY, "", ""),
-    IGNORED("test.outputdir", LEGACY, "", ""),
-    IGNORED("v", LEGACY, "", ""),
-    IGNORED("vv", LEGACY, "", ""),
+    IGNORED("cluster-active-size", LEGACY, OBSOLETE, "", ""),
+    IGNORED("cluster-remove-delay", LEGACY, OBSOLETE, "", ""),
+    IGNORED("cluster-sync-interval", LEGACY, OBSOLETE, "", ""),
+    IGNORED("config", LEGACY, OBSOLETE, "", ""),
+    IGNORED("force", LEGACY, OBSOLETE, "", ""),
+    IGNORED("max-result-buffer", LEGACY, OBSOLETE, "", ""),
+    IGNORED("max-retry-attempts", LEGACY, OBSOLETE, "", ""),
+    IGNORED("peer-election-timeout", LEGACY, OBSOLETE, "", ""),
+    IGNORED("peer-heartbeat-interval", LEGACY, OBSOLETE, "", ""),
+    IGNORED("retry-interval", LEGACY, OBSOLETE, "", ""),
+    IGNORED("snapshot", LEGACY, OBSOLETE, "", ""),
+    IGNORED("test.coverprofile", LEGACY, OBSOLETE, "", ""),
+    IGNORED("test.outputdir", LEGACY, OBSOLETE, "", ""),
+    IGNORED("v", LEGACY, OBSOLETE, "", ""),
+    IGNORED("vv", LEGACY, OBSOLETE, "", ""),
 };
 /* clang-format on */
 

@@ -20,6 +20,7 @@
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/etcd/go_syntax.h"
+#include "supervisor/etcd/restrictions.h"
 
 #define DEFAULT_QUOTA_BYTES (INT64_C(2) << 30)
 #define HOUR_MS             INT64_C(3600000)
@@ -44,10 +45,7 @@ static bool has_value(const struct etcd_setting *setting, const char *value)
     return setting->text != NULL && strcmp(setting->text, value) == 0;
 }
 
-/*
- * Returns the flag, variable or YAML key with which the user set the flag `name`. Returns "--NAME"
- * if the flag is not set.
- */
+/* Returns the flag, variable or YAML key with which the user set a flag, or else "--NAME". */
 static const char *origin_of(const struct translator *t, const char *name)
 {
     const char *origin = get(t, name)->origin;
@@ -178,6 +176,7 @@ static int derive_client_urls(const struct translator *t)
                           urls->origin);
     }
     if (http_urls->text != NULL) {
+        t->out->restrictions.grpc_urls_bytes = (uint32_t)strlen(urls->text);
         urls->text = etcd_settings_format(t->settings, "%s,%s", urls->text, http_urls->text);
         urls->origin = urls->origin == NULL ? http_urls->origin
                                             : etcd_settings_format(t->settings, "%s or %s",
@@ -285,10 +284,7 @@ static void emit_history(const struct translator *t, bool is_periodic, int64_t a
         emit(t, retention, "history-retention", retention->text);
     } else {
         emit(t, retention, "history", retention->text);
-        /*
-         * Keep each revision for at least 5 s, so that a client has time to reconnect and resume
-         * its watches.
-         */
+        /* Keep each revision long enough for a client to reconnect and resume its watches. */
         emit(t, NULL, "history-retention", "5s");
     }
 }
@@ -461,7 +457,11 @@ static int derive_cipher_suites(const struct translator *t)
             suites->text != NULL ? "," : "", name,
             last_part != NULL && strcmp(last_part, "_POLY1305") == 0 ? "_SHA256" : "");
     }
-    return MS_OK;
+    /* An empty list would allow every suite. */
+    return suites->origin != NULL && suites->text == NULL
+               ? ms_err_set(t->err, MS_EUSAGE, 0, "option %s needs a suite without 3DES and RC4",
+                            suites->origin)
+               : MS_OK;
 }
 
 /* ---- logging and feature gates --------------------------------------------------------------- */
@@ -580,7 +580,7 @@ int etcd_translate(struct etcd_settings *settings, struct etcd_translation *out,
         derive_logging,  derive_cipher_suites, check_feature_gates};
     const struct translator t = {.settings = settings, .out = out, .err = err};
     const struct etcd_flag *flag;
-    int rc = MS_OK;
+    int rc = etcd_restrictions_read(settings, &out->restrictions, err);
 
     out->given.argv[out->given.argc++] = etcd_settings_format(settings, "etcd");
     out->defaults.argv[out->defaults.argc++] = out->given.argv[0];

@@ -18,7 +18,8 @@ struct etcd_translation {
     struct etcd_arguments defaults; /* etcd's defaults, which METASTORE_* variables may override */
     struct etcd_names ignored;      /* flags that have no effect */
     struct etcd_names limited;      /* out-of-range flags, each as FLAG=CLAMPED_VALUE */
-    bool wants_v2;                  /* true with --enable-v2 */
+    struct ms_restrictions restrictions;
+    bool wants_v2; /* true with --enable-v2 */
 };
 
 /*

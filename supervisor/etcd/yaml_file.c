@@ -1,5 +1,6 @@
 #include "supervisor/etcd/yaml_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -50,6 +51,9 @@ static const struct {
     {PEER_SECTION, "allowed-hostname", "peer-cert-allowed-hostname"},
     {"", "experimental-snapshot-catch-up-entries", "snapshot-catchup-entries"},
 };
+
+/* Fields of etcd's Go structs that restrict access. etcd accepts them as undocumented keys. */
+static const char *const go_fields[] = {"ClientTLSInfo", "PeerTLSInfo", "HostWhitelist", NULL};
 
 static const struct section top_level = {"", ""};
 
@@ -164,11 +168,15 @@ static const struct etcd_flag *flag_of_key(const struct section *section, const 
     char name[128];
 
     for (size_t i = 0; i < sizeof(renamed) / sizeof(renamed[0]); i++) {
-        if (strcmp(renamed[i].section, section->name) == 0 && strcmp(renamed[i].key, key) == 0) {
+        if (strcmp(renamed[i].section, section->name) == 0 &&
+            strcasecmp(renamed[i].key, key) == 0) {
             return etcd_flag_find(renamed[i].flag, strlen(renamed[i].flag));
         }
     }
     (void)snprintf(name, sizeof(name), "%s%s", section->prefix, key);
+    for (char *c = name; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
     return strcmp(name, "config-file") != 0 && strcmp(name, "version") != 0
                ? etcd_flag_find(name, strlen(name))
                : NULL;
@@ -183,6 +191,10 @@ static int read_value(struct reader *reader, const struct section *section, cons
                                               section == &top_level ? "" : ".", text_of(key),
                                               reader->path, key->start_mark.line + 1);
 
+    if (is_one_of(text_of(key), go_fields)) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "option %s is not supported; use the names of flags as keys", origin);
+    }
     if (flag == NULL) {
         etcd_names_add(&settings->unknown, "%s", origin);
         return MS_OK;
@@ -206,7 +218,7 @@ static int read_value(struct reader *reader, const struct section *section, cons
 static const struct section *find_section(const char *name)
 {
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
-        if (strcmp(sections[i].name, name) == 0) {
+        if (strcasecmp(sections[i].name, name) == 0) {
             return &sections[i];
         }
     }

@@ -308,8 +308,10 @@ static int read_api_settings(const struct ms_config *config, struct ms_tls_setti
                              struct ms_err *err)
 {
     char urls[URLS_BYTES];
-    const struct self_signed_request request = {
-        .node_dir = config->top_dir, .kind = "client", .urls = urls};
+    const struct self_signed_request request = {.node_dir = config->top_dir,
+                                                .kind = "client",
+                                                .urls = urls,
+                                                .days = config->restrictions.self_signed_days};
     char listening[MS_CONFIG_LIST_BYTES];
 
     memcpy(out->paths[MS_TLS_CERT], config->tls_cert, sizeof(config->tls_cert));
@@ -321,6 +323,7 @@ static int read_api_settings(const struct ms_config *config, struct ms_tls_setti
            sizeof(config->tls_client_allowed_names));
     ms_client_urls_of(config, out->own_urls);
     out->min_version = config->tls_min_version;
+    out->no_tls_1_3 = config->restrictions.no_tls_1_3;
     out->allows_no_certificate = config->tls_client_auth == MS_TLS_CLIENT_AUTH_OPTIONAL;
     if (!api_is_self_signed(config)) {
         if (config->auto_tls != 0) {
@@ -356,8 +359,10 @@ static int read_peer_settings(const struct ms_config *config, struct ms_tls_sett
                               struct ms_err *err)
 {
     char urls[URLS_BYTES];
-    const struct self_signed_request request = {
-        .node_dir = config->top_dir, .kind = "peer", .urls = urls};
+    const struct self_signed_request request = {.node_dir = config->top_dir,
+                                                .kind = "peer",
+                                                .urls = urls,
+                                                .days = config->restrictions.self_signed_days};
 
     memcpy(out->paths[MS_TLS_CERT], config->peer_tls_cert, sizeof(config->peer_tls_cert));
     memcpy(out->paths[MS_TLS_KEY], config->peer_tls_key, sizeof(config->peer_tls_key));

@@ -28,6 +28,7 @@ struct listener_set {
     /* For each socket, an enum ms_listener_security value, or 0 if it is not decided yet. */
     uint32_t security[MS_LISTENERS_MAX];
     bool owns_file[MS_LISTENERS_MAX]; /* True if this set has created the socket's file. */
+    bool is_http[MS_LISTENERS_MAX];   /* True if the socket serves no gRPC. */
     char urls[MS_CONFIG_LIST_BYTES];  /* Set by listener_set_finish(). */
 };
 

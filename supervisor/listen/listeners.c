@@ -157,10 +157,30 @@ static void warn_about_plain_urls(const char *list)
     }
 }
 
+static int bind_client_urls(const struct ms_config *config, struct listener_set *set,
+                            struct ms_err *err)
+{
+    const uint32_t grpc_bytes = config->restrictions.grpc_urls_bytes;
+    char urls[MS_CONFIG_LIST_BYTES] = "";
+    size_t grpc_count;
+    int rc;
+
+    memcpy(urls, config->listen_client_urls, grpc_bytes != 0 ? grpc_bytes : sizeof(urls));
+    rc = bind_urls(set, urls, false, err);
+    grpc_count = set->count;
+    if (rc == MS_OK && grpc_bytes != 0) {
+        rc = bind_urls(set, config->listen_client_urls + grpc_bytes + 1, false, err);
+    }
+    for (size_t i = grpc_count; i < set->count; i++) {
+        set->is_http[i] = true;
+    }
+    return rc;
+}
+
 static int open_api(const struct ms_config *config, struct listener_set *set, struct ms_err *err)
 {
     struct listen_address address = {.port = (uint16_t)config->port};
-    int rc = bind_urls(set, config->listen_client_urls, false, err);
+    int rc = bind_client_urls(config, set, err);
 
     if (config->tls_client_ca[0] != '\0') {
         warn_about_plain_urls(config->listen_client_urls);
@@ -313,7 +333,8 @@ static int send_set(const struct listener_set *set, enum ms_listener_kind kind, 
     int rc = MS_OK;
 
     for (size_t i = 0; rc == MS_OK && i < set->count; i++) {
-        const struct ms_control_listener listener = {.kind = kind, .security = set->security[i]};
+        const struct ms_control_listener listener = {
+            .kind = set->is_http[i] ? MS_LISTENER_HTTP : kind, .security = set->security[i]};
 
         rc = ms_control_send(control_fd, MS_CONTROL_LISTENER, &listener, &set->fds[i], err);
     }

@@ -18,7 +18,7 @@
 #define CERT_NAME "cert.pem"
 #define KEY_NAME  "key.pem"
 
-/* A running node does not renew its certificate, so the certificate lasts ten years. */
+/* A running node does not renew its certificate, so by default it lasts ten years. */
 #define VALID_DAYS 3650
 /* The validity starts a day early, for clients whose clocks are behind. */
 #define BACKDATE_DAYS 1
@@ -99,11 +99,11 @@ static bool set_identity(X509 *certificate)
     return ok;
 }
 
-static bool fill_and_sign(X509 *certificate, EVP_PKEY *key, const char *urls)
+static bool fill_and_sign(X509 *certificate, EVP_PKEY *key, const char *urls, int days)
 {
     return X509_set_version(certificate, X509_VERSION_3) == 1 && set_identity(certificate) &&
            X509_time_adj_ex(X509_getm_notBefore(certificate), -BACKDATE_DAYS, 0, NULL) != NULL &&
-           X509_time_adj_ex(X509_getm_notAfter(certificate), VALID_DAYS, 0, NULL) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(certificate), days, 0, NULL) != NULL &&
            X509_set_pubkey(certificate, key) == 1 &&
            add_extension(certificate, NID_basic_constraints, "critical,CA:FALSE") &&
            add_extension(certificate, NID_ext_key_usage, "serverAuth,clientAuth") &&
@@ -189,7 +189,8 @@ static int create_files(int dir_fd, const struct self_signed_request *request, c
     int rc = MS_OK;
 
     if (key == NULL || certificate == NULL || key_pem == NULL || certificate_pem == NULL ||
-        !fill_and_sign(certificate, key, request->urls) ||
+        !fill_and_sign(certificate, key, request->urls,
+                       request->days != 0 ? (int)request->days : VALID_DAYS) ||
         PEM_write_bio_PrivateKey(key_pem, key, NULL, NULL, 0, NULL, NULL) != 1 ||
         PEM_write_bio_X509(certificate_pem, certificate) != 1) {
         const char *reason = ERR_reason_error_string(ERR_peek_error());

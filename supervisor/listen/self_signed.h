@@ -16,6 +16,7 @@ struct self_signed_request {
     const char *kind;
     /* Comma-separated URLs. The certificate is valid for their hosts and for loopback. */
     const char *urls;
+    uint32_t days; /* The validity, or 0 for the default. */
 };
 
 /*

@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import time
 import unittest
 
 from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, UNAVAILABLE, USAGE, Case, free_ports, needs_etcd, until
@@ -115,6 +116,53 @@ class EtcdCommand(Case):
         until(lambda: self.log("ready to serve client requests"))
         self.ctl("put", "/key", "value")
         self.assertEqual(len(self.log("ready to serve client requests")), 1)
+
+    def code(self, url, *options):
+        """Returns the HTTP status of a request, or 0 if the connection fails."""
+        return int(self.spawn("curl", "-sk", "--noproxy", "*", "-o/dev/null", "-w%{http_code}", url, *options).stdout.read())
+
+    def test_each_url_serves_only_its_apis(self):
+        requests = {"grpc": ("/grpc.health.v1.Health/Check", "--http2-prior-knowledge", "-HContent-Type: application/grpc", "-d", ""),
+                    "json": ("/v3/maintenance/status", "-d{}"), "rest": ("/key", "-XPUT", "-dv"), "console": ("/ui/",),
+                    "metrics": ("/metrics",), "version": ("/version",)}
+        main, other = self.settings["listen-client-urls"], f"http://127.0.0.1:{self.metrics_port}"
+        off, split = "--enable-grpc-gateway=false", f"--listen-client-http-urls={other}"
+        for flags, served in [([off], {main: {"grpc"}}), ([off, split], {main: {"grpc"}, other: set()}),
+                              ([split], {main: {"grpc"}, other: {"json", "rest", "console"}})]:
+            node = self.start_server(ETCD, *self.flags, *flags)
+            self.ctl("put", "/key", "value")
+            for url, apis in served.items():
+                self.assertEqual({api for api, (path, *options) in requests.items() if self.code(url + path, *options) != 404},
+                                 apis | {"metrics", "version"}, (flags, url))
+            self.kill(node)
+
+    def test_tls_restrictions(self):
+        self.make_certificates()
+        urls = [f"https://127.0.0.1:{port}" for port in (self.port, self.metrics_port)]
+        self.start_server(ETCD, *self.flags, f"--listen-client-urls={urls[0]}", f"--listen-metrics-urls={urls[1]}", "--auto-tls",
+                          "--trusted-ca-file=ca.crt", "--tls-max-version=TLS1.2", "--self-signed-cert-validity=1")
+        login = "--cert", "root.crt", "--key", "root.key"
+        for url in urls:
+            self.assertEqual([self.code(url + "/metrics", *options) for options in (login, (), (*login, "--tlsv1.3"))], [200, 0, 0])
+        for days, status in (364, 0), (366, 1):
+            check = self.spawn("openssl", "x509", "-in", "one.etcd/fixtures/client/cert.pem", "-checkend", str(days * 86400))
+            self.assertEqual(check.status(), status)
+
+    def test_token_restrictions(self):
+        url, login = self.settings["listen-client-urls"], '-d{"name":"root","password":"secret"}'
+        node = self.start_server(ETCD, *self.flags, "--bcrypt-cost=4", "--auth-token=jwt,priv-key=key,ttl=2s")
+        self.wait_for_cluster_version(3, "one.etcd")
+        for path, body in ("user/add", login), ("user/grant", '-d{"user":"root","role":"root"}'), ("enable", "-d{}"):
+            self.assertEqual(self.code(f"{url}/v3/auth/{path}", body), 200)
+        began = time.time()
+        token = json.loads(self.execute("curl", "-s", "--noproxy", "*", url + "/v3/auth/authenticate", login))["token"]
+        until(lambda: self.code(url + "/key", f"-HAuthorization: {token}") == 401, "a token in use to expire")
+        self.assertGreater(time.time() - began, 1.99)
+        self.kill(node)
+
+        self.start_server(ETCD, *self.flags, "--auth-token=")
+        until(lambda: self.code(url + "/readyz") == 200)
+        self.assertEqual((self.code(url + "/v3/auth/authenticate", login), self.code(url + "/key", "-uroot:secret")), (400, 401))
 
     def test_sighup_reads_the_yaml_file_again(self):
         file = pathlib.Path(self.dir, "etcd.yml")

@@ -241,9 +241,9 @@ Test(request_limits, monitoring_clients_cannot_use_up_the_connections)
     int fds[80]; /* More than the fixture's connection limit. */
 
     fixture_start(FIXTURE_TIMEOUT_MS);
-    cr_assert_eq(
-        http_listen_monitoring(fixture.apid.http, fixture_listener(&port), MS_LISTENER_PLAIN),
-        MS_OK);
+    cr_assert_eq(http_listen_as(fixture.apid.http, fixture_listener(&port), MS_LISTENER_PLAIN,
+                                MS_LISTENER_METRICS),
+                 MS_OK);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = fixture_connect(port);
         fixture_send(fds[i], "GET /metr");

@@ -149,6 +149,42 @@ Test(etcd_command, values_are_converted)
     cr_expect_eq(config.history, 1000);
 }
 
+Test(etcd_command, a_restriction_is_honored_or_is_an_error)
+{
+    static const struct {
+        const char *line;
+        struct ms_restrictions expected;
+    } cases[] = {
+        {"", {0}},
+        {"--auth-token=simple --tls-max-version=TLS1.3 --enable-grpc-gateway --cipher-suites=",
+         {0}},
+        {"ETCD_AUTH_TOKEN=", {0}},
+        {"--auth-token=", {.no_passwords = 1}},
+        {"--auth-token=jwt,priv-key=k,ttl=", {.token_lifetime_ms = 300000}},
+        {"ETCD_AUTH_TOKEN=jwt,ttl=1m,priv-key=k,pub-key=p", {.token_lifetime_ms = 60000}},
+        {"--auth-token=jwt,pub-key=p,ttl=0s", {.token_lifetime_ms = 1, .no_passwords = 1}},
+        {"--tls-max-version=TLS1.2", {.no_tls_1_3 = 1}},
+        {"--self-signed-cert-validity=2", {.self_signed_days = 730}},
+        {"--config-file " YAML_PATH, {.grpc_only = 1}},
+    };
+
+    write_yaml("Enable-gRPC-Gateway: off\nauth-token:\n");
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct ms_restrictions expected = cases[i].expected;
+
+        expected.verifies_monitoring = 1;
+        must_load(cases[i].line);
+        cr_expect_arr_eq(&config.restrictions, &expected, sizeof(expected), "%s", cases[i].line);
+    }
+    expect_error("--auth-token=other", "must be simple");
+    expect_error("--auth-token=jwt,ttl", "must be simple");
+    expect_error("--auth-token=jwt,ttl=5", "must be simple");
+    expect_error("--tls-max-version=TLS1.1", "must be TLS1.2");
+    expect_error("--tls-max-version=TLS1.2 --tls-min-version=TLS1.3", "at least");
+    expect_error("--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "needs a suite");
+    expect_yaml_error("ClientTLSInfo: {CRLFile: a}", "not supported");
+}
+
 Test(etcd_command, unused_values_are_listed)
 {
     must_load(
