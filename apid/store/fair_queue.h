@@ -5,6 +5,10 @@
  * queue therefore admits only a window of work at a time. The other items wait, and are admitted so
  * that every flow gets the same amount of work (Golestani, "A self-clocked fair queueing scheme for
  * broadband applications", 1994). The items of one flow keep their order. The queue does no I/O.
+ *
+ * Among many flows, an equal share can be too small for a large item to meet its deadline. Half of
+ * the work is therefore admitted in order of arrival, and charged to its flow. An item thus waits
+ * for at most twice the work that was waiting when it arrived, plus two items.
  */
 #ifndef METASTORE_APID_STORE_FAIR_QUEUE_H
 #define METASTORE_APID_STORE_FAIR_QUEUE_H
@@ -17,14 +21,17 @@
 /*
  * Items are admitted while those in progress cost less than this. A small write costs 4. The window
  * is about 10 ms of work for a small machine, and allows 50,000 writes per second if a commit
- * takes 20 ms.
+ * takes 20 ms. It grows to the cost of the urgent items in progress, so that these cannot take
+ * more than half of the capacity from the others.
  */
 #define FAIR_QUEUE_WINDOW 4096
 
 struct fair_item {
     uint32_t flow;             /* Less than FAIR_QUEUE_FLOWS. */
-    uint32_t cost;             /* An item without a cost never waits. */
+    uint32_t cost;             /* At least 1. */
+    bool is_urgent;            /* An urgent item never waits. */
     struct ms_queue_node node; /* Linked while the item waits. */
+    struct ms_queue_node age_node;
 };
 
 struct fair_flow {
@@ -35,7 +42,10 @@ struct fair_flow {
 
 /* Starts zeroed. */
 struct fair_queue {
-    uint64_t admitted_cost;
+    uint64_t admitted_cost; /* Does not include urgent_cost. */
+    uint64_t urgent_cost;
+    int64_t age_credit; /* The work admitted by turn, minus the work admitted by age. */
+    struct ms_queue by_age;
     uint64_t virtual_time;
     size_t waiting_count;
     struct ms_heap turns;

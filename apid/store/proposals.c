@@ -150,20 +150,21 @@ static size_t cost_of_ops(const struct ms_op *ops, size_t count)
 }
 
 /*
- * Three kinds of proposal cost nothing, and so never wait: a renewal, whose lease could expire, one
+ * Three kinds of proposal are urgent, and so never wait: a renewal, whose lease could expire, one
  * that must not fail, and a small one that is its connection's only call.
  */
-static uint32_t cost_of(const struct store *store, const struct store_proposal *proposal)
+static void set_share(const struct store *store, struct store_proposal *proposal)
 {
     const struct ms_command *command = &proposal->command;
     const size_t cost = COMMAND_COST +
                         (command->kind == MS_COMMAND_OP ? cost_of_ops(proposal->op, 1) : 1) +
                         (command->value_bytes + command->body_bytes) / COST_BYTES;
 
-    return command->kind == MS_COMMAND_LEASE_RENEW || proposal->on_overdue != NULL ||
-                   (cost <= SMALL_COST && store->calls_by_flow[proposal->call.flow] == 1)
-               ? 0
-               : (uint32_t)cost;
+    proposal->share = (struct fair_item){
+        .flow = proposal->call.flow,
+        .cost = (uint32_t)cost,
+        .is_urgent = command->kind == MS_COMMAND_LEASE_RENEW || proposal->on_overdue != NULL ||
+                     (cost <= SMALL_COST && store->calls_by_flow[proposal->call.flow] == 1)};
 }
 
 static void admit(struct store *store, struct fair_item *share)
@@ -209,7 +210,7 @@ static void start(struct store *store, struct store_call *call)
         return;
     }
     store->proposal_count++;
-    proposal->share = (struct fair_item){.flow = call->flow, .cost = cost_of(store, proposal)};
+    set_share(store, proposal);
     if (fair_queue_add(&store->shares, &proposal->share)) {
         admit(store, &proposal->share);
     }
