@@ -11,6 +11,10 @@
 #define RESERVED_SHARE 8
 #define FEW_CALLS      16
 
+/*
+ * The last call may exceed the limit on memory. If it had to fit, small calls would take the memory
+ * as it becomes free, and a large one would never be accepted.
+ */
 static bool has_space(const struct store *store, uint32_t flow, size_t bytes)
 {
     size_t bytes_max = store->options.calls_bytes_max;
@@ -20,7 +24,7 @@ static bool has_space(const struct store *store, uint32_t flow, size_t bytes)
         bytes_max -= bytes_max / RESERVED_SHARE;
         calls_max -= calls_max / RESERVED_SHARE;
     }
-    return store->calls_bytes + bytes <= bytes_max && store->deadlines.count < calls_max;
+    return (bytes == 0 || store->calls_bytes < bytes_max) && store->deadlines.count < calls_max;
 }
 
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,

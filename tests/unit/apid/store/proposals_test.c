@@ -305,3 +305,21 @@ Test(proposals, full_ring_keeps_everything_in_order)
         (void)close(fds[i]);
     }
 }
+
+Test(proposals, the_memory_limit_does_not_prefer_small_writes)
+{
+    struct ms_command command;
+    int large;
+    int small;
+
+    fixture_start(TEST_TIMEOUT_MS);
+    fixture.apid.store->options.calls_bytes_max = 4;
+    large = fixture_connect(fixture.port);
+    small = fixture_connect(fixture.port);
+    fixture_start_put(large, "/a", "more than the free memory");
+    (void)fixture_expect_proposal("/a", &command);
+    fixture_start_put(small, "/b", "v");
+    fixture_expect_start(fixture_receive(small, false), "HTTP/1.1 503");
+    (void)close(large);
+    (void)close(small);
+}
