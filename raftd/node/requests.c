@@ -260,16 +260,19 @@ void raftd_requests_resume_deferred(struct raftd_requests *requests)
 
 /* ---- forwarded proposals ---- */
 
+static bool accepts_entry(const struct raftd_requests *requests, const struct raft_entry *entry)
+{
+    return entry->type == RAFT_ENTRY_NORMAL &&
+           entry->len_bytes <= requests->storage->entry_bytes_max &&
+           disk_pressure_has_space(requests->disk, entry->data, entry->len_bytes) &&
+           !disk_pressure_write_stalled(requests->disk, entry->data, entry->len_bytes);
+}
+
 bool raftd_requests_accepts_forwarded(const struct raftd_requests *requests,
                                       const struct raft_slice *entries)
 {
     for (size_t i = 0; i < entries->count; i++) {
-        const struct raft_entry *entry = &entries->entries[i];
-
-        if (entry->type != RAFT_ENTRY_NORMAL ||
-            entry->len_bytes > requests->storage->entry_bytes_max ||
-            !disk_pressure_has_space(requests->disk, entry->data, entry->len_bytes) ||
-            disk_pressure_write_stalled(requests->disk, entry->data, entry->len_bytes)) {
+        if (!accepts_entry(requests, &entries->entries[i])) {
             return false;
         }
     }
@@ -308,6 +311,8 @@ static enum ms_reject_reason rejection_reason(const struct raftd_requests *reque
 void raftd_requests_reject_forwarded(struct raftd_requests *requests,
                                      const struct raft_message *message)
 {
+    const bool splits = requests->env->basic.state == RAFT_STATE_LEADER &&
+                        !raftd_requests_accepts_forwarded(requests, &message->entries);
     bool again = false;
     size_t at = 0;
 
@@ -315,7 +320,15 @@ void raftd_requests_reject_forwarded(struct raftd_requests *requests,
         struct raft_slice run = {.entries = &message->entries.entries[at], .count = 1};
         const enum ms_reject_reason reason = rejection_reason(requests, run.entries);
 
+        if (splits && accepts_entry(requests, run.entries)) {
+            raftd_requests_log_time(requests, run.entries->data, run.entries->len_bytes);
+            if (raft_propose(requests->env->raft, run.entries, 1) == MS_OK) {
+                at++;
+                continue;
+            }
+        }
         while (at + run.count < message->entries.count &&
+               !(splits && accepts_entry(requests, &run.entries[run.count])) &&
                rejection_reason(requests, &run.entries[run.count]) == reason) {
             run.count++;
         }

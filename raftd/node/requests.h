@@ -101,7 +101,8 @@ bool raftd_requests_accepts_forwarded(const struct raftd_requests *requests,
 
 /*
  * Rejects proposals that another member forwarded to this node, and tells that member which ones
- * were rejected.
+ * were rejected. A leader still appends those that are acceptable by themselves, so that a lease
+ * renewal or a delete does not wait for the stalled puts in its batch.
  *
  * The rejection is permanent if a proposal is too large or the disks remain full. Otherwise it is
  * temporary, and the sender retries, possibly with another leader. The sender also retries after a

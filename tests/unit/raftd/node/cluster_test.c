@@ -299,6 +299,28 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
     cluster_destroy(cluster);
 }
 
+Test(node_cluster, write_stall_rejects_only_the_puts_of_a_forwarded_batch)
+{
+    const struct ms_log_space space = {.stalled = 1};
+    struct cluster *cluster = cluster_create(3);
+    raft_index commit;
+    uint64_t put;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 5);
+    cr_assert_eq(ms_link_send(&cluster->worlds[1]->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
+    ms_link_flush(&cluster->worlds[1]->store.log);
+    cluster_settle(cluster);
+    commit = cluster_status(cluster, 1).commit;
+    put = cluster_propose(cluster, 2);
+    (void)api_propose_delete(cluster->worlds[2], 0);
+    (void)cluster_propose(cluster, 2);
+    cluster_settle(cluster);
+    cr_assert_eq(cluster_count_op(cluster, 1, put), 0);
+    cr_assert_eq(cluster_status(cluster, 1).commit, commit + 1);
+    cluster_destroy(cluster);
+}
+
 /*
  * During a leadership transfer, proposals are rejected with a temporary error, so the apid can
  * retry with the next leader.
