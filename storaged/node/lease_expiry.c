@@ -25,6 +25,13 @@
  */
 #define BATCHES_MAX 32
 
+/* The time in which this node applies the entries that its log had at `began`. */
+struct round {
+    struct ms_instant began;
+    struct ms_instant earliest_end;
+    raft_index last_index;
+};
+
 struct lease_expiry {
     struct lease_expiry_options options;
     struct lessor *lessor;
@@ -48,6 +55,9 @@ struct lease_expiry {
     bool has_resumed;
     /* log index of the last standby promotion for which the lease timers were restarted */
     raft_index promoted_index;
+    raft_index last_index; /* end of the log at the time synced_at */
+    struct round round;
+    struct ms_instant horizon; /* only timers that were due by this time are acted on */
     struct ms_instant next_check;
     struct lessor_due due[LEASE_EXPIRY_BATCH_MAX];
 };
@@ -83,6 +93,7 @@ static void sync_role(struct lease_expiry *expiry, struct ms_instant now)
         lessor_change_leader(expiry->lessor, &change, now);
     }
     expiry->synced_at = now;
+    expiry->last_index = status.last_index;
     expiry->was_renewable = status.leader != 0 && status.quorum_stalled == 0;
     if (expiry->was_renewable) {
         expiry->paused_ms = 0;
@@ -145,6 +156,7 @@ static int load_leases(struct lease_expiry *expiry, struct ms_err *err)
     expiry->term = 0;
     expiry->leader_term = 0;
     expiry->synced_at = ms_clock_now();
+    expiry->round = (struct round){.earliest_end = expiry->synced_at};
     expiry->was_renewable = false;
     expiry->paused_ms = 0;
     expiry->next_check = (struct ms_instant){0};
@@ -305,6 +317,28 @@ static void update_apply_times(struct lease_expiry *expiry)
     }
 }
 
+/*
+ * Holds back expirations while applying is slow. Backpressure, or a login that waits for the
+ * backlog, can then keep a timely renewal out of the log. A lease that runs out during a slow round
+ * expires at the end of the next round, so sustained load does not keep it alive.
+ */
+static void advance_horizon(struct lease_expiry *expiry, struct ms_instant now)
+{
+    struct round *round = &expiry->round;
+    const raft_index target = MIN(round->last_index, expiry->last_index); /* Logs can shrink. */
+
+    if (applier_meta(expiry->options.applier)->applied >= target &&
+        now.ns >= round->earliest_end.ns) {
+        const bool was_slow = ms_clock_elapsed_ms(round->earliest_end, now) > SYNC_GAP_MAX_MS;
+
+        expiry->horizon = was_slow ? round->began : now;
+        *round = (struct round){.began = now,
+                                .earliest_end =
+                                    ms_clock_add_ms(now, was_slow ? LEASE_EXPIRY_GRACE_MS : 0),
+                                .last_index = expiry->last_index};
+    }
+}
+
 int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct ms_err *err)
 {
     struct checkpoints checkpoints = {.count = 0};
@@ -317,6 +351,7 @@ int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct 
     expiry->next_check = ms_clock_add_ms(now, LEASE_EXPIRY_CHECK_MS);
     sync_role(expiry, now);
     update_apply_times(expiry);
+    advance_horizon(expiry, now);
     if (is_standby(expiry)) {
         return MS_OK;
     }
@@ -325,8 +360,8 @@ int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct 
      * limit: a new leader has many leases to checkpoint, and counting them would delay expirations.
      */
     for (size_t batch = 0; batch < BATCHES_MAX && expired < LEASE_EXPIRY_BATCH_MAX; batch++) {
-        const size_t count =
-            lessor_take_due(expiry->lessor, now, expiry->due, LEASE_EXPIRY_BATCH_MAX - expired);
+        const size_t count = lessor_take_due(expiry->lessor, expiry->horizon, expiry->due,
+                                             LEASE_EXPIRY_BATCH_MAX - expired);
 
         for (size_t i = 0; i < count; i++) {
             if (expiry->due[i].expired) {

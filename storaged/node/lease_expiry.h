@@ -28,6 +28,9 @@
 #define LEASE_EXPIRY_CHECK_MS  100
 #define LEASE_EXPIRY_BATCH_MAX 512
 
+/* Time that clients get to repeat their renewals after a backlog has been applied. */
+#define LEASE_EXPIRY_GRACE_MS 2000
+
 struct lease_expiry_options {
     /* The node's configuration. This pointer and the following pointers are borrowed. */
     const struct ms_config *config;

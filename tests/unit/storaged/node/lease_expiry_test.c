@@ -2,6 +2,8 @@
  * Tests how storaged proposes lease expiries and responds to lease queries. Also tests results that
  * span several messages.
  */
+#include <sys/param.h>
+
 #include "common/config/memory_budget.h"
 #include "common/ipc/lease_info.h"
 #include "storaged/apply/lessor.h"
@@ -80,6 +82,15 @@ static void run_at(struct node_fixture *f, struct ms_instant now)
     cr_assert(rc == MS_OK || rc == MS_EAGAIN, "%s", err.text);
 }
 
+/* Lets the clock jump, which the node takes for a pause, and then waits out the grace period. */
+static void jump_to(struct node_fixture *f, uint64_t ms)
+{
+    const struct ms_instant resumed = in_ms(ms - LEASE_EXPIRY_GRACE_MS);
+
+    run_at(f, resumed);
+    run_at(f, ms_clock_add_ms(resumed, LEASE_EXPIRY_GRACE_MS));
+}
+
 /*
  * Receives the next command that storaged itself proposes, such as a lease expiry. Returns false if
  * none is pending.
@@ -125,20 +136,58 @@ Test(node_lease, the_leader_proposes_expired_leases)
     grant(&f, 8, 60);
     run_at(&f, before_expiry);
     cr_assert(!next_proposal(&f, data, &command));
-    run_at(&f, in_ms(2100));
+    jump_to(&f, 6000);
     cr_assert(next_proposal(&f, data, &command));
     cr_assert_eq(command.kind, MS_COMMAND_LEASE_EXPIRE);
     cr_assert_eq(command.lease.lease, 7);
     cr_assert_eq(command.lease.renewal_index, 1);
     cr_assert(!next_proposal(&f, data, &command));
     /* The lease expiry is proposed again, because the first proposal may have been lost. */
-    run_at(&f, in_ms(2200 + LESSOR_RETRY_MS));
+    jump_to(&f, 8200 + LESSOR_RETRY_MS);
     cr_assert(next_proposal(&f, data, &command));
     /* No further proposals follow once the expiry is applied. */
     apply_command(&f, &command);
-    run_at(&f, in_ms(20000));
+    jump_to(&f, 20000);
     cr_assert(!next_proposal(&f, data, &command));
     fixture_fini(&f);
+}
+
+/*
+ * Simulates a leader that applies each entry lag_s seconds late, from second 5 until second end_s.
+ * Returns the second in which it proposes to expire a lease that runs out in second 7.
+ */
+static uint64_t second_of_expiry(uint64_t lag_s, uint64_t end_s)
+{
+    struct ms_raft_status status = {.self = 1, .leader = 1, .term = 3, .role = MS_RAFT_LEADER};
+    struct node_fixture f;
+    struct ms_command command;
+    struct ms_instant granted;
+    uint8_t data[8192];
+    uint64_t second = 0;
+
+    start(&f);
+    set_role(&f, MS_RAFT_LEADER, 3);
+    grant(&f, 7, 7);
+    granted = ms_clock_now();
+    while (!next_proposal(&f, data, &command)) {
+        cr_assert_lt(++second, 100);
+        grant(&f, 100 + second, 1000);
+        status.last_index = second < 5 ? f.index : MAX(f.index, MIN(f.index + lag_s, end_s + 1));
+        ms_status_page_write(f.page, &status, true);
+        run_at(&f, ms_clock_add_ms(granted, second * 1000));
+    }
+    cr_assert_eq(command.kind, MS_COMMAND_LEASE_EXPIRE);
+    fixture_fini(&f);
+    return second;
+}
+
+Test(node_lease, a_backlog_delays_expiry_for_a_bounded_time)
+{
+    cr_assert_eq(second_of_expiry(0, 0), 7);
+    for (uint64_t lag_s = 5; lag_s <= 20; lag_s *= 2) {
+        cr_assert_eq(second_of_expiry(lag_s, 5 + lag_s), 5 + lag_s + LEASE_EXPIRY_GRACE_MS / 1000);
+        cr_assert_leq(second_of_expiry(lag_s, 1000), 7 + 2 * lag_s);
+    }
 }
 
 static void expect_leases_full(struct node_fixture *f, bool is_full)
@@ -216,7 +265,7 @@ Test(node_lease, leases_survive_a_restart)
     fixture_connect_raftd(&f, &log, &apply);
     run_at(&f, before_expiry);
     cr_assert(!next_proposal(&f, data, &command) || command.kind == MS_COMMAND_LEASE_CHECKPOINT);
-    run_at(&f, in_ms(2200));
+    jump_to(&f, 6000);
     cr_assert(next_proposal(&f, data, &command));
     cr_assert_eq(command.lease.lease, 7);
     fixture_fini(&f);
@@ -235,7 +284,7 @@ Test(node_lease, checkpoints_are_proposed_for_long_leases)
     for (uint64_t id = 1; id <= MS_COMMAND_CHECKPOINTS_MAX + 10; id++) {
         grant(&f, id, 1000);
     }
-    run_at(&f, in_ms((LESSOR_CHECKPOINT_S + 10) * 1000));
+    jump_to(&f, (LESSOR_CHECKPOINT_S + 10) * 1000);
     cr_assert(next_proposal(&f, data, &command));
     cr_assert_eq(command.kind, MS_COMMAND_LEASE_CHECKPOINT);
     cr_assert_eq(ms_command_checkpoint_count(&command), MS_COMMAND_CHECKPOINTS_MAX);
