@@ -120,6 +120,9 @@ struct store {
     struct inflight remote; /* reads sent to storaged */
     /* pending queries to the leader for the remaining time of a lease */
     struct inflight lease_times;
+    struct ms_queue renewals;  /* pending renewals that are not delayed yet, oldest first */
+    struct ms_queue fallbacks; /* see renewals.c; oldest first */
+    size_t fallback_count;
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
@@ -497,6 +500,14 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
  * (barrier.h), where they wait until the store is open again.
  */
 void remote_on_store_lost(struct store *store);
+
+/* ---- renewals.c ---- */
+
+/* Proposes the renewals that have become delayed. */
+void renewals_pump(struct store *store, struct ms_instant now);
+
+/* Cancels and frees those proposals. */
+void renewals_fini(struct store *store);
 
 /* ---- lease_times.c --------------------------------------------------------------------------- */
 

@@ -5,14 +5,104 @@
  *      member, the read renews the lease.
  *   2. A follower asks the leader to renew the lease.
  *   3. The renewal is proposed as a command. storaged/apply/lessor.h says when that is necessary.
+ *
+ * The first two steps wait for the state machine, while the lease's timer keeps running. A renewal
+ * that is delayed, or that ends without an outcome, is therefore also proposed as a *fallback*
+ * command, which outlives the client's call. The log then orders it before the lease's expiration,
+ * which has no effect, however long the two take to be applied.
  */
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "apid/store/private.h"
 #include "common/node/version.h"
 
+/* A renewal is delayed after 1/DELAY_SHARE of an election timeout. */
+#define DELAY_SHARE 5
+
+/* Beyond this number, the oldest fallback is no longer resent. */
+#define FALLBACKS_MAX (STORE_CALLS_MAX / 4)
+
+struct fallback {
+    struct store_proposal proposal;
+    struct store *store;
+    struct ms_queue_node node;
+};
+
+static void end_fallback(void *ctx, const struct store_result *result)
+{
+    struct fallback *fallback = ctx;
+
+    (void)result;
+    fallback->store->fallback_count--;
+    ms_queue_remove(&fallback->node);
+    free(fallback);
+}
+
+static void trim_fallbacks(struct store *store, size_t count_max)
+{
+    while (store->fallback_count > count_max) {
+        struct fallback *oldest = MS_QUEUE_FIRST(&store->fallbacks, struct fallback, node);
+
+        store_cancel(&oldest->proposal.call);
+        end_fallback(oldest, NULL);
+    }
+}
+
+static void propose_fallback(const struct store_renewal *renewal)
+{
+    struct store *store = renewal->call.store;
+    struct fallback *fallback = calloc(1, sizeof(*fallback));
+
+    if (fallback == NULL) {
+        return; /* Nothing has been acknowledged, so the client will try again. */
+    }
+    trim_fallbacks(store, FALLBACKS_MAX - 1);
+    fallback->store = store;
+    fallback->proposal = (struct store_proposal){
+        .call = {.done = end_fallback,
+                 .ctx = fallback,
+                 .deadline = ms_clock_add_ms(ms_clock_now(), store->options.index_timeout_ms),
+                 .flow = renewal->call.flow,
+                 .waits_for_leader = renewal->call.waits_for_leader},
+        .command = {.kind = MS_COMMAND_LEASE_RENEW,
+                    .user = renewal->query.user,
+                    .lease.lease = renewal->lease}};
+    ms_queue_append(&store->fallbacks, &fallback->node);
+    store->fallback_count++;
+    store_propose(store, &fallback->proposal);
+}
+
+/* Only the first call for a renewal has an effect. */
+static void decide_fallback(struct store_renewal *renewal, bool is_needed)
+{
+    if (ms_queue_is_linked(&renewal->node)) {
+        ms_queue_remove(&renewal->node);
+        if (is_needed) {
+            propose_fallback(renewal);
+        }
+    }
+}
+
+void renewals_pump(struct store *store, struct ms_instant now)
+{
+    struct store_renewal *renewal;
+
+    while ((renewal = MS_QUEUE_FIRST(&store->renewals, struct store_renewal, node)) != NULL &&
+           renewal->delayed_at.ns <= now.ns) {
+        decide_fallback(renewal, true);
+        renewal->on_delayed(renewal->call.ctx);
+    }
+}
+
+void renewals_fini(struct store *store)
+{
+    trim_fallbacks(store, 0);
+}
+
 static void finish(struct store_renewal *renewal, const struct store_result *result)
 {
+    decide_fallback(renewal, result->status != STORE_OK && result->status != STORE_NO_LEADER);
     if (result->remaining_ms != 0) {
         ms_metrics_add(renewal->call.store->options.metrics, MS_METRIC_LEASES_RENEWED, 1);
     }
@@ -114,6 +204,9 @@ void store_renew_lease(struct store *store, struct store_renewal *renewal)
         propose(renewal);
         return;
     }
+    renewal->delayed_at =
+        ms_clock_add_ms(ms_clock_now(), store->options.election_timeout_ms / DELAY_SHARE);
+    ms_queue_append(&store->renewals, &renewal->node);
     renewal->query = (struct ms_lease_read){
         .lease = renewal->lease,
         .kind = MS_LEASE_READ_RENEW,
@@ -126,5 +219,6 @@ void store_renew_lease(struct store *store, struct store_renewal *renewal)
 void store_cancel_renewal(struct store_renewal *renewal)
 {
     store_cancel(&renewal->step.call);
+    decide_fallback(renewal, true);
     renewal->call.store = NULL;
 }

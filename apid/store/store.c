@@ -17,6 +17,7 @@ void store_pump(struct store *store, struct ms_instant now)
 
     store->now = now;
     call_expire_due(store, now);
+    renewals_pump(store, now);
     proposals_repeat(store, now);
     proposals_send(store);
     members_send(store);
@@ -36,6 +37,8 @@ void store_pump(struct store *store, struct ms_instant now)
 int store_next_due_ms(const struct store *store, struct ms_instant now)
 {
     const struct ms_heap_node *first = ms_heap_first(&store->deadlines);
+    const struct store_renewal *renewal =
+        MS_QUEUE_FIRST(&store->renewals, struct store_renewal, node);
     struct ms_instant due;
     struct ms_instant repeat;
     uint64_t left_ns;
@@ -53,6 +56,9 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     }
     if (proposals_next_repeat(store, &repeat) && repeat.ns < due.ns) {
         due = repeat;
+    }
+    if (renewal != NULL && renewal->delayed_at.ns < due.ns) {
+        due = renewal->delayed_at;
     }
     /* Round up, because waking early would waste an event loop iteration. */
     left_ns = ms_clock_elapsed_ns(now, due);
@@ -92,6 +98,8 @@ int store_create(const struct store_options *options, struct store **out, struct
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
     ms_queue_init(&store->parked);
+    ms_queue_init(&store->renewals);
+    ms_queue_init(&store->fallbacks);
     ms_queue_init(&store->changes_unsent);
     ms_queue_init(&store->changes_sent);
     ms_queue_init(&store->backups_unsent);
@@ -130,6 +138,7 @@ void store_destroy(struct store *store)
     if (store == NULL) {
         return;
     }
+    renewals_fini(store);
     worker_link_close(&store->raftd);
     worker_link_close(&store->storaged);
     reads_fini(store);

@@ -121,7 +121,7 @@ struct store_call {
     const struct audit_origin *origin;
     struct http_exchange *client; /* for store_current_user(), or NULL */
     struct store_trace *trace;    /* the trace of the request that makes the call, or NULL */
-    uint32_t flow; /* a small number for the client's connection; flows get equal shares */
+    uint32_t flow;                /* a small number for the client's connection; see fair_queue.h */
     /*
      * If false, a call that needs a leader fails with STORE_NO_LEADER once there has been none for
      * an election timeout. If true, it fails with that status only at its deadline.
@@ -278,7 +278,10 @@ struct store_renewal {
     struct store_call call;
     uint64_t lease;
     uint32_t user;
+    void (*on_delayed)(void *ctx); /* runs once if the renewal is slow; may cancel it */
     /* The remaining fields are private to the store. */
+    struct ms_queue_node node; /* in store.renewals, until the renewal is delayed */
+    struct ms_instant delayed_at;
     uint64_t revision;
     struct ms_lease_read query;
     union {
@@ -291,7 +294,8 @@ struct store_renewal {
 
 /*
  * Renews a lease. On success, result.remaining_ms is its TTL. The lease then does not expire before
- * that time has passed since this function was called.
+ * that time has passed since this function was called. A renewal that times out or is canceled
+ * still takes effect if this member can reach the leader.
  */
 void store_renew_lease(struct store *store, struct store_renewal *renewal);
 

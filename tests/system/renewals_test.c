@@ -150,3 +150,21 @@ Test(renewals, are_not_acknowledged_by_a_leader_without_a_quorum)
     cr_assert_eq(renew(leader), 0);
     cluster_fini(&cluster, true);
 }
+
+Test(renewals, take_effect_through_a_member_that_applies_nothing)
+{
+    const size_t leader = start();
+    const size_t follower = next_of(leader);
+    long aged_s;
+    pid_t paused;
+
+    cr_assert_eq(call(follower, "lease/grant", LEASE), TTL_S);
+    WAIT_FOR((aged_s = call(leader, "lease/timetolive", "{\"ID\":7}")) < TTL_S - 3);
+    paused = admin_kill_worker(&cluster.nodes[follower].node, "storaged", SIGSTOP);
+    user = (struct user_header){"Grpc-Timeout: 50m"};
+    cr_assert_eq(renew(follower), 0);
+    user = (struct user_header){""};
+    WAIT_FOR(call(leader, "lease/timetolive", "{\"ID\":7}") > aged_s);
+    cr_assert_eq(kill(paused, SIGCONT), 0);
+    cluster_fini(&cluster, true);
+}

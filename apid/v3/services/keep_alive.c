@@ -12,8 +12,10 @@
 /*
  * Limit on the lease renewals in progress across all streams, so that renewals cannot delay other
  * writes for long. Each stream can always have one renewal in progress, even above this limit.
+ * A stream whose renewals are delayed has a higher limit, because an unread one protects no lease.
  */
-#define RENEWALS_MAX 256
+#define RENEWALS_MAX         256
+#define DELAYED_RENEWALS_MAX 4096
 
 /* State of one keep-alive stream, which lives as long as the call. */
 struct keepalive_stream {
@@ -35,6 +37,7 @@ struct renewal {
     struct ms_queue_node node;
     struct keepalive_stream *keepalive_stream;
     struct store_renewal request;
+    bool is_delayed;
     bool is_done;
     enum v3_error error;
     uint64_t revision;
@@ -89,7 +92,8 @@ static void send_completed(struct keepalive_stream *keepalive_stream)
     rpc->awaits_store = renewal != NULL;
     if (!keepalive_stream->is_request_pending) {
         rpc_process_requests(rpc);
-    } else if (renewal == NULL || rpc->v3->renewals < RENEWALS_MAX) {
+    } else if (renewal == NULL ||
+               rpc->v3->renewals < (renewal->is_delayed ? DELAYED_RENEWALS_MAX : RENEWALS_MAX)) {
         keepalive_stream->is_request_pending = false;
         rpc_done(rpc);
     }
@@ -110,6 +114,14 @@ static void on_renewed(void *ctx, const struct store_result *result)
     if (!renewal->keepalive_stream->is_starting) {
         send_completed(renewal->keepalive_stream);
     }
+}
+
+static void on_delayed(void *ctx)
+{
+    struct renewal *renewal = ctx;
+
+    renewal->is_delayed = true;
+    send_completed(renewal->keepalive_stream);
 }
 
 static void on_call_end(struct rpc *rpc)
@@ -162,6 +174,7 @@ void v3_lease_keep_alive(struct rpc *rpc)
                             .waits_for_leader = rpc->waits_for_leader,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
     renewal->request.lease = (uint64_t)request->id;
+    renewal->request.on_delayed = on_delayed;
     renewal->request.user = rpc->user;
     ms_queue_append(&keepalive_stream->renewals, &renewal->node);
     rpc->v3->renewals++;
