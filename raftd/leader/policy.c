@@ -49,6 +49,14 @@ static uint64_t penalty_ticks(const struct leader_policy *policy,
     return record->failures > 1 ? stable_ticks(policy) << (record->failures - 1) : 0;
 }
 
+bool leader_policy_reaches_fewer(const struct leader_policy *policy, node_id id, node_id other)
+{
+    const struct leader_policy_record *a = find(policy, id);
+    const struct leader_policy_record *b = find(policy, other);
+
+    return a != NULL && b != NULL && a->voter.reach < b->voter.reach;
+}
+
 /* ---- observation ---- */
 
 static void update_voters(struct leader_policy *policy, const struct leader_policy_inputs *inputs)
@@ -64,11 +72,17 @@ static void update_voters(struct leader_policy *policy, const struct leader_poli
         record->voter = inputs->voters[i];
         record->healthy_ticks =
             known != NULL && record->voter.is_healthy ? known->healthy_ticks + 1 : 0;
+        record->reach_ticks = known != NULL ? known->reach_ticks + 1 : 1;
         record->failures =
             known != NULL && record->healthy_ticks < forget_ticks ? known->failures : 0;
     }
     policy->count = inputs->voter_count;
     memcpy(policy->records, records, policy->count * sizeof(records[0]));
+    for (size_t i = 0; i < policy->count; i++) {
+        if (leader_policy_reaches_fewer(policy, records[i].voter.id, inputs->status->basic.lead)) {
+            policy->records[i].reach_ticks = 0;
+        }
+    }
 }
 
 /*
@@ -174,7 +188,7 @@ static bool is_stable(const struct leader_policy *policy, const struct leader_po
     if (has_healthy_voter_above(policy, record->voter.priority)) {
         ticks *= 2;
     }
-    return record->voter.is_healthy && policy->lead_ticks >= ticks &&
+    return record->voter.is_healthy && policy->lead_ticks >= ticks && record->reach_ticks > ticks &&
            record->healthy_ticks >= MAX(ticks, penalty_ticks(policy, record));
 }
 
@@ -226,21 +240,40 @@ uint64_t leader_policy_backoff_ticks(const struct leader_policy *policy, node_id
     return ticks > 0 && id != policy->leader ? ticks - MIN(ticks, record->healthy_ticks) : 0;
 }
 
+static bool reaches_quorum(const struct leader_policy *policy,
+                           const struct leader_policy_record *record, bool with_leader)
+{
+    /* voter_reach includes the leader, but not the voter itself. */
+    return record->voter.voter_reach + (with_leader ? 1 : 0) > policy->count / 2;
+}
+
+bool leader_policy_can_relieve(const struct leader_policy *policy, node_id id,
+                               bool leader_can_store)
+{
+    const struct leader_policy_record *record = find(policy, id);
+
+    return record != NULL && id != policy->leader &&
+           (!leader_policy_reaches_fewer(policy, id, policy->leader) ||
+            reaches_quorum(policy, record, leader_can_store));
+}
+
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress)
 {
     const struct leader_policy_record *record = find(policy, progress->id);
+    uint32_t preference;
 
     if (record == NULL || !is_caught_up(policy, progress)) {
         return 0;
     }
-    if (!record->voter.is_healthy) {
-        return record->voter.priority > 0 ? 1 : 0;
+    preference = record->voter.priority > 0 ? 1 : 0;
+    if (record->voter.is_healthy && leader_policy_backoff_ticks(policy, progress->id) == 0) {
+        preference += record->voter.priority;
     }
-    if (record->voter.priority == 0) {
-        return 2;
-    }
-    return leader_policy_backoff_ticks(policy, progress->id) > 0 ? 3 : 3 + record->voter.priority;
+    /* Each criterion has one byte, and the most important one comes first. */
+    return (uint32_t)record->voter.is_healthy << 24 |
+           (uint32_t)reaches_quorum(policy, record, false) << 16 | record->voter.reach << 8 |
+           preference;
 }
 
 /* ---- elections ---- */

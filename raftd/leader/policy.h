@@ -6,6 +6,8 @@
  * leadership or failing to take it over. Every member counts these failures, whatever its role, so
  * the count survives the leader changes that the failures cause.
  *
+ * A leader serves only the members that it reaches, so reach counts for more than priority.
+ *
  * The policy affects only the timing of campaigns and the targets of transfers, so it cannot
  * violate Raft's safety. It performs no I/O and measures time in ticks. The simulation in tests/sim
  * runs it unchanged.
@@ -30,6 +32,8 @@ struct leader_policy_voter {
     node_id id;
     uint32_t priority;
     bool is_healthy; /* True if the voter is reachable and could serve as the leader. */
+    uint32_t reach;  /* Other members, including learners, that it reaches in both directions. */
+    uint32_t voter_reach; /* The voters among them. */
 };
 
 struct leader_policy_inputs {
@@ -46,6 +50,7 @@ struct leader_policy_inputs {
 struct leader_policy_record {
     struct leader_policy_voter voter;
     uint64_t healthy_ticks; /* Ticks since the voter was last unhealthy or failed. */
+    uint64_t reach_ticks;   /* Ticks for which it has reached as many members as the leader. */
     uint32_t failures;
 };
 
@@ -83,11 +88,22 @@ void leader_policy_transfer_started(struct leader_policy *policy, node_id target
 
 /*
  * Returns how suitable a voter is as the next leader. A higher rank is better. Healthy voters that
- * have caught up rank highest, in order of priority. A voter in backoff after repeated failures
- * loses the benefit of its priority, but still ranks above voters with priority 0.
+ * have caught up rank highest, in order of reach and then of priority. A voter in backoff after
+ * repeated failures loses the benefit of its priority, but still ranks above voters with priority
+ * 0.
  */
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress);
+
+/* Returns true if voter `id` reaches fewer members than voter `other`. */
+bool leader_policy_reaches_fewer(const struct leader_policy *policy, node_id id, node_id other);
+
+/*
+ * Returns true if voter `id` should take over from an impaired leader: it reaches as many members,
+ * or at least a quorum. The leader is part of that quorum only if it can still store entries.
+ */
+bool leader_policy_can_relieve(const struct leader_policy *policy, node_id id,
+                               bool leader_can_store);
 
 /* Returns the argument for raft_set_campaign_window() that suits this member's priority. */
 struct raft_campaign_window leader_policy_campaign_window(const struct leader_policy *policy,

@@ -81,10 +81,13 @@ static void observe(struct leader_priorities *priorities, const struct raft_stat
         const struct ms_conf_member *member = &conf->members[i];
 
         if ((member->flags & MS_CONF_VOTER) != 0) {
-            voters[inputs.voter_count++] =
-                (struct leader_policy_voter){.id = member->id,
-                                             .priority = ms_placement_priority(&member->placement),
-                                             .is_healthy = can_lead(priorities, member->id, now)};
+            struct leader_policy_voter *voter = &voters[inputs.voter_count++];
+
+            voter->id = member->id;
+            voter->priority = ms_placement_priority(&member->placement);
+            voter->is_healthy = can_lead(priorities, member->id, now);
+            voter->reach =
+                member_reports_reach(priorities->reports, member->id, now, &voter->voter_reach);
         }
     }
     failed = leader_policy_tick(&priorities->policy, &inputs);

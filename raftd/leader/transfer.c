@@ -45,7 +45,7 @@ static bool is_better(const struct leader_transfer *transfer,
 
 /*
  * Returns the best connected voter, or 0 if there is none. The voter given in last_choice is
- * returned only if no other voter qualifies.
+ * returned only if no other voter qualifies and reaches as many members.
  */
 static node_id find_transferee(const struct leader_transfer *transfer,
                                const struct raft_status *status, node_id last_choice)
@@ -57,13 +57,15 @@ static node_id find_transferee(const struct leader_transfer *transfer,
 
         if (member->id == transfer->config->id || member->is_learner ||
             leader_transfer_has_diverged(transfer, member->id) ||
-            !peers_network_is_connected(transfer->network, member->id)) {
+            !peers_network_is_connected(transfer->network, member->id) ||
+            leader_policy_reaches_fewer(transfer->policy, member->id, last_choice)) {
             continue;
         }
         if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
-            disk_pressure_peer_level(transfer->disk, member->id) >=
-                transfer->disk->log->space_level) {
-            continue; /* This member is no better off for disk space than the leader. */
+            (disk_pressure_peer_level(transfer->disk, member->id) >=
+                 transfer->disk->log->space_level ||
+             !leader_policy_can_relieve(transfer->policy, member->id, false))) {
+            continue; /* This member could accept no more writes than the leader. */
         }
         if (best == NULL || best->id == last_choice ||
             (member->id != last_choice && is_better(transfer, member, best))) {
@@ -113,6 +115,22 @@ static void end_transfer(struct leader_transfer *transfer)
 bool leader_transfer_is_possible(const struct leader_transfer *transfer)
 {
     return transfer->basic->state == RAFT_STATE_LEADER && !transfer->basic->sole_voter;
+}
+
+bool leader_transfer_is_harmful(const struct leader_transfer *transfer, bool can_store)
+{
+    const struct leader_policy *policy = transfer->policy;
+
+    for (size_t i = 0; i < policy->count; i++) {
+        const struct leader_policy_voter *voter = &policy->records[i].voter;
+
+        /* A voter without a report might reach a quorum, which a dead disk must not hold up. */
+        if (leader_policy_can_relieve(policy, voter->id, can_store) ||
+            (!can_store && voter->reach == 0)) {
+            return false;
+        }
+    }
+    return leader_transfer_is_possible(transfer);
 }
 
 /* Asks the best available transferee to campaign. */
@@ -232,7 +250,7 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
     } else if (leads && disk_stalled) {
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
-    } else if (leads && transfer->is_quarantined) {
+    } else if (leads && transfer->is_quarantined && !leader_transfer_is_harmful(transfer, true)) {
         /*
          * Give up leadership, because this node's key-value state has diverged. The node is still
          * allowed to campaign: if it is the only reachable voter with the complete log, no other

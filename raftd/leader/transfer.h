@@ -98,6 +98,9 @@ bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_i
 /* Returns true if this node is the leader and is not the only voter. */
 bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
+/* Returns true if this node leads, and no voter can relieve it (leader_policy_can_relieve()). */
+bool leader_transfer_is_harmful(const struct leader_transfer *transfer, bool can_store);
+
 /*
  * Returns true if this leader's disk is full and a recent attempt to transfer leadership found no
  * member with more space. Retrying a rejected proposal is then unlikely to help, because this node

@@ -221,7 +221,7 @@ static bool is_listed(const struct step *step, const struct ms_conf_member *memb
 struct comparison {
     size_t voters; /* The number of listed voters. */
     size_t reachable_voters;
-    const struct ms_conf_member *successor; /* A listed voter that is reachable. */
+    const struct ms_conf_member *successor; /* The best listed voter that is reachable. */
     const struct ms_conf_member *learner;   /* A listed learner. */
     const struct ms_conf_member *unlisted;  /* The member to remove next. */
 };
@@ -236,6 +236,19 @@ static int removal_rank(const struct step *step, const struct ms_conf_member *me
         return 0;
     }
     return is_reachable(step, member) ? 2 : 1;
+}
+
+static uint32_t transfer_rank(const struct step *step, const struct ms_conf_member *member)
+{
+    const struct member_service_callbacks *calls = &step->leader->options->calls;
+    const struct raft_status *status = &step->leader->status;
+
+    for (size_t i = 0; member != NULL && i < status->progress_count; i++) {
+        if (status->progress[i].id == member->id) {
+            return calls->transfer_rank(calls->ctx, &status->progress[i]);
+        }
+    }
+    return 0;
 }
 
 static struct comparison compare(const struct step *step)
@@ -259,7 +272,9 @@ static struct comparison compare(const struct step *step)
             found.voters++;
             if (is_reachable(step, member)) {
                 found.reachable_voters++;
-                found.successor = member;
+                if (transfer_rank(step, member) >= transfer_rank(step, found.successor)) {
+                    found.successor = member;
+                }
             }
         }
     }

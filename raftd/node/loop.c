@@ -151,11 +151,9 @@ static void handle_tick(struct raftd_node *node)
     health_tick(&node->health, node->env.raft,
                 log_client_pending_ms(&node->storage.log, node->env.now),
                 node->storage.log.have_state);
-    /*
-     * Keep ticking the core of a sole voter even while its disk is stalled, because no other node
-     * could take over as leader.
-     */
-    stalled = node->health.log_stalled && !node->env.basic.sole_voter;
+    /* Keep ticking the core despite a stalled disk if no other node could take over as leader. */
+    stalled = node->health.log_stalled && !node->env.basic.sole_voter &&
+              !leader_transfer_is_harmful(&node->transfer, false);
     history_holds_tick(&node->history_holds, &node->admission.conf,
                        stalled || disk_pressure_local_level(&node->disk) == MS_LOG_SPACE_FULL,
                        node->env.now);

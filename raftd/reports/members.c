@@ -442,6 +442,19 @@ const struct ms_member_report *member_reports_of(const struct member_reports *re
     return &reports->members[at].report;
 }
 
+uint32_t member_reports_reach(const struct member_reports *reports, node_id id,
+                              struct ms_instant now, uint32_t *voters)
+{
+    const struct ms_member_report *report = member_reports_of(reports, id, now);
+
+    *voters = 0;
+    if (report == NULL) {
+        return 0;
+    }
+    *voters = (uint32_t)MAX(__builtin_popcountll(report->voter_set) - 1, 0);
+    return id == reports->self ? own_report(reports).round_trip_count : report->round_trip_count;
+}
+
 int member_reports_checkpoint_format(struct member_reports *reports, node_id peer,
                                      struct ms_instant now, uint64_t *out)
 {

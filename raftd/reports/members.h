@@ -115,6 +115,14 @@ const struct ms_member_report *member_reports_of(const struct member_reports *re
                                                  struct ms_instant now);
 
 /*
+ * Returns how many others a member reaches in both directions, up to MS_ROUND_TRIPS_MAX. For a
+ * voter that follows, stores the number of other voters that it reaches. Both are 0 without a
+ * report.
+ */
+uint32_t member_reports_reach(const struct member_reports *reports, node_id id,
+                              struct ms_instant now, uint32_t *voters);
+
+/*
  * Stores the checkpoint format from a peer's report in *out. Returns MS_EAGAIN while a report may
  * still arrive. After that, a peer without a report has the format 0.
  */

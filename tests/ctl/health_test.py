@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import threading
+import time
 import unittest
 
 from fixture import ApiCase, b64, free_ports, suspend, until
@@ -51,9 +52,9 @@ class Health(ApiCase):
         port, listen = self.ports[number - 1], self.ports[number + 5]
         return self.start_node(port, f"data/{number}", f"--id={number}", "--cluster=" + ",".join(self.peers),
                                f"--listen-peer-urls=http://127.0.0.1:{listen}", f"--zone=z{number}",
-                               f"--leader-priority={100 if number == 1 else 1}", "--data-dir=data", *options)
+                               f"--leader-priority={50 if number == 1 else 1}", "--data-dir=data", *options)
 
-    def replace_member_3_without_a_route_to(self, number):
+    def replace_member_3_without_a_route_to(self, number, *options):
         """Returns members 1, which leads, and 2, and a new member 3 that cannot dial member `number`."""
         self.ports = free_ports(9)
         self.peers = [f"http://127.0.0.1:{port}" for port in self.ports[3:6]]
@@ -68,7 +69,7 @@ class Health(ApiCase):
         os.rename(f"{self.dir}/data/3", f"{self.dir}/old")
         self.ctl("-S", nodes[0].socket, "member", "remove", "3")
         self.ctl("-S", nodes[0].socket, "member", "add", "3", self.peers[2])
-        return *nodes[:2], self.start_relayed(3, "--join")
+        return *nodes[:2], self.start_relayed(3, "--join", *options)
 
     def assert_no_tolerance(self, *nodes):
         for self.node in nodes:
@@ -82,7 +83,6 @@ class Health(ApiCase):
         until(lambda: self.local_status(nodes[1])["members"][2]["reachability"] == "unconfirmed")
         self.assert_no_tolerance(*nodes)
         until(lambda: self.local_status(nodes[2])["node"].get("outage") == "no_leader")
-        self.assertEqual(self.local_status(nodes[2])["node"]["leader"], 1)
         self.send("GET", "/health", status=503)
 
     def test_followers_that_cannot_reach_each_other_cannot_outlast_the_leader(self):
@@ -90,6 +90,15 @@ class Health(ApiCase):
         until(lambda: all(member["can_serve"] for member in self.local_status(nodes[0])["members"]) and
               self.local_status(nodes[1])["members"][2]["reachability"] == "one_way")
         self.assert_no_tolerance(*nodes)
+
+    def test_priority_does_not_move_leadership_to_a_member_that_reaches_fewer(self):
+        self.node, _, third = self.replace_member_3_without_a_route_to(2, "--leader-priority=100")
+        until(lambda: self.local_status(self.node)["members"][2]["can_serve"])
+        transfers = self.metric("metastore_leader_priority_transfers_total")
+        time.sleep(4)  # Nothing may happen, although the stability period of 2.5 s passes.
+        self.assertEqual(self.metric("metastore_leader_priority_transfers_total"), transfers)
+        self.addCleanup(Relay(self.ports[4], self.ports[7]).close)
+        until(lambda: self.local_status(third)["node"]["leader"] == 3)
 
     def open_watches(self):
         rest = self.open("GET", "/key?watch=true")

@@ -35,7 +35,8 @@ static void start(uint32_t first, uint32_t second, uint32_t third)
     status = (struct raft_status){.basic = {.id = 1, .commit = 10000, .term_committed = true},
                                   .progress_count = VOTERS};
     for (uint32_t i = 0; i < VOTERS; i++) {
-        voters[i] = (struct leader_policy_voter){i + 1, priorities[i], true};
+        voters[i] = (struct leader_policy_voter){
+            .id = i + 1, .priority = priorities[i], .is_healthy = true};
         status.progress[i] =
             (struct raft_progress_status){.id = i + 1, .state = RAFT_PROGRESS_REPLICATE};
     }
@@ -100,6 +101,19 @@ Test(leader_policy, any_problem_restarts_the_stability_period)
         voters[1].is_healthy = true;
     }
     cr_assert_eq(wait_for_choice(NEVER), STABLE - 1);
+}
+
+Test(leader_policy, flapping_link_restarts_the_stability_period)
+{
+    start(1, 50, 1);
+    voters[0].reach = 2;
+    for (int i = 0; i < 20; i++) {
+        voters[1].reach = 1;
+        (void)tick();
+        voters[1].reach = 2;
+        cr_assert_eq(wait_for_choice(STABLE), STABLE);
+    }
+    cr_assert_eq(wait_for_choice(NEVER), 0);
 }
 
 Test(leader_policy, second_choice_waits_only_briefly_for_the_first)

@@ -38,6 +38,7 @@ static void pass(unsigned ticks)
 
                 cluster->worlds[from]->network.activity[to] = (struct peers_activity){
                     .is_incoming_active = is_open, .is_outgoing_active = is_open};
+                cluster->worlds[from]->network.round_trip_us[to] = is_open ? 100 : 0;
                 deliver_report(from, to);
             }
         }
@@ -150,4 +151,55 @@ Test(leader_priorities, leader_that_shuts_down_chooses_the_highest_priority)
     cr_assert_leq(ticks_until_leader(3, TIMEOUT), 1);
     pass(3 * STABLE);
     cr_assert_eq(cluster_leader(cluster), 3, "a member that is stopping must not lead again");
+}
+
+static void cut(node_id a, node_id b)
+{
+    cluster->blocked[a][b] = cluster->blocked[b][a] = true;
+    pass(STABLE);
+}
+
+Test(leader_priorities, leader_that_shuts_down_prefers_reach_to_priority)
+{
+    start("abcde", (const uint64_t[]){100, 50, 1, 2, 1});
+    cut(2, 3);
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    cr_assert_leq(ticks_until_leader(4, TIMEOUT), 1);
+}
+
+/* Checks that the impaired member 1 leads for as long as members 2 and 3 are cut off. */
+static void expect_transfer_only_after_healing(void)
+{
+    for (unsigned i = 0; i < STABLE; i++) {
+        pass(1);
+        cr_assert_eq(cluster_leader(cluster), 1);
+    }
+    cluster->blocked[2][3] = cluster->blocked[3][2] = false;
+    cr_assert_lt(ticks_until_leader(2, 3 * STABLE), 3 * STABLE);
+}
+
+Test(leader_priorities, stalled_leader_keeps_serving_followers_that_only_it_reaches)
+{
+    uint64_t op;
+
+    start("abc", (const uint64_t[]){100, 2, 1});
+    cut(2, 3);
+    cluster->stalled[1] = true;
+    (void)cluster_propose(cluster, 1);
+    pass(3 * TIMEOUT);
+    op = cluster_propose(cluster, 3);
+    pass(3);
+    cr_assert_eq(cluster_count_op(cluster, 3, op), 1);
+    expect_transfer_only_after_healing();
+}
+
+Test(leader_priorities, leader_with_low_space_keeps_followers_that_only_it_reaches)
+{
+    const struct ms_log_space space = {.level = MS_LOG_SPACE_LOW};
+
+    start("abc", (const uint64_t[]){100, 2, 1});
+    cut(2, 3);
+    cr_assert_eq(ms_link_send(&cluster->worlds[1]->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
+    ms_link_flush(&cluster->worlds[1]->store.log);
+    expect_transfer_only_after_healing();
 }
