@@ -43,6 +43,7 @@ struct auto_join {
      * shrinking and the node is about to be stopped.
      */
     bool was_expected;
+    bool is_url_free;   /* True if the leader last listed no other member with this node's URL. */
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
     struct ms_instant dialed_at; /* When a member last dialed this node, or 0. */
     /*
@@ -195,6 +196,15 @@ static void check_as_removed(struct auto_join *join, const struct auto_response 
     }
 }
 
+/*
+ * Returns true if this node may ask for its peer URL. The members keep dialing a URL that is taken.
+ * If they do not arrive here, this node is a copy, and must not replace the member.
+ */
+static bool owns_url(const struct auto_join *join)
+{
+    return join->is_url_free || is_recent(join, join->dialed_at);
+}
+
 static void check_leader(struct auto_join *join, const struct auto_response *response)
 {
     const struct ms_conf_member *member = membership_find_urls(&response->conf, join->own_urls);
@@ -210,6 +220,7 @@ static void check_leader(struct auto_join *join, const struct auto_response *res
         join->was_expected = (member->flags & MS_CONF_VOTER) == 0 &&
                              (member->data_id == 0 || member->data_id == join->request->data_id);
     }
+    join->is_url_free = member == NULL || join->was_expected;
     set_reason(join, response->text[0] != '\0' ? response->text : "the leader is being asked");
 }
 
@@ -242,7 +253,7 @@ static void fill_request(void *ctx, struct auto_request *out)
     const struct auto_join *join = ctx;
 
     out->operation = AUTO_QUERY;
-    if (join->may_join) {
+    if (join->may_join && owns_url(join)) {
         out->operation = join->was_expected ? AUTO_CLAIM : AUTO_JOIN;
         out->data_id = join->request->data_id;
         memcpy(out->urls, join->own_urls, sizeof(join->own_urls));
@@ -299,7 +310,9 @@ static const char *describe(const struct auto_join *join, char text[static MS_ER
                "--resize-cluster with a list that includes it";
     }
     if (any_is(join, AUTO_LEADER)) {
-        return join->leader_reason;
+        return is_removed || owns_url(join)
+                   ? join->leader_reason
+                   : "a member has this node's peer URL, which does not lead to this node; check DNS, firewalls and the peer certificate, or stop this node if it is a copy";
     }
     if (is_removed) {
         return "this node's member was removed, and no leader responds";

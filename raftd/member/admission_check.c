@@ -131,7 +131,7 @@ static enum peers_rejection check_data_id(struct admission *admission,
                        member->id, member->added_index);
         return PEERS_REJECTED_DATA;
     }
-    if (known == 0) {
+    if (known == 0 && !peer_hello->is_unconfirmed) {
         admission_pin_data_id(admission, member->id, peer_hello->data_id);
     }
     return PEERS_ADMITTED;

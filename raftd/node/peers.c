@@ -325,7 +325,7 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
          * peer is still low on space, it reports that again.
          */
         disk_pressure_clear_peer(&node->disk, from);
-        rc = address_book_handle_address(&node->addresses, from, data, len_bytes);
+        rc = address_book_handle_address(&node->addresses, from, data, len_bytes, true);
         break;
     case PEERS_CONTROL_NAME:
         rc = address_book_handle_name(&node->addresses, from, data, len_bytes);
@@ -351,6 +351,16 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
          * If a peer's address arrives before the node is running, the address takes effect when the
          * Raft core starts.
          */
+        address_book_update(&node->addresses, node->members.membership.index, &node->status_writer);
+    }
+}
+
+static void on_address_claimed(void *ctx, node_id from, const uint8_t *data, size_t len_bytes)
+{
+    struct raftd_node *node = ctx;
+
+    if (address_book_handle_address(&node->addresses, from, data, len_bytes, false) == MS_OK &&
+        raftd_has_core(&node->env)) {
         address_book_update(&node->addresses, node->members.membership.index, &node->status_writer);
     }
 }
@@ -399,6 +409,7 @@ void raftd_node_peers_events(struct raftd_node *node, struct peers_events *out)
                                  .node_down = on_absent,
                                  .message = on_message,
                                  .control_message = on_control_message,
+                                 .address_claimed = on_address_claimed,
                                  .snapshot_offered = on_snapshot_offered,
                                  .snapshot_frame = on_snapshot_frame,
                                  .snapshot_lost = on_snapshot_lost,

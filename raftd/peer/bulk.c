@@ -159,7 +159,7 @@ struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
         if (at->dialed) {
             transit.has_outgoing_backlog |=
                 at->channel != PEER_CHANNEL_SNAPSHOT && peer_bulk_unsent_bytes(at) > 0;
-        } else {
+        } else if (peer_members_confirms(at)) {
             hears_messages |= at->channel == PEER_CHANNEL_MESSAGES;
             poll_incoming(at, &transit);
         }

@@ -18,6 +18,13 @@ bool peer_members_is_up(const struct peer_member *member)
     return member != NULL && member->out != NULL && member->out->state == PEER_CONNECTION_ADMITTED;
 }
 
+bool peer_members_confirms(const struct peer_connection *connection)
+{
+    const struct peer_member *member = peer_members_find(connection->peers, connection->peer);
+
+    return connection->dialed || member == NULL || member->run_id == connection->theirs.run_id;
+}
+
 bool peers_is_connected(const struct peers *peers, node_id peer)
 {
     return peer_members_is_up(peer_members_find(peers, peer));

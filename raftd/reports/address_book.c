@@ -189,7 +189,7 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct member_ad
 }
 
 int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
-                                size_t len_bytes)
+                                size_t len_bytes, bool is_confirmed)
 {
     struct member_address *address;
     struct member_address advertised = {.id = from};
@@ -205,8 +205,11 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
          */
         return MS_EDROPPED;
     }
-    memcpy(advertised.name, address->name, sizeof(advertised.name));
-    *address = advertised;
+    memcpy(address->url, advertised.url, sizeof(address->url));
+    if (is_confirmed || admission_is_joining(book->admission)) {
+        address->conf_index = advertised.conf_index;
+        memcpy(address->client_urls, advertised.client_urls, sizeof(address->client_urls));
+    }
     return MS_OK;
 }
 

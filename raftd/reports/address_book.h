@@ -60,11 +60,12 @@ const char *address_book_client_urls(struct address_book *book, node_id id);
 void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index);
 
 /*
- * Records the addresses that a peer advertised. Returns MS_EPROTO if the message is malformed, or
- * MS_EDROPPED if the address book is full.
+ * Records the addresses that a peer advertised. An unconfirmed peer may be a copy of the member, so
+ * it supplies only a fallback URL, unless this node is joining and has no membership to go by.
+ * Returns MS_EPROTO if the message is malformed, or MS_EDROPPED if the address book is full.
  */
 int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
-                                size_t len_bytes);
+                                size_t len_bytes, bool is_confirmed);
 
 /*
  * Tells the other members about any member that has moved to a new peer URL. Sends at most once per

@@ -174,7 +174,7 @@ class Replacement(Cluster):
         ids = self.create(3)
         self.start(3, 3, options=["--name=db-2", f"--advertise-peer-urls={self.peer[2]}",
                                   f"--listen-peer-urls={self.peer[3]}"])
-        self.assert_waits(3, "is still reachable")
+        self.assert_waits(3, "which does not lead to this node")
         self.assertEqual(self.settle(3), ids)
 
     def test_data_without_an_identity_is_rejected(self):
@@ -467,7 +467,10 @@ class Network(Cluster):
         self.eventually(lambda: self.resize(1, status=FAILED, timeout="2s") or "host of any member" in self.stderr)
         self.wipe(2)
         self.start(3)
-        self.assert_waits(2, "not valid for the host of this node's peer URL")
+        self.assert_waits(2, "check DNS, firewalls and the peer certificate")
+        self.start(4)
+        self.assert_waits(3, "not valid for the host of this node's peer URL")
+        self.crash(3)
         self.assertEqual(self.members()[self.peer[2]]["ID"], ids[2])
         # The waiting node loads the corrected certificate without a restart.
         self.issue("other", "IP:127.0.0.1")
@@ -500,7 +503,7 @@ class Network(Cluster):
         self.start_writer()
         self.wipe(0)
         start(0, 20)
-        self.wait_for_log(0, "joined the cluster")
+        self.assert_waits(0, "which does not lead to this node")
         self.resolve({0: 20, 1: 11, 2: 12})
         self.assertNotIn(self.settle(3)[0], ids)
         self.resize(1)

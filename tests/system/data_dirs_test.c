@@ -102,10 +102,6 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
                duplicate->node.node_dir);
     spawn(copied, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[copied].node);
-    /*
-     * The leader keeps the process that connects first, and a ready node might not have connected
-     * yet. A linearizable read shows that it has.
-     */
     expect_value(copied, "/k", "v", false);
 
     spawn(4, peer_urls(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
@@ -115,6 +111,14 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
     expect_value(copied, "/k", "w", false);
     cr_assert_neq(http_put(duplicate->client, "/k", "twin", &response), 204);
     cr_assert_eq(leader_at(copied), leader);
+
+    /* The copy has its own peer URL, but must not pass for the member after a move. */
+    node_stop(&peers[copied].node);
+    wait_log(4, "no member reaches this node at its peer URL");
+    put(leader, "/later", "x");
+    spawn(copied, peer_urls(1, 2, 3, 0), false);
+    node_wait_ready(&peers[copied].node);
+    expect_value(copied, "/later", "x", false);
     node_stop(&duplicate->node);
     expect_value(leader, "/k", "w", false);
     finish(1, 2, 3, 0);

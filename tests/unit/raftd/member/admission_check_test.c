@@ -65,6 +65,12 @@ Test(admission_check, directory_that_has_the_addition_is_admitted)
                  PEERS_ADMITTED);
 }
 
+Test(admission_check, unconfirmed_peer_does_not_pin_its_data_id)
+{
+    cr_assert_eq(check((struct peers_hello){.data_id = 7, .is_unconfirmed = true}), PEERS_ADMITTED);
+    cr_assert_eq(check((struct peers_hello){.data_id = 8}), PEERS_ADMITTED);
+}
+
 Test(admission_check, snapshot_that_replaces_the_member_drops_its_pin)
 {
     cr_assert_eq(check((struct peers_hello){.data_id = 7}), PEERS_ADMITTED);

@@ -63,6 +63,7 @@ struct fixture_node {
     char rejection_text[256];
     struct raft_message messages[FIXTURE_MESSAGES_MAX];
     size_t message_count;
+    unsigned claims;
     unsigned control_count;
     node_id control_from;
     enum peers_control control_kind;
@@ -172,6 +173,18 @@ static inline void fixture_control(void *ctx, node_id from, enum peers_control k
     node->control_kind = kind;
     node->control_bytes = len_bytes;
     memcpy(node->control, data, len_bytes);
+}
+
+/* Counts an address from an unconfirmed peer. */
+static inline void fixture_address_claimed(void *ctx, node_id from, const uint8_t *data,
+                                           size_t len_bytes)
+{
+    struct fixture_node *node = ctx;
+
+    (void)from;
+    (void)data;
+    (void)len_bytes;
+    node->claims++;
 }
 
 /* ---- time ---- */
@@ -360,6 +373,7 @@ static inline struct network *network_create_idle(bool has_key)
             .node_down = fixture_node_down,
             .message = fixture_message,
             .control_message = fixture_control,
+            .address_claimed = fixture_address_claimed,
             .ctx = node,
         };
         node->options = (struct peers_options){

@@ -31,9 +31,10 @@ Test(address_book, only_well_formed_addresses_are_recorded)
     static const struct admission admission = {.self = 1};
     static struct address_book book = {.admission = &admission};
 
-    cr_assert_eq(address_book_handle_address(&book, 2, message, 8), MS_EPROTO);
+    cr_assert_eq(address_book_handle_address(&book, 2, message, 8, true), MS_EPROTO);
+    cr_assert_eq(address_book_handle_address(&book, 2, message, sizeof(message) - 1, false), MS_OK);
     cr_assert_str_eq(address_book_client_urls(&book, 2), "");
-    cr_assert_eq(address_book_handle_address(&book, 2, message, sizeof(message) - 1), MS_OK);
+    cr_assert_eq(address_book_handle_address(&book, 2, message, sizeof(message) - 1, true), MS_OK);
     cr_assert_str_eq(address_book_client_urls(&book, 2), "http://client:2");
     cr_assert_str_eq(address_book_client_urls(&book, 3), "");
 }
