@@ -1,8 +1,10 @@
 """The dimensions of the corruption matrix: kinds of files, regions in them, and ways to corrupt them."""
 import collections
+import ctypes
 import dataclasses
 import errno
 import itertools
+import mmap
 import os
 import random
 import re
@@ -197,3 +199,43 @@ def inflict(cell, path, older, position, rng):
             file.seek(sector)
             file.write(((b"\0" if cell.corruption == "zero" else BAD_SECTOR) * SECTOR)[:length])
     return f"{path} at byte {offset} of {size}"
+
+
+class TransientFault(ctypes.Structure):
+    """A fault of one machine that changes no file. See struct fault in unreadable.c."""
+    EFFECTS = ("eio", "flip", "zero", "open", "stat")
+    UNLIMITED = 1 << 60
+    _fields_ = [*((name, ctypes.c_int64) for name in ("calls", "first_call", "end_call", "effect", "start", "end")),
+                ("pattern", ctypes.c_char * 4096)]
+
+    @classmethod
+    def create(cls, path):
+        with open(path, "w+b") as file:
+            file.truncate(ctypes.sizeof(cls))
+            return cls.from_buffer(mmap.mmap(file.fileno(), 0))
+
+    def begin(self, effect, pattern, count=UNLIMITED, skip=0, start=0, end=UNLIMITED):
+        self.stop()
+        self.effect, self.pattern, self.start, self.end = self.EFFECTS.index(effect), pattern.encode(), start, end
+        self.calls, self.first_call, self.end_call = 0, skip, skip + count
+
+    def stop(self):
+        self.end_call = 0
+
+    def has_struck(self):
+        return self.calls > self.first_call
+
+    def imitate(self, cell, path, position, rng):
+        """Like inflict(), but wrong bytes are returned only once, and errors only until stop()."""
+        if cell.corruption in ("delete", "older", "empty"):
+            self.begin("open" if cell.corruption == "delete" else "stat", path)
+            return path
+        offset = find_offset(used_bytes(path), cell.region, position, rng)
+        sector = offset - offset % SECTOR
+        if cell.corruption == "truncate":
+            self.begin("zero", path, 1, start=offset)
+        elif cell.corruption == "flip":
+            self.begin("flip", path, 1, start=offset, end=offset + 1)
+        else:
+            self.begin(cell.corruption, path, 1 if cell.corruption == "zero" else self.UNLIMITED, start=sector, end=sector + SECTOR)
+        return f"{path} at byte {offset}"

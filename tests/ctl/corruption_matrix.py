@@ -4,6 +4,8 @@ Usage: corruption_matrix.py [PATTERN]
 
 Without a pattern, MS_SEED chooses the backend of each case. A pattern is a regular expression that selects from the
 names of all cases, such as memory+wal/killed/leader/snapshot/flip-middle. A "+" in it stands for itself.
+
+A case that has an effect runs again with another member dead, and with a transient fault in place of the corruption.
 """
 import collections
 import concurrent.futures
@@ -23,8 +25,11 @@ from fixture import CTL, NODE, TIMEOUT_S, Case, b64, free_ports, until
 
 SEED = int(os.environ.get("MS_SEED") or random.SystemRandom().getrandbits(32))
 PRELOAD = os.path.join(os.path.dirname(NODE), "tests/ctl/unreadable.so")
+FAULTY_DISK = {"LD_PRELOAD": PRELOAD, "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 ELECTION_TIMEOUT_S = 0.2
-OUTCOMES = HARMLESS, REPAIRED, REJECTED, WRONG, FAILED = "harmless", "repaired", "rejected", "silently wrong", "failed"
+HARMLESS, REPAIRED, REJECTED, WRONG, FAILED = "harmless", "repaired", "rejected", "silently wrong", "failed"
+SERVED, OUTAGE, RECOVERED, RESTARTED = "one dead: served", "one dead: outage", "transient: served", "transient: exited"
+OUTCOMES = HARMLESS, REPAIRED, REJECTED, SERVED, OUTAGE, RECOVERED, RESTARTED, WRONG, FAILED
 CORRUPTION = re.compile("corrupt|diverge", re.I)
 REMEDY = re.compile("restore|replace (this|the) member|remove the member", re.I)
 EVERYTHING = {"key": b64("\0"), "range_end": b64("\0")}
@@ -189,6 +194,7 @@ class Scenario(Cluster):
 
 class Trial(Cluster):
     """Runs one case."""
+    variant = ""
 
     def __init__(self, scenario, cell):
         super().__init__(scenario.backend, scenario.machines)
@@ -196,8 +202,11 @@ class Trial(Cluster):
         self.victims = {"single": self.machines, "all": self.machines,
                         "leader": [scenario.leader]}.get(cell.placement, [scenario.follower])
         self.paths, self.notes = {}, []
-        self.preload = {"LD_PRELOAD": PRELOAD, "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "")
-                        + ":verify_asan_link_order=0"} if cell.corruption == "eio" else {}
+        self.preload = FAULTY_DISK if cell.corruption == "eio" else {}
+        self.may_give_up = cell.placement == "all"
+
+    def corrupt(self, victim, path, older, position):
+        return corruption.inflict(self.cell, f"{victim.dir}/{path}", older, position, self.rng)
 
     def inflict(self):
         scenario, cell = self.scenario, self.cell
@@ -211,7 +220,7 @@ class Trial(Cluster):
                     known = scenario.files[cell.region, victim][kind]
                     candidates = (f"{scenario.dir}/{cell.region}/{victim.name}/{each}" for each in [path, *known])
                     older = next(filter(os.path.exists, candidates), None)
-                self.notes.append(corruption.inflict(cell, f"{victim.dir}/{path}", older, position, self.rng))
+                self.notes.append(self.corrupt(victim, path, older, position))
 
     def check_says_valid(self, victim):
         check = self.spawn(CTL, "check", f"{victim.dir}/data", **self.preload)
@@ -264,7 +273,7 @@ class Trial(Cluster):
             if any(each.has_exited() for each in self.machines):
                 return False
             # Members that all wait for a repair do so until an operator acts, so there is no event to wait for.
-            if self.cell.placement != "all" or not self.waits_for_operator():
+            if not self.may_give_up or not self.waits_for_operator():
                 hopeful_at = time.monotonic()
             if time.monotonic() > hopeful_at + 10 * ELECTION_TIMEOUT_S:
                 return False
@@ -303,8 +312,6 @@ class Trial(Cluster):
                 raise BadOutcome(FAILED, "the node does not start after the corruption is undone")
 
     def classify(self):
-        self.copy(f"{self.scenario.dir}/intact", self.scenario.live)
-        self.inflict()
         called_valid = [victim for victim in self.victims if self.check_says_valid(victim)]
         if self.cell.placement == "holder":
             self.start_without_the_intact_holder()
@@ -323,13 +330,114 @@ class Trial(Cluster):
     def outcome(self):
         """Returns the outcome of the case, and prints the details of a bad one."""
         try:
+            self.copy(f"{self.scenario.dir}/intact", self.scenario.live)
+            self.inflict()
             return self.classify()
         except (BadOutcome, AssertionError) as error:
             outcome, reason = error.args if isinstance(error, BadOutcome) else (FAILED, error)
-            logs = [f"{each.name}: {line[:400]}" for each in self.machines if each.process
+            logs = [f"{each.name}: {line[:400]}" for each in self.machines if each.process and not each.process.log.closed
                     for line in each.warnings().splitlines()[-12:]]
-            print("\n    ".join([f"FAIL {self.cell}: {outcome}: {reason}", *self.notes, *logs]), flush=True)
+            print("\n    ".join([f"FAIL {self.cell}{self.variant}: {outcome}: {reason}", *self.notes, *logs]), flush=True)
             return outcome
+
+
+class DeadMemberTrial(Trial):
+    """Runs one case while another member is dead. That is the former leader if possible, whose log is the longest."""
+    variant = " with a dead member"
+
+    def find_excuse(self, survivors):
+        """Returns the reason why no algorithm could let the survivors serve, or None."""
+        if not any(map(self.reports_corruption, survivors)):
+            return None
+        if not all(each.request("/livez")[0] == 200 for each in survivors):
+            return None
+        for victim, other in itertools.permutations(survivors):
+            own, others = self.status(victim), self.status(other)
+            lost = max(map(int, re.findall(r"lost_index=(\d+)", victim.warnings())), default=0)
+            if lost > max(own["last_index"], others["last_index"]):
+                return "only the dead member has an intact copy of a log entry"
+            if os.path.exists(f"{victim.dir}/data/quarantine") and others["last_index"] + 1 < own["first_index"]:
+                return "only the dead member has an intact state that covers the compacted entries"
+        return None
+
+    def find_outage(self, survivors):
+        """Returns None once the survivors work, or the reason for an outage that has lasted for several elections."""
+        steps = [(each, step) for step in (self.serves, self.accepts_writes, self.serves) for each in survivors]
+        deadline, hopeful_at = time.monotonic() + TIMEOUT_S, time.monotonic()
+        while steps := list(itertools.dropwhile(lambda pair: pair[1](pair[0]), steps)):
+            if time.monotonic() > deadline or any(each.has_exited() for each in survivors):
+                raise BadOutcome(FAILED, f"avoidable outage: {[each.request('/readyz')[1] for each in survivors]}")
+            if not (excuse := self.find_excuse(survivors)):
+                hopeful_at = time.monotonic()
+            elif time.monotonic() > hopeful_at + 5 * ELECTION_TIMEOUT_S:
+                return excuse
+            time.sleep(0.05)
+        return None
+
+    def classify(self):
+        dead = self.scenario.follower if self.cell.placement == "leader" else self.scenario.leader
+        survivors = [each for each in self.machines if each is not dead]
+        self.start(survivors, **self.preload)
+        if not (reason := self.find_outage(survivors)):
+            return SERVED
+        print(f"outage of {self.cell}{self.variant}: {reason}", flush=True)
+        self.start([dead], **self.preload)
+        if not self.recovers():
+            raise BadOutcome(FAILED, "the outage does not end when the dead member returns")
+        return OUTAGE
+
+
+class TransientTrial(Trial):
+    """Runs one case with a fault that changes no file, and ends once the members have reacted to it."""
+    variant = " with a transient fault"
+
+    def setUp(self):
+        super().setUp()
+        self.may_give_up = False
+        self.faults = {each: corruption.TransientFault.create(f"{self.dir}/{each.name}") for each in self.machines}
+
+    def start(self, machines, *options):
+        for machine in machines:
+            super().start([machine], *options, **FAULTY_DISK, MS_TRANSIENT_FAULT=f"{self.dir}/{machine.name}")
+
+    def corrupt(self, victim, path, older, position):
+        return self.faults[victim].imitate(self.cell, os.path.realpath(f"{victim.dir}/{path}"), position, self.rng)
+
+    def has_reacted(self, victim):
+        if victim.has_exited() or re.search("corrupt|worker died", victim.warnings()):
+            return True
+        if self.cell.placement == "all" and any(each.has_exited() or CORRUPTION.search(each.warnings()) for each in self.victims):
+            return victim.request("/livez")[0] == 200  # It may have no quorum.
+        return victim.is_ready()
+
+    def classify(self):
+        self.start(self.machines)
+        for victim in self.victims:
+            until(lambda: self.has_reacted(victim), "a reaction to the fault", 0.03)
+        for fault in self.faults.values():
+            fault.stop()
+        restarted = set()
+        while not self.recovers():  # Like etcd, a node may exit after an I/O error. Its service manager restarts it.
+            exited = {each for each in self.machines if each.has_exited()}
+            if exited & restarted or exited - set(self.victims):
+                raise BadOutcome(FAILED, "a node exits although its disk works")
+            self.start(exited)
+            restarted |= exited
+        return RESTARTED if restarted else RECOVERED
+
+
+def run_case(scenario, cell):
+    """Returns the outcomes of a case and of its variants."""
+    def run_trial(kind):
+        with kind(scenario, cell) as trial:
+            return trial.outcome()
+
+    outcomes = [run_trial(Trial)]
+    if outcomes[0] == REPAIRED and cell.placement != "single":
+        outcomes.append(run_trial(DeadMemberTrial))
+    if outcomes[0] in (REPAIRED, REJECTED):
+        outcomes.append(run_trial(TransientTrial))
+    return outcomes
 
 
 def layout_of(cell):
@@ -342,8 +450,7 @@ def run_scenario(cells, finished):
     with Scenario(*layout_of(cells[0])) as scenario:
         scenario.build()
         for cell in cells:
-            with Trial(scenario, cell) as trial:
-                outcomes[cell] = trial.outcome()
+            outcomes[cell] = run_case(scenario, cell)
             if (number := next(finished)) % 50 == 0:
                 print(f"{number} cases so far", flush=True)
     print(f"finished {len(cells)} cases of {'/'.join(layout_of(cells[0]))}", flush=True)
@@ -352,8 +459,8 @@ def run_scenario(cells, finished):
 
 def print_table(outcomes, title, row_of):
     rows = collections.defaultdict(collections.Counter)
-    for cell, outcome in outcomes.items():
-        rows[row_of(cell)].update(["cases", outcome])
+    for cell, found in outcomes.items():
+        rows[row_of(cell)].update(["cases", *found])
     rows = sorted(rows.items()) + [("total", sum(rows.values(), collections.Counter()))]
     columns = ("cases", *OUTCOMES)
     print(f"\n{title:<20}", *(f"{column:>8}" for column in columns))
@@ -374,7 +481,7 @@ def run(cells):
             outcomes |= done
     print_table(outcomes, "kind of file", lambda cell: cell.kind.name)
     print_table(outcomes, "placement", lambda cell: cell.placement)
-    return [str(cell) for cell, outcome in outcomes.items() if outcome in (WRONG, FAILED)]
+    return [str(cell) for cell, found in outcomes.items() if {WRONG, FAILED} & set(found)]
 
 
 if __name__ == "__main__":
