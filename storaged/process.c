@@ -266,8 +266,12 @@ static int create_node(struct process *process, struct ms_err *err)
         .ctx = process,
     };
     struct ms_err read_only_err = {.status = MS_OK};
-    const int rc = store_node_create(&options, &process->node, err);
+    int rc = store_node_create(&options, &process->node, err);
 
+    if (rc == MS_EIO || rc == MS_ECORRUPT) {
+        ms_log_err(MS_LOG_WARN, "cannot open the storage; trying once more", err);
+        rc = store_node_create(&options, &process->node, err);
+    }
     if (rc != MS_ENOSPC || options.config->storage != MS_STORAGE_ROCKSDB) {
         return rc;
     }
@@ -369,7 +373,8 @@ int storaged_process_run(struct ms_worker *worker)
         run(&process);
     } else {
         ms_log_err(MS_LOG_ERROR, "cannot start storaged", &err);
-        process.exit_status = startup_exit_code(rc, worker);
+        /* RocksDB reports some failed reads as corruption. */
+        process.exit_status = startup_exit_code(err.sys_errno == EIO ? MS_EIO : rc, worker);
     }
     uv_walk(&process.loop, close_handle, NULL);
     /*

@@ -26,8 +26,8 @@
 #define MS_CHECK_BYTES_MAX    (MS_CHECK_HEADER_BYTES + MS_STATUS_MEMBERS_MAX * MS_CHECK_MEMBER_BYTES)
 
 /*
- * The hash that a member reports if it cannot read its own state. It never counts as matching
- * another hash.
+ * The hash that a member of release 0.3.0 or earlier reports if it cannot read its own state. It
+ * never counts as matching another hash.
  */
 #define MS_CHECK_UNREADABLE 0
 

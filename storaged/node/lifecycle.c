@@ -18,6 +18,9 @@
  */
 #define SHUTDOWN_CHECKPOINT_MS 7000
 
+/* After a crash, a failed read of the state counts as the second one for this long. */
+#define SUSPECT_MS 600000
+
 static void report_api(void *ctx, const struct ms_link_info *peer, const char *text)
 {
     struct store_node *node = ctx;
@@ -296,7 +299,13 @@ int store_node_create(const struct store_node_options *options, struct store_nod
         goto out;
     }
     connect_parts(node);
+    if (options->previous_end == MS_END_CRASHED) {
+        node->suspect_until = ms_clock_add_ms(ms_clock_now(), SUSPECT_MS);
+    }
     rc = create_check_and_repair(node, err);
+    if (rc == MS_OK) {
+        rc = state_reread_init(&node->state_reread, &recovery, &node->parts, err);
+    }
     if (rc != MS_OK) {
         goto out;
     }
@@ -333,6 +342,7 @@ int store_node_fd(const struct store_node *node)
  */
 static void close_node(struct store_node *node, bool stopped, uint64_t checkpoint_ms)
 {
+    state_reread_fini(&node->state_reread);
     archiver_fini(&node->archiver);
     checker_destroy(node->checker);
     repair_destroy(node->repair);

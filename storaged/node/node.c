@@ -17,37 +17,6 @@
 /* Maximum number of epoll events handled per iteration. */
 #define NODE_EVENTS 16
 
-/* Records the exit code for the process and returns rc. */
-static int node_fail(struct store_node *node, enum ms_exit exit_status, int rc)
-{
-    node->exit_status = exit_status;
-    return rc;
-}
-
-/*
- * Chooses storaged's exit code after an engine failure, and returns rc. The code asks the
- * supervisor for a restart if a new storaged can recover automatically. That is always possible
- * with the memory engine. With an on-disk engine, it is possible if the state is corrupt and the
- * cluster has another voter; other failures may need the operator.
- */
-static int node_engine_failed(struct store_node *node, int rc, const struct ms_err *err)
-{
-    if (engine_is_on_disk(node->parts.engine) && engine_is_corruption(rc, err) &&
-        repair_begin_unreadable(node->repair, err)) {
-        return node_fail(node, MS_EXIT_INTERNAL, rc);
-    }
-    if (rc == MS_EVERSION || (engine_is_on_disk(node->parts.engine) && rc == MS_ECORRUPT)) {
-        return node_fail(node, MS_EXIT_CANNOT_RUN, rc);
-    }
-    if (engine_is_on_disk(node->parts.engine) && rc == MS_EIO) {
-        return node_fail(node, MS_EXIT_DISK, rc);
-    }
-    if (engine_is_on_disk(node->parts.engine) && rc == MS_ENOSPC) {
-        return node_fail(node, MS_EXIT_NO_SPACE, rc);
-    }
-    return node_fail(node, MS_EXIT_INTERNAL, rc);
-}
-
 /* ---- snapshot installation ---- */
 
 /*
@@ -232,26 +201,22 @@ static bool hashing_delays_writes(const struct store_node *node, struct ms_insta
             checkpointer_needs_write_stall(node->checkpointer, now));
 }
 
-/*
- * Restarts storaged to repair corruption that was found while writing a snapshot.
- *
- * The memory engine's state is rebuilt from the last snapshot and the log. An on-disk engine's
- * state cannot always be repaired (see placeholder_begin()). In that case, storaged keeps running
- * and serves what it can still read.
- */
 static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 {
     struct ms_err cause;
 
-    if (!checkpointer_take_corruption(node->checkpointer, &cause) ||
-        (engine_is_on_disk(node->parts.engine) && !repair_begin_unreadable(node->repair, &cause))) {
-        return MS_OK;
-    }
-    return node_fail(node, MS_EXIT_INTERNAL,
-                     ms_err_set(err, MS_ECORRUPT, 0,
-                                "found corruption while writing a snapshot; restarting to rebuild "
-                                "the state: %s",
-                                cause.text));
+    return checkpointer_take_corruption(node->checkpointer, &cause) && node_confirm_corruption(node)
+               ? node_restart_for_repair(node, "writing a snapshot", &cause, err)
+               : MS_OK;
+}
+
+static int collect_hash(struct store_node *node, struct ms_err *err)
+{
+    struct ms_err cause;
+
+    return checker_collect(node->checker, &cause)
+               ? node_restart_for_repair(node, "hashing the state", &cause, err)
+               : MS_OK;
 }
 
 void node_enforce_restrictions(struct store_node *node)
@@ -480,7 +445,7 @@ static int process_events(struct store_node *node, struct ms_instant now, bool *
             rc = collect_received(node, err);
             break;
         case NODE_EVENT_HASHED:
-            checker_collect(node->checker);
+            rc = collect_hash(node, err);
             break;
         case NODE_EVENT_STATE_KEPT:
             repair_collect(node->repair);
@@ -578,6 +543,10 @@ int store_node_tick(struct store_node *node, struct ms_instant now, struct ms_er
         return node_fail(node, MS_EXIT_DISK,
                          ms_err_set(err, MS_EIO, 0,
                                     "the lost log entries are readable; restarting to use them"));
+    }
+    rc = state_reread_tick(&node->state_reread, node->options.page, now, err);
+    if (rc != MS_OK) {
+        return node_fail(node, MS_EXIT_INTERNAL, rc); /* makes the apids close the placeholder */
     }
     publisher_publish_periodic(&node->publisher);
     backup_router_tick(&node->backups, is_disk_full(node));

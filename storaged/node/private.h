@@ -1,6 +1,6 @@
 /*
- * The store node's modules and its own state. Only the node's core (node.c and lifecycle.c) uses
- * this header. Each module gets what it needs through its options and arguments.
+ * The store node's modules and its own state. Only the node's core (node.c, failure.c and
+ * lifecycle.c) uses this header. Each module gets what it needs through its options and arguments.
  */
 #ifndef METASTORE_STORAGED_NODE_PRIVATE_H
 #define METASTORE_STORAGED_NODE_PRIVATE_H
@@ -16,6 +16,7 @@
 #include "storaged/node/node.h"
 #include "storaged/node/publisher.h"
 #include "storaged/node/raftd_links.h"
+#include "storaged/node/state_reread.h"
 #include "storaged/recovery/log_reread.h"
 #include "storaged/recovery/recovery.h"
 #include "storaged/repair/checker.h"
@@ -50,6 +51,9 @@ struct store_node {
     struct checker *checker;
     struct repair *repair;
     struct log_reread log_reread;
+    struct state_reread state_reread;
+    /* until this time, a failed read of the state confirms an earlier failure */
+    struct ms_instant suspect_until;
 
     enum ms_exit exit_status;
     /*
@@ -64,6 +68,28 @@ struct store_node {
     bool compacting;     /* true if physical compaction has more work to do */
     bool is_log_corrupt; /* true if storaged is exiting because a read of the log has failed */
 };
+
+/* Records the exit code for the process and returns rc. */
+int node_fail(struct store_node *node, enum ms_exit exit_status, int rc);
+
+/*
+ * Chooses storaged's exit code after an engine failure, and returns rc. The code asks the
+ * supervisor for a restart if a new storaged can recover automatically. That is always possible
+ * with the memory engine. With an on-disk engine, it is possible if a read has failed for the first
+ * time, or if the corrupt state can be repaired; other failures may need the operator.
+ */
+int node_engine_failed(struct store_node *node, int rc, const struct ms_err *err);
+
+/* Notes a failed read of the state. Returns false if that is no reason to replace the state yet. */
+bool node_confirm_corruption(struct store_node *node);
+
+/*
+ * Returns MS_ECORRUPT, so that storaged restarts and repairs the corruption that a background `job`
+ * has found. Returns MS_OK if an on-disk state cannot be repaired (see placeholder_begin()), so
+ * that storaged serves what it can still read.
+ */
+int node_restart_for_repair(struct store_node *node, const char *job, const struct ms_err *cause,
+                            struct ms_err *err);
 
 /* Ensures that a state that may be wrong is neither served to clients nor copied anywhere. */
 void node_enforce_restrictions(struct store_node *node);

@@ -58,7 +58,8 @@ void saved_state_remove_scratch(const char *path)
 }
 
 /* Exports the engine's whole content and verifies it in the same way as a snapshot. */
-static int read_content(struct engine *engine, const struct snapshot_verify_options *options,
+static int read_content(struct engine *engine, const atomic_bool *cancel,
+                        const struct snapshot_verify_options *options,
                         struct snapshot_summary *summary, struct ms_err *err)
 {
     struct engine_snapshot *snapshot = NULL;
@@ -79,6 +80,7 @@ static int read_content(struct engine *engine, const struct snapshot_verify_opti
         rc = content_verifier_create(&next, &verifier, err);
     }
     if (rc == MS_OK) {
+        content_verifier_set_cancel(verifier, cancel);
         content_verifier_sink(verifier, &sink);
         rc = engine_snapshot_export(engine, snapshot, &sink, err);
     }
@@ -90,7 +92,8 @@ static int read_content(struct engine *engine, const struct snapshot_verify_opti
     return rc;
 }
 
-static int read_rocks(const char *path, const struct snapshot_verify_options *options,
+static int read_rocks(const struct saved_state *state,
+                      const struct snapshot_verify_options *options,
                       struct snapshot_summary *summary, struct ms_err *err)
 {
 #if MS_ROCKSDB
@@ -98,11 +101,11 @@ static int read_rocks(const char *path, const struct snapshot_verify_options *op
     struct engine *engine = NULL;
     int rc;
 
-    rocks_engine_defaults(path, &rocks);
+    rocks_engine_defaults(state->path, &rocks);
     rocks.read_only = true;
     rc = rocks_engine_open(&rocks, &engine, err);
     if (rc == MS_OK) {
-        rc = read_content(engine, options, summary, err);
+        rc = read_content(engine, state->cancel, options, summary, err);
     }
     engine_close(engine);
     return rc;
@@ -110,7 +113,7 @@ static int read_rocks(const char *path, const struct snapshot_verify_options *op
     (void)options;
     (void)summary;
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot open %s: this build has no RocksDB support",
-                      path);
+                      state->path);
 #endif
 }
 
@@ -137,7 +140,7 @@ static int read_checkpoint(const struct saved_state *state,
                                 err);
     }
     if (rc == MS_OK) {
-        rc = read_content(engine, options, summary, err);
+        rc = read_content(engine, state->cancel, options, summary, err);
     }
     engine_close(engine);
     saved_state_remove_scratch(directory);
@@ -149,14 +152,15 @@ static int read_snapshot(const struct saved_state *state,
                          struct snapshot_summary *summary, struct ms_err *err)
 {
     struct snapshot_source source = {
+        .cancel = state->cancel,
         .fd = state->fd >= 0 ? state->fd
                              : ms_file_open(AT_FDCWD, state->path, O_RDONLY | O_NOFOLLOW)};
     const struct snapshot_input input = {
         .read = snapshot_source_read, .ctx = &source, .name = state->path};
-    const struct snapshot_verify_options verify = {
-        .input = &input, .on_header = options->on_header, .ctx = options->ctx};
+    struct snapshot_verify_options verify = *options;
     int rc;
 
+    verify.input = &input;
     if (source.fd < 0 || lseek(source.fd, 0, SEEK_SET) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", state->path);
     } else {
@@ -175,7 +179,7 @@ int saved_state_read(const struct saved_state *state, const struct snapshot_veri
     case SAVED_STATE_SNAPSHOT:
         return read_snapshot(state, options, summary, err);
     case SAVED_STATE_ROCKS:
-        return read_rocks(state->path, options, summary, err);
+        return read_rocks(state, options, summary, err);
     case SAVED_STATE_CHECKPOINT:
         return read_checkpoint(state, options, summary, err);
     case SAVED_STATE_NONE:

@@ -18,7 +18,8 @@ enum saved_state_kind {
 struct saved_state {
     enum saved_state_kind kind;
     char path[MS_CONFIG_PATH_BYTES];
-    int fd; /* A borrowed descriptor of a snapshot, or -1 to open `path`. */
+    int fd;                    /* A borrowed descriptor of a snapshot, or -1 to open `path`. */
+    const atomic_bool *cancel; /* Optional flag that cancels the reading with MS_EAGAIN. */
     /* Only for a checkpoint: */
     uint64_t data_id;        /* Id of its data directory, or 0 if that is unknown. */
     const char *scratch_dir; /* Borrowed. It needs space for a copy of the checkpoint. */

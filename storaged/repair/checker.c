@@ -89,6 +89,7 @@ struct checker {
      */
     bool is_disputed;
     bool has_alarms;
+    unsigned failed_reads;        /* the number of checks in a row that could not read the state */
     struct ms_instant compare_at; /* time of the next comparison of the running hashes */
     /* time at which a running hash first differed since the last check began, or 0 */
     struct ms_instant differs_since;
@@ -174,27 +175,32 @@ static void on_check_began(void *ctx)
     start_next_job(checker);
 }
 
-void checker_collect(struct checker *checker)
+bool checker_collect(struct checker *checker, struct ms_err *cause)
 {
     struct check_job *job = &checker->job;
-    bool is_corrupt;
+    bool is_confirmed = false;
 
     if (!ms_work_thread_collect(&checker->thread)) {
-        return;
+        return false;
     }
     engine_snapshot_end(job->engine, job->snapshot);
-    is_corrupt = engine_is_corruption(job->status, &job->err);
-    if (is_corrupt) {
-        ms_log_err(MS_LOG_ERROR, "cannot read the state during a state check", &job->err);
-        job->hash = MS_CHECK_UNREADABLE;
-    }
-    if (job->status == MS_OK || is_corrupt) {
+    if (job->status == MS_OK) {
         checker->done = *job;
         checker->report_at = (struct ms_instant){0};
+        checker->failed_reads = 0;
+    } else if (engine_is_corruption(job->status, &job->err)) {
+        /* Report nothing. It would count as a disagreement, which can stop all writes. */
+        ms_log_err(MS_LOG_ERROR, "cannot read the state during a state check", &job->err);
+        *cause = job->err;
+        is_confirmed = ++checker->failed_reads > 1;
+        checker->is_wanted |= !is_confirmed;
+        checker->begin_at =
+            ms_clock_add_ms(ms_clock_now(), checker->options.config->election_timeout_ms);
     } else if (job->status != MS_EAGAIN) {
         ms_log_err(MS_LOG_WARN, "skipping a state check", &job->err);
     }
     start_next_job(checker);
+    return is_confirmed;
 }
 
 /* ---- proposals ---- */

@@ -65,8 +65,11 @@ bool checker_evaluate(struct checker *checker, struct ms_instant now);
  */
 void checker_run(struct checker *checker, struct ms_instant now);
 
-/* Collects the result of hashing the state. */
-void checker_collect(struct checker *checker);
+/*
+ * Collects the result of hashing the state. Returns true, and sets *cause, if the state has been
+ * unreadable in two checks in a row.
+ */
+bool checker_collect(struct checker *checker, struct ms_err *cause);
 
 /* Returns true while the hashing thread holds an engine snapshot. */
 bool checker_is_hashing(const struct checker *checker);

@@ -176,8 +176,11 @@ bool placeholder_begin(const struct ms_config *config, struct log_store *log,
                        const struct snapshot_files *snapshots, struct quarantine *quarantine,
                        const struct ms_err *cause)
 {
-    const struct quarantine next = {
-        .is_active = true, .has_placeholder = true, .is_copy = quarantine->is_copy};
+    const struct quarantine next = {.is_active = true,
+                                    .has_placeholder = true,
+                                    .had_diverged = quarantine->is_active && quarantine->index == 0,
+                                    .is_unread = quarantine->is_unread,
+                                    .is_copy = quarantine->is_copy};
     const char *obstacle = placeholder_is_used(quarantine) ? "the placeholder is corrupt too"
                                                            : find_obstacle(config, log, snapshots);
     struct ms_err err = {.status = MS_OK};
@@ -196,8 +199,8 @@ bool placeholder_begin(const struct ms_config *config, struct log_store *log,
     }
     *quarantine = next;
     ms_log_err(MS_LOG_ERROR,
-               "this member's state is corrupt; it stops serving and will be rebuilt from its "
-               "log or the leader's snapshot",
+               "this member's state is corrupt; it stops serving until its files are readable "
+               "again, or it is rebuilt from its log or the leader's snapshot",
                cause);
     return true;
 }

@@ -28,6 +28,7 @@
 enum {
     FLAG_STATE_KEPT = 1,
     FLAG_PLACEHOLDER = 2,
+    FLAG_HAD_DIVERGED = 4,
 };
 
 static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_err *err)
@@ -60,10 +61,10 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
     if (rc != MS_OK) {
         return rc;
     }
-    loaded.is_copy = faccessat(dir_fd, NODE_FILE_COPIED, F_OK, 0) == 0;
+    loaded.is_copy = faccessat(dir_fd, NODE_FILE_COPIED, F_OK, 0) == 0 || errno != ENOENT;
     fd = ms_file_open(dir_fd, NODE_FILE_QUARANTINE, O_RDONLY);
     if (fd >= 0) {
-        loaded.is_active = true;
+        loaded.is_active = loaded.is_unread = true;
         len_bytes = ms_file_read_at(fd, bytes, sizeof(bytes), 0);
     }
     if (fd < 0 && errno != ENOENT) {
@@ -72,6 +73,8 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
                ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
         loaded.is_state_kept = (ms_le_get_u64(bytes) & FLAG_STATE_KEPT) != 0;
         loaded.has_placeholder = (ms_le_get_u64(bytes) & FLAG_PLACEHOLDER) != 0;
+        loaded.had_diverged = (ms_le_get_u64(bytes) & FLAG_HAD_DIVERGED) != 0;
+        loaded.is_unread = false;
         loaded.index = ms_le_get_u64(bytes + 8);
         loaded.term = ms_le_get_u64(bytes + 16);
     }
@@ -88,13 +91,18 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
 {
     uint8_t bytes[FILE_BYTES];
     int dir_fd;
-    int rc = open_node_dir(config, &dir_fd, err);
+    int rc;
 
+    if (quarantine->is_unread && quarantine->index == 0) {
+        return MS_OK;
+    }
+    rc = open_node_dir(config, &dir_fd, err);
     if (rc != MS_OK) {
         return rc;
     }
     ms_le_put_u64(bytes, (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
-                             (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0));
+                             (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0) |
+                             (quarantine->had_diverged ? FLAG_HAD_DIVERGED : 0));
     ms_le_put_u64(bytes + 8, quarantine->index);
     ms_le_put_u64(bytes + 16, quarantine->term);
     ms_le_put_u64(bytes + CHECKSUM_OFFSET, XXH3_64bits(bytes, CHECKSUM_OFFSET));

@@ -11,10 +11,12 @@
  *   4. The file is renamed to NODE_FILE_COPIED, which ends the quarantine.
  *
  * No step writes to the log, so the member keeps its entries, its term and its vote. If the state
- * is unreadable, an empty state (a placeholder) stands in for it during the repair. The file is:
+ * is unreadable, an empty state (a placeholder) stands in for it during the repair, and the
+ * member goes straight to step 4 if its files verify later (node/state_reread.h). The file is:
  *
  *   offset size (little-endian)
- *        0    8  flags: 1 once the diverged state has been saved, 2 if a placeholder is in use
+ *        0    8  flags: 1 once the diverged state has been saved, 2 if a placeholder is in use,
+ *                4 if the state had diverged before it became unreadable
  *        8    8  index of the snapshot to rebuild from, or 0
  *       16    8  term of that snapshot
  *       24    8  XXH3-64 of the preceding bytes
@@ -38,6 +40,8 @@ struct quarantine {
      * true if an empty state temporarily replaces this member's unreadable state; see placeholder.h
      */
     bool has_placeholder;
+    bool had_diverged; /* true if the state behind the placeholder is wrong even if readable */
+    bool is_unread;    /* true if the quarantine file is unreadable or invalid */
     /* log index of the leader's snapshot to rebuild from; 0 if no snapshot has been received */
     raft_index index;
     raft_term term;
@@ -55,7 +59,10 @@ struct quarantine {
  */
 int quarantine_load(const struct ms_config *config, struct quarantine *out, struct ms_err *err);
 
-/* Durably creates or replaces the quarantine file. Returns MS_ENOSPC or MS_EIO on failure. */
+/*
+ * Durably creates or replaces the quarantine file. An unread file may be intact, so it is left
+ * alone until the leader's snapshot has arrived. Returns MS_ENOSPC or MS_EIO on failure.
+ */
 int quarantine_store(const struct ms_config *config, const struct quarantine *quarantine,
                      struct ms_err *err);
 

@@ -194,6 +194,7 @@ void repair_begin(struct repair *repair)
 
 bool repair_begin_unreadable(struct repair *repair, const struct ms_err *err)
 {
+    repair->options.quarantine->is_unread = false; /* The next storaged needs the new record. */
     placeholder_save_summary(repair->options.config, applier_engine(repair->options.applier));
     return placeholder_begin(repair->options.config, repair->options.store, repair->options.files,
                              repair->options.quarantine, err);

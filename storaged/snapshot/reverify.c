@@ -37,6 +37,10 @@ static void run(void *ctx)
 
     snapshot_files_name(&reverify->file, name);
     reverify->status = snapshot_verify(&options, &reverify->summary, &reverify->err);
+    /* One failed read proves nothing. */
+    if (reverify->status != MS_OK && lseek(reverify->fd, 0, SEEK_SET) == 0) {
+        reverify->status = snapshot_verify(&options, &reverify->summary, &reverify->err);
+    }
 }
 
 int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err)

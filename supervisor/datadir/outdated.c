@@ -1,10 +1,12 @@
 #include "supervisor/datadir/outdated.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "supervisor/datadir/text_file.h"
 
@@ -38,6 +40,9 @@ static int check_file(const char *node_dir, const char *name, uint64_t data_id, 
     rc = ms_file_copy_read(AT_FDCWD, path, 0, text, sizeof(text));
     if (rc == MS_ENOENT || (rc == MS_OK && strcmp(text, expected) != 0)) {
         return MS_OK;
+    }
+    if (rc != MS_OK && access(path, F_OK) != 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot access %s", path);
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "%s records that this directory is an older copy, or has lost synced writes; "

@@ -1,4 +1,5 @@
 """A sample of the corruption matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
+import contextlib
 import os
 import random
 import unittest
@@ -59,6 +60,84 @@ class Repairs(unittest.TestCase):
         scenario.start(others)
         until(victim.is_ready)
         self.assertIn("user name is empty", victim.request("/v3/kv/range", corruption_matrix.EVERYTHING)[1])
+
+
+class Availability(unittest.TestCase):
+    """Failed reads of the state must not cost the quorum."""
+    STATE_FILES = {"memory+wal": "*.snap", "rocksdb+wal": "*/state-rocksdb/*.sst"}
+
+    def build(self, backend):
+        if "rocksdb" in backend and os.environ.get("ROCKSDB") == "0":
+            self.skipTest("built without RocksDB")
+        self.scenario = self.enterContext(corruption_matrix.Scenario(backend, "killed", "three"))
+        self.scenario.build()
+
+    @contextlib.contextmanager
+    def trial(self, *name):
+        """Yields a stopped cluster, which must recover without a restart once the block has ended."""
+        cell = next(cell for cell in corruption.cells() if cell.placement == "all")
+        with self.subTest(name), corruption_matrix.TransientTrial(self.scenario, cell) as trial:
+            trial.copy(f"{self.scenario.dir}/intact", self.scenario.live)
+            yield trial
+            for fault in trial.faults.values():
+                fault.stop()
+            self.assertTrue(trial.recovers(), [each.warnings() for each in trial.machines])
+            until(lambda: (listed := trial.machines[0].call("maintenance/alarm")) is not None and "alarms" not in listed)
+
+    def fail_everywhere(self, trial, effect, *count):
+        for fault in trial.faults.values():
+            fault.begin(effect, self.STATE_FILES[trial.backend], *count)
+
+    def assert_no_effect(self, trial):
+        until(lambda: all(fault.has_struck() for fault in trial.faults.values()))
+        self.assertTrue(trial.recovers())
+        self.assertNotIn("stops serving", "".join(each.warnings() for each in trial.machines))
+
+    def check_startup(self, backend):
+        self.build(backend)
+        for effect in corruption.TransientFault.EFFECTS:
+            with self.trial("once", effect) as trial:
+                self.fail_everywhere(trial, effect, 1)
+                trial.start(trial.machines)
+                self.assert_no_effect(trial)
+        with self.trial("across a restart") as trial:
+            self.fail_everywhere(trial, "eio")
+            trial.start(trial.machines)
+            until(lambda: all(map(trial.reports_corruption, trial.machines)))
+            trial.stop(trial.machines, "killed")
+            trial.start(trial.machines)
+            until(lambda: all(trial.reports_corruption(each) and trial.status(each)["leader"] for each in trial.machines))
+
+    def test_startup_with_the_memory_engine(self):
+        self.check_startup("memory+wal")
+
+    def test_startup_with_rocksdb(self):
+        self.check_startup("rocksdb+wal")
+
+    def test_running_with_rocksdb(self):
+        def start(trial, machines, *options):
+            trial.start(machines, *options)
+            until(lambda: all(each.is_ready() and trial.passed_state_check(each) for each in machines))
+
+        self.build("rocksdb+wal")
+        with self.trial("once in a read") as trial:
+            start(trial, trial.machines)
+            self.fail_everywhere(trial, "eio", 1)
+            until(lambda: all(map(trial.serves, trial.machines)))
+            self.assert_no_effect(trial)
+        with self.trial("once in a state check") as trial:
+            start(trial, trial.machines, "--state-check-interval=200ms")
+            self.fail_everywhere(trial, "flip", 1)
+            self.assert_no_effect(trial)
+        with self.trial("in all state checks, with a dead member") as trial:
+            survivors = trial.machines[1:]
+            start(trial, survivors, "--state-check-interval=200ms")
+            self.fail_everywhere(trial, "eio")
+            until(lambda: all(corruption_matrix.CORRUPTION.search(each.request("/readyz")[1]) for each in survivors))
+            for fault in trial.faults.values():
+                fault.stop()
+            until(lambda: all(trial.serves(each) and trial.accepts_writes(each) for each in survivors))
+            trial.start(trial.machines[:1])
 
 
 class Logs(unittest.TestCase):

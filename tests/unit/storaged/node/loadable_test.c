@@ -132,6 +132,10 @@ Test(node_loadable, corrupt_state_is_replaced_instead_of_published)
 
         start(2);
         corrupt_state((enum flaw)(i / 2));
+        if (FIXTURE_ON_DISK) {
+            cr_assert_eq(back_up(i % 2 != 0), MS_OK, "one failure must not condemn a database");
+            f.failed--;
+        }
         cr_assert_eq(back_up(i % 2 != 0), MS_ECORRUPT, "case %d", i);
         cr_assert_eq(f.taken, 0);
         cr_assert_eq(f.failed, 1);
@@ -155,7 +159,8 @@ Test(node_loadable, sole_voter_keeps_running_after_a_failed_backup)
     wait_for_log_compaction();
     corrupt_state(FLAW_LEASE);
     cr_assert_eq(back_up(false), MS_OK);
-    cr_assert_eq(f.failed, 1);
+    cr_assert_eq(back_up(false), MS_OK);
+    cr_assert_eq(f.failed, 2);
     cr_assert_not(f.node->parts.quarantine.is_active);
     fixture_fini(&f);
 }
@@ -253,6 +258,109 @@ Test(node_loadable, placeholder_is_not_served_after_the_quarantine_file_is_delet
         cr_assert(f.node->parts.quarantine.is_active);
         fixture_fini(&f);
     }
+}
+
+/* Makes a file unreadable, or readable again. */
+static void toggle_file(const char *path)
+{
+    const int fd = open(path, O_RDWR | O_CLOEXEC);
+    const off_t last = lseek(fd, -1, SEEK_END);
+    uint8_t byte;
+
+    cr_assert_eq(pread(fd, &byte, 1, last), 1);
+    byte ^= 1;
+    cr_assert_eq(pwrite(fd, &byte, 1, last), 1);
+    ms_file_close(fd);
+}
+
+static void start_with_snapshot(uint32_t voters)
+{
+    start(voters);
+    cr_assert_eq(back_up(false), MS_OK);
+    wait_for_log_compaction();
+}
+
+static void restart_with_unreadable_snapshot(void)
+{
+    toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
+    fixture_restart(&f, MS_END_CRASHED);
+    cr_assert(f.node->parts.quarantine.has_placeholder);
+}
+
+/* Lets the node read its files again, and restarts it if it asks for that. */
+static bool leaves_quarantine(struct ms_instant now)
+{
+    struct pollfd done = {.fd = f.node->state_reread.thread.done_fd, .events = POLLIN};
+    struct ms_err err;
+    int rc = store_node_tick(f.node, now, &err);
+
+    if (f.node->state_reread.thread.busy) {
+        cr_assert_eq(poll(&done, 1, 60000), 1);
+        rc = store_node_tick(f.node, now, &err);
+    }
+    cr_assert_eq(f.node->api.halt, MS_OUTAGE_CORRUPT);
+    if (rc != MS_OK && rc != MS_EAGAIN) {
+        fixture_restart(&f, MS_END_CRASHED);
+    }
+    return !f.node->parts.quarantine.is_active;
+}
+
+Test(node_loadable, quarantine_ends_once_the_files_verify)
+{
+    struct ms_instant before;
+
+    start_with_snapshot(2);
+    restart_with_unreadable_snapshot();
+    cr_assert_not(leaves_quarantine(ms_clock_now()));
+    cr_assert_not(f.node->parts.quarantine.is_copy, "storaged must not have restarted");
+    toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
+    cr_assert(leaves_quarantine(f.node->state_reread.due_at));
+    cr_assert_eq(key_count(), KEYS);
+
+    before = ms_clock_now();
+    restart_with_unreadable_snapshot();
+    toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
+    cr_assert_not(leaves_quarantine(ms_clock_add_ms(before, 12000)), "a relapse needs a pause");
+    cr_assert(leaves_quarantine(f.node->state_reread.due_at));
+    fixture_fini(&f);
+}
+
+Test(node_loadable, diverged_state_stays_in_quarantine_although_it_verifies)
+{
+    start_with_snapshot(2);
+    repair_begin(f.node->repair);
+    restart_with_unreadable_snapshot();
+    toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
+    fixture_restart(&f, MS_END_CRASHED);
+    cr_assert_not(leaves_quarantine(ms_clock_now()));
+    fixture_fini(&f);
+}
+
+Test(node_loadable, unread_quarantine_file_is_read_again)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    start_with_snapshot(2);
+    restart_with_unreadable_snapshot();
+    cr_assert_eq(node_dirs_path(&f.config, NODE_FILE_QUARANTINE, path, NULL), MS_OK);
+    toggle_file(path);
+    fixture_restart(&f, MS_END_CRASHED);
+    toggle_file(path);
+    toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
+    cr_assert_not(leaves_quarantine(ms_clock_now()));
+    cr_assert(leaves_quarantine(ms_clock_now()));
+    fixture_fini(&f);
+}
+
+Test(node_loadable, snapshot_that_was_set_aside_is_used_if_there_is_no_other)
+{
+    const struct snapshot_file file = {.index = KEYS, .term = 1};
+
+    start_with_snapshot(1);
+    cr_assert_eq(snapshot_files_quarantine(f.node->parts.files, &file, NULL), MS_OK);
+    fixture_restart(&f, MS_END_CRASHED);
+    cr_assert_eq(key_count(), KEYS);
+    fixture_fini(&f);
 }
 
 #endif
