@@ -15,7 +15,7 @@ BACKENDS = ("memory+wal", "rocksdb+wal", "memory+rocksdb", "rocksdb+rocksdb")  #
 STOPS = ("clean", "killed")
 PLACEMENTS = ("single", "follower", "leader", "holder", "all")
 REGIONS = ("header", "middle", "last", "trailer")
-SECTOR = 512
+SECTOR, BLOCK = 512, 4096
 BAD_SECTOR = b"\xba\xd5\xec\x70\x12!EIO"  # see unreadable.c
 LAST_VALUE = "the-last-acknowledged-value"
 
@@ -199,6 +199,22 @@ def inflict(cell, path, older, position, rng):
             file.seek(sector)
             file.write(((b"\0" if cell.corruption == "zero" else BAD_SECTOR) * SECTOR)[:length])
     return f"{path} at byte {offset} of {size}"
+
+
+def change_boot_id(mark):
+    """Makes a log mark (storaged/log/mark.h) look as if the machine had restarted since it was written."""
+    checksum = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    checksum.restype, checksum.argtypes = ctypes.c_uint64, (ctypes.c_char_p, ctypes.c_size_t)
+    with open(mark, "r+b") as file:
+        for slot in (0, BLOCK):
+            record = os.pread(file.fileno(), 96, slot) + b"new boot"
+            os.pwrite(file.fileno(), record + checksum(record, len(record)).to_bytes(8, "little"), slot)
+
+
+def add_torn_write(path):
+    """Appends a write to a log file, of which only a late sector has reached the disk."""
+    with open(path, "r+b") as file:
+        os.pwrite(file.fileno(), b"t" * SECTOR, (len(used_bytes(path)) // BLOCK + 2) * BLOCK)
 
 
 class TransientFault(ctypes.Structure):

@@ -63,7 +63,7 @@ class Repairs(unittest.TestCase):
 
 
 class Availability(unittest.TestCase):
-    """Failed reads of the state must not cost the quorum."""
+    """Failed reads must not cost the quorum."""
     STATE_FILES = {"memory+wal": "*.snap", "rocksdb+wal": "*/state-rocksdb/*.sst"}
 
     def build(self, backend):
@@ -108,6 +108,24 @@ class Availability(unittest.TestCase):
             trial.start(trial.machines)
             until(lambda: all(trial.reports_corruption(each) and trial.status(each)["leader"] for each in trial.machines))
 
+    def test_startup_with_unreadable_logs(self):
+        for backend, pattern in (("memory+wal", "*.wal"), ("rocksdb+rocksdb", "*/raft-rocksdb*/*.log")):
+            self.build(backend)
+            with self.trial(backend) as trial:
+                survivors = trial.machines[1:]
+                for each in survivors:
+                    corruption.change_boot_id(f"{each.dir}/data/log-mark")
+                    trial.faults[each].begin("eio", pattern, start=corruption.BLOCK)
+                trial.start(survivors)
+                # The fault also hits the segments of a rebuilt WAL, so that the node gives up.
+                until(lambda: all(each.has_exited() or trial.reports_corruption(each) for each in survivors))
+                for each in survivors:
+                    self.assertIn("will fetch the lost entries", each.warnings())
+                    trial.faults[each].stop()
+                trial.start([each for each in survivors if each.has_exited()])
+                until(lambda: all(trial.serves(each) and trial.accepts_writes(each) for each in survivors))
+                trial.start(trial.machines[:1])
+
     def test_startup_with_the_memory_engine(self):
         self.check_startup("memory+wal")
 
@@ -151,32 +169,29 @@ class Logs(unittest.TestCase):
         return scenario, self.enterContext(corruption_matrix.Trial(scenario, cell))
 
     def tear_last_write_of_all(self, backend, kind):
-        """After a power failure, the mark does not cover the last write, which nobody has acknowledged."""
-        scenario, trial = self.build(backend, "killed", "three", f"follower/{kind}/truncate-last")
-        trial.victims = scenario.machines
-        trial.inflict()
-        del scenario.keys[b64("last")]
-        scenario.revision -= 1
+        """After a power failure, the mark does not even cover the last complete write."""
+        scenario, trial = self.build(backend, "killed", "three", f"follower/{kind}/zero-last")
         for machine in scenario.machines:
             scenario.copy(f"{scenario.dir}/write/{machine.name}/data/log-mark", f"{machine.dir}/data/log-mark")
+            corruption.change_boot_id(f"{machine.dir}/data/log-mark")
+            corruption.add_torn_write(f"{machine.dir}/{scenario.files['intact', machine][kind][-1]}")
         return trial
 
-    def test_a_cluster_starts_after_all_logs_are_torn(self):
+    def test_a_majority_serves_after_all_logs_are_torn(self):
         for backend, kind in (("memory+wal", "wal-last"), ("rocksdb+rocksdb", "rocks-log-log")):
             with self.subTest(backend):
                 trial = self.tear_last_write_of_all(backend, kind)
-                trial.start(trial.machines)
-                self.assertTrue(trial.recovers())
+                survivors = [trial.scenario.follower, trial.scenario.behind]
+                trial.start(survivors)
+                until(lambda: all(trial.serves(each) and trial.accepts_writes(each) for each in survivors))
+                until(lambda: all("torn_write" in str(each.call("admin/events", limit=100)) for each in survivors))
 
     def test_a_survivor_with_a_torn_log_can_force_a_new_cluster(self):
         trial = self.tear_last_write_of_all("memory+wal", "wal-last")
         survivor = trial.machines[:1]
-        trial.start(survivor)
-        until(lambda: trial.reports_corruption(*survivor))
-        trial.stop(survivor, "clean")
         trial.start(survivor, "--force-new-cluster")
         until(lambda: survivor[0].is_ready())
-        self.assertIn("no leader has confirmed", survivor[0].warnings())
+        self.assertEqual(survivor[0].call("kv/range", key=b64("last"))["count"], "1")
 
     def test_a_leader_finds_corruption_when_a_follower_needs_the_entry(self):
         scenario, trial = self.build("memory+wal", "clean", "holder", "holder/wal-last/flip-last")
