@@ -75,7 +75,7 @@ $(BUILD)/tests/sim/%: $(BUILD)/obj/tests/sim/%.o $(LIN_OBJ) $(LIBOBJ_common)
 	$(call step,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcriterion $(LIBS_common)
 
-$(BUILD)/cluster-test: $(CLUSTER_TEST_OBJ) $(LIN_OBJ) $(SUPPORT_OBJ) $(LIBOBJ_common)
+$(BUILD)/cluster-test: $(CLUSTER_TEST_OBJ) $(LIN_OBJ) $(SUPPORT_OBJ) $(BUILD)/libmetastore.a
 	$(call step,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl -ljansson $(LIBS_common)
 
@@ -320,25 +320,25 @@ OPERATOR_SECONDS ?= 300
 .PHONY: test-operator
 test-operator:
 	@$(MAKE) $(BUILDING) all
-	@python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
+	@MS_LONG=1 python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
 
 crash: tests
 	@$(PLAIN)/crash-test --seconds 60
-	@$(PLAIN)/cluster-test --nodes 1 --seconds 60
-	@$(PLAIN)/cluster-test --nodes 3 --seconds 60
-	@$(PLAIN)/cluster-test --nodes 5 --seconds 60
-	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
-	@$(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
 	@$(PLAIN)/cluster-test --nodes 5 --upgrade-from $(PLAIN)/metastore-v1
 	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds 60 --auth token
-	@MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
+	@MS_LONG=1 MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
 ifeq ($(ROCKSDB),1)
 	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb
 	@MS_TEST_API_WORKERS=2 $(PLAIN)/crash-test --seconds 60 $(ON_ROCKS)
-	@$(PLAIN)/cluster-test --nodes 1 --seconds 60 --storage rocksdb
-	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds 60 --storage rocksdb
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed
 	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb --auth basic
-	@$(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
 endif
 	@MS_LONG=1 tests/run.py --only 'system/failover system/partition system/stall system/grpc metastorectl/api_workers'
 	@$(MAKE) test-operator

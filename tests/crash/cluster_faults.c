@@ -1,37 +1,24 @@
 /*
- * Generates a fault schedule from a seed and applies it to real processes.
+ * Applies faults to real processes, and ends them.
  */
 #include "tests/crash/cluster_faults.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
-#include <time.h>
-#include <unistd.h>
 
-#include "tests/crash/cluster_members.h"
+#include "tests/crash/cluster_power.h"
 #include "tests/support/check.h"
 #include "tests/support/seed.h"
 
 enum {
-    INJECT_MIN_MS = 100,
-    INJECT_MAX_MS = 900,
     /*
      * Minimum and maximum duration of a fault that lasts until the test ends it, such as a network
      * partition.
      */
     DURATION_MIN_MS = 200,
     DURATION_MAX_MS = 3000,
-    MEMBERS_MIN_MS = 2500, /* Interval between membership changes. */
-    MEMBERS_MAX_MS = 5000,
-    TRANSFER_MIN_MS = 1000, /* Interval between leadership transfers. */
-    TRANSFER_MAX_MS = 4000,
-    GENERATION_MS = 1000, /* The clients switch to a new set of keys at this interval. */
-    LEAVE_DEADLINE_MS = 20000
 };
 
 /* Name and relative frequency of each fault. */
@@ -40,7 +27,7 @@ static const struct {
     unsigned weight;
     bool needs_network;
 } kinds[FAULT_KINDS] = {
-    [FAULT_NONE] = {"none", 0, false},
+    [FAULT_NONE] = {"no fault", 0, false},
     [FAULT_KILL_RAFTD] = {"raftd killed", 4, false},
     [FAULT_KILL_STORAGED] = {"storaged killed", 4, false},
     [FAULT_KILL_APID] = {"apid killed", 2, false},
@@ -61,16 +48,7 @@ static bool recovers_automatically(enum fault_kind kind)
     return kind == FAULT_KILL_RAFTD || kind == FAULT_KILL_STORAGED || kind == FAULT_KILL_APID;
 }
 
-static void sleep_until(struct ms_instant at)
-{
-    const struct timespec when = {.tv_sec = (time_t)(at.ns / 1000000000),
-                                  .tv_nsec = (long)(at.ns % 1000000000)};
-
-    while (clock_nanosleep(CLOCK_BOOTTIME, TIMER_ABSTIME, &when, NULL) == EINTR) {
-    }
-}
-
-static struct ms_instant in_some_ms(struct faults *faults, uint64_t low, uint64_t high)
+struct ms_instant faults_in_some_ms(struct faults *faults, uint64_t low, uint64_t high)
 {
     return ms_clock_add_ms(ms_clock_now(), check_random_between(&faults->random, low, high));
 }
@@ -85,7 +63,7 @@ void faults_init(struct faults *faults, struct cluster *cluster, struct cluster_
     }
 }
 
-static size_t count_members(const struct faults *faults)
+size_t faults_count_members(const struct faults *faults)
 {
     size_t count = 0;
 
@@ -108,7 +86,7 @@ static size_t count_faulty(const struct faults *faults)
 /* Returns how many more members can be disabled without losing the quorum. */
 static size_t count_tolerable(const struct faults *faults)
 {
-    size_t tolerable = (count_members(faults) - 1) / 2;
+    size_t tolerable = (faults_count_members(faults) - 1) / 2;
     size_t faulty = count_faulty(faults);
 
     return tolerable > faulty ? tolerable - faulty : 0;
@@ -116,8 +94,7 @@ static size_t count_tolerable(const struct faults *faults)
 
 /* ---- faults ---------------------------------------------------------------------------------- */
 
-/* Returns a random member without a fault, or node_count if there is none. */
-static size_t pick_healthy(struct faults *faults)
+size_t faults_pick_healthy(struct faults *faults)
 {
     size_t nodes = faults->cluster->node_count;
     size_t first = (size_t)test_random_below(&faults->random, nodes);
@@ -189,6 +166,10 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
     case FAULT_CUT_POWER:
         atomic_store(&faults->clients->is_serving[position], false);
         cluster_kill(cluster, position, kind == FAULT_CUT_POWER);
+        if (kind == FAULT_CUT_POWER) {
+            faults->torn_writes +=
+                power_fail_disk(&cluster->nodes[position].node, test_random(&faults->random));
+        }
         break;
     case FAULT_STOP_NODE:
         cluster_signal_all(cluster, position, SIGSTOP);
@@ -218,10 +199,10 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
         return;
     }
     faults->nodes[position].fault = kind;
-    faults->nodes[position].ends = in_some_ms(faults, DURATION_MIN_MS, DURATION_MAX_MS);
+    faults->nodes[position].ends = faults_in_some_ms(faults, DURATION_MIN_MS, DURATION_MAX_MS);
 }
 
-static void end_fault(struct faults *faults, size_t position)
+void faults_end(struct faults *faults, size_t position)
 {
     struct cluster *cluster = faults->cluster;
 
@@ -270,10 +251,10 @@ static void end_fault(struct faults *faults, size_t position)
     faults->nodes[position].fault = FAULT_NONE;
 }
 
-static void inject_fault(struct faults *faults)
+void faults_inject(struct faults *faults)
 {
     enum fault_kind kind = pick_kind(faults);
-    size_t position = pick_healthy(faults);
+    size_t position = faults_pick_healthy(faults);
     size_t other;
 
     if (position == faults->cluster->node_count) {
@@ -287,7 +268,7 @@ static void inject_fault(struct faults *faults)
             return;
         }
         begin(faults, position, kind);
-        other = pick_healthy(faults);
+        other = faults_pick_healthy(faults);
         if (other < faults->cluster->node_count) {
             begin(faults, other, kind);
         }
@@ -296,6 +277,59 @@ static void inject_fault(struct faults *faults)
     if (recovers_automatically(kind) || count_tolerable(faults) > 0) {
         begin(faults, position, kind);
     }
+}
+
+void faults_heal(struct faults *faults)
+{
+    for (size_t i = 0; i < faults->cluster->node_count; i++) {
+        if (faults->nodes[i].fault != FAULT_NONE) {
+            faults_end(faults, i);
+        }
+    }
+}
+
+/* ---- liveness -------------------------------------------------------------------------------- */
+
+/*
+ * Chooses a largest minority. During a membership change, the others must be a majority of both the
+ * old and the new members. They cannot rely on a node that is being removed, because it may exit.
+ */
+static void pick_minority(struct faults *faults, bool in_minority[static CLUSTER_NODES_MAX])
+{
+    const size_t nodes = faults->cluster->node_count;
+    size_t members = faults_count_members(faults);
+    size_t picked = 0;
+
+    for (size_t i = 0; i < nodes; i++) {
+        in_minority[i] = faults->nodes[i].pending == PENDING_REMOVAL;
+        picked += in_minority[i];
+        members -= faults->nodes[i].pending == PENDING_ADDITION;
+    }
+    while (picked < (members - 1) / 2) {
+        const size_t i = (size_t)test_random_below(&faults->random, nodes);
+
+        if (faults->nodes[i].member && !in_minority[i]) {
+            in_minority[i] = true;
+            picked++;
+        }
+    }
+}
+
+/* Returns true if a node with this fault is dead, suspended or cut off until the fault ends. */
+static bool disables_node(enum fault_kind kind)
+{
+    return kind == FAULT_KILL_NODE || kind == FAULT_CUT_POWER || kind == FAULT_STOP_NODE ||
+           kind == FAULT_CUT_LINK || kind == FAULT_DROP_INBOUND || kind == FAULT_DROP_OUTBOUND;
+}
+
+static void disable(struct faults *faults, size_t position)
+{
+    enum fault_kind kind;
+
+    do {
+        kind = pick_kind(faults);
+    } while (!disables_node(kind));
+    begin(faults, position, kind);
 }
 
 /* Cuts the power to all members at once, as in a data center outage. */
@@ -318,217 +352,53 @@ static void black_out(struct faults *faults)
         }
     }
     faults->blackouts++;
-    faults_heal(faults);
 }
 
-void faults_heal(struct faults *faults)
+static void describe(const struct faults *faults, bool is_blackout,
+                     char dst[static LIVENESS_SITUATION_BYTES])
 {
+    static const char *const changes[] = {[PENDING_NONE] = "",
+                                          [PENDING_ADDITION] = ", being added",
+                                          [PENDING_REMOVAL] = ", being removed"};
+
+    (void)snprintf(dst, LIVENESS_SITUATION_BYTES, "%zu members%s", faults_count_members(faults),
+                   is_blackout ? " after a full power cut" : "");
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
-        if (faults->nodes[i].fault != FAULT_NONE) {
-            end_fault(faults, i);
+        const struct node_state *node = &faults->nodes[i];
+        const size_t used = strlen(dst);
+
+        if (node->fault != FAULT_NONE || node->pending != PENDING_NONE) {
+            (void)snprintf(dst + used, LIVENESS_SITUATION_BYTES - used, "; node %zu: %s%s", i + 1,
+                           kinds[node->fault].name, changes[node->pending]);
         }
     }
 }
 
-/* ---- members --------------------------------------------------------------------------------- */
-
-static void add_member(struct faults *faults, size_t position, bool done)
+void faults_check_liveness(struct faults *faults, bool is_blackout)
 {
-    if (!done) {
-        faults_heal(faults);
-        cluster_members_add(faults->clients, position);
-    }
-    cluster_spawn(faults->cluster, position);
-    faults->nodes[position].member = true;
-    atomic_store(&faults->clients->is_serving[position], true);
-    faults->added++;
-}
+    bool in_minority[CLUSTER_NODES_MAX] = {false};
+    bool must_serve[CLUSTER_NODES_MAX] = {false};
+    char situation[LIVENESS_SITUATION_BYTES];
 
-/*
- * Removes a member from the cluster and waits for its node to exit. All active faults are ended
- * first, so that the member can learn of its removal.
- */
-static void remove_member(struct faults *faults, size_t position, bool done)
-{
-    struct node *node = &faults->cluster->nodes[position].node;
-    int status;
-
-    atomic_store(&faults->clients->is_serving[position], false);
-    faults_heal(faults);
-    if (!done) {
-        cluster_members_remove(faults->clients, position);
+    pick_minority(faults, in_minority);
+    if (is_blackout) {
+        black_out(faults);
     }
-    if (!node_wait_gone(node->pid, LEAVE_DEADLINE_MS)) {
-        /* A node that has not received the log yet cannot know that it was ever a member. */
-        check_that(node_log_has(node, "a peer does not know this node; add it as a member first"),
-                   "removed node %zu did not exit", position + 1);
-        (void)kill(node->pid, SIGTERM);
-    }
-    status = node_wait_exit(node, LEAVE_DEADLINE_MS);
-    check_that(status == 0, "removed node %zu exited with status %d", position + 1, status);
-    faults->nodes[position].member = false;
-    faults->nodes[position].leaving = true;
-    faults->removed++;
-}
-
-/* Returns a node that has never been a member, or node_count if none is left. */
-static size_t pick_spare(const struct faults *faults)
-{
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
-        if (!faults->nodes[i].member && !faults->nodes[i].leaving) {
-            return i;
+        if (!in_minority[i] || !disables_node(faults->nodes[i].fault)) {
+            faults_end(faults, i);
         }
     }
-    return faults->cluster->node_count;
-}
-
-/*
- * Makes at most one attempt at a membership change while faults are still active. The request goes
- * to a healthy member. About half of the calls, chosen at random, make no attempt. Returns true
- * only if the change is known to have succeeded. An attempt can be rejected to protect the quorum,
- * or can have an unknown outcome.
- */
-static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
-{
-    size_t at = pick_healthy(faults);
-    bool done;
-
-    if (at == position || at == faults->cluster->node_count ||
-        test_random_below(&faults->random, 2) == 0) {
-        return false;
-    }
-    done = cluster_members_try(faults->clients, at, position, add);
-    faults->changed_during_faults += done;
-    return done;
-}
-
-/*
- * Adds or removes a member. If the first attempt fails, all active faults are ended before the
- * retry.
- */
-static void change_members(struct faults *faults)
-{
-    size_t spare = pick_spare(faults);
-
-    if (count_members(faults) > faults->cluster->initial_members) {
-        size_t position = pick_healthy(faults);
-
-        if (position < faults->cluster->node_count) {
-            remove_member(faults, position, try_change_during_faults(faults, position, false));
-        }
-    } else if (spare < faults->cluster->node_count) {
-        add_member(faults, spare, try_change_during_faults(faults, spare, true));
-    }
-}
-
-/* ---- leadership ------------------------------------------------------------------------------ */
-
-/*
- * Sends a leadership transfer request to a random member without waiting for the result. The
- * connection stays open until the next request.
- */
-static void transfer_leadership(struct faults *faults)
-{
-    const size_t at = pick_healthy(faults);
-    const size_t to = pick_healthy(faults);
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    char line[64];
-
-    faults_fini(faults);
-    if (at == faults->cluster->node_count) {
-        return;
-    }
-    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%.*s",
-                   (int)sizeof(address.sun_path) - 1, faults->cluster->nodes[at].node.admin_path);
-    (void)snprintf(line, sizeof(line), "leader transfer %" PRIu64 "\n",
-                   faults->cluster->nodes[to].id);
-    faults->transfer_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    check_that(faults->transfer_fd >= 0, "socket: %s", strerror(errno));
-    /* Ignore a failure to connect, which means that the node is not listening yet. */
-    if (connect(faults->transfer_fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
-        send(faults->transfer_fd, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line)) {
-        faults->transfers++;
-    }
-}
-
-void faults_fini(struct faults *faults)
-{
-    if (faults->transfer_fd >= 0) {
-        (void)close(faults->transfer_fd);
-        faults->transfer_fd = -1;
-    }
-}
-
-/* ---- the schedule ---------------------------------------------------------------------------- */
-
-static struct ms_instant earlier(struct ms_instant a, struct ms_instant b)
-{
-    return a.ns < b.ns ? a : b;
-}
-
-static bool is_due(struct ms_instant at)
-{
-    return at.ns <= ms_clock_now().ns;
-}
-
-static struct ms_instant next_end(const struct faults *faults)
-{
-    struct ms_instant next = {.ns = UINT64_MAX};
-
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
-        if (faults->nodes[i].fault != FAULT_NONE) {
-            next = earlier(next, faults->nodes[i].ends);
+        const struct node_state *node = &faults->nodes[i];
+
+        if (in_minority[i] && node->fault == FAULT_NONE) {
+            disable(faults, i);
         }
+        must_serve[i] = node->member && node->pending == PENDING_NONE && !in_minority[i];
     }
-    return next;
-}
-
-static void end_due_faults(struct faults *faults)
-{
-    for (size_t i = 0; i < faults->cluster->node_count; i++) {
-        if (faults->nodes[i].fault != FAULT_NONE && is_due(faults->nodes[i].ends)) {
-            end_fault(faults, i);
-        }
-    }
-}
-
-void faults_run(struct faults *faults, uint64_t duration_ms)
-{
-    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), duration_ms);
-    struct ms_instant blackout_at = in_some_ms(faults, duration_ms / 2, duration_ms * 3 / 4);
-    struct ms_instant inject_at = in_some_ms(faults, INJECT_MIN_MS, INJECT_MAX_MS);
-    struct ms_instant members_at = in_some_ms(faults, MEMBERS_MIN_MS, MEMBERS_MAX_MS);
-    struct ms_instant transfer_at = in_some_ms(faults, TRANSFER_MIN_MS, TRANSFER_MAX_MS);
-    struct ms_instant generation_at = ms_clock_add_ms(ms_clock_now(), GENERATION_MS);
-
-    while (!is_due(end)) {
-        struct ms_instant next = earlier(blackout_at, next_end(faults));
-
-        next = earlier(next, earlier(transfer_at, earlier(inject_at, members_at)));
-        sleep_until(earlier(end, earlier(generation_at, next)));
-        cluster_drain_notifications(faults->cluster);
-        end_due_faults(faults);
-        if (is_due(generation_at)) {
-            atomic_fetch_add(&faults->clients->generation, 1);
-            generation_at = ms_clock_add_ms(ms_clock_now(), GENERATION_MS);
-        }
-        if (is_due(blackout_at)) {
-            black_out(faults);
-            blackout_at.ns = UINT64_MAX;
-        }
-        if (is_due(inject_at)) {
-            inject_fault(faults);
-            inject_at = in_some_ms(faults, INJECT_MIN_MS, INJECT_MAX_MS);
-        }
-        if (is_due(transfer_at)) {
-            transfer_leadership(faults);
-            transfer_at = in_some_ms(faults, TRANSFER_MIN_MS, TRANSFER_MAX_MS);
-        }
-        if (is_due(members_at)) {
-            change_members(faults);
-            members_at = in_some_ms(faults, MEMBERS_MIN_MS, MEMBERS_MAX_MS);
-        }
-    }
+    describe(faults, is_blackout, situation);
+    liveness_check(&faults->liveness, faults->cluster, must_serve, situation);
 }
 
 void faults_print(const struct faults *faults)
@@ -539,8 +409,11 @@ void faults_print(const struct faults *faults)
             (void)printf(" %s %" PRIu64 ",", kinds[kind].name, faults->counts[kind]);
         }
     }
-    (void)printf(" full power cuts %" PRIu64 "; members added %" PRIu64 ", removed %" PRIu64 " "
-                 "(%" PRIu64 " during faults); leadership transfers %" PRIu64 "\n",
-                 faults->blackouts, faults->added, faults->removed, faults->changed_during_faults,
-                 faults->transfers);
+    (void)printf(" full power cuts %" PRIu64 ", torn writes %" PRIu64 "; members added %" PRIu64
+                 ", removed %" PRIu64 " "
+                 "(%" PRIu64 " during faults, %" PRIu64
+                 " interrupted); leadership transfers %" PRIu64 "\n",
+                 faults->blackouts, faults->torn_writes, faults->added, faults->removed,
+                 faults->changed_during_faults, faults->changes_interrupted, faults->transfers);
+    liveness_print(&faults->liveness);
 }

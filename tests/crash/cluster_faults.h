@@ -14,6 +14,7 @@
 
 #include "common/base/clock.h"
 #include "tests/crash/cluster_client.h"
+#include "tests/crash/cluster_liveness.h"
 #include "tests/support/cluster.h"
 
 enum fault_kind {
@@ -39,8 +40,16 @@ enum fault_kind {
     FAULT_KINDS,
 };
 
+/* A membership change whose outcome is unknown. Its node counts as a member meanwhile. */
+enum pending_change {
+    PENDING_NONE,
+    PENDING_ADDITION,
+    PENDING_REMOVAL,
+};
+
 struct node_state {
     bool member;
+    enum pending_change pending;
     bool leaving;           /* True if the node has been removed from the cluster. */
     enum fault_kind fault;  /* The node's current fault, or FAULT_NONE. */
     struct ms_instant ends; /* Time at which the current fault ends. */
@@ -53,24 +62,43 @@ struct faults {
     struct node_state nodes[CLUSTER_NODES_MAX];
     uint64_t counts[FAULT_KINDS];
     uint64_t blackouts; /* Number of times that the power was cut to all nodes at once. */
+    uint64_t torn_writes;
     uint64_t added;
     uint64_t removed;
     /* Number of membership changes that succeeded while faults were still active. */
     uint64_t changed_during_faults;
+    uint64_t changes_interrupted;
     uint64_t transfers; /* Number of leadership transfers requested. */
     /* Admin socket connection that carried the last leadership transfer request, or -1. */
     int transfer_fd;
+    struct liveness liveness;
 };
 
 /* Initializes fault injection. All initial members must be running. */
 void faults_init(struct faults *faults, struct cluster *cluster, struct cluster_clients *clients,
                  uint64_t seed);
 
+/* Returns a random time from `low` to `high` milliseconds from now. */
+struct ms_instant faults_in_some_ms(struct faults *faults, uint64_t low, uint64_t high);
+
+/* Returns the number of members, with or without a fault. */
+size_t faults_count_members(const struct faults *faults);
+
+/* Returns a random member without a fault, or node_count if there is none. */
+size_t faults_pick_healthy(struct faults *faults);
+
+/* Injects a random fault, unless it would cost the quorum. */
+void faults_inject(struct faults *faults);
+
+/* Ends the fault of a node, if it has one. */
+void faults_end(struct faults *faults, size_t position);
+
 /*
- * Injects faults for duration_ms. Also adds and removes members and transfers leadership, even
- * while faults are active. Cuts the power to all nodes once.
+ * Disables a random largest minority, ends all other faults, and fails the test unless the other
+ * members then serve. In a blackout, all members lose power, and the minority stays dead. The
+ * minority's faults are still active on return.
  */
-void faults_run(struct faults *faults, uint64_t duration_ms);
+void faults_check_liveness(struct faults *faults, bool is_blackout);
 
 /*
  * Ends all active faults. On return all members are running, but they may not be serving requests
@@ -78,10 +106,7 @@ void faults_run(struct faults *faults, uint64_t duration_ms);
  */
 void faults_heal(struct faults *faults);
 
-/* Prints how many faults of each kind were injected. */
+/* Prints how many faults of each kind were injected, and the results of the liveness checks. */
 void faults_print(const struct faults *faults);
-
-/* Closes the connection of the last leadership transfer request. */
-void faults_fini(struct faults *faults);
 
 #endif

@@ -82,6 +82,20 @@ bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_
                         sizeof(text)) == 204;
 }
 
+void cluster_members_begin(const struct cluster_clients *clients, size_t at, size_t position,
+                           bool add, struct connection *connection)
+{
+    const struct cluster_node *node = &clients->cluster->nodes[position];
+    char path[32];
+
+    (void)snprintf(path, sizeof(path), "/%" PRIu64, node->id);
+    connection_init_at(connection, &clients->cluster->nodes[at].api, CLUSTER_CLIENT_DEADLINE_MS);
+    connection->credentials = connection_credentials(true);
+    /* This fails if the node is not listening yet, which is one of the possible outcomes. */
+    (void)connection_begin(connection, add ? "POST" : "DELETE", path, "",
+                           add ? node->peer_url : "");
+}
+
 void cluster_members_add(const struct cluster_clients *clients, size_t position)
 {
     change(clients, position, "POST", clients->cluster->nodes[position].peer_url, 409,

@@ -8,6 +8,7 @@
 #include <stddef.h>
 
 #include "tests/crash/cluster_client.h"
+#include "tests/crash/connection.h"
 #include "tests/support/cluster.h"
 
 /*
@@ -29,5 +30,12 @@ void cluster_members_remove(const struct cluster_clients *clients, size_t positi
  */
 bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_t position,
                          bool add);
+
+/*
+ * Like cluster_members_try(), but does not wait for the response, so the outcome is unknown. The
+ * caller must call connection_fini() on *connection.
+ */
+void cluster_members_begin(const struct cluster_clients *clients, size_t at, size_t position,
+                           bool add, struct connection *connection);
 
 #endif

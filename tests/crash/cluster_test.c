@@ -9,7 +9,8 @@
  *   - All members have the same keys at the same revisions.
  *   - Every watch saw exactly the changes to its keys.
  *
- * Other clients hold leases throughout, and check that none expires early.
+ * Other clients hold leases throughout, and check that none expires early. Every few seconds, a
+ * minority is disabled, and the other members must serve.
  *
  * --storage and --raft-log select the backends of all members. --mixed gives the members different
  * backends. --upgrade-from runs a rolling upgrade from an older build instead of the faults.
@@ -29,6 +30,7 @@
 #include "tests/crash/cluster_client.h"
 #include "tests/crash/cluster_faults.h"
 #include "tests/crash/cluster_leases.h"
+#include "tests/crash/cluster_schedule.h"
 #include "tests/crash/cluster_upgrade.h"
 #include "tests/crash/history.h"
 #include "tests/crash/watchers.h"
@@ -286,7 +288,7 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     if (old_binary != NULL) {
         cluster_upgrade_run(&cluster, &clients, old_binary);
     } else {
-        faults_run(&faults, (uint64_t)seconds * 1000);
+        schedule_run(&faults, (uint64_t)seconds * 1000);
         faults_heal(&faults);
         faults_print(&faults);
     }
@@ -298,7 +300,6 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
         history_append(&history, &client_threads[i].history);
         history_fini(&client_threads[i].history);
     }
-    faults_fini(&faults);
     (void)printf("%zu clients: %" PRIu64 " writes completed, %" PRIu64 " requests rejected or "
                  "without a response\n",
                  count, atomic_load(&clients.completed_writes),

@@ -142,7 +142,8 @@ static int read_response(struct connection *connection, struct reply *reply)
                 body_bytes = value != NULL ? strtoull(value, NULL, 10) : 0;
                 check_that(value == NULL || header_bytes + body_bytes < CONNECTION_BUFFER_BYTES,
                            "response too large: %zu bytes", body_bytes);
-                is_chunked = header_value(buffer, "\r\ntransfer-encoding:") != NULL;
+                is_chunked = header_value(buffer, "\r\ntransfer-encoding:") != NULL &&
+                             strstr(buffer, "text/event-stream") == NULL;
             }
         }
         if (is_chunked) {
@@ -181,24 +182,34 @@ static int read_response(struct connection *connection, struct reply *reply)
     return 0;
 }
 
-void connection_send(struct connection *connection, const char *method, const char *path,
-                     const char *headers, const char *body, struct reply *reply)
+int connection_begin(struct connection *connection, const char *method, const char *path,
+                     const char *headers, const char *body)
 {
     char request[REQUEST_BYTES];
     int len_bytes;
     int failure;
 
-    memset(reply, 0, sizeof(*reply));
     len_bytes = snprintf(request, sizeof(request),
                          "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %zu\r\n%s%s\r\n%s",
                          method, path, strlen(body), connection->credentials, headers, body);
     check_that(len_bytes > 0 && (size_t)len_bytes < sizeof(request), "request too long");
     failure = ensure_connected(connection);
+    if (failure == 0 &&
+        send(connection->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) != len_bytes) {
+        failure = errno;
+    }
+    return failure;
+}
+
+void connection_send(struct connection *connection, const char *method, const char *path,
+                     const char *headers, const char *body, struct reply *reply)
+{
+    int failure = ensure_connected(connection);
+
+    memset(reply, 0, sizeof(*reply));
     if (failure == 0) {
         reply->sent_ns = ms_clock_now().ns;
-        if (send(connection->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) != len_bytes) {
-            failure = errno;
-        }
+        failure = connection_begin(connection, method, path, headers, body);
     }
     if (failure == 0) {
         failure = read_response(connection, reply);
@@ -208,4 +219,24 @@ void connection_send(struct connection *connection, const char *method, const ch
         reply->status = 0;
         reply->error = failure;
     }
+}
+
+bool connection_await(struct connection *connection, const char *text)
+{
+    size_t have = 0;
+
+    while (memmem(connection->buffer, have, text, strlen(text)) == NULL) {
+        ssize_t got;
+
+        /* The connection stays open after the end of the stream. */
+        if (memmem(connection->buffer, have, LAST_CHUNK, strlen(LAST_CHUNK)) != NULL) {
+            return false;
+        }
+        got = recv(connection->fd, connection->buffer + have, CONNECTION_BUFFER_BYTES - have, 0);
+        if (got <= 0) {
+            return false;
+        }
+        have += (size_t)got;
+    }
+    return true;
 }

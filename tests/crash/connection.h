@@ -60,9 +60,16 @@ void connection_fini(struct connection *connection);
 /*
  * Sends one request and reads its response, connecting first if necessary. The `headers` argument
  * is either "" or a string of extra header lines that each end in CR LF. Closes the connection if
- * no response arrives.
+ * no response arrives. Of an event stream, it reads only the header.
  */
 void connection_send(struct connection *connection, const char *method, const char *path,
                      const char *headers, const char *body, struct reply *reply);
+
+/* Sends a request without waiting for its response. Returns 0 or an errno value. */
+int connection_begin(struct connection *connection, const char *method, const char *path,
+                     const char *headers, const char *body);
+
+/* Reads an event stream until `text` arrives. Returns false if it ends or times out first. */
+bool connection_await(struct connection *connection, const char *text);
 
 #endif

@@ -218,10 +218,15 @@ class OperatorCase(Case):
 
     # ---- checks ----
 
+    def check_liveness(self, majority):
+        """Checks that these voters serve every kind of request in time. Call this as soon as the faults stop."""
+        self.note(f"expect {majority} to serve")
+        self.liveness.check(self.cluster, majority, f"{self.step} with MS_SEED={self.seed}")
+
     def audit(self):
-        """Checks that the cluster accepts a write, and that every running member has the right data and members."""
+        """Checks that the running voters serve, and that every running member has the right data and members."""
         cluster = self.cluster
-        cluster.commit()
+        self.check_liveness(cluster.running(cluster.voters()))
         for member in cluster.running():
             cluster.verify(member)
             workers = self.status(member)["workers"]

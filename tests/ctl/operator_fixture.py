@@ -15,6 +15,7 @@ from operator_model import Key, keys_of, require
 
 ETCD = os.path.join(os.path.dirname(NODE), "compat", "etcd")
 WITH_ROCKSDB = os.environ.get("ROCKSDB") != "0"
+ELECTION_TIMEOUT_MS = 300
 POSITION_MAX = 64
 WRITERS = 2
 WRITE_PAUSE_S = 0.02
@@ -88,7 +89,7 @@ class Machine:
         self.looks_up_id = self.is_joining and self.style != "id" and not self.served
         os.makedirs(f"{self.home}/memory", exist_ok=True)
         self.command = [*command, *self.listing, *["--force-new-cluster"] * self.is_forced, "--heartbeat-interval=30",
-                        "--election-timeout=300", f"--snapshot-count={self.snapshot_count}"]
+                        f"--election-timeout={ELECTION_TIMEOUT_MS}", f"--snapshot-count={self.snapshot_count}"]
         self.process = self.case.spawn(
             *self.command, METASTORE_STORAGE=self.storage,
             METASTORE_RAFT_LOG=self.raft_log, METASTORE_MEMORY_DIR=f"{self.home}/memory",

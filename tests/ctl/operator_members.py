@@ -62,13 +62,26 @@ class MemberSteps(OperatorCase):
                 victims = self.some([member for member in cluster.running() if member is not machine])
                 self.count("(interrupted)")
                 self.crash(victims)
-                self.start(*victims)
+                self.restart_during_change(victims, machine)
             wait()
         cluster.wait_for(f"{verb} {machine}", attempt)
         if self.chance(0.3):
             self.count("(repeated)")
             attempt()
         return entry()
+
+    def restart_during_change(self, victims, machine):
+        """Starts the victims. Those that neither the old nor the new quorum needs wait until the others serve."""
+        cluster = self.cluster
+        others = [voter for voter in cluster.voters() if voter is not machine]
+        needed = quorum(others + [machine])
+        for victim in victims:
+            if len(cluster.running(others)) < needed:
+                self.start(victim)
+        if len(cluster.running(others)) >= needed:
+            self.count("(liveness during a change)")
+            self.check_liveness(cluster.running(others))
+        self.start(*victims)
 
     def keep_quorum(self, voters):
         """Starts the members that are down, unless the cluster has a quorum now and with these voters."""
@@ -218,6 +231,35 @@ class MemberSteps(OperatorCase):
                     self.interrupt_node(victim, 0.3)
                     self.start(victim)
 
+    def pick_majority(self):
+        """Returns a smallest majority of at least three voters. It may include voters that are down."""
+        for _ in range(3 - len(self.cluster.voters())):
+            self.step_promote()
+        return self.random.sample(self.cluster.voters(), quorum(self.cluster.voters()))
+
+    def step_cut_power(self):
+        """Reboots all members at once. Only a majority comes back."""
+        majority = self.pick_majority()
+        self.crash(self.cluster.members)
+        for member in self.cluster.members:
+            member.lose_memory()
+        self.start(*majority)
+
+    def step_suspend_minority(self):
+        """Suspends all but a majority, whose connections therefore stay open, and restarts a part of the majority."""
+        majority = self.pick_majority()
+        with contextlib.ExitStack() as stack:
+            for member in self.cluster.running():
+                if member not in majority:
+                    self.note(f"suspend {member}")
+                    workers = [worker["pid"] for worker in self.status(member)["workers"] if worker["pid"]]
+                    for pid in member.process.pid, *workers:
+                        suspend(pid)
+                        stack.callback(os.kill, pid, signal.SIGCONT)
+            self.crash([member for member in majority if self.chance(0.3)])
+            self.start(*majority)
+            self.check_liveness(majority)
+
     def step_lose_log(self):
         """Deletes the files with one member's log entries. The member must get them back by itself."""
         cluster = self.cluster
@@ -238,12 +280,14 @@ class MemberSteps(OperatorCase):
         if self.chance(0.5):
             self.interrupt_node(victim, 0.5)
             self.start(victim)
+        self.check_liveness([voter for voter in cluster.voters() if voter is not victim])
+        cluster.verify(victim)
 
     def step_heal(self):
         self.start(*self.cluster.members)
 
     def step_test_tolerance(self):
-        """Kills as many voters as a member's status says that the cluster can lose, and writes."""
+        """Kills as many voters as a member's status says that the cluster can lose. The others must serve."""
         cluster = self.cluster
         for _ in range(self.random.choice([3, 3, 4, 5]) - len(cluster.voters())):
             self.step_promote()
@@ -275,5 +319,5 @@ class MemberSteps(OperatorCase):
             self.count(f"(tolerance of {tolerance})")
             require(tolerance <= spare, "status overstated the tolerance", f"{tolerance} instead of {spare}")
             self.crash(victims)
-            cluster.wait_for("a write after the failures", lambda: any(map(cluster.write, voters[tolerance:])))
+            self.check_liveness(voters[tolerance:])
         self.start(*victims)

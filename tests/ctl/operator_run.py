@@ -14,20 +14,23 @@ import time
 import unittest
 
 from operator_archive import ArchiveSteps
+from operator_liveness import Liveness
 from operator_members import MemberSteps
 
 # A run takes these steps in random order.
 STEPS = ["add", "add", "promote", "remove", "replace", "replace", "boot_old_machine", "boot_old_machine",
          "repeat_old_commands", "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup",
          "restore_backup", "move", "restore_survivors", "force_new_cluster", "force_new_cluster", "mirror",
-         "fail_over", "switch_over", "lose_log", "restore_newest", "restore_to_revision", "restore_to_time", "measure"]
+         "fail_over", "switch_over", "lose_log", "restore_newest", "restore_to_revision", "restore_to_time", "measure",
+         "cut_power", "suspend_minority"]
 LOG_TAIL_LINES = 25
 
 
 class Operator(MemberSteps, ArchiveSteps):
-    def __init__(self, seed, totals):
+    def __init__(self, seed, totals, liveness):
         super().__init__("operate")
         self.seed, self.totals, self.random = seed, totals, random.Random(seed)
+        self.liveness, self.step = liveness, "bootstrap"
 
     def operate(self):
         try:
@@ -37,6 +40,7 @@ class Operator(MemberSteps, ArchiveSteps):
                 self.journal.append(f"{number}. {step}, with the voters {self.cluster.voters()} and the running "
                                     f"nodes {self.cluster.running()}")
                 self.random.seed(f"{self.seed}/{number}")
+                self.step = step
                 getattr(self, "step_" + step)()
                 self.audit()
                 self.count(step)
@@ -56,12 +60,12 @@ class Operator(MemberSteps, ArchiveSteps):
 
 def main(seconds):
     given = os.environ.get("MS_SEED")
-    deadline, totals = time.monotonic() + seconds, collections.Counter()
+    deadline, totals, liveness = time.monotonic() + seconds, collections.Counter(), Liveness()
     for runs in itertools.count(1):
         seed = int(given, 0) if given else random.getrandbits(32)
         print(f"operator: MS_SEED={seed}", flush=True)
         result = unittest.TestResult()
-        Operator(seed, totals).run(result)
+        Operator(seed, totals, liveness).run(result)
         for _, traceback in result.errors + result.failures:
             print(traceback)
         if not result.wasSuccessful():
@@ -70,6 +74,7 @@ def main(seconds):
             break
     for kind in sorted(totals, key=lambda kind: (kind not in STEPS, kind)):
         print(f"{totals[kind]:8} {kind}")
+    print(liveness)
     print(f"operator: {runs} seeds and {runs * len(STEPS)} steps passed")
     return 0
 
