@@ -88,9 +88,9 @@ class MemberSteps(OperatorCase):
         if min(self.cluster.spare_voters(), self.cluster.spare_voters(voters)) < 0:
             self.step_heal()
 
-    def add(self, is_learner, predecessor=None):
+    def add(self, is_learner, predecessor=None, routes=None):
         cluster = self.cluster
-        route = self.random.choice(["socket", "remote", "etcd"] + ["rest"] * 2 * (not is_learner))
+        route = self.random.choice(routes or ["socket", "remote", "etcd"] + ["rest"] * 2 * (not is_learner))
         has_assigned_id = route == "etcd" or (route != "rest" and self.chance(0.4))
         style = self.random.choice(["name", "etcd"] + ["id"] * 2 * (not has_assigned_id))
         machine = self.new_machine(style, predecessor.peer_url if predecessor and self.chance(0.7) else None)
@@ -259,6 +259,20 @@ class MemberSteps(OperatorCase):
             self.crash([member for member in majority if self.chance(0.3)])
             self.start(*majority)
             self.check_liveness(majority)
+
+    def step_miss_replacement(self):
+        """Replaces a voter while another is down. The majority then needs both the latter and the new voter."""
+        cluster = self.cluster
+        self.step_heal()
+        absent, old, *_ = self.pick_majority()
+        self.audit()
+        self.take_down(absent)
+        new = self.add(is_learner=True, routes=["socket", "remote"])
+        self.promote(new)
+        self.remove(old)
+        others = [voter for voter in cluster.voters() if voter not in (absent, new)]
+        self.crash(others[quorum(cluster.voters()) - 2:])
+        self.start(absent)
 
     def step_lose_log(self):
         """Deletes the files with one member's log entries. The member must get them back by itself."""

@@ -22,7 +22,7 @@ STEPS = ["add", "add", "promote", "remove", "replace", "replace", "boot_old_mach
          "repeat_old_commands", "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup",
          "restore_backup", "move", "restore_survivors", "force_new_cluster", "force_new_cluster", "mirror",
          "fail_over", "switch_over", "lose_log", "restore_newest", "restore_to_revision", "restore_to_time", "measure",
-         "cut_power", "suspend_minority"]
+         "cut_power", "suspend_minority", "miss_replacement"]
 LOG_TAIL_LINES = 25
 
 
