@@ -175,7 +175,7 @@ DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster@mixed")
 # Certificates and leases expire in real time, so this job must not wait for the processor behind others.
 EXCLUSIVE_JOBS = ("lifetimes",)
 # These jobs start first, so that the run does not end with one of them on an otherwise idle machine.
-LONGEST_JOBS = ("etcd-replay", "*ctl/corruption", "upgrade", "operator", "check", "faults")
+LONGEST_JOBS = ("etcd-replay", "*ctl/gate", "*ctl/corruption", "upgrade", "operator", "check", "faults")
 
 
 def sources(pattern):

@@ -52,7 +52,7 @@ void auth_trust_early(struct auth *auth, struct http_exchange *exchange)
     }
 }
 
-bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
+bool auth_admit_now(struct auth *auth, struct http_exchange *exchange, uint32_t gate,
                     const struct ms_auth_request *request, uint32_t *user)
 {
     const struct ms_auth *state = store_auth(auth->options.store);
@@ -60,8 +60,11 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
     struct store_result denial;
     struct identity identity;
 
-    if (state == NULL) {
+    if (!gate_serves(store_gate(auth->options.store, gate))) {
         return false;
+    }
+    if (request == NULL || state == NULL) {
+        return request == NULL;
     }
     identity = identifier_identify(&auth->identifier, state, exchange, *user, &credentials);
     *user = identity.user;
@@ -141,6 +144,7 @@ static void on_synced(void *ctx, const struct store_result *result)
     call->sync_status = result->status;
     if (result->status == STORE_OK && !call->barrier.serializable) {
         call->auth->identifier.has_caught_up = true;
+        store_set_caught_up(call->auth->options.store);
     }
     if (store_auth(call->auth->options.store) == NULL) {
         fail_with_status(call, STORE_CLOSED);
@@ -158,7 +162,8 @@ static void on_synced(void *ctx, const struct store_result *result)
  */
 static void sync_state(struct auth_call *call, void (*resume)(struct auth_call *call))
 {
-    const bool is_in_outage = store_has_fault(call->auth->options.store);
+    struct store *store = call->auth->options.store;
+    const bool is_in_outage = store_has_fault(store) && gate_serves(store_gate(store, call->gate));
 
     call->resume = resume;
     call->barrier = (struct store_read_request){
@@ -168,7 +173,7 @@ static void sync_state(struct auth_call *call, void (*resume)(struct auth_call *
                  .waits_for_leader = call->waits_for_leader && call->is_linearizable},
         .serializable = is_in_outage && !call->is_linearizable};
     call->pending = &call->barrier.call;
-    store_read(call->auth->options.store, &call->barrier);
+    store_read(store, &call->barrier);
 }
 
 static void on_password_done(struct password_job *job, int rc)
@@ -258,6 +263,22 @@ static void wait_or_fail(struct auth_call *call, enum store_status status)
     }
 }
 
+/* Returns true if the gate serves the call now. Otherwise fails the call, or makes it wait. */
+static bool pass_gate(struct auth_call *call)
+{
+    struct store *store = call->auth->options.store;
+    const struct gate_decision decision = store_gate(store, call->gate);
+
+    if (decision.rejects != GATE_OPEN) {
+        fail_with_status(call, store_status_of_gate(decision));
+    } else if (decision.delays != GATE_OPEN && !call->has_synced) {
+        sync_state(call, admit);
+    } else if (decision.delays != GATE_OPEN) {
+        wait_or_fail(call, call->barrier.serializable ? STORE_NO_LEADER : call->sync_status);
+    }
+    return gate_serves(decision);
+}
+
 static void admit(struct auth_call *call)
 {
     struct store *store = call->auth->options.store;
@@ -266,6 +287,13 @@ static void admit(struct auth_call *call)
     struct identity identity;
     bool is_permitted;
 
+    if (!pass_gate(call)) {
+        return;
+    }
+    if (call->is_public) {
+        succeed(call, "");
+        return;
+    }
     if (!call->has_synced && (state == NULL || call->is_linearizable)) {
         sync_state(call, admit);
         return;

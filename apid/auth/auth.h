@@ -1,6 +1,7 @@
 /*
  * Authentication: determines which user sent a request. Every API front end passes each request
- * through auth_admit_now() or auth_admit() before it does anything else.
+ * through auth_admit_now() or auth_admit() before it does anything else. Both first ask the gate
+ * (apid/store/gate.h), because a member that may not serve may not know the users either.
  *
  * The user is taken from a token or from HTTP Basic credentials. Without either, it is the common
  * name of the client certificate. While authentication is disabled, no request is rejected.
@@ -56,6 +57,8 @@ struct auth_call {
      */
     struct audit_origin *origin;
     struct ms_auth_request request; /* for auth_admit(): what the user must be permitted to do */
+    uint32_t gate;  /* for auth_admit(): the kind of call, as a set of enum gate_call */
+    bool is_public; /* for auth_admit(): the call needs no user, and must only pass the gate */
     /*
      * If true, auth_admit() first waits until this member has applied all committed changes. It
      * then fails if the cluster has no quorum.
@@ -98,13 +101,14 @@ void auth_destroy(struct auth *auth);
 
 /*
  * Returns true if the request's user can be identified without waiting and is permitted to perform
- * `request`. If the result is false, the caller must call auth_admit() to learn the outcome.
+ * `request`, and the gate serves a call of the kind `gate`. `request` is NULL if no user is needed.
+ * If the result is false, the caller must call auth_admit() to learn the outcome.
  *
  * *user is set to the user's ID. On entry, *user is 0, or the ID from an earlier message of the
  * same stream. That ID is reused as long as it is valid, so a stream keeps working after its token
  * has expired.
  */
-bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
+bool auth_admit_now(struct auth *auth, struct http_exchange *exchange, uint32_t gate,
                     const struct ms_auth_request *request, uint32_t *user);
 
 /*

@@ -71,6 +71,7 @@
     X(SLOW, 408, "timed out while receiving the request")                                     \
     X(MEMBER_IS_KEY, 409,                                                                     \
       "a key has the same name as this member; delete the key first, with PATCH / and null")  \
+    X(SEEDING, 503, "this standby does not have a complete copy of the keys yet")             \
     X(SUPERSEDED, 503, "another cluster has taken over from this one; connect to it")         \
     X(STANDBY, 409, "the cluster is a read-only standby; send writes to the primary cluster") \
     X(COMPACTED, 410, "the requested revision has been compacted")                            \

@@ -127,6 +127,8 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_HALTED;
     case STORE_SUPERSEDED:
         return API_ERROR_SUPERSEDED;
+    case STORE_SEEDING:
+        return API_ERROR_SEEDING;
     case STORE_CLOSED:
         return API_ERROR_NO_STORE;
     case STORE_READ_TIMEOUT:

@@ -91,6 +91,7 @@ void members_start(const struct call *call)
         return;
     }
     change->op = (struct ms_op){.kind = MS_OP_RANGE,
+                                .flags = MS_OP_KEYS_ONLY,
                                 .range = {.key = request->key, .key_bytes = request->key_bytes}};
     change->read_request =
         (struct store_read_request){.call = call_to_store_call(&change->call, on_key_read, change),

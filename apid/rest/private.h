@@ -68,6 +68,9 @@ void members_start(const struct call *call);
 /* Returns the keys that a watch request selects. They are valid until the request ends. */
 struct ms_key_range watch_range_of(const struct call *call);
 
+/* If the gate rejects watches, responds with 503 and the reason, and returns true. */
+bool watch_reject_at_gate(const struct call *call);
+
 /* Starts a watch that streams server-sent events. `call` is borrowed. */
 void watch_start(const struct call *call);
 

@@ -19,9 +19,9 @@ static bool is_monitoring_target(struct request_text target)
  */
 struct route {
     void (*start)(const struct call *call);
+    uint32_t gate; /* A set of enum gate_call. */
     enum ms_auth_need need;
     const char *method; /* The corresponding method of etcd, for the audit log. */
-    bool is_public;
 };
 
 static void respond_with_status(const struct call *call)
@@ -33,20 +33,20 @@ static void respond_with_status(const struct call *call)
 }
 
 static const struct route routes[] = {
-    [API_GET] = {reads_start, MS_NEED_ANY_USER, .method = "Range"},
-    [API_LIST] = {reads_start, MS_NEED_ANY_USER, .method = "Range"},
-    [API_PUT] = {writes_start, MS_NEED_ANY_USER, .method = "Put"},
-    [API_DELETE] = {writes_start, MS_NEED_ANY_USER, .method = "DeleteRange"},
-    [API_DELETE_PREFIX] = {writes_start, MS_NEED_ANY_USER, .method = "DeleteRange"},
-    [API_PATCH] = {writes_start, MS_NEED_ANY_USER, .method = "Txn"},
-    [API_WATCH] = {watch_start, MS_NEED_OP, .method = "Watch"},
-    [API_MEMBER_ADD] = {members_start, MS_NEED_ROOT, .method = "MemberAdd"},
-    [API_MEMBER_REMOVE] = {members_start, MS_NEED_ROOT, .method = "MemberRemove"},
-    [API_HEALTH] = {respond_with_status, .is_public = true},
-    [API_LIVEZ] = {respond_with_status, .is_public = true},
-    [API_READYZ] = {respond_with_status, .is_public = true},
-    [API_METRICS] = {respond_with_status, .is_public = true},
-    [API_VERSION] = {respond_with_status, .is_public = true},
+    [API_GET] = {reads_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "Range"},
+    [API_LIST] = {reads_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "Range"},
+    [API_PUT] = {writes_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "Put"},
+    [API_DELETE] = {writes_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "DeleteRange"},
+    [API_DELETE_PREFIX] = {writes_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "DeleteRange"},
+    [API_PATCH] = {writes_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "Txn"},
+    [API_WATCH] = {watch_start, WATCH_GATE, MS_NEED_OP, .method = "Watch"},
+    [API_MEMBER_ADD] = {members_start, GATE_QUORUM, MS_NEED_ROOT, .method = "MemberAdd"},
+    [API_MEMBER_REMOVE] = {members_start, GATE_QUORUM, MS_NEED_ROOT, .method = "MemberRemove"},
+    [API_HEALTH] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_LIVEZ] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_READYZ] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_METRICS] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_VERSION] = {respond_with_status, GATE_PROBE, .method = NULL},
 };
 _Static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
 
@@ -96,11 +96,14 @@ static void on_client_gone(void *memory)
 static void admit(struct call *call)
 {
     const struct route *route = &routes[call->request.kind];
+    const bool is_public = route->gate == GATE_PROBE;
     /*
      * Authorize requests that need the root role, such as membership changes, against up-to-date
      * data. A member that is still catching up might not know that authentication is enabled.
      */
-    const bool is_linearizable = route->need == MS_NEED_ROOT;
+    const bool is_linearizable = !is_public && route->need == MS_NEED_ROOT;
+    const uint32_t gate =
+        route->start == reads_start && call->request.serializable ? GATE_LOCAL : route->gate;
     struct ms_auth_request request = {.need = route->need};
     struct admission *admission;
 
@@ -110,13 +113,16 @@ static void admit(struct call *call)
         *op = (struct ms_op){.kind = MS_OP_RANGE, .range = watch_range_of(call)};
         request.op = op;
     }
-    if (call->rest->audit != NULL && !route->is_public) {
+    if (call->rest->audit != NULL && !is_public) {
         call->origin = auth_create_origin(call->rest->audit, call->exchange, "rest", route->method);
     }
-    if (route->is_public || (!is_linearizable && auth_admit_now(call->rest->auth, call->exchange,
-                                                                &request, &call->user))) {
+    if (!is_linearizable && auth_admit_now(call->rest->auth, call->exchange, gate,
+                                           is_public ? NULL : &request, &call->user)) {
         auth_name_user(call->rest->auth, call->user, call->origin);
         route->start(call);
+        return;
+    }
+    if (call->request.kind == API_WATCH && watch_reject_at_gate(call)) {
         return;
     }
     admission = call_attach(call, sizeof(*admission), on_client_gone);
@@ -128,6 +134,7 @@ static void admit(struct call *call)
                            .exchange = call->exchange,
                            .origin = call->origin,
                            .request = request,
+                           .gate = gate,
                            .is_linearizable = is_linearizable,
                            .is_long_lived = call->request.kind == API_WATCH};
     auth_admit(call->rest->auth, &admission->auth_call);

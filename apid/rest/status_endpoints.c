@@ -22,6 +22,7 @@
 static struct health_state collect_health(const struct rest *rest, struct ms_instant now)
 {
     bool in_memory = rest->storage == MS_STORAGE_MEMORY;
+    const uint32_t gate_state = store_gate_state(rest->store);
     struct store_health store;
     struct health_state state;
 
@@ -36,13 +37,13 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .log_full = store.is_full && !in_memory,
         .alarms = store.alarms,
         .store_open = store.is_open,
-        .draining = rest->draining,
+        .draining = rest->draining || (gate_state & GATE_BIT(GATE_REMOVED)) != 0,
         .applied = store.applied,
         .raftd_down_ms = store.raftd_down_ms,
         .storaged_down_ms = store.storaged_down_ms,
         .storaged_unavailable_ms = store.storaged_silent_ms,
         .down_limit_ms = rest->down_limit_ms,
-        .is_joining = store_is_joining(rest->store),
+        .gate_state = gate_state,
     };
     if (store.has_raft) {
         /*
@@ -215,7 +216,9 @@ struct response status_endpoints_response(struct rest *rest, struct http_exchang
     case API_HEALTH:
         state = collect_health(rest, now);
         /* As in etcd, a serializable health check does not require a leader. */
-        state.has_leader = state.has_leader || request->serializable;
+        state.has_leader =
+            request->serializable ||
+            (state.has_leader && gate_serves(gate_decide(state.gate_state, GATE_LOCAL)));
         return health_response(&state, request->excluded);
     case API_LIVEZ:
     case API_READYZ:

@@ -116,40 +116,37 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     finish(event_stream);
 }
 
-/* Responds with 503 to a watch that cannot start because of an outage. */
-static void reject_for_outage(const struct call *call, enum ms_outage outage)
+bool watch_reject_at_gate(const struct call *call)
 {
+    const char *reason = store_gate_reason(call->rest->store, WATCH_GATE);
     char text[OUTAGE_TEXT_BYTES];
-    const int len_bytes =
-        snprintf(text, sizeof(text), "{\"error\":\"%s\",\"code\":503}\n", ms_outage_text(outage));
-    const struct response response = {.status = 503,
-                                      .type = RESPONSE_JSON,
-                                      .body = text,
-                                      .body_bytes = (size_t)len_bytes,
-                                      .retry_after = true};
+    struct response response = {
+        .status = 503, .type = RESPONSE_JSON, .body = text, .retry_after = true};
 
-    call_respond(call, &response);
+    if (reason != NULL) {
+        response.body_bytes =
+            (size_t)snprintf(text, sizeof(text), "{\"error\":\"%s\",\"code\":503}\n", reason);
+        call_respond(call, &response);
+    }
+    return reason != NULL;
 }
 
 static void on_end(void *ctx, enum watch_end reason)
 {
     struct event_stream *event_stream = ctx;
-    const enum ms_outage outage = store_outage(event_stream->call.rest->store);
+    const char *error = store_gate_reason(event_stream->call.rest->store, WATCH_GATE);
     char text[OUTAGE_TEXT_BYTES];
 
     if (!event_stream->headers_sent) {
         watch_stream_fini(&event_stream->stream);
-        if (reason == WATCH_END_OUTAGE) {
-            reject_for_outage(&event_stream->call, outage);
-        } else {
+        if (!watch_reject_at_gate(&event_stream->call)) {
             call_reject(&event_stream->call, API_ERROR_BUSY);
         }
         return;
     }
-    if (reason == WATCH_END_OUTAGE) {
+    if (reason == WATCH_END_OUTAGE && error != NULL) {
         (void)snprintf(text, sizeof(text),
-                       "event: error\ndata: {\"error\":\"%s\",\"code\":503}\n\n",
-                       ms_outage_text(outage));
+                       "event: error\ndata: {\"error\":\"%s\",\"code\":503}\n\n", error);
         send_text(event_stream, text);
     }
     finish(event_stream);
@@ -293,10 +290,6 @@ void watch_start(const struct call *call)
 
     if (!apply_last_event_id(call, &resumed.request.from)) {
         call_reject(call, API_ERROR_BAD_EVENT_ID);
-        return;
-    }
-    if (store_outage(call->rest->store) != MS_OUTAGE_NONE) {
-        reject_for_outage(call, store_outage(call->rest->store));
         return;
     }
     if (http_is_head(call->exchange)) {

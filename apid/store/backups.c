@@ -13,12 +13,11 @@ static const struct store_call_kind backups_kind = {
 
 void store_read_backup(struct store *store, struct store_backup *backup)
 {
-    if (store->halt != MS_OUTAGE_NONE) {
-        call_reject_halted(&backup->call);
-        return;
-    }
     struct store_call *call = &backup->call;
 
+    if (!call_passes_gate(store, call, GATE_LOCAL)) {
+        return;
+    }
     if (backup->request_id == 0 && store->backups_count == STORE_BACKUPS_MAX) {
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return;

@@ -93,11 +93,6 @@ void call_fail(struct store_call *call, enum store_status status)
     call_finish(call, &(struct store_result){.status = status});
 }
 
-void call_reject_halted(const struct store_call *call)
-{
-    call->done(call->ctx, &(struct store_result){.status = STORE_HALTED});
-}
-
 void store_cancel(struct store_call *call)
 {
     if (call->recheck != NULL) {

@@ -103,6 +103,7 @@ static void set_halt(struct store *store, enum ms_outage halt)
     const bool was_halted = store->halt != MS_OUTAGE_NONE;
 
     store->halt = halt;
+    (void)store_update_gate(store);
     if (!was_halted && halt != MS_OUTAGE_NONE) {
         /* The data is wrong or was rolled back, so pending calls could get wrong results. */
         call_fail_all(store);
@@ -157,9 +158,9 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         }
         /*
          * The users and roles are now known even if no AUTH_STATE arrived, because storaged omits
-         * that message if there are none.
+         * that message if there are none. During a halt, STORE_SPACE says whether they are known.
          */
-        store->has_auth = true;
+        store->has_auth = store->has_auth || store->halt == MS_OUTAGE_NONE;
         if (message->payload_bytes == 0) {
             on_remote_store_opened(store, &body.opened);
             return true;
@@ -186,6 +187,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         if (body.space.halt >= MS_OUTAGE_COUNT) {
             return false;
         }
+        store->has_auth = store->has_auth || body.space.withholds_auth == 0;
         set_halt(store, (enum ms_outage)body.space.halt);
         return true;
     case MS_IPC_STORE_VALUE:

@@ -29,9 +29,7 @@ void store_change_member(struct store *store, struct store_member_change *change
 {
     struct store_call *call = &change->call;
 
-    /* A corrupt state may lack the users, so the client may not have been authorized properly. */
-    if (store->halt != MS_OUTAGE_NONE) {
-        call_reject_halted(call);
+    if (!call_passes_gate(store, call, GATE_QUORUM)) {
         return;
     }
     if (store->changes_count == STORE_MEMBER_CHANGES_MAX) {

@@ -19,8 +19,9 @@
  *   worker_link.c  closes a link to raftd or storaged
  *   call.c         admission, deadlines and completion of calls
  *   audit_records.c  describes the outcomes of calls in the audit log
+ *   conditions.c   collects the state of the member for the gate
  *
- * inflight, fair_queue, barrier and outage are standalone data structures that do no I/O.
+ * inflight, fair_queue, barrier, outage and gate are standalone data structures that do no I/O.
  */
 #ifndef METASTORE_APID_STORE_PRIVATE_H
 #define METASTORE_APID_STORE_PRIVATE_H
@@ -105,12 +106,12 @@ struct store {
     enum ms_outage halt;
     enum ms_outage detected; /* the last result of outage_detect() */
     enum ms_outage reported; /* the outage that was last logged and published */
-    bool is_superseded;      /* as of the last store_check_outage() */
     struct ms_instant outage_check_at;
     /* the latest health_expires_ns seen on the status page, where a new raftd resets it to 0 */
     struct ms_instant raftd_status_expires_at;
-    bool has_caught_up; /* see store_has_caught_up() */
-    bool has_joined;    /* see store_is_joining() */
+    bool has_caught_up;  /* see GATE_STARTED */
+    bool has_joined;     /* see GATE_JOINING */
+    uint32_t gate_state; /* the last result of store_update_gate() */
 
     struct barrier barrier;
     struct view view;
@@ -252,19 +253,37 @@ void call_retry_parked(struct store *store);
 /* Fails the store calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);
 
+/* Recomputes and returns store->gate_state. */
+uint32_t store_update_gate(struct store *store);
+
 /*
- * Returns true if a read must fail with STORE_SUPERSEDED. Call this function after the read's index
- * has been applied, because the flag may be in one of the entries that the read waits for.
+ * Returns the status with which the gate rejects a read of keys, or STORE_OK. Call this function
+ * after the read's index has been applied, because those entries can change the member's state.
  */
-static inline bool read_is_superseded(const struct store *store,
-                                      const struct store_read_request *req)
+static inline enum store_status read_gate_status(struct store *store,
+                                                 const struct store_read_request *req)
 {
-    return req->op != NULL && !req->serializable &&
-           ms_status_get(&store->options.status_page->storaged.superseded_index) != 0;
+    if (store_gate_state(store) == 0 || req->op == NULL) {
+        return STORE_OK;
+    }
+    return store_status_of_gate(store_gate(
+        store,
+        (req->serializable ? 0 : GATE_LINEARIZABLE) |
+            ((req->op->flags & (MS_OP_KEYS_ONLY | MS_OP_COUNT_ONLY)) != 0 ? 0 : GATE_VALUES)));
 }
 
-/* Rejects a new store call with STORE_HALTED. Use this function instead of call_begin(). */
-void call_reject_halted(const struct store_call *call);
+/* Returns true if the gate does not reject a new call of this kind. Otherwise fails the call. */
+static inline bool call_passes_gate(struct store *store, const struct store_call *call,
+                                    uint32_t kind)
+{
+    const enum store_status status =
+        store->gate_state == 0 ? STORE_OK : store_status_of_gate(store_gate(store, kind));
+
+    if (status != STORE_OK) {
+        call->done(call->ctx, &(struct store_result){.status = status});
+    }
+    return status == STORE_OK;
+}
 
 /*
  * Fails the pending calls. Call it when storaged has stopped applying entries. Reads fail with

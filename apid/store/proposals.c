@@ -179,14 +179,8 @@ static void start(struct store *store, struct store_call *call)
     struct store_proposal *proposal = (struct store_proposal *)call;
     struct ms_command *command = &proposal->command;
 
-    /*
-     * Reject proposals while storaged reports that this member cannot serve clients. The exception
-     * is an alarm command on a member whose data has diverged. Such a member still applies entries,
-     * and the operator must be able to list its alarms.
-     */
-    if (store->halt != MS_OUTAGE_NONE &&
-        !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
-        call_reject_halted(call);
+    if (!call_passes_gate(store, call,
+                          command->kind == MS_COMMAND_ALARM ? GATE_ALARM : GATE_QUORUM)) {
         return;
     }
     if (store->is_full && grows_store(proposal)) {

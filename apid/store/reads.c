@@ -60,11 +60,11 @@ static void fail(struct store *store, const struct store_read_request *req, int 
  */
 static int read_view(struct store *store, const struct store_read_request *req)
 {
-    struct store_result result = {.status = STORE_OK};
+    struct store_result result = {.status = read_gate_status(store, req)};
     int rc;
 
-    if (read_is_superseded(store, req)) {
-        req->call.done(req->call.ctx, &(struct store_result){.status = STORE_SUPERSEDED});
+    if (result.status != STORE_OK) {
+        req->call.done(req->call.ctx, &result);
         return MS_OK;
     }
     if (!read_is_barrier(req) && access_permits_op(store, req, &result)) {
@@ -211,21 +211,10 @@ static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_T
                                                   .retry = retry,
                                                   .cancel = cancel};
 
-bool store_is_joining(struct store *store)
-{
-    if (!store->has_joined) {
-        const struct ms_raft_status *status =
-            ms_status_page_current(store->options.status_page, &store->status_cache);
-
-        store->has_joined = status != NULL && status->has_joined != 0;
-    }
-    return !store->has_joined;
-}
-
 static bool may_be_stale(struct store *store, const struct store_read_request *req)
 {
-    return req->serializable &&
-           (req->op == NULL || (!store_is_joining(store) && barrier_allows_stale(&store->barrier)));
+    return req->serializable && (req->op == NULL || (gate_serves(store_gate(store, GATE_LOCAL)) &&
+                                                     barrier_allows_stale(&store->barrier)));
 }
 
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,
@@ -244,8 +233,7 @@ static bool try_read_now(struct store *store, const struct store_read_request *r
 {
     int rc;
 
-    if (store->halt != MS_OUTAGE_NONE) {
-        call_reject_halted(&req->call);
+    if (!call_passes_gate(store, &req->call, GATE_LOCAL)) {
         return true;
     }
     holds_on_read(store, req);

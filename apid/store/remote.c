@@ -216,10 +216,11 @@ static bool may_name_revision(const struct ms_op *op)
 /* Checks that the user may see the read's result. If not, fails the read and returns true. */
 static bool deny(struct store *store, struct store_read_request *req)
 {
+    const enum store_status status = read_gate_status(store, req);
     struct store_result denial;
 
-    if (read_is_superseded(store, req)) {
-        call_fail(&req->call, STORE_SUPERSEDED);
+    if (status != STORE_OK) {
+        call_fail(&req->call, status);
         return true;
     }
     if (access_permits_op(store, req, &denial)) {

@@ -95,6 +95,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     store->detector = (struct outage_detector){.election_timeout_ms = options->election_timeout_ms,
                                                .request_timeout_ms = options->index_timeout_ms};
     publish_outage(store, MS_OUTAGE_NONE);
+    store->gate_state = GATE_BIT(GATE_STARTED);
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
     ms_queue_init(&store->parked);
@@ -219,19 +220,6 @@ const struct ms_status_page *store_status_page(const struct store *store)
     return store->options.status_page;
 }
 
-enum ms_outage store_outage(const struct store *store)
-{
-    if (store->halt != MS_OUTAGE_NONE) {
-        return store->halt;
-    }
-    return store->is_superseded ? MS_OUTAGE_SUPERSEDED : store->detected;
-}
-
-bool store_has_fault(const struct store *store)
-{
-    return store->halt != MS_OUTAGE_NONE || store->detected != MS_OUTAGE_NONE;
-}
-
 static void report_outage(struct store *store, enum ms_outage outage)
 {
     if (outage != MS_OUTAGE_NONE) {
@@ -243,25 +231,6 @@ static void report_outage(struct store *store, enum ms_outage outage)
     }
     publish_outage(store, outage);
     store->reported = outage;
-}
-
-static void record_catch_up(struct store *store, const struct store_health *health)
-{
-    if (health->has_raft && health->raft.leader != 0 && health->is_open &&
-        health->applied >= health->raft.catch_up_index) {
-        store->has_caught_up = true;
-    }
-}
-
-bool store_has_caught_up(struct store *store)
-{
-    if (!store->has_caught_up) {
-        struct store_health health;
-
-        store_get_health(store, ms_clock_now(), &health);
-        record_catch_up(store, &health);
-    }
-    return store->has_caught_up;
 }
 
 void store_check_outage(struct store *store, struct ms_instant now)
@@ -277,12 +246,11 @@ void store_check_outage(struct store *store, struct ms_instant now)
         if (health.has_raft && health.raft.leader != 0) {
             call_retry_parked(store);
         }
-        record_catch_up(store, &health);
+        (void)store_update_gate(store);
         ms_metrics_set(store->options.metrics, MS_METRIC_STALENESS,
                        outage_staleness_ms(&store->detector, now) / 1000);
     }
-    store->is_superseded =
-        ms_status_get(&store->options.status_page->storaged.superseded_index) != 0;
+    (void)store_gate_state(store); /* store_outage() depends on it. */
     if (store_outage(store) != store->reported) {
         report_outage(store, store_outage(store));
     }

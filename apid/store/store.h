@@ -26,6 +26,7 @@
 #include "apid/audit/audit.h"
 #include "apid/store/barrier.h"
 #include "apid/store/fair_queue.h"
+#include "apid/store/gate.h"
 #include "apid/store/inflight.h"
 #include "apid/store/trace.h"
 #include "common/auth/decide.h"
@@ -68,6 +69,7 @@ enum store_status {
     STORE_LAGGING_NO_SPACE,
     STORE_HALTED,     /* this member has stopped applying Raft log entries; see store_outage() */
     STORE_SUPERSEDED, /* a linearizable read of keys, after another cluster has taken over */
+    STORE_SEEDING,    /* this standby's copy of the keys is incomplete */
     STORE_CLOSED,     /* the store is not open */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
@@ -543,18 +545,25 @@ void store_get_node_status(struct store *store, struct ms_instant now, struct ms
 /* Returns the status page that the store was created with. */
 const struct ms_status_page *store_status_page(const struct store *store);
 
-/*
- * Returns true if this member has caught up with the cluster at any time since apid started. A
- * successful /readyz counts as having caught up.
- */
-bool store_has_caught_up(struct store *store);
+/* Returns the member's state for gate_decide(). It is 0 on a member that serves every call. */
+uint32_t store_gate_state(struct store *store);
 
-/*
- * Returns true if this node started without data, and has not yet heard from a leader or applied
- * the log up to its own addition. Its store is then empty or partial, so a serializable read of
- * keys runs as a linearizable one.
- */
-bool store_is_joining(struct store *store);
+/* Returns the gate's decision on a call, which is a set of enum gate_call. */
+static inline struct gate_decision store_gate(struct store *store, uint32_t call)
+{
+    const uint32_t state = store_gate_state(store);
+
+    return state == 0 ? (struct gate_decision){GATE_OPEN, GATE_OPEN} : gate_decide(state, call);
+}
+
+/* Returns the status with which the gate rejects a call, or STORE_OK if it does not. */
+enum store_status store_status_of_gate(struct gate_decision decision);
+
+/* Returns a static text that says why the gate rejects a call, or NULL if it does not. */
+const char *store_gate_reason(struct store *store, uint32_t call);
+
+/* Records that a linearizable read has succeeded. From then on, the gate delays no call. */
+void store_set_caught_up(struct store *store);
 
 /* Interval at which the event loop must call store_check_outage(). */
 #define STORE_OUTAGE_CHECK_MS 100
@@ -566,13 +575,7 @@ bool store_is_joining(struct store *store);
  */
 void store_check_outage(struct store *store, struct ms_instant now);
 
-/*
- * Returns the reason why this member cannot serve current data (an outage), or MS_OUTAGE_NONE.
- *
- * During any outage, the API front ends must end or reject the streams that need current data. The
- * store itself fails all calls in one kind of outage: when storaged has stopped applying entries.
- * Proposals, reads and backups then fail with STORE_HALTED.
- */
+/* Returns the reason why this member cannot serve current data (an outage), or MS_OUTAGE_NONE. */
 enum ms_outage store_outage(const struct store *store);
 
 /* Returns true during an outage, unless the only reason is that the cluster is superseded. */

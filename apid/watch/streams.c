@@ -303,7 +303,7 @@ void streams_end(struct watch_hub *hub)
 {
     const bool was_in_outage = hub->is_in_outage;
 
-    hub->is_in_outage = store_outage(hub->options.store) != MS_OUTAGE_NONE;
+    hub->is_in_outage = store_gate(hub->options.store, WATCH_GATE).rejects != GATE_OPEN;
     if (hub->is_in_outage == was_in_outage && hub->failed_count == 0 &&
         (!hub->is_draining || hub->stream_count == 0)) {
         return;

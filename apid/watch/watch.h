@@ -24,6 +24,9 @@
 #include "common/base/queue.h"
 #include "common/kv/events.h"
 
+/* The kind of call, for the gate, of a stream that has ends_in_outage set. */
+#define WATCH_GATE (GATE_STREAM | GATE_NEEDS_LEADER)
+
 struct watch_hub;
 
 /* ---- callbacks to the API front end ---- */
@@ -68,7 +71,7 @@ struct watch_message {
 enum watch_end {
     WATCH_END_SHUTDOWN, /* The process is shutting down. */
     WATCH_END_FAILED,   /* The stream failed, usually for lack of memory. */
-    WATCH_END_OUTAGE,   /* The member cannot serve current data; see store_outage(). */
+    WATCH_END_OUTAGE,   /* The gate rejects WATCH_GATE. */
 };
 
 struct watch_calls {

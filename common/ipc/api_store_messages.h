@@ -80,7 +80,8 @@ struct ms_store_space {
      * entries, or 0
      */
     uint32_t halt;
-    uint32_t leases_full; /* 1 if this node has no memory for more leases */
+    uint32_t leases_full;    /* 1 if this node has no memory for more leases */
+    uint64_t withholds_auth; /* 1 if the users are lost, so that no AUTH_STATE is sent */
 };
 
 /*

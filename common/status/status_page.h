@@ -112,7 +112,7 @@ struct ms_raft_status {
     uint32_t lags_without_space;
     /* 1 if the Raft log has lost entries, or may have and there is no leader to ask */
     uint32_t log_corrupt;
-    /* 1 once this node has entries from a leader, and has applied its own addition */
+    /* 1 once this node has applied all that was committed before it first reached the cluster */
     uint32_t has_joined;
     /* 1 if no leader has said which of this node's voters it confirms */
     uint32_t lacks_confirmation;
@@ -199,6 +199,8 @@ struct ms_raftd_status {
     struct ms_status_value has_full_follower;
     /* the current term once its leader has been known, and otherwise 0 */
     struct ms_status_value term_with_leader;
+    /* the first read index that a leader has confirmed since the node started, or 0 */
+    struct ms_status_value first_read_index;
 };
 
 struct ms_storaged_status {
@@ -227,6 +229,7 @@ struct ms_storaged_status {
      * applied also finds this field set.
      */
     struct ms_status_value superseded_index;
+    struct ms_status_value seeding_index; /* the same for MS_STANDBY_COPYING_KEYS */
 
     /* The database size that the quota limits. It is not updated while the log is replayed. */
     struct ms_status_value size_bytes;

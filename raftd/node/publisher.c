@@ -177,8 +177,27 @@ static raft_index catch_up_index(const struct raftd_publisher *publisher)
     return index;
 }
 
+/*
+ * Returns true if the membership has this node's data ID. The leader proposes that ID when the node
+ * first connects, so its entry follows all that was committed before. A restored member starts from
+ * a complete snapshot instead, in which no member has a data ID.
+ */
+static bool is_registered(const struct raftd_publisher *publisher)
+{
+    const struct ms_conf_state *conf = &publisher->members->membership.conf;
+    const struct ms_conf_member *self = membership_find(conf, publisher->env->config.id);
+    bool is_restored = publisher->env->config.join == 0 && publisher->storage->log_first_index > 1;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        is_restored = is_restored && conf->members[i].data_id == 0;
+    }
+    return self != NULL && (is_restored || self->data_id == publisher->env->options.data_id);
+}
+
 void raftd_publisher_publish(struct raftd_publisher *publisher)
 {
+    struct ms_status_value *first_read = &publisher->env->options.page->raftd.first_read_index;
+    const raft_index read_index = publisher->requests->reads.local_index;
     const bool is_full =
         publisher->storage->log.space_level || publisher->disk->quorum_level != MS_LOG_SPACE_OK;
     /*
@@ -192,8 +211,7 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .log_first_index = publisher->storage->log_first_index,
         .durable_index = log_client_stable_index(&publisher->storage->log),
         .conf_applied = publisher->storage->apply.applied >= publisher->members->membership.index,
-        .is_member = publisher->members->was_member && !publisher->members->may_be_predecessor &&
-                     !publisher->admission->bootstrapping,
+        .is_member = publisher->status_writer->status.has_joined != 0 || is_registered(publisher),
         .log_full = is_full,
         .log_stalled = is_stalled,
         .quorum_stalled = publisher->health->quorum_stalled && !is_full,
@@ -208,6 +226,9 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .leaderless_since = publisher->election->leaderless_since,
         .lease_end = publisher->lease->end};
 
+    if (ms_status_get(first_read) == 0 && read_index != READ_QUEUE_UNKNOWN) {
+        ms_status_set(first_read, read_index);
+    }
     report_health(publisher, &inputs);
     status_writer_update(publisher->status_writer, &publisher->env->basic, &inputs);
 }

@@ -240,7 +240,7 @@ class History(MirrorCase):
             self.at_source("put", f"/filler{number}", stdin="x" * 1000000)
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", stdin="x" * 1200000))
         self.once(status=FAILED)
-        self.assertEqual((self.standby()["inconsistent"], self.raw("get", "/k")), (True, "old"))
+        self.assertEqual((self.standby()["inconsistent"], self.raw("list", "/k", "--count")), (True, "1"))
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", "new"))
         self.once()
         self.assert_mirrored()

@@ -12,6 +12,7 @@
  * and leases are checked later, by the store.
  */
 struct rule {
+    uint32_t gate; /* An enum gate_call. 0 stands for GATE_QUORUM. */
     enum ms_auth_need need;
     bool is_public;
     bool is_login_optional; /* Credentials are checked only if the client sends any. */
@@ -26,37 +27,43 @@ struct rule {
  * the permission. Otherwise a lagging member might not know yet that authentication is enabled.
  */
 static const struct rule rules[V3_CALL_COUNT] = {
-    [V3_CALL_AUTHENTICATE] = {.is_public = true},
-    [V3_CALL_HEALTH_CHECK] = {.is_public = true},
-    [V3_CALL_HEALTH_WATCH] = {.is_public = true},
-    [V3_CALL_REFLECT] = {.is_public = true, .is_costly = true},
-    [V3_CALL_REFLECT_ALPHA] = {.is_public = true, .is_costly = true},
+    [V3_CALL_AUTHENTICATE] = {GATE_DIAGNOSIS, .is_public = true},
+    [V3_CALL_HEALTH_CHECK] = {GATE_PROBE, .is_public = true},
+    [V3_CALL_HEALTH_WATCH] = {GATE_PROBE, .is_public = true},
+    [V3_CALL_REFLECT] = {GATE_PROBE, .is_public = true, .is_costly = true},
+    [V3_CALL_REFLECT_ALPHA] = {GATE_PROBE, .is_public = true, .is_costly = true},
 
     [V3_CALL_RANGE] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_RANGE_STREAM] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_PUT] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_DELETE_RANGE] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_TXN] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_WATCH] = {.need = MS_NEED_ANY_USER, .is_long_lived = true},
+    [V3_CALL_WATCH] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_LEASE_GRANT] = {.need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_REVOKE] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_LEASE_KEEP_ALIVE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_LEASE_KEEP_ALIVE] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_TIME_TO_LIVE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_LEASES] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_LOCK] = {.need = MS_NEED_ANY_USER, .is_long_lived = true},
+    [V3_CALL_LOCK] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_UNLOCK] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_CAMPAIGN] = {.need = MS_NEED_ANY_USER, .is_long_lived = true},
+    [V3_CALL_CAMPAIGN] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_PROCLAIM] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_LEADER] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_OBSERVE] = {.need = MS_NEED_ANY_USER, .is_long_lived = true},
+    [V3_CALL_OBSERVE] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
     [V3_CALL_RESIGN] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_MEMBER_LIST] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_CLUSTER_STATUS] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_ALARM] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_EVENTS] = {.need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_MEMBER_LIST] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
+    [V3_CALL_CLUSTER_STATUS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
+    [V3_CALL_ALARM] = {GATE_ALARM, .need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_EVENTS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_DISK_USAGE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_TOP] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_STATUS] = {.need = MS_NEED_ANY_USER},
+    [V3_CALL_TOP] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_STATUS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
+
+    [V3_CALL_HASH] = {GATE_LOCAL, .need = MS_NEED_ROOT},
+    [V3_CALL_HASH_KV] = {GATE_LOCAL, .need = MS_NEED_ROOT},
+    [V3_CALL_SNAPSHOT] = {GATE_LOCAL, .need = MS_NEED_ROOT},
+    [V3_CALL_BACKUP] = {GATE_LOCAL, .need = MS_NEED_ROOT},
+    [V3_CALL_DEFRAGMENT] = {GATE_DIAGNOSIS, .need = MS_NEED_ROOT},
 
     [V3_CALL_AUTH_STATUS] = {.need = MS_NEED_ANY_USER, .is_login_optional = true},
     [V3_CALL_USER_GET] = {.need = MS_NEED_OWN_USER, .is_linearizable = true},
@@ -154,10 +161,26 @@ static void on_admitted(void *ctx, const struct store_result *result)
     }
 }
 
+uint32_t access_gate_of(const struct rpc *rpc)
+{
+    const enum v3_call_id id = rpc->reply.call->id;
+
+    /* A stream has a request only while it is busy. */
+    if ((id == V3_CALL_RANGE || id == V3_CALL_RANGE_STREAM) && rpc->is_busy &&
+        ((const struct v3_range_request *)rpc->request)->serializable) {
+        return GATE_LOCAL;
+    }
+    return rules[id].gate != 0 ? rules[id].gate : GATE_QUORUM;
+}
+
 void access_serve(struct rpc *rpc)
 {
     const struct rule *rule = &rules[rpc->reply.call->id];
     const struct ms_auth_request request = request_of(rpc, rule->need);
+    const uint32_t gate = access_gate_of(rpc);
+    const bool is_public =
+        rule->is_public || is_watch_cancellation(rpc) ||
+        (rule->is_login_optional && http_credentials(rpc->reply.exchange).len_bytes == 0);
     struct auth_call *call;
 
     rpc->denial = V3_ERROR_NONE;
@@ -166,18 +189,25 @@ void access_serve(struct rpc *rpc)
                                          reply_is_grpc(&rpc->reply) ? "grpc" : "json",
                                          strrchr(rpc->reply.call->grpc_path, '/') + 1);
     }
-    if (rule->is_public || is_watch_cancellation(rpc) ||
-        (rule->is_login_optional && http_credentials(rpc->reply.exchange).len_bytes == 0) ||
-        (!rule->is_linearizable &&
-         auth_admit_now(rpc->v3->auth, rpc->reply.exchange, &request, &rpc->user))) {
+    if (!rule->is_linearizable && auth_admit_now(rpc->v3->auth, rpc->reply.exchange, gate,
+                                                 is_public ? NULL : &request, &rpc->user)) {
         auth_name_user(rpc->v3->auth, rpc->user, rpc->origin);
         run_handler(rpc);
+        return;
+    }
+    if (store_gate(rpc->v3->store, gate).delays == GATE_NEW_LEARNER) {
+        /* On this error, etcd's clients try another member instead of waiting. */
+        rpc_reject(rpc, V3_ERROR_LEARNER);
         return;
     }
     call = rpc_begin_auth_call(rpc, NULL);
     if (call != NULL) {
         call->done = on_admitted;
         call->request = request;
+        call->gate = gate;
+        call->is_public = is_public;
+        /* etcd's client gives up a watch on "no leader", so leave that error to streams_poll(). */
+        call->waits_for_leader |= rpc->requires_leader && rpc->reply.call->id == V3_CALL_WATCH;
         call->is_linearizable = rule->is_linearizable;
         call->is_long_lived = rule->is_long_lived;
         auth_admit(rpc->v3->auth, call);

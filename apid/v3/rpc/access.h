@@ -28,4 +28,7 @@ void access_require_op(struct rpc *rpc, rpc_next *next);
  */
 bool access_admit_costly(struct v3 *v3);
 
+/* Returns the kind of a call, as a set of enum gate_call. */
+uint32_t access_gate_of(const struct rpc *rpc);
+
 #endif

@@ -53,15 +53,10 @@ struct v3 {
     /* ---- internal state, initially zero ---- */
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
     struct ms_status_cache status_cache;
-    struct rpc_frame *frames; /* Stack of calls whose requests are being processed; see rpc.h. */
-    struct ms_queue streams;  /* All long-lived calls; see streams.h. */
-    /*
-     * The outage that was in effect, if any, when the long-lived calls were last checked. During an
-     * outage, this member cannot serve current data.
-     */
-    enum ms_outage outage;
-    bool has_leader;           /* Whether there was a leader at the last check. */
-    struct ms_instant poll_at; /* Time of the next check for leader changes and deadlines. */
+    struct rpc_frame *frames;  /* Stack of calls whose requests are being processed; see rpc.h. */
+    struct ms_queue streams;   /* All long-lived calls; see streams.h. */
+    uint32_t gate_state;       /* The member's state when the long-lived calls were last checked. */
+    struct ms_instant poll_at; /* Time of the next check for deadlines. */
     /*
      * Next time at which a space character is sent on proxied JSON streams, to keep the proxy from
      * closing them.

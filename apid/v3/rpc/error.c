@@ -95,6 +95,8 @@ enum v3_error v3_error_of_store(enum store_status status)
         return V3_ERROR_STOPPED;
     case STORE_SUPERSEDED:
         return V3_ERROR_SUPERSEDED;
+    case STORE_SEEDING:
+        return V3_ERROR_SEEDING;
     case STORE_READ_TIMEOUT:
     case STORE_TIMEOUT:
     case STORE_RAFTD_REPLACED:

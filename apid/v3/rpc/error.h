@@ -54,6 +54,7 @@ enum v3_code {
     X(CORRUPT, DATA_LOSS, "etcdserver: corrupt cluster")                                           \
     X(STANDBY, FAILED_PRECONDITION, \
       "etcdserver: the cluster is a read-only standby; send writes to the primary cluster") \
+    X(SEEDING, UNAVAILABLE, "etcdserver: " GATE_SEEDING_TEXT) \
     X(SUPERSEDED, UNAVAILABLE, "etcdserver: " MS_OUTAGE_SUPERSEDED_TEXT) \
     X(FENCED, FAILED_PRECONDITION, "etcdserver: the mirror is fenced") \
     X(INCONSISTENT, FAILED_PRECONDITION, "etcdserver: the standby is inconsistent") \

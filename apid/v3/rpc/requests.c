@@ -60,33 +60,6 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 }
 
 /*
- * Returns true if this request is allowed on a learner that has not caught up yet. Other requests
- * get etcd's error for learners, which makes etcd's clients retry on another member.
- */
-static bool new_learner_serves(const struct rpc *rpc)
-{
-    switch (rpc->reply.call->id) {
-    /* Serve logins, because a client may need a token for the calls listed below. */
-    case V3_CALL_AUTHENTICATE:
-    case V3_CALL_CLUSTER_STATUS:
-    case V3_CALL_CHANGE_MEMBER:
-    case V3_CALL_STATUS:
-    case V3_CALL_SNAPSHOT:
-    case V3_CALL_EVENTS:
-    case V3_CALL_TOP:
-    case V3_CALL_HEALTH_CHECK:
-    case V3_CALL_HEALTH_WATCH:
-    case V3_CALL_REFLECT:
-    case V3_CALL_REFLECT_ALPHA:
-        return true;
-    case V3_CALL_RANGE:
-        return ((const struct v3_range_request *)rpc->request)->serializable;
-    default:
-        return false;
-    }
-}
-
-/*
  * Returns true if the client requires a leader and there is none. A watch first allows time for an
  * election, because etcd's client gives up a watch for good on this error. An etcd member takes
  * about as long to notice that its leader is gone, and does not serve before it has found one. So
@@ -109,9 +82,7 @@ static void serve(struct rpc *rpc)
 {
     const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
-    if (raft->is_learner != 0 && !new_learner_serves(rpc) && !store_has_caught_up(rpc->v3->store)) {
-        rpc_reject(rpc, V3_ERROR_LEARNER);
-    } else if (lacks_required_leader(rpc, raft)) {
+    if (lacks_required_leader(rpc, raft)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else {
         if (raft->leader == 0) {
@@ -507,7 +478,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
              * waiting for its first request, which might never arrive.
              */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
-        } else if (!streams_end_for_outage(rpc)) {
+        } else if (!streams_end_if_rejected(rpc)) {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
         }
     } else {

@@ -52,10 +52,7 @@ struct rpc {
      * The following callbacks are optional. on_request_end applies to any RPC, and the others apply
      * only to long-lived RPCs.
      */
-    /*
-     * Called when the cluster gains or loses its leader, and when an outage begins or ends. An
-     * outage is a period in which this member cannot serve current data.
-     */
+    /* Called when store_gate_state() has changed. */
     void (*on_health_change)(struct rpc *rpc);
     /* Called when all output has been sent and no store call is pending. */
     void (*on_sent)(struct rpc *rpc);

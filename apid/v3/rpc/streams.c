@@ -2,10 +2,9 @@
 
 #include <stdio.h>
 
-/*
- * Interval for polling raftd's status page. Polling is needed because apid is not notified of
- * leader changes.
- */
+#include "apid/v3/rpc/access.h"
+
+/* Interval at which the deadlines of long-lived calls are checked. */
 #define POLL_INTERVAL_MS 100
 
 /*
@@ -14,45 +13,24 @@
  */
 #define KEEPALIVE_INTERVAL_MS 15000
 
-/*
- * Returns true if the RPC would deliver stale data or wait without making progress during `outage`.
- * An outage is a state in which this member cannot serve current data.
- */
-static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
+bool streams_end_if_rejected(struct rpc *rpc)
 {
-    if (outage == MS_OUTAGE_NO_LEADER) {
-        /* As in etcd, the other calls stay open, for example during a partition. */
-        return rpc->requires_leader;
-    }
-    switch (rpc->reply.call->id) {
-    case V3_CALL_WATCH:
-    case V3_CALL_LEASE_KEEP_ALIVE:
-    case V3_CALL_LOCK:
-    case V3_CALL_CAMPAIGN:
-    case V3_CALL_OBSERVE:
-        return outage != MS_OUTAGE_NONE;
-    default:
-        return false;
-    }
-}
-
-bool streams_end_for_outage(struct rpc *rpc)
-{
-    const enum ms_outage outage = store_outage(rpc->v3->store);
+    const char *reason = store_gate_reason(
+        rpc->v3->store, access_gate_of(rpc) | (rpc->requires_leader ? GATE_NEEDS_LEADER : 0));
     char text[160];
 
-    if (!is_affected(rpc, outage)) {
+    if (reason == NULL) {
         return false;
     }
     /* For MS_OUTAGE_NO_LEADER, this produces the exact error text that etcd clients check for. */
-    (void)snprintf(text, sizeof(text), "etcdserver: %s", ms_outage_text(outage));
+    (void)snprintf(text, sizeof(text), "etcdserver: %s", reason);
     rpc_end(rpc, V3_UNAVAILABLE, text);
     return true;
 }
 
 static void notify_health_change(struct rpc *rpc)
 {
-    if (!streams_end_for_outage(rpc) && rpc->on_health_change != NULL) {
+    if (!streams_end_if_rejected(rpc) && rpc->on_health_change != NULL) {
         rpc->on_health_change(rpc);
     }
 }
@@ -139,13 +117,13 @@ static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
 
 void streams_poll(struct v3 *v3, struct ms_instant now)
 {
-    bool has_leader;
+    const uint32_t gate_state = store_gate_state(v3->store);
 
     if (v3->is_draining) {
         for_each_stream(v3, end_for_drain);
     }
-    if (v3->outage != store_outage(v3->store)) {
-        v3->outage = store_outage(v3->store);
+    if (v3->gate_state != gate_state) {
+        v3->gate_state = gate_state;
         for_each_stream(v3, notify_health_change);
     }
     if (now.ns < v3->poll_at.ns) {
@@ -159,11 +137,6 @@ void streams_poll(struct v3 *v3, struct ms_instant now)
     if (v3->keepalive_at.ns <= now.ns) {
         v3->keepalive_at = ms_clock_add_ms(now, KEEPALIVE_INTERVAL_MS);
         for_each_stream(v3, keep_proxy_alive);
-    }
-    has_leader = rpc_raft_status(v3)->leader != 0;
-    if (has_leader != v3->has_leader) {
-        v3->has_leader = has_leader;
-        for_each_stream(v3, notify_health_change);
     }
 }
 

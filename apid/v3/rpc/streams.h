@@ -2,8 +2,8 @@
  * Tracks long-lived calls: streams, and calls that wait for a lock or an election.
  *
  * Such a call is in v3->streams for its entire lifetime. This module notifies the call when the
- * cluster gains or loses a leader. It ends the call when the deadline passes, when this member can
- * no longer serve (an outage), or when apid shuts down.
+ * member's state changes. It ends the call when the deadline passes, when this member can
+ * no longer serve it, or when apid shuts down.
  */
 #ifndef METASTORE_APID_V3_RPC_STREAMS_H
 #define METASTORE_APID_V3_RPC_STREAMS_H
@@ -13,17 +13,11 @@
 /* Registers a long-lived call. timeout_ms is the client's timeout, or 0 for none. */
 void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
-/*
- * Ends the RPC with the status Unavailable if the RPC needs current data and this member cannot
- * serve current data (see store_outage()). Returns true if the RPC was ended.
- *
- * As an exception, a watch stays open while the cluster has no leader, unless its client sent
- * `hasleader: true`.
- */
-bool streams_end_for_outage(struct rpc *rpc);
+/* Ends the RPC with the status Unavailable and returns true if the gate rejects it. */
+bool streams_end_if_rejected(struct rpc *rpc);
 
 /*
- * Ends each long-lived call whose deadline has passed or that an outage affects. Also runs the
+ * Ends each long-lived call whose deadline has passed or that the gate rejects. Also runs the
  * on_health_change callbacks. During a graceful shutdown, ends every long-lived call that is not
  * waiting for the store.
  */

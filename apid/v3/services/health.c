@@ -11,9 +11,8 @@ static enum v3_serving_status status_of(const struct rpc *rpc)
     if (request->service.len_bytes > 0) {
         return V3_HEALTH_SERVICE_UNKNOWN;
     }
-    return rpc_raft_status(rpc->v3)->leader != 0 && store_outage(rpc->v3->store) == MS_OUTAGE_NONE
-               ? V3_HEALTH_SERVING
-               : V3_HEALTH_NOT_SERVING;
+    return gate_serves(store_gate(rpc->v3->store, GATE_HEALTH)) ? V3_HEALTH_SERVING
+                                                                : V3_HEALTH_NOT_SERVING;
 }
 
 void v3_health_check(struct rpc *rpc)

@@ -36,7 +36,9 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
 
 static struct v3_response_header *current_header(struct rpc *rpc)
 {
-    return rpc_header(rpc, ms_status_get(&rpc->v3->status_page->storaged.revision));
+    /* The status page alone can be behind the read barrier that a call has waited for. */
+    store_refresh_revision(rpc->v3->store);
+    return rpc_header(rpc, store_known_revision(rpc->v3->store));
 }
 
 /*
@@ -140,7 +142,7 @@ static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
     return error != NULL;
 }
 
-static void respond_with_status(struct rpc *rpc, const struct store_result *result)
+void v3_maintenance_status(struct rpc *rpc)
 {
     const int64_t size_bytes = (int64_t)ms_status_get(&storaged_status(rpc)->size_bytes);
     struct v3_downgrade_info no_downgrade = {.enabled = false};
@@ -148,7 +150,6 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
     struct store_health health;
     struct v3_list errors = {0};
 
-    (void)result;
     store_get_health(rpc->v3->store, ms_clock_now(), &health);
     if (!add_alarm_errors(rpc, &health, &errors) || !add_outage_error(rpc, &errors)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
@@ -171,19 +172,6 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
     response.errors.items = errors.items;
     response.errors.count = errors.count;
     rpc_respond(rpc, &response);
-}
-
-/*
- * Handles the Status method, which normally needs no leader. A node that is still starting does not
- * know its member ID yet, so it first performs a linearizable read to catch up.
- */
-void v3_maintenance_status(struct rpc *rpc)
-{
-    if (rpc_raft_status(rpc->v3)->self == 0) {
-        rpc_read_barrier(rpc, respond_with_status);
-    } else {
-        respond_with_status(rpc, NULL);
-    }
 }
 
 /* ---- hashes ------------------------------------------------------------------------------ */

@@ -419,13 +419,15 @@ static void lose_leader(uint64_t since_ms)
 
 Test(grpc, health_watch_reports_changes)
 {
+    static const struct ms_raft_status removed = {.self = 1, .removed = 1};
+
     START("\0\0\0\0\0");
     fixture_status(1, 1);
     call("/grpc.health.v1.Health/Watch");
     EXPECT("(\0\0\0\0\2\x08\1)"); /* SERVING */
-    lose_leader(0);
+    ms_status_page_write(fixture.status_page, &removed, true);
     EXPECT("(\0\0\0\0\2\x08\2)"); /* NOT_SERVING */
-    fixture_status(1, 1);
+    lose_leader(60000);
     /* Each change of the serving status is reported exactly once. */
     EXPECT("(\0\0\0\0\2\x08\2)(\0\0\0\0\2\x08\1)");
     fixture.apid.v3.is_draining = true;

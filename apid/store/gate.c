@@ -1,0 +1,43 @@
+#include "apid/store/gate.h"
+
+#define DATA (GATE_LOCAL | GATE_QUORUM | GATE_STREAM)
+
+static const struct {
+    uint32_t rejects;
+    uint32_t delays;
+} rules[GATE_CONDITION_COUNT] = {
+    [GATE_USERS_LOST] = {.rejects = DATA | GATE_ALARM | GATE_DIAGNOSIS | GATE_HEALTH},
+    [GATE_REPAIRING] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH},
+    /* The member still applies entries, and the operator must be able to list its alarm. */
+    [GATE_QUARANTINED] = {.rejects = DATA | GATE_HEALTH},
+    [GATE_REMOVED] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH},
+    [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_LINEARIZABLE},
+    /* The mirror lists and counts the standby's keys to resume a seed. */
+    [GATE_SEEDING] = {.rejects = GATE_STREAM | GATE_VALUES},
+    [GATE_STALLED] = {.rejects = GATE_STREAM | GATE_HEALTH},
+    [GATE_LAGGING] = {.rejects = GATE_STREAM},
+    [GATE_NO_LEADER] = {.rejects = GATE_NEEDS_LEADER},
+    [GATE_NEW_LEARNER] = {.delays = GATE_QUORUM | GATE_STREAM | GATE_ALARM},
+    /* Authentication is disabled in an empty store, so not even a diagnosis can be authorized. */
+    [GATE_JOINING] = {.delays = DATA | GATE_ALARM | GATE_DIAGNOSIS | GATE_HEALTH},
+    [GATE_CATCHING_UP] = {.delays = GATE_LOCAL},
+    /* A watch would report what the member has missed as new, under outdated permissions. */
+    [GATE_STARTED] = {.delays = GATE_STREAM},
+};
+
+struct gate_decision gate_decide(uint32_t state, uint32_t call)
+{
+    struct gate_decision decision = {GATE_OPEN, GATE_OPEN};
+
+    for (enum gate_condition condition = 0; condition < GATE_CONDITION_COUNT; condition++) {
+        const uint32_t affected = (state & GATE_BIT(condition)) != 0 ? call : 0;
+
+        if ((rules[condition].rejects & affected) != 0) {
+            return (struct gate_decision){.rejects = condition};
+        }
+        if ((rules[condition].delays & affected) != 0 && decision.delays == GATE_OPEN) {
+            decision.delays = condition;
+        }
+    }
+    return decision;
+}
