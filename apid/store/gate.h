@@ -25,6 +25,7 @@ enum gate_call {
     GATE_NEEDS_LEADER = 1 << 7, /* a stream that must end if there is no leader */
     GATE_LINEARIZABLE = 1 << 8, /* a linearizable read of keys, at the moment when it runs */
     GATE_VALUES = 1 << 9,       /* a read of values, at the moment when it runs */
+    GATE_RENEWAL = 1 << 10, /* renews a lease, which the log can do for a member that is behind */
 };
 
 /* What can keep a member from serving. If several conditions reject a call, the first counts. */

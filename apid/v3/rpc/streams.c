@@ -15,8 +15,11 @@
 
 bool streams_end_if_rejected(struct rpc *rpc)
 {
+    const uint32_t kind = access_gate_of(rpc);
+    /* A member that is behind proposes a new stream's renewals before it sends the client away. */
+    const uint32_t stream = (kind & GATE_RENEWAL) != 0 && rpc->has_processed ? GATE_STREAM : 0;
     const char *reason = store_gate_reason(
-        rpc->v3->store, access_gate_of(rpc) | (rpc->requires_leader ? GATE_NEEDS_LEADER : 0));
+        rpc->v3->store, kind | stream | (rpc->requires_leader ? GATE_NEEDS_LEADER : 0));
     char text[160];
 
     if (reason == NULL) {

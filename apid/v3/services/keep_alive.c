@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "apid/v3/rpc/streams.h"
 #include "apid/v3/services/services.h"
 #include "common/kv/result_code.h"
 
@@ -119,9 +120,13 @@ static void on_renewed(void *ctx, const struct store_result *result)
 static void on_delayed(void *ctx)
 {
     struct renewal *renewal = ctx;
+    struct keepalive_stream *stream = renewal->keepalive_stream;
+    const bool is_newest = ms_queue_next(&stream->renewals, &renewal->node) == NULL;
 
     renewal->is_delayed = true;
-    send_completed(renewal->keepalive_stream);
+    if (!is_newest || stream->is_request_pending || !streams_end_if_rejected(stream->rpc)) {
+        send_completed(stream);
+    }
 }
 
 static void on_call_end(struct rpc *rpc)

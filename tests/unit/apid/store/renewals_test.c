@@ -89,7 +89,7 @@ Test(renewals, that_are_canceled_leave_space_for_other_calls)
     cr_assert_eq(fixture.apid.store->deadlines.count, STORE_CALLS_MAX / 4);
 }
 
-Test(renewals, of_a_whole_stream_are_proposed_while_the_first_is_delayed)
+Test(renewals, of_a_whole_stream_are_proposed_before_a_hung_member_ends_it)
 {
     static uint8_t body[LEASES][8];
 
@@ -100,6 +100,10 @@ Test(renewals, of_a_whole_stream_are_proposed_while_the_first_is_delayed)
         memcpy(body[i], message, sizeof(message));
     }
     start();
+    ms_status_set(&fixture.status_page->supervisor.is_hung[MS_ROLE_STORAGED], 1);
+    while (store_outage(fixture.apid.store) != MS_OUTAGE_HUNG) {
+        fixture_run_once();
+    }
     http2_client_start(&client, NULL, 0);
     client.content_type = "application/grpc";
     client.timeout = "5M";
@@ -110,4 +114,5 @@ Test(renewals, of_a_whole_stream_are_proposed_while_the_first_is_delayed)
     for (size_t i = 0; i < LEASES; i++) {
         (void)expect_fallback(FIRST_LEASE + i);
     }
+    http2_expect(&client, "grpc-status=14");
 }
