@@ -86,6 +86,8 @@ class Elections(EventsCase):
         self.expect([leader], "raftd_restart", old)
 
         old, leader, followers = self.leader()
+        for each in followers:  # The next leader reports the cause over its connection to the restarted raftd.
+            self.ctl("get", "/a", "--endpoints", each.url)
         with self.suspended(leader, "raftd"):
             for event in self.expect(followers, "election_timeout", old):
                 self.assertGreaterEqual(event["duration_ms"], 200)

@@ -471,10 +471,10 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
     storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
     /*
-     * The first write that hits the file system error has an unknown outcome (status 504), so it
+     * The first write that hits the file system error has an unknown outcome (status 503), so it
      * gets a short deadline. If the node already knows of the error, it rejects the write.
      */
-    if (send_with("POST", "/v3/kv/put", "{\"key\":\"L290aGVy\"}", "Grpc-Timeout: 1S") == 504) {
+    if (send_with("POST", "/v3/kv/put", "{\"key\":\"L290aGVy\"}", "Grpc-Timeout: 1S") == 503) {
         (void)admin_wait_replaced(&node, "storaged", storaged);
         ASSERT_STATUS(http_get(client, "/k", &response), 200);
     } else {
