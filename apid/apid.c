@@ -63,7 +63,14 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
         /* On a monitoring connection, only the status endpoints are served. */
         rest_on_request(&apid->rest, exchange, input);
     } else if (is_turned_off(&apid->restrictions, exchange, input)) {
-        http_respond(exchange, &(struct response){.status = 404, .type = RESPONSE_EMPTY});
+        static const char text[] = "this API is turned off at this URL by "
+                                   "--enable-grpc-gateway=false or --listen-client-http-urls\n";
+
+        http_respond(exchange, &(struct response){.status = 404,
+                                                  .type = RESPONSE_TEXT,
+                                                  .body = text,
+                                                  .body_bytes = sizeof(text) - 1,
+                                                  .body_is_stable = true});
     } else if (v3_matches_request(input)) {
         v3_on_request(&apid->v3, exchange, input);
     } else if (console_matches_request(input)) {

@@ -117,6 +117,10 @@ void etcd_command_log_warnings(const struct etcd_command *command)
     if (command->translation.wants_v2) {
         ms_log_plain(MS_LOG_WARN, "etcd's v2 API is not available; clients must use the v3 API");
     }
+    if (command->translation.restrictions.no_passwords != 0) {
+        ms_log_plain(MS_LOG_WARN, "this member rejects every password, because --auth-token is "
+                                  "empty or has no priv-key");
+    }
     warn_about(&command->translation.limited,
                "these options are out of range, so the nearest supported value is used");
     warn_about(&command->settings.unknown, "these options are unknown and were ignored");

@@ -34,7 +34,8 @@ int etcd_command_reload(int argc, char *const argv[], char *const environment[],
 
 /*
  * Logs warnings about the etcd options that have no effect, are out of range, are unknown, or were
- * ignored in favor of a configuration file. Each of these groups gets one warning.
+ * ignored in favor of a configuration file. Each of these groups gets one warning. Also warns if
+ * the options make every password fail.
  */
 void etcd_command_log_warnings(const struct etcd_command *command);
 

@@ -134,6 +134,7 @@ class EtcdCommand(Case):
             for url, apis in served.items():
                 self.assertEqual({api for api, (path, *options) in requests.items() if self.code(url + path, *options) != 404},
                                  apis | {"metrics", "version"}, (flags, url))
+            self.assertIn(flags[0].split("=")[0], self.execute("curl", "-s", "--noproxy", "*", main + "/key"))
             self.kill(node)
 
     def test_tls_restrictions(self):
@@ -160,7 +161,8 @@ class EtcdCommand(Case):
         self.assertGreater(time.time() - began, 1.99)
         self.kill(node)
 
-        self.start_server(ETCD, *self.flags, "--auth-token=")
+        self.start_server(ETCD, *self.flags, "--auth-token=", "--log-outputs=node.log")
+        self.assertTrue(self.log("rejects every password"))
         until(lambda: self.code(url + "/readyz") == 200)
         self.assertEqual((self.code(url + "/v3/auth/authenticate", login), self.code(url + "/key", "-uroot:secret")), (400, 401))
 
