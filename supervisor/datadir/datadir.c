@@ -262,21 +262,20 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
 
 bool datadir_is_being_restored(const char *node_dir)
 {
-    char path[PATH_MAX];
-    struct stat st;
-
-    (void)snprintf(path, sizeof(path), "%s/" DATADIR_RESTORE_NAME, node_dir);
-    return lstat(path, &st) == 0;
+    return directories_find_entry(node_dir, DATADIR_RESTORE_NAME, NULL) == MS_OK;
 }
 
 int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err)
 {
-    return datadir_is_being_restored(node_dir)
-               ? ms_err_set(err, MS_EINVAL, 0,
-                            "a restore into data dir %s has not finished; run the restore again, "
-                            "or empty the directory to start without the restored data",
-                            node_dir)
-               : MS_OK;
+    const int rc = directories_find_entry(node_dir, DATADIR_RESTORE_NAME, err);
+
+    if (rc != MS_OK) {
+        return rc == MS_ENOENT ? MS_OK : rc;
+    }
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "a restore into data dir %s has not finished; run the restore again, "
+                      "or empty the directory to start without the restored data",
+                      node_dir);
 }
 
 int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_err *err)

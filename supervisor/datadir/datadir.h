@@ -59,7 +59,7 @@ bool datadir_is_being_restored(const char *node_dir);
 
 /*
  * Returns MS_EINVAL if datadir_is_being_restored() is true. A node would otherwise start with an
- * empty or partial store.
+ * empty or partial store. Returns MS_EIO if the disk fails.
  */
 int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err);
 

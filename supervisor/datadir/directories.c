@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -88,4 +89,21 @@ int directories_remove(const char *path, struct ms_err *err)
         return ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
     }
     return MS_OK;
+}
+
+int directories_find_entry(const char *dir, const char *name, struct ms_err *err)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    if (snprintf(path, sizeof(path), "%s/%s", dir, name) >= (int)sizeof(path)) {
+        return MS_ENOENT;
+    }
+    if (lstat(path, &st) == 0) {
+        return MS_OK;
+    }
+    /* An unusable path gets a better message when the directory is opened. */
+    return errno == ENOENT || errno == ENOTDIR || errno == EACCES || errno == ENAMETOOLONG
+               ? MS_ENOENT
+               : ms_err_set(err, MS_EIO, errno, "cannot access %s", path);
 }

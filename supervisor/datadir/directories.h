@@ -19,4 +19,10 @@ int directories_sync_parents(const char *dir, struct ms_err *err);
  */
 int directories_remove(const char *path, struct ms_err *err);
 
+/*
+ * Looks for an entry `name` of any type in `dir`, even a dangling symbolic link. Returns MS_ENOENT,
+ * without setting err, if there is none, and MS_EIO if the disk fails.
+ */
+int directories_find_entry(const char *dir, const char *name, struct ms_err *err);
+
 #endif

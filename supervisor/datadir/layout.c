@@ -5,38 +5,35 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/node/files.h"
 #include "common/node/identity_file.h"
 #include "common/node/version.h"
 #include "common/os/dir.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/directories.h"
 
 bool layout_has_entry(const char *dir, const char *name)
 {
-    char path[PATH_MAX];
-    struct stat st;
-    const int len = snprintf(path, sizeof(path), "%s/%s", dir, name);
-
-    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &st) == 0;
+    return directories_find_entry(dir, name, NULL) == MS_OK;
 }
 
 /*
- * Returns true if a node or a restore has used `dir` for a node's files. The identity file alone is
- * not enough of a sign. If it is lost, the node must not start empty next to its data.
+ * Like directories_find_entry(), for any sign that a node or a restore has used `dir`. The identity
+ * file alone is not enough. If it is lost, the node must not start empty next to its data.
  */
-static bool is_used(const char *dir)
+static int find_use(const char *dir, struct ms_err *err)
 {
     static const char *const names[] = {MS_IDENTITY_FILE_NAME, "lock", "members",
                                         MS_NODE_DIR_ETCD_GUARD "/.", DATADIR_RESTORE_NAME};
+    int rc = MS_ENOENT;
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (layout_has_entry(dir, names[i])) {
-            return true;
-        }
+    for (size_t i = 0; rc != MS_OK && i < sizeof(names) / sizeof(names[0]); i++) {
+        const int found = directories_find_entry(dir, names[i], err);
+
+        rc = found == MS_ENOENT ? rc : found;
     }
-    return false;
+    return rc;
 }
 
 static bool name_member_dir(const char *dir, char dst[static MS_CONFIG_PATH_BYTES])
@@ -47,7 +44,10 @@ static bool name_member_dir(const char *dir, char dst[static MS_CONFIG_PATH_BYTE
 
 const char *layout_node_dir(const char *dir, char buffer[static MS_CONFIG_PATH_BYTES])
 {
-    return !is_used(dir) && name_member_dir(dir, buffer) && is_used(buffer) ? buffer : dir;
+    return find_use(dir, NULL) != MS_OK && name_member_dir(dir, buffer) &&
+                   find_use(buffer, NULL) == MS_OK
+               ? buffer
+               : dir;
 }
 
 int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err)
@@ -57,9 +57,13 @@ int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err
     /* A node that is held at an earlier version must write what the earlier release can read. */
     const bool may_nest = is_for_etcd && (config->max_cluster_version == 0 ||
                                           config->max_cluster_version >= MS_CLUSTER_VERSION_3);
+    int rc = find_use(config->top_dir, err);
 
-    if (is_used(config->top_dir) || !(may_nest || (fits && is_used(member)))) {
-        return MS_OK;
+    if (rc != MS_ENOENT) {
+        return rc;
+    }
+    if (!may_nest && (!fits || (rc = find_use(member, err)) != MS_OK)) {
+        return rc == MS_ENOENT ? MS_OK : rc;
     }
     if (!fits) {
         return ms_err_set(err, MS_EUSAGE, 0, "the path of data dir %s is too long",
@@ -77,8 +81,8 @@ static int check_has_no_data(const char *dir, const char *subdirectory, struct m
     (void)snprintf(path, sizeof(path), "%s%s%s", dir, subdirectory[0] != '\0' ? "/" : "",
                    subdirectory);
     rc = datadir_check_not_being_restored(path, err);
-    if (rc != MS_OK || !layout_has_entry(path, MS_IDENTITY_FILE_NAME)) {
-        return rc;
+    if (rc != MS_OK || (rc = directories_find_entry(path, MS_IDENTITY_FILE_NAME, err)) != MS_OK) {
+        return rc == MS_ENOENT ? MS_OK : rc;
     }
     return ms_err_set(
         err, MS_EEXIST, 0,

@@ -14,7 +14,7 @@
 #include "common/base/err.h"
 #include "common/config/config.h"
 
-/* Returns true if `dir` has an entry `name` of any type, even a dangling symbolic link. */
+/* Returns true if directories_find_entry() succeeds. */
 bool layout_has_entry(const char *dir, const char *name);
 
 /*
@@ -26,7 +26,7 @@ const char *layout_node_dir(const char *dir, char buffer[static MS_CONFIG_PATH_B
 /*
  * Points config->node_dir to the subdirectory `member` of config->top_dir if the node's files are
  * there, or if the directory is new and is_for_etcd is true. Modifies no file. Returns MS_EUSAGE if
- * the path is too long.
+ * the path is too long, and MS_EIO if the disk fails.
  */
 int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err);
 
