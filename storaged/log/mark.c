@@ -118,14 +118,18 @@ static int load_loss(struct log_mark *mark, int dir_fd, uint64_t data_id, struct
     struct disk_content content = {0};
     struct log_mark_record copy;
     int rc = disk_io_read_readable(dir_fd, LOSS_NAME, LOG_MARK_RECORD_BYTES, &content, err);
+    const bool is_valid = rc == MS_OK && content.len_bytes == LOG_MARK_RECORD_BYTES &&
+                          log_mark_decode(content.data, &copy);
 
-    if (rc == MS_OK && content.len_bytes == LOG_MARK_RECORD_BYTES &&
-        log_mark_decode(content.data, &copy) && (data_id == 0 || copy.data_id == data_id)) {
+    if (is_valid && (data_id == 0 || copy.data_id == data_id)) {
         record->loss.end = ms_log_position_max(record->loss.end, copy.loss.end);
         record->loss.uncertain_term = MAX(record->loss.uncertain_term, copy.loss.uncertain_term);
         record->generation = MAX(record->generation, copy.generation);
-    } else if (rc == MS_OK && !mark->is_known && content.has_unreadable) {
-        rc = ms_err_set(err, MS_EIO, EIO, "cannot read %s/" NAME " or " LOSS_NAME, mark->node_dir);
+    } else if (rc == MS_OK && !mark->is_known && !is_valid) {
+        rc = ms_err_set(err, MS_EIO, 0,
+                        "cannot read %s/" NAME " or " LOSS_NAME
+                        "; if that persists, replace this member",
+                        mark->node_dir);
     }
     free(content.data);
     return rc;
