@@ -15,8 +15,11 @@
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/engine/state_epochs.h"
 #include "storaged/log/wal/wal.h"
 #include "storaged/recovery/rocks_setup.h"
+
+#define KEPT_STATE MS_NODE_DIR_CORRUPT_LOG "/state"
 
 const char *corrupt_log_store_name(const struct ms_config *config)
 {
@@ -143,6 +146,35 @@ int corrupt_log_replace(const struct ms_config *config, const char *kept, struct
     }
     if (rc == MS_OK && kept != NULL) {
         rc = transfer_files(kept, NULL, true, dir_fd, err);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+bool corrupt_log_keep_state(const struct ms_config *config, const char *path)
+{
+    char kept[MS_CONFIG_PATH_BYTES];
+
+    return node_dirs_path(config, KEPT_STATE, kept, NULL) == MS_OK && rename(path, kept) == 0;
+}
+
+int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err)
+{
+    char kept[MS_CONFIG_PATH_BYTES];
+    char path[MS_CONFIG_PATH_BYTES];
+    uint64_t epoch = 0;
+    int dir_fd = -1;
+    int rc = node_dirs_path(config, KEPT_STATE, kept, err);
+
+    if (rc != MS_OK || (access(kept, F_OK) != 0 && errno == ENOENT)) {
+        return rc;
+    }
+    rc = node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err);
+    rc = rc == MS_OK ? disk_dir_open(path, &dir_fd, err) : rc;
+    rc = rc == MS_OK ? state_epochs_create(dir_fd, 0, &epoch, err) : rc;
+    (void)snprintf(path, sizeof(path), STATE_EPOCH_FORMAT, epoch);
+    if (rc == MS_OK && (renameat(AT_FDCWD, kept, dir_fd, path) != 0 || fsync(dir_fd) != 0)) {
+        rc = DISK_IO_ERROR(err, "cannot move %s back", kept);
     }
     ms_file_close(dir_fd);
     return rc;

@@ -43,6 +43,15 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
  */
 int corrupt_log_replace(const struct ms_config *config, const char *kept, struct ms_err *err);
 
+/*
+ * Moves the unreadable RocksDB state at `path` next to the kept log, which is useless without it.
+ * Returns false on failure, or if a state is there already.
+ */
+bool corrupt_log_keep_state(const struct ms_config *config, const char *path);
+
+/* Durably makes the kept state, if any, the newest one. Returns MS_ENOSPC or MS_EIO on failure. */
+int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err);
+
 /* Removes all kept files. If that fails, they only waste space. */
 void corrupt_log_discard(const struct ms_config *config);
 

@@ -79,6 +79,9 @@ static int put_back(const struct ms_config *config, struct log_mark *mark, const
     if (rc == MS_OK) {
         rc = corrupt_log_replace(config, kept, err);
     }
+    if (rc == MS_OK) {
+        rc = corrupt_log_restore_state(config, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
