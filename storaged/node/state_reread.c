@@ -15,8 +15,9 @@
 #define PAUSE_FACTOR 4
 
 /*
- * A state can verify and still fail when it is used. After such a relapse, the member leaves the
- * repair to a healthy leader. Without one, this pause keeps it below the default restart limit.
+ * A state can verify and still fail when it is used. After such a relapse, or if only the startup
+ * can verify the state, the member leaves the repair to a healthy leader. Without one, this pause
+ * keeps it below the default restart limit.
  */
 #define RELAPSE_PAUSE_MS 13000
 
@@ -37,7 +38,7 @@ static bool examine(struct state_reread *reread, const char *name)
     if (rc != MS_EUNAVAILABLE && summary.info.meta.applied < reread->min_index) {
         return false;
     }
-    reread->is_readable = rc == MS_OK || rc == MS_EUNAVAILABLE;
+    reread->is_readable = rc == MS_OK || (rc == MS_EUNAVAILABLE && reread->may_try);
     return true;
 }
 
@@ -93,7 +94,7 @@ int state_reread_init(struct state_reread *reread, const struct recovery_options
     reread->parts = parts;
     reread->config = *options->config;
     reread->has_relapsed = quarantine->is_copy && options->previous_end == MS_END_CRASHED;
-    reread->due_at = ms_clock_add_ms(ms_clock_now(), reread->has_relapsed ? RELAPSE_PAUSE_MS : 0);
+    reread->try_at = ms_clock_add_ms(ms_clock_now(), RELAPSE_PAUSE_MS);
     return ms_work_thread_init(&reread->thread, read_files, reread, err);
 }
 
@@ -136,8 +137,11 @@ int state_reread_tick(struct state_reread *reread, const struct ms_status_page *
         reread->due_at = ms_clock_add_ms(now, PAUSE_FACTOR * reread->duration_ms);
         return reread->is_readable ? end_quarantine(&reread->config, err) : MS_OK;
     }
-    if (!reread->thread.busy && now.ns >= reread->due_at.ns &&
-        !(reread->has_relapsed && has_healthy_leader(page))) {
+    if (reread->thread.busy || now.ns < reread->due_at.ns) {
+        return MS_OK;
+    }
+    reread->may_try = now.ns >= reread->try_at.ns && !has_healthy_leader(page);
+    if (reread->may_try || !reread->has_relapsed) {
         log_store_state(reread->parts->store, &log);
         reread->min_index = log.snapshot_index;
         /* If there is no snapshot, opening it fails. */

@@ -13,10 +13,12 @@ struct state_reread {
     const struct recovered *parts; /* borrowed; NULL if there is nothing to read again */
     bool has_relapsed;             /* true if the state failed again right after a quarantine */
     struct ms_instant due_at;
+    struct ms_instant try_at;     /* the earliest time for may_try */
     struct ms_work_thread thread; /* owns the fields below while it is busy */
     struct ms_config config;
     struct snapshot_file snapshot;
     raft_index min_index; /* the log does not continue from an older state */
+    bool may_try;         /* true if a doubtful state is worth a restart */
     bool is_readable;
     uint64_t duration_ms;
 };

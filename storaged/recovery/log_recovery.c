@@ -18,6 +18,7 @@
 #include "storaged/log/wal/wal.h"
 #include "storaged/recovery/corrupt_log.h"
 #include "storaged/recovery/rocks_setup.h"
+#include "storaged/rocks/torn_write_repair.h"
 
 /* The uncertain term that 0.3.0 records if it has no mark, and so does not know its term. */
 #define ANY_TERM UINT64_MAX
@@ -94,7 +95,7 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
         /* If nothing was ever stored, RocksDB decides whether it can create the database. */
         return rc;
     }
-    rc = rocks_setup_find_torn_writes(path, &torn, err);
+    rc = rocks_torn_write_detect(path, ROCKS_TORN_WRITE_SINGLE, &torn, err);
     out->has_invalid_tail = torn.log[0] != '\0' || torn.manifest[0] != '\0';
     out->is_tail_torn = !torn.is_corrupt;
     (void)snprintf(out->tail_file, sizeof(out->tail_file), "%s",
@@ -189,8 +190,8 @@ static int check_kind(const struct ms_config *config, const char *path, struct m
 }
 
 /*
- * Deals with a torn write, except that a WAL truncates it when it is opened. Corruption can have
- * the same shape, so the write is kept aside and reported.
+ * Reports a torn write, because corruption can have the same shape. Also keeps a WAL's torn write
+ * aside, which is truncated when the WAL is opened.
  */
 static int handle_torn_write(const struct ms_config *config, const char *path,
                              struct log_mark *mark, const struct log_verification *found,
@@ -200,11 +201,10 @@ static int handle_torn_write(const struct ms_config *config, const char *path,
         .kind = MS_EVENT_QUARANTINE, .severity = MS_EVENT_WARNING, .member = config->id};
     const char *outcome;
     bool is_corrected = false;
-    int rc;
+    int rc =
+        is_in_rocks(config) ? MS_OK : corrupt_log_keep(config, mark, found->tail_file, false, err);
 
-    if (is_in_rocks(config)) {
-        rc = rocks_setup_truncate_log(path, err); /* This also keeps a copy. */
-    } else if ((rc = corrupt_log_keep(config, mark, found->tail_file, false, err)) == MS_ENOSPC) {
+    if (rc == MS_ENOSPC) {
         ms_log_err(MS_LOG_WARN, "cannot keep a copy of the torn write", err);
         rc = MS_OK;
     }
@@ -263,19 +263,32 @@ static int verify_and_truncate(const struct ms_config *config, const char *path,
                                struct log_mark *mark, struct log_verification *found,
                                struct ms_err *corruption, struct ms_err *err)
 {
-    int rc;
-
     /* Nothing is truncated on a read-only disk, so the next start finds the same write. */
     if (!verifies(config, path, mark, found, corruption) || !found->has_invalid_tail ||
         disk_dir_is_read_only(path)) {
         return MS_OK;
     }
-    rc = handle_torn_write(config, path, mark, found, err);
-    if (rc == MS_OK && is_in_rocks(config)) {
+    if (is_in_rocks(config)) {
+        struct log_verification left;
+        struct rocks_torn_writes torn;
+        const int rc = rocks_torn_write_repair(path, ROCKS_TORN_WRITE_SINGLE, &torn, err);
+
         /* Opening the database deletes files, so first see what the truncation has left. */
-        (void)verifies(config, path, mark, found, corruption);
+        if (rc != MS_OK || !verifies(config, path, mark, &left, corruption)) {
+            return rc != MS_OK ? rc : rocks_torn_write_undo(path, &torn, err);
+        }
     }
-    return rc;
+    return handle_torn_write(config, path, mark, found, err);
+}
+
+/* Returns true if opening the log could drop its last writes before the mark is consulted. */
+static bool may_drop_tail(const struct ms_config *config, const char *path)
+{
+    struct rocks_torn_writes torn;
+
+    return is_in_rocks(config) &&
+           (rocks_torn_write_detect(path, ROCKS_TORN_WRITE_SINGLE, &torn, NULL) != MS_OK ||
+            torn.log[0] != '\0' || torn.manifest[0] != '\0');
 }
 
 int log_recovery_open(const struct ms_config *config, bool must_verify, struct log_mark *mark,
@@ -293,7 +306,8 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
         rc = check_kind(config, path, err);
     }
     if (rc == MS_OK &&
-        (must_verify || (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0)) {
+        (must_verify || (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0 ||
+         may_drop_tail(config, path))) {
         rc = verify_and_truncate(config, path, mark, &found, corruption, err);
     }
     /* The checkpointer does not know yet how much disk space must stay free for other files. */

@@ -130,21 +130,6 @@ int rocks_setup_read_log(const char *directory, struct log_salvage *salvage, str
     return rocks_log_salvage_read(directory, salvage, err);
 }
 
-int rocks_setup_find_torn_writes(const char *directory, struct rocks_torn_writes *out,
-                                 struct ms_err *err)
-{
-    return rocks_torn_write_detect(directory, ROCKS_TORN_WRITE_SINGLE, out, err);
-}
-
-int rocks_setup_truncate_log(const char *directory, struct ms_err *err)
-{
-    bool is_truncated;
-
-    ms_log(MS_LOG_WARN, "truncating a torn write at the end of the log",
-           MS_F_STR("dir", directory));
-    return rocks_torn_write_repair(directory, ROCKS_TORN_WRITE_SINGLE, &is_truncated, err);
-}
-
 /* Converts the value of the compression option to enum rocks_compression. */
 static enum rocks_compression compression_of(uint32_t option)
 {

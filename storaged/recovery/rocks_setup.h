@@ -16,7 +16,6 @@
 #include "storaged/engine/state_dir.h"
 #include "storaged/log/salvage.h"
 #include "storaged/log/store.h"
-#include "storaged/rocks/torn_write_repair.h"
 
 /* Counter values at the last metrics update. */
 struct rocks_setup_counters {
@@ -38,13 +37,6 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
 
 /* The log_salvage_reader for the directory of a RocksDB log store. */
 int rocks_setup_read_log(const char *directory, struct log_salvage *salvage, struct ms_err *err);
-
-/* Finds the torn writes of a RocksDB log store, as rocks_torn_write_detect() does. */
-int rocks_setup_find_torn_writes(const char *directory, struct rocks_torn_writes *out,
-                                 struct ms_err *err);
-
-/* Truncates the torn writes of a RocksDB log store, as rocks_torn_write_repair() does. */
-int rocks_setup_truncate_log(const char *directory, struct ms_err *err);
 
 /* Opens the RocksDB engine's state directory. Returns the errors of rocks_state_dir_open(). */
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
@@ -86,18 +78,6 @@ static inline int rocks_setup_read_log(const char *directory, struct log_salvage
                                        struct ms_err *err)
 {
     (void)salvage;
-    return rocks_setup_open_log(NULL, directory, NULL, err);
-}
-
-static inline int rocks_setup_find_torn_writes(const char *directory, struct rocks_torn_writes *out,
-                                               struct ms_err *err)
-{
-    (void)out;
-    return rocks_setup_open_log(NULL, directory, NULL, err);
-}
-
-static inline int rocks_setup_truncate_log(const char *directory, struct ms_err *err)
-{
     return rocks_setup_open_log(NULL, directory, NULL, err);
 }
 

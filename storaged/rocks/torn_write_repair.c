@@ -37,6 +37,8 @@
 #define LOG_SUFFIX      ".log"
 #define CURRENT_NAME    "CURRENT"
 #define MANIFEST_PREFIX "MANIFEST-"
+#define KEPT_LOG        "corrupt-log"
+#define KEPT_MANIFEST   "corrupt-MANIFEST"
 
 enum record_type {
     RECORD_FULL = 1,
@@ -380,42 +382,20 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
     return MS_OK;
 }
 
-/*
- * Clears `name` unless that file ends with an invalid write, whose offset is then stored in *at.
- * Sets *is_corrupt if no tear explains that write.
- */
-static int examine(int dir_fd, char name[NAME_BYTES], enum rocks_torn_write_rule rule, size_t *at,
-                   bool *is_corrupt, struct ms_err *err)
+/* Keeps the file itself as kept_name, because a copy would preserve the result of a faulty read. */
+static int truncate_file(int dir_fd, const char *name, const uint8_t *data, size_t at,
+                         const char *kept_name, struct ms_err *err)
 {
-    struct disk_content content = {0};
-    struct ms_err cause = {.status = MS_OK};
-    int rc =
-        name[0] != '\0' ? disk_io_read_readable(dir_fd, name, UINT64_MAX, &content, &cause) : MS_OK;
-
-    if (rc != MS_OK && cause.sys_errno != ENOENT) {
-        return ms_err_set(err, rc, 0, "%s", cause.text);
-    }
-    rc = content.has_unreadable ? ms_err_set(err, MS_EIO, EIO, "cannot read %s", name) : MS_OK;
-    if (rc != MS_OK || !rocks_torn_write_find(content.data, content.len_bytes, rule, at)) {
-        name[0] = '\0';
-    } else if (!rocks_torn_write_has_shape(content.data, content.len_bytes, *at)) {
-        *is_corrupt = true;
-    }
-    free(content.data);
-    return rc;
-}
-
-static int truncate_file(int dir_fd, const char *name, size_t at, const char *copy_name,
-                         struct ms_err *err)
-{
-    int rc = disk_io_copy_readable(dir_fd, name, dir_fd, copy_name, err);
+    int rc;
     int fd;
 
-    /* A full disk must not keep the node from starting after a power failure. */
-    if (rc != MS_OK && rc != MS_ENOSPC) {
-        return rc;
+    if ((unlinkat(dir_fd, kept_name, 0) == 0 || errno == ENOENT) &&
+        linkat(dir_fd, name, dir_fd, kept_name, 0) == 0 &&
+        ms_file_replace(dir_fd, name, data, at)) {
+        return MS_OK;
     }
-    fd = ms_file_open(dir_fd, name, O_RDWR | O_NOFOLLOW);
+    /* A disk without space or hard links must not keep the node down after a power failure. */
+    fd = errno == EIO ? -1 : ms_file_open(dir_fd, name, O_RDWR | O_NOFOLLOW);
     rc = fd >= 0 && ftruncate(fd, (off_t)at) == 0 && fsync(fd) == 0
              ? MS_OK
              : DISK_IO_ERROR(err, "cannot truncate %s at offset %zu", name, at);
@@ -423,12 +403,37 @@ static int truncate_file(int dir_fd, const char *name, size_t at, const char *co
     return rc;
 }
 
+/*
+ * Clears `name` unless that file ends with an invalid write, which is truncated if there is a
+ * kept_name. Sets *is_corrupt if no tear explains that write.
+ */
+static int examine(int dir_fd, char name[NAME_BYTES], enum rocks_torn_write_rule rule,
+                   const char *kept_name, bool *is_corrupt, struct ms_err *err)
+{
+    struct disk_content content = {0};
+    struct ms_err cause = {.status = MS_OK};
+    size_t at;
+    int rc =
+        name[0] != '\0' ? disk_io_read_readable(dir_fd, name, UINT64_MAX, &content, &cause) : MS_OK;
+
+    if (rc != MS_OK && cause.sys_errno != ENOENT) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
+    }
+    rc = content.has_unreadable ? ms_err_set(err, MS_EIO, EIO, "cannot read %s", name) : MS_OK;
+    if (rc != MS_OK || !rocks_torn_write_find(content.data, content.len_bytes, rule, &at)) {
+        name[0] = '\0';
+    } else {
+        *is_corrupt |= !rocks_torn_write_has_shape(content.data, content.len_bytes, at);
+        rc = kept_name != NULL ? truncate_file(dir_fd, name, content.data, at, kept_name, err) : rc;
+    }
+    free(content.data);
+    return rc;
+}
+
 static int find_and_truncate(const char *directory, enum rocks_torn_write_rule rule, bool truncates,
                              struct rocks_torn_writes *out, struct ms_err *err)
 {
     const int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    size_t manifest_at = 0;
-    size_t log_at = 0;
     int rc;
 
     *out = (struct rocks_torn_writes){0};
@@ -437,31 +442,42 @@ static int find_and_truncate(const char *directory, enum rocks_torn_write_rule r
     }
     rc = newest_log(dir_fd, out->log, err);
     if (rc == MS_OK) {
-        rc = examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, &log_at, &out->is_corrupt, err);
+        rc = examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, truncates ? KEPT_LOG : NULL,
+                     &out->is_corrupt, err);
     }
     if (rc == MS_OK) {
         rc = current_manifest(dir_fd, out->manifest, err);
     }
     if (rc == MS_OK) {
-        rc = examine(dir_fd, out->manifest, rule, &manifest_at, &out->is_corrupt, err);
-    }
-    if (rc == MS_OK && truncates && out->log[0] != '\0') {
-        rc = truncate_file(dir_fd, out->log, log_at, "corrupt-log", err);
-    }
-    if (rc == MS_OK && truncates && out->manifest[0] != '\0') {
-        rc = truncate_file(dir_fd, out->manifest, manifest_at, "corrupt-MANIFEST", err);
+        rc = examine(dir_fd, out->manifest, rule, truncates ? KEPT_MANIFEST : NULL,
+                     &out->is_corrupt, err);
     }
     (void)close(dir_fd);
     return rc;
 }
 
-int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired,
-                            struct ms_err *err)
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule,
+                            struct rocks_torn_writes *out, struct ms_err *err)
 {
-    struct rocks_torn_writes torn;
-    const int rc = find_and_truncate(directory, rule, true, &torn, err);
+    return find_and_truncate(directory, rule, true, out, err);
+}
 
-    *repaired = rc == MS_OK && (torn.log[0] != '\0' || torn.manifest[0] != '\0');
+static bool put_back(int dir_fd, const char *kept_name, const char *name)
+{
+    return name[0] == '\0' ||
+           (renameat(dir_fd, kept_name, dir_fd, name) == 0 ? fsync(dir_fd) == 0 : errno == ENOENT);
+}
+
+int rocks_torn_write_undo(const char *directory, const struct rocks_torn_writes *torn,
+                          struct ms_err *err)
+{
+    const int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int rc =
+        put_back(dir_fd, KEPT_LOG, torn->log) && put_back(dir_fd, KEPT_MANIFEST, torn->manifest)
+            ? MS_OK
+            : ms_err_set(err, MS_EIO, errno, "cannot undo a truncation in %s", directory);
+
+    ms_file_close(dir_fd);
     return rc;
 }
 

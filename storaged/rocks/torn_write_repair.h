@@ -3,7 +3,7 @@
  *
  * A power failure can leave any subset of a write's sectors on disk. RocksDB tolerates missing
  * sectors at the end of the file, but treats a hole inside the last record as corruption. This
- * module truncates that record, and keeps a copy of the file as "corrupt-log" or
+ * module truncates that record, and keeps the original file as "corrupt-log" or
  * "corrupt-MANIFEST". It treats a corrupt last record alike, so the caller must either check the
  * record's shape first, or be able to tell whether data is missing.
  */
@@ -57,20 +57,27 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
  */
 bool rocks_torn_write_has_shape(const uint8_t *data, size_t len_bytes, size_t at);
 
-/*
- * Durably truncates torn writes from the newest log file (using ROCKS_TORN_WRITE_SINGLE) and from
- * the current MANIFEST (using `rule`). The database must not be open. Sets *repaired if anything
- * was truncated. Returns MS_EIO, MS_ENOSPC or MS_ENOMEM on failure.
- */
-int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired,
-                            struct ms_err *err);
-
 /* The names of the files that end with a torn write. A name is empty if that file does not. */
 struct rocks_torn_writes {
     char log[ROCKS_TORN_WRITE_NAME_BYTES];
     char manifest[ROCKS_TORN_WRITE_NAME_BYTES];
     bool is_corrupt; /* True if one of the two writes does not have the shape of a tear. */
 };
+
+/*
+ * Durably truncates torn writes from the newest log file (using ROCKS_TORN_WRITE_SINGLE) and from
+ * the current MANIFEST (using `rule`). The database must not be open. Returns MS_EIO, MS_ENOSPC or
+ * MS_ENOMEM on failure.
+ */
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule,
+                            struct rocks_torn_writes *out, struct ms_err *err);
+
+/*
+ * Undoes a successful repair that has cut off needed data, which may only have been misread. The
+ * database must not have been opened for writing since. Returns MS_EIO on failure.
+ */
+int rocks_torn_write_undo(const char *directory, const struct rocks_torn_writes *torn,
+                          struct ms_err *err);
 
 /*
  * Finds the files that rocks_torn_write_repair() would truncate. No file is modified. Returns

@@ -269,20 +269,15 @@ int rocks_engine_open(const struct rocks_engine_options *options, struct engine 
     return finish_open(engine, out, err);
 }
 
-int rocks_engine_peek(const struct rocks_engine_options *options, raft_index *out,
-                      struct ms_err *err)
+static int read_applied(const struct rocks_engine_options *options, raft_index *out,
+                        struct ms_err *err)
 {
     struct rocks_engine_options reading = *options;
     struct rocks_engine *engine;
-    bool was_torn = false;
     int rc;
 
     reading.read_only = true;
     rc = open_database(&reading, true, &engine, err);
-    if (rc == MS_EUNAVAILABLE) {
-        rc = rocks_torn_write_repair(options->directory, ROCKS_TORN_WRITE_MULTIPLE, &was_torn, err);
-        rc = rc == MS_OK ? open_database(&reading, true, &engine, err) : rc;
-    }
     if (rc != MS_OK) {
         return rc;
     }
@@ -293,6 +288,26 @@ int rocks_engine_peek(const struct rocks_engine_options *options, raft_index *ou
     }
     rocks_engine_close(&engine->base);
     return rc;
+}
+
+int rocks_engine_peek(const struct rocks_engine_options *options, raft_index min_applied,
+                      raft_index *out, struct ms_err *err)
+{
+    struct rocks_torn_writes torn;
+    int rc = read_applied(options, out, err);
+
+    if (rc != MS_EUNAVAILABLE) {
+        return rc;
+    }
+    rc = rocks_torn_write_repair(options->directory, ROCKS_TORN_WRITE_MULTIPLE, &torn, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = read_applied(options, out, err);
+    if (rc == MS_OK && *out >= min_applied) {
+        return MS_OK;
+    }
+    return rocks_torn_write_undo(options->directory, &torn, err) == MS_OK ? rc : MS_EIO;
 }
 
 int rocks_engine_retune(struct engine *base, const struct rocks_tuning *tuning, struct ms_err *err)

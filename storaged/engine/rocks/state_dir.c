@@ -60,7 +60,7 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
      * log can replace them.
      */
     if (base->min_applied > 0 && options.overlay_dir == NULL) {
-        rc = rocks_engine_peek(&options, &applied, err);
+        rc = rocks_engine_peek(&options, base->min_applied, &applied, err);
     }
     if (rc == MS_OK && applied < base->min_applied) {
         *invalid_reason = "the state is older than the log's last snapshot";

@@ -487,4 +487,42 @@ Test(node_corrupt_log, corruption_that_only_the_replay_finds_is_repaired)
     cr_assert(is_kept_aside(&f, 3));
     fixture_fini(&f);
 }
+#else
+/* Flips a bit in the last record of the MANIFEST in `directory`. */
+static void flip_manifest(const struct node_fixture *f, const char *directory)
+{
+    const int dir_fd = open_in_node(f, directory, O_RDONLY);
+    struct ms_dir dir = ms_dir_open(dir_fd, ".");
+
+    while (ms_dir_next(&dir)) {
+        if (strstr(dir.name, "MANIFEST-") == dir.name) {
+            const int fd = ms_file_open(dir_fd, dir.name, O_RDWR);
+            const off_t at = lseek(fd, -1, SEEK_END);
+            uint8_t byte;
+
+            cr_assert_eq(ms_file_read_at(fd, &byte, 1, at), 1);
+            byte ^= 1;
+            cr_assert(ms_file_write_at(fd, &byte, 1, at));
+            (void)close(fd);
+        }
+    }
+    (void)ms_dir_close(&dir, MS_OK, directory, NULL);
+    (void)close(dir_fd);
+}
+
+Test(node_corrupt_log, a_manifest_is_not_truncated_at_the_cost_of_entries)
+{
+    struct ms_err err = {.status = MS_OK};
+    struct node_fixture f;
+
+    begin(&f, 1, ENTRIES);
+    stop(&f);
+    (void)start(&f); /* This flushes the entries. */
+    stop(&f);
+    flip_manifest(&f, NODE_DIR_ROCKS_LOG);
+    cr_assert_eq(fixture_try_start(&f, MS_END_NONE, &err), MS_ECORRUPT);
+    flip_manifest(&f, NODE_DIR_ROCKS_LOG);
+    cr_assert_eq(start(&f).last_index, ENTRIES);
+    fixture_fini(&f);
+}
 #endif
