@@ -1,8 +1,10 @@
 """The dimensions of the corruption matrix: kinds of files, regions in them, and ways to corrupt them."""
 import collections
+import contextlib
 import ctypes
 import dataclasses
 import errno
+import glob
 import itertools
 import mmap
 import os
@@ -215,6 +217,17 @@ def add_torn_write(path):
     """Appends a write to a log file, of which only a late sector has reached the disk."""
     with open(path, "r+b") as file:
         os.pwrite(file.fileno(), b"t" * SECTOR, (len(used_bytes(path)) // BLOCK + 2) * BLOCK)
+
+
+def overwritten(pattern, data=BAD_SECTOR, offset=0):
+    """Corrupts files until the returned context ends. Like a fault of some sectors, this follows a file that is moved."""
+    fault, paths = contextlib.ExitStack(), glob.glob(pattern)
+    assert paths, f"no file matches {pattern}"
+    for path in paths:
+        fd = fault.enter_context(open(path, "r+b")).fileno()
+        fault.callback(os.pwrite, fd, os.pread(fd, len(data), offset), offset)
+        os.pwrite(fd, data, offset)
+    return fault
 
 
 class TransientFault(ctypes.Structure):

@@ -414,6 +414,10 @@ class TransientTrial(Trial):
         self.start(self.machines)
         for victim in self.victims:
             until(lambda: self.has_reacted(victim), "a reaction to the fault", 0.03)
+        return self.end_faults()
+
+    def end_faults(self):
+        """Returns the outcome once the cluster has recovered."""
         for fault in self.faults.values():
             fault.stop()
         restarted = set()

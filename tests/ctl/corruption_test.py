@@ -1,7 +1,10 @@
 """A sample of the corruption matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
 import contextlib
+import glob
 import os
 import random
+import signal
+import tempfile
 import unittest
 
 import corruption
@@ -125,6 +128,81 @@ class Availability(unittest.TestCase):
                 trial.start([each for each in survivors if each.has_exited()])
                 until(lambda: all(trial.serves(each) and trial.accepts_writes(each) for each in survivors))
                 trial.start(trial.machines[:1])
+
+    def outlast(self, trial, end_fault=lambda: None):
+        """Ends the faults once all members have given up."""
+        until(lambda: all(each.has_exited() or trial.reports_corruption(each) for each in trial.machines))
+        end_fault()
+        trial.end_faults()
+
+    def misread(self, trial, effect, pattern, find_offset):
+        for each, fault in trial.faults.items():
+            path = os.path.realpath(max(filter(os.path.getsize, glob.glob(f"{each.dir}/data/{pattern}"))))
+            fault.begin(effect, path, start=find_offset(corruption.used_bytes(path)))
+
+    def test_rocksdb_files_are_not_truncated_because_of_wrong_bytes(self):
+        self.build("rocksdb+rocksdb")
+        for effect in ("flip", "zero"):
+            with self.trial("state", effect) as trial:
+                self.misread(trial, effect, "state-rocksdb/*/MANIFEST-*", lambda data: len(data) // 4)
+                trial.start(trial.machines)
+                self.outlast(trial)
+            with self.trial("log, when only storaged restarts", effect) as trial:
+                trial.start(trial.machines)
+                self.assertTrue(trial.recovers())
+                workers = [trial.worker(f"{each.dir}/data/admin.sock", "storaged") for each in trial.machines]
+                self.misread(trial, effect, "raft-rocksdb/*.log", lambda data: len(data) - 5)
+                for pid in workers:
+                    os.kill(pid, signal.SIGKILL)
+                until(lambda: all(each.has_exited() or "the Raft log" in each.warnings() for each in trial.machines))
+                trial.end_faults()
+
+    def test_startup_with_unreadable_logs_and_states(self):
+        for backend, state in (("memory+wal", "snap/*.snap"), ("rocksdb+wal", "state-rocksdb/*/MANIFEST-*")):
+            self.build(backend)
+            with self.trial(backend) as trial, contextlib.ExitStack() as fault:
+                for pattern in ("wal/*.wal", state):
+                    fault.enter_context(corruption.overwritten(f"{self.scenario.live}/*/data/{pattern}"))
+                trial.start(trial.machines)
+                self.outlast(trial, fault.close)
+
+    def test_startup_with_unreadable_logs_on_another_file_system(self):
+        self.build("memory+wal")
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as disk, self.trial() as trial:
+            trial.start(trial.machines, f"--wal-dir={disk}")
+            self.assertTrue(trial.recovers())
+            trial.stop(trial.machines, "killed")
+            with corruption.overwritten(f"{disk}/*/*.wal", offset=2 * corruption.BLOCK) as fault:
+                trial.start(trial.machines)
+                self.outlast(trial, fault.close)
+
+    def test_a_member_does_not_start_without_knowing_of_its_loss(self):
+        self.build("memory+wal")
+        victim = self.scenario.follower
+        for sector in (corruption.BAD_SECTOR, b"wrong bytes"):
+            with self.trial(sector) as trial:
+                corruption.remove(f"{victim.dir}/data/wal")
+                trial.start([victim])
+                until(lambda: trial.reports_corruption(victim))
+                trial.stop([victim], "killed")
+                with corruption.overwritten(f"{victim.dir}/data/log-*", sector), \
+                        corruption.overwritten(f"{victim.dir}/data/log-mark", sector, corruption.BLOCK):
+                    trial.start([victim])
+                    until(lambda: victim.has_exited() or victim.request("/livez")[0] == 200)
+                    self.assertIn("log-mark or log-loss", victim.warnings())
+                trial.start(trial.machines)
+
+    def test_a_failed_stat_does_not_change_the_layout(self):
+        self.build("memory+wal")
+        victim = self.scenario.follower
+        with self.trial() as trial:
+            trial.execute("sh", "-ec", 'cd "$0"; mv data member; mkdir -m 700 data; mv member data', victim.dir)
+            trial.faults[victim].begin("stat", "*/data/member/*", 5)  # once for each sign of use
+            trial.start([victim])
+            until(lambda: victim.has_exited() or victim.request("/livez")[0] == 200)
+            self.assertEqual(os.listdir(f"{victim.dir}/data"), ["member"])
+            trial.faults[victim].stop()
+            trial.start(trial.machines)
 
     def test_startup_with_the_memory_engine(self):
         self.check_startup("memory+wal")
