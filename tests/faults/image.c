@@ -59,6 +59,7 @@ struct file {
 
 struct image {
     struct journal *journal;
+    bool has_atomic_sectors;
     struct file *files; /* Indexed by file number, with JOURNAL_FILES_MAX elements. */
     /*
      * Number of recorded file operations that have been replayed so far. The last replayed
@@ -349,7 +350,7 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
  * Occasionally only part of a sector is written.
  */
 static void apply_write_randomly(struct content *content, const struct pending *pending,
-                                 size_t number, const size_t *seen, const uint8_t *data,
+                                 size_t number, const size_t *seen, const struct image *image,
                                  uint64_t *random)
 {
     const struct op *op = pending->op;
@@ -363,11 +364,12 @@ static void apply_write_randomly(struct content *content, const struct pending *
         if (pending->durable || number < seen[sector]) {
             size_t part = len_bytes;
 
-            if (!pending->durable && number + 1 == seen[sector] &&
+            if (!image->has_atomic_sectors && !pending->durable && number + 1 == seen[sector] &&
                 test_random_below(random, SECTORS_PER_TORN) == 0) {
                 part = test_random_below(random, len_bytes);
             }
-            memcpy(content->data + at, data + op->data_at + (at - op->offset), part);
+            memcpy(content->data + at, image->journal->data + op->data_at + (at - op->offset),
+                   part);
         }
         at += len_bytes;
     }
@@ -398,7 +400,7 @@ static void random_content(const struct image *image, const struct file *file,
         if (op->kind == OP_RESIZE && i < lengths_seen && op->offset < longest) {
             memset(content->data + op->offset, 0, longest - op->offset);
         } else if (op->kind == OP_WRITE) {
-            apply_write_randomly(content, &file->pending[i], i, seen, image->journal->data, random);
+            apply_write_randomly(content, &file->pending[i], i, seen, image, random);
         }
     }
     content_resize(content, length);
@@ -559,7 +561,7 @@ static void load_dir(struct image *image, uint32_t number, const char *path)
     (void)closedir(dir);
 }
 
-struct image *image_create(struct journal *journal)
+struct image *image_create(struct journal *journal, bool has_atomic_sectors)
 {
     struct image *image = calloc(1, sizeof(*image));
 
@@ -568,6 +570,7 @@ struct image *image_create(struct journal *journal)
         abort();
     }
     image->journal = journal;
+    image->has_atomic_sectors = has_atomic_sectors;
     image->tried = journal->tried;
     image->acked = journal->acked;
     load_dir(image, 0, journal->root);

@@ -7,7 +7,7 @@
  *
  *   - File data is durable once an fsync of the file has returned, or if the write was
  *     synchronous. Until then, each sector independently holds any version written since the
- *     last fsync, and a sector can be torn.
+ *     last fsync. Unless the image has atomic sectors, a sector can also be partly written.
  *   - A file's length becomes durable in the same way, but is kept or lost independently of
  *     the data. Missing data reads as zeros.
  *   - Created, renamed and removed names are durable once an fsync of the directory has
@@ -36,7 +36,7 @@ enum cut {
  * Creates a disk model (image) from the current content of the directory journal->root, treating
  * all of that content as durable. Registers the existing files in the journal.
  */
-struct image *image_create(struct journal *journal);
+struct image *image_create(struct journal *journal, bool has_atomic_sectors);
 
 /* Frees the disk model. */
 void image_destroy(struct image *image);

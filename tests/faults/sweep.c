@@ -266,7 +266,7 @@ static bool resume_and_cut(struct run *run, uint64_t acked, uint64_t tried)
     journal_reset(journal, run->cut.data);
     journal->acked = acked;
     journal->tried = tried;
-    image = image_create(journal);
+    image = image_create(journal, run->workload->has_atomic_sectors);
     good = run_to_end(run, &run->cut, journal, image);
     while (good && image_advance(image)) {
         if (is_drawn(run, CUTS_AFTER_RESUME, journal->op_count)) {
@@ -288,7 +288,7 @@ static bool sweep_cuts(struct run *run)
     run->part = "power cuts";
     reset_directories(&run->live);
     journal_reset(journal, run->live.data);
-    image = image_create(journal);
+    image = image_create(journal, run->workload->has_atomic_sectors);
     good = run_to_end(run, &run->live, journal, image);
     run->tally->calls = journal->op_count;
     points = sample_count(run, journal->op_count, CUTS_PER_POINT);
@@ -327,7 +327,7 @@ static bool kill_at(struct run *run, uint64_t nth)
 
     reset_directories(&run->live);
     journal_reset(journal, run->live.data);
-    image = image_create(journal);
+    image = image_create(journal, run->workload->has_atomic_sectors);
     journal->fault = (struct fault){
         .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
@@ -486,7 +486,7 @@ static struct image *begin_failing(struct run *run)
 
     reset_directories(&run->live);
     journal_reset(journal, run->live.data);
-    image = image_create(journal);
+    image = image_create(journal, run->workload->has_atomic_sectors);
     journal->fault.no_direct_io = run->workload->no_direct_io;
     if (run->half_way) {
         journal->fault.armed = true;

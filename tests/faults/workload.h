@@ -33,6 +33,8 @@ struct workload {
      * directory in memory rather than on disk. Power cuts are not tested for such a workload.
      */
     bool in_memory;
+    /* True if the code takes a partly written sector for corruption, as the failure model does. */
+    bool has_atomic_sectors;
     unsigned cost;      /* Relative cost of reopening the workload's files once. */
     unsigned last_step; /* Number of the script's last step. */
 
