@@ -323,7 +323,8 @@ class Open(Case):
         self.ctl("-S", "n2/admin.sock", "snapshot")
         until(lambda: self.status()["first_index"] > self.status()["snapshot_index"] > 0)
         for path in self.files("snap/*.snap") + self.files("state-rocksdb/*/*.sst"):
-            os.truncate(path, 100)
+            with contextlib.suppress(FileNotFoundError):  # The node deletes obsolete files meanwhile.
+                os.truncate(path, 100)
         self.lose_state("differs")
         self.check("quarantined")
         self.restart_without_users("differs")
