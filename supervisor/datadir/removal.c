@@ -48,6 +48,9 @@ int removal_read(const struct datadir *datadir, const struct ms_config *config, 
     }
     ms_file_close(fd);
     out->is_discarding = faccessat(datadir->dir_fd, DISCARDING_NAME, F_OK, 0) == 0;
+    if (rc == MS_OK && !out->is_discarding && errno != ENOENT) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot access %s/" DISCARDING_NAME, config->node_dir);
+    }
     return rc;
 }
 
