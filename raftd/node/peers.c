@@ -187,8 +187,13 @@ static enum peers_rejection on_validate(void *ctx, const struct peers_hello *pee
                                         size_t text_bytes)
 {
     struct raftd_node *node = ctx;
+    const enum peers_rejection result =
+        raftd_members_check_hello(&node->members, peer_hello, text, text_bytes);
 
-    return raftd_members_check_hello(&node->members, peer_hello, text, text_bytes);
+    if (result == PEERS_ADMITTED && peer_hello->is_new) {
+        address_book_handle_hello(&node->addresses, peer_hello);
+    }
+    return result;
 }
 
 static void on_rejected(void *ctx, const struct peers_hello *peer_hello,

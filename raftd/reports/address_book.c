@@ -2,7 +2,7 @@
  * Each node sends a PEERS_CONTROL_ADDRESS control message on every new connection:
  *
  *   offset size (little-endian)
- *        0    8  conf_index of the sender's membership
+ *        0    8  conf_index of the sender's membership, or 0 if that has another peer URL
  *        8    .  peer URL, a zero byte, client URLs
  *
  * A node that has a name first sends it in a PEERS_CONTROL_NAME message, which holds only the name.
@@ -18,6 +18,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 #include "common/base/le.h"
@@ -148,6 +149,8 @@ const char *address_book_name(struct address_book *book, node_id id)
 
 void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index)
 {
+    const struct ms_conf_member *self =
+        membership_find(&book->admission->conf, book->admission->self);
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
     char url[MS_PEER_URL_BYTES];
     size_t urls_bytes = strlen(book->client_urls);
@@ -155,6 +158,9 @@ void address_book_advertise(const struct address_book *book, node_id peer, raft_
 
     admission_advertised_url(book->admission, url);
     url_bytes = strlen(url) + 1;
+    if (self != NULL && !ms_peer_urls_overlap(url, self->peer_url)) {
+        conf_index = 0; /* This may be a copy, which must not pass for a moved member. */
+    }
     ms_le_put_u64(control, conf_index);
     memcpy(control + ADDRESS_URL_AT, url, url_bytes);
     memcpy(control + ADDRESS_URL_AT + url_bytes, book->client_urls, urls_bytes);
@@ -191,11 +197,17 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct member_ad
 int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
                                 size_t len_bytes, bool is_confirmed)
 {
+    const struct ms_conf_member *member = membership_find(&book->admission->conf, from);
+    const bool may_be_copy = !is_confirmed && !admission_is_joining(book->admission);
     struct member_address *address;
     struct member_address advertised = {.id = from};
 
     if (parse_address(data, len_bytes, &advertised) != MS_OK) {
         return MS_EPROTO;
+    }
+    if (may_be_copy && member != NULL && member->data_id != 0 &&
+        advertised.conf_index <= book->admission->conf_index) {
+        return MS_EDROPPED;
     }
     address = address_for(book, from);
     if (address == NULL) {
@@ -206,11 +218,21 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
         return MS_EDROPPED;
     }
     memcpy(address->url, advertised.url, sizeof(address->url));
-    if (is_confirmed || admission_is_joining(book->admission)) {
-        address->conf_index = advertised.conf_index;
+    if (!may_be_copy) {
+        address->conf_index = MAX(member == NULL ? address->conf_index : 0, advertised.conf_index);
         memcpy(address->client_urls, advertised.client_urls, sizeof(address->client_urls));
     }
     return MS_OK;
+}
+
+void address_book_handle_hello(struct address_book *book, const struct peers_hello *hello)
+{
+    struct member_address *address;
+
+    if (membership_find(&book->admission->conf, hello->from) == NULL &&
+        (address = address_for(book, hello->from)) != NULL) {
+        address->conf_index = hello->conf_index;
+    }
 }
 
 int address_book_handle_name(struct address_book *book, node_id from, const uint8_t *data,
@@ -269,7 +291,8 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
          * the address might be stale, and the other members might replace a correct address with
          * it.
          */
-        if (address != NULL && !ms_peer_urls_overlap(address->url, conf->members[i].peer_url) &&
+        if (address != NULL && address->url[0] != '\0' &&
+            !ms_peer_urls_overlap(address->url, conf->members[i].peer_url) &&
             peers_network_is_connected(book->network, address->id)) {
             broadcast_address(book, address);
         }

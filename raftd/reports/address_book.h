@@ -59,10 +59,14 @@ const char *address_book_client_urls(struct address_book *book, node_id id);
  */
 void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index);
 
+/* Records how new an admitted non-member's membership is, which its address might not say. */
+void address_book_handle_hello(struct address_book *book, const struct peers_hello *hello);
+
 /*
  * Records the addresses that a peer advertised. An unconfirmed peer may be a copy of the member, so
- * it supplies only a fallback URL, unless this node is joining and has no membership to go by.
- * Returns MS_EPROTO if the message is malformed, or MS_EDROPPED if the address book is full.
+ * it supplies only a fallback URL, and only if it is new or has a newer membership. A joining node
+ * has no membership to go by, and accepts everything. Returns MS_EPROTO if the message is
+ * malformed, or MS_EDROPPED if it is ignored or the address book is full.
  */
 int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
                                 size_t len_bytes, bool is_confirmed);

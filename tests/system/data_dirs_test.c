@@ -91,6 +91,8 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
 
     leader = start_three_with_data();
     copied = leader % 3 + 1;
+    /* After a restart, the copy's membership then has a higher index than that of the others. */
+    put(copied, "/k", "v");
     wait_caught_up(copied, leader);
     node_stop(&peers[copied].node);
     (void)snprintf(duplicate->id, sizeof(duplicate->id), "%u", copied);
@@ -100,25 +102,21 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
     files_copy_tree(peers[copied].node.node_dir, duplicate->node.node_dir);
     files_path(duplicate->node.admin_path, sizeof(duplicate->node.admin_path), "%s/admin.sock",
                duplicate->node.node_dir);
+
+    /* If the copy passed for a moved member, this write would make the original outdated. */
+    spawn(4, peer_urls(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
+    wait_log(4, "no member reaches this node at its peer URL");
+    put(leader, "/later", "x");
     spawn(copied, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[copied].node);
-    expect_value(copied, "/k", "v", false);
+    expect_value(copied, "/later", "x", false);
 
-    spawn(4, peer_urls(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
     wait_log(leader, "two processes are using the same data directory");
     wait_log(4, "another process is running with this data directory");
     put(copied, "/k", "w");
     expect_value(copied, "/k", "w", false);
     cr_assert_neq(http_put(duplicate->client, "/k", "twin", &response), 204);
     cr_assert_eq(leader_at(copied), leader);
-
-    /* The copy has its own peer URL, but must not pass for the member after a move. */
-    node_stop(&peers[copied].node);
-    wait_log(4, "no member reaches this node at its peer URL");
-    put(leader, "/later", "x");
-    spawn(copied, peer_urls(1, 2, 3, 0), false);
-    node_wait_ready(&peers[copied].node);
-    expect_value(copied, "/later", "x", false);
     node_stop(&duplicate->node);
     expect_value(leader, "/k", "w", false);
     finish(1, 2, 3, 0);
@@ -150,4 +148,22 @@ Test(data_dirs, moved_member_started_with_its_old_url_logs_the_mismatch)
     expect_value(moved, "/k", "v", false);
     cr_assert_not(node_log_has(&peers[moved].node, "peer URL in the membership differs"));
     finish(1, 2, 3, 0);
+}
+
+Test(data_dirs, member_follows_an_unknown_leader_that_joined_with_a_wrong_url)
+{
+    wait_caught_up(3, start_three_with_data());
+    node_stop(&peers[3].node);
+    put(1, "/k", "w");
+    ASSERT_CTL(ctl(1, "member add 4 http://127.0.0.1:%u --learner", free_port()), 0);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
+    node_wait_ready(&peers[4].node);
+    put(4, "/k", "x");
+    ASSERT_CTL(ctl(1, "member promote 4"), 0);
+    put(4, "/k", "y");
+    ASSERT_CTL(ctl(1, "leader transfer 4"), 0);
+    spawn(3, peer_urls(1, 2, 3, 0), false);
+    node_wait_ready(&peers[3].node);
+    expect_value(3, "/k", "y", false);
+    finish(1, 2, 3, 4, 0);
 }

@@ -125,6 +125,19 @@ Test(peer_confirm, member_is_heard_once_its_url_leads_to_it)
     cr_assert_eq(node(ORIGINAL)->rejections, 0);
 }
 
+Test(peer_confirm, ignored_member_repeats_its_address_when_its_membership_changes,
+     .init = fixture_use_long_timeouts)
+{
+    create(false);
+    network_stop(network, ORIGINAL);
+    node(ORIGINAL)->port = 0;
+    start(ORIGINAL);
+    network_until(network, node(OBSERVER)->claims == 1);
+    node(ORIGINAL)->conf_index++;
+    peers_revalidate(node(ORIGINAL)->peers);
+    network_until(network, node(OBSERVER)->claims == 2);
+}
+
 Test(peer_confirm, restarted_member_loses_no_message, .init = fixture_use_long_timeouts)
 {
     create(true);

@@ -38,3 +38,19 @@ Test(address_book, only_well_formed_addresses_are_recorded)
     cr_assert_str_eq(address_book_client_urls(&book, 2), "http://client:2");
     cr_assert_str_eq(address_book_client_urls(&book, 3), "");
 }
+
+Test(address_book, unconfirmed_url_counts_only_from_a_new_member_or_a_newer_membership)
+{
+    static const uint8_t message[] = "\7\0\0\0\0\0\0\0http://peer:1";
+    static struct admission admission = {.self = 1,
+                                         .conf = {.member_count = 1, .members = {{.id = 2}}}};
+    static struct address_book book = {.admission = &admission};
+
+    for (uint64_t data_id = 0; data_id <= 1; data_id++) {
+        admission.conf.members[0].data_id = data_id;
+        for (admission.conf_index = 6; admission.conf_index <= 8; admission.conf_index++) {
+            cr_assert_eq(address_book_handle_address(&book, 2, message, sizeof(message), false),
+                         data_id == 0 || admission.conf_index < 7 ? MS_OK : MS_EDROPPED);
+        }
+    }
+}
