@@ -10,6 +10,7 @@ import os
 import re
 import signal
 import struct
+import time
 import unittest
 
 import gate_table
@@ -216,6 +217,13 @@ class Open(Case):
                                 or b64("future").encode() in watch.body)
                 self.assertNotRegex(watch.body, f"past|{b64('past')}".encode())
 
+    def check_renewal_moves_on(self):
+        """The client must be sent to another member long before the request timeout, or its lease expires."""
+        with Connection(self.ports[2], self.token) as connection:
+            started = time.monotonic()
+            self.assertEqual(outcome(connection.call(*grpc("LEASE_KEEP_ALIVE", {"ID": (1, 1)}), False)), "R")
+            self.assertLess(time.monotonic() - started, TIMEOUT_S // 4)
+
     # ---- states ----
 
     def protect(self):
@@ -237,6 +245,7 @@ class Open(Case):
         self.relay.allow(7 * BULK_BYTES)
         until(lambda: self.status()["revision"] > 1, "a part of the log")
         self.check("joining")
+        self.check_renewal_moves_on()
         self.relay.cut()
         for name in ("raftd", "storaged", "apid"):
             self.kill_worker(name)

@@ -211,6 +211,11 @@ void access_serve(struct rpc *rpc)
         call->waits_for_leader |= rpc->requires_leader && rpc->reply.call->id == V3_CALL_WATCH;
         call->is_linearizable = rule->is_linearizable;
         call->is_long_lived = rule->is_long_lived;
+        if ((gate & GATE_RENEWAL) != 0 && !rpc->has_client_deadline &&
+            store_gate(rpc->v3->store, GATE_LOCAL).delays != GATE_OPEN) {
+            /* The lease could expire before this member catches up, so let the client move on. */
+            call->deadline = ms_clock_add_ms(rpc->started, rpc->v3->election_timeout_ms);
+        }
         auth_admit(rpc->v3->auth, call);
     }
 }
