@@ -103,6 +103,7 @@ class FullDisk(Case):
         peers = free_ports(3)
         first, second = (Member(self, number, peers, []) for number in (1, 2))
         full = Member(self, 3, peers, backend)
+        full.get("/readyz")  # Until then, the member is still joining.
         full.put("/before", "1")
         self.assertEqual(full.get("/before"), "1")
         full.stop(signal.SIGTERM)

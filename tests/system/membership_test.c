@@ -536,6 +536,8 @@ Test(membership, leadership_is_transferred_on_request)
     leader = start_three_in_sync();
     next = leader % 3 + 1;
     ASSERT_CTL(ctl((leader + 1) % 3 + 1, "leader transfer %u", next), 0);
+    /* raftd responds before it publishes its status, which it does before it applies a write. */
+    put((leader + 1) % 3 + 1, "/k", "x");
     cr_assert_eq(leader_at((leader + 1) % 3 + 1), next);
     put(leader, "/k", "w");
     ASSERT_CTL(ctl(leader, "leader transfer 9"), 1);
