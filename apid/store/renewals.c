@@ -41,9 +41,12 @@ static void end_fallback(void *ctx, const struct store_result *result)
 
 static void trim_fallbacks(struct store *store, size_t count_max)
 {
-    while (store->fallback_count > count_max) {
-        struct fallback *oldest = MS_QUEUE_FIRST(&store->fallbacks, struct fallback, node);
+    struct ms_queue_node *node = ms_queue_first(&store->fallbacks);
 
+    while (node != NULL && store->fallback_count > count_max) {
+        struct fallback *oldest = MS_CONTAINER_OF(node, struct fallback, node);
+
+        node = ms_queue_next(&store->fallbacks, node);
         store_cancel(&oldest->proposal.call);
         end_fallback(oldest, NULL);
     }
