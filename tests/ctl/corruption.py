@@ -216,7 +216,7 @@ def change_boot_id(mark):
 def add_torn_write(path):
     """Appends a write to a log file, of which only a late sector has reached the disk."""
     with open(path, "r+b") as file:
-        os.pwrite(file.fileno(), b"t" * SECTOR, (len(used_bytes(path)) // BLOCK + 2) * BLOCK)
+        os.pwrite(file.fileno(), b"t" * SECTOR, (len(used_bytes(path)) // BLOCK + 1) * BLOCK + 2 * SECTOR)
 
 
 def overwritten(pattern, data=BAD_SECTOR, offset=0):

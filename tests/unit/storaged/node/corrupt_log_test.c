@@ -294,7 +294,7 @@ static void add_torn_write(const struct node_fixture *f)
         last = memmem(content.data, content.len_bytes, data, len_bytes);
         if (last != NULL) {
             const int fd = ms_file_open(dir_fd, dir.name, O_WRONLY);
-            const uint64_t at = wal_round_to_blocks(last - content.data) + DISK_BLOCK_BYTES;
+            const uint64_t at = wal_round_to_blocks(last - content.data) + DISK_SECTOR_BYTES;
 
             cr_assert(ms_file_write_at(fd, torn_bytes, sizeof(torn_bytes), (off_t)at));
             (void)close(fd);

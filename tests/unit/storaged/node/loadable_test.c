@@ -321,7 +321,7 @@ Test(node_loadable, quarantine_ends_once_the_files_verify)
     restart_with_unreadable_snapshot();
     toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
     cr_assert_not(leaves_quarantine(ms_clock_add_ms(before, 12000)), "a relapse needs a pause");
-    cr_assert(leaves_quarantine(f.node->state_reread.due_at));
+    cr_assert(leaves_quarantine(f.node->state_reread.try_at));
     fixture_fini(&f);
 }
 
