@@ -188,7 +188,7 @@ class Availability(unittest.TestCase):
                 with corruption.overwritten(f"{victim.dir}/data/log-*", sector), \
                         corruption.overwritten(f"{victim.dir}/data/log-mark", sector, corruption.BLOCK):
                     trial.start([victim])
-                    until(lambda: victim.has_exited() or victim.request("/livez")[0] == 200)
+                    until(victim.has_exited)
                     self.assertIn("log-mark or log-loss", victim.warnings())
                 trial.start(trial.machines)
 
