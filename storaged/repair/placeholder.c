@@ -178,7 +178,8 @@ bool placeholder_begin(const struct ms_config *config, struct log_store *log,
 {
     const struct quarantine next = {.is_active = true,
                                     .has_placeholder = true,
-                                    .had_diverged = quarantine->is_active && quarantine->index == 0,
+                                    .is_only_unreadable =
+                                        !quarantine->is_active || quarantine->index != 0,
                                     .is_unread = quarantine->is_unread,
                                     .is_copy = quarantine->is_copy};
     const char *obstacle = placeholder_is_used(quarantine) ? "the placeholder is corrupt too"

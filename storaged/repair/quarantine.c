@@ -28,7 +28,7 @@
 enum {
     FLAG_STATE_KEPT = 1,
     FLAG_PLACEHOLDER = 2,
-    FLAG_HAD_DIVERGED = 4,
+    FLAG_ONLY_UNREADABLE = 8,
 };
 
 static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_err *err)
@@ -73,7 +73,7 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
                ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
         loaded.is_state_kept = (ms_le_get_u64(bytes) & FLAG_STATE_KEPT) != 0;
         loaded.has_placeholder = (ms_le_get_u64(bytes) & FLAG_PLACEHOLDER) != 0;
-        loaded.had_diverged = (ms_le_get_u64(bytes) & FLAG_HAD_DIVERGED) != 0;
+        loaded.is_only_unreadable = (ms_le_get_u64(bytes) & FLAG_ONLY_UNREADABLE) != 0;
         loaded.is_unread = false;
         loaded.index = ms_le_get_u64(bytes + 8);
         loaded.term = ms_le_get_u64(bytes + 16);
@@ -102,7 +102,7 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
     }
     ms_le_put_u64(bytes, (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
                              (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0) |
-                             (quarantine->had_diverged ? FLAG_HAD_DIVERGED : 0));
+                             (quarantine->is_only_unreadable ? FLAG_ONLY_UNREADABLE : 0));
     ms_le_put_u64(bytes + 8, quarantine->index);
     ms_le_put_u64(bytes + 16, quarantine->term);
     ms_le_put_u64(bytes + CHECKSUM_OFFSET, XXH3_64bits(bytes, CHECKSUM_OFFSET));

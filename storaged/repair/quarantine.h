@@ -16,7 +16,7 @@
  *
  *   offset size (little-endian)
  *        0    8  flags: 1 once the diverged state has been saved, 2 if a placeholder is in use,
- *                4 if the state had diverged before it became unreadable
+ *                8 if the state had not diverged when it became unreadable; 0.3.0 never sets this
  *        8    8  index of the snapshot to rebuild from, or 0
  *       16    8  term of that snapshot
  *       24    8  XXH3-64 of the preceding bytes
@@ -40,8 +40,8 @@ struct quarantine {
      * true if an empty state temporarily replaces this member's unreadable state; see placeholder.h
      */
     bool has_placeholder;
-    bool had_diverged; /* true if the state behind the placeholder is wrong even if readable */
-    bool is_unread;    /* true if the quarantine file is unreadable or invalid */
+    bool is_only_unreadable; /* true if the state behind the placeholder is right if it verifies */
+    bool is_unread;          /* true if the quarantine file is unreadable or invalid */
     /* log index of the leader's snapshot to rebuild from; 0 if no snapshot has been received */
     raft_index index;
     raft_term term;

@@ -336,6 +336,18 @@ Test(node_loadable, diverged_state_stays_in_quarantine_although_it_verifies)
     fixture_fini(&f);
 }
 
+/* Release 0.3.0 does not record whether the state had diverged. */
+Test(node_loadable, quarantine_of_unknown_cause_lasts_although_the_state_verifies)
+{
+    const struct quarantine of_old_release = {.is_active = true, .has_placeholder = true};
+
+    start_with_snapshot(2);
+    cr_assert_eq(quarantine_store(&f.config, &of_old_release, NULL), MS_OK);
+    fixture_restart(&f, MS_END_CRASHED);
+    cr_assert_not(leaves_quarantine(ms_clock_now()));
+    fixture_fini(&f);
+}
+
 Test(node_loadable, unread_quarantine_file_is_read_again)
 {
     char path[MS_CONFIG_PATH_BYTES];
