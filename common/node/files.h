@@ -31,4 +31,11 @@
 #define MS_NODE_ETCD_DATABASE  "db"
 #define MS_NODE_DIR_ETCD_GUARD MS_NODE_DIR_SNAPSHOTS "/" MS_NODE_ETCD_DATABASE
 
+/*
+ * A log on another file system keeps its corrupt files in subdirectories that match this pattern.
+ * Because of the suffix, every release ignores them when it lists the log.
+ */
+#define MS_NODE_KEPT_IN_LOG(generation) MS_NODE_DIR_CORRUPT_LOG "-" generation ".tmp"
+#define MS_NODE_KEPT_IN_LOG_PATTERN     MS_NODE_KEPT_IN_LOG("[0-9]*")
+
 #endif

@@ -4,6 +4,7 @@
 #include "storaged/recovery/corrupt_log.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,33 +32,62 @@ log_salvage_reader *corrupt_log_reader(const struct ms_config *config)
     return config->raft_log == MS_RAFT_LOG_ROCKSDB ? rocks_setup_read_log : wal_salvage_read;
 }
 
-int corrupt_log_path(const struct ms_config *config, uint64_t generation,
+static int kept_path(const struct ms_config *config, uint64_t generation, bool is_in_log,
                      char path[MS_CONFIG_PATH_BYTES], struct ms_err *err)
 {
     char name[64];
 
-    (void)snprintf(name, sizeof(name), MS_NODE_DIR_CORRUPT_LOG "/%s-%" PRIu64,
+    (void)snprintf(name, sizeof(name),
+                   is_in_log ? "%s/" MS_NODE_KEPT_IN_LOG("%" PRIu64)
+                             : MS_NODE_DIR_CORRUPT_LOG "/%s-%" PRIu64,
                    corrupt_log_store_name(config), generation);
     return node_dirs_path(config, name, path, err);
 }
 
-void corrupt_log_discard(const struct ms_config *config)
+int corrupt_log_path(const struct ms_config *config, uint64_t generation,
+                     char path[MS_CONFIG_PATH_BYTES], struct ms_err *err)
+{
+    const int rc = kept_path(config, generation, true, path, err);
+
+    if (rc != MS_OK || access(path, F_OK) == 0) {
+        return rc;
+    }
+    return errno == ENOENT ? kept_path(config, generation, false, path, err)
+                           : DISK_IO_ERROR(err, "cannot access %s", path);
+}
+
+static void remove_subdirectories(const struct ms_config *config, const char *parent,
+                                  const char *pattern)
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct ms_dir dir;
 
-    if (node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, NULL) != MS_OK) {
+    if (node_dirs_path(config, parent, path, NULL) != MS_OK) {
         return;
     }
     dir = ms_dir_open(AT_FDCWD, path);
     while (ms_dir_next(&dir)) {
-        (void)ms_dir_remove(dir.fd, dir.name, NULL);
+        if (fnmatch(pattern, dir.name, 0) == 0) {
+            (void)ms_dir_remove(dir.fd, dir.name, NULL);
+        }
     }
     (void)ms_dir_close(&dir, MS_OK, path, NULL);
 }
 
-/* Links or copies the files in `from` to to_fd. `only` and `needs_all` are as in the header. */
-static int transfer_files(const char *from, const char *only, bool needs_all, int to_fd,
+void corrupt_log_discard(const struct ms_config *config)
+{
+    remove_subdirectories(config, MS_NODE_DIR_CORRUPT_LOG, "*");
+    remove_subdirectories(config, corrupt_log_store_name(config), MS_NODE_KEPT_IN_LOG_PATTERN);
+}
+
+struct transfer {
+    const char *only; /* This field and the next are as in corrupt_log_keep(). */
+    bool needs_all;
+    bool must_link; /* If true, a file that cannot be linked gives MS_EAGAIN instead of a copy. */
+};
+
+/* Durably links or copies the files in `from` to to_fd. */
+static int transfer_files(const char *from, const struct transfer *how, int to_fd,
                           struct ms_err *err)
 {
     struct ms_dir dir = ms_dir_open(AT_FDCWD, from);
@@ -69,14 +99,15 @@ static int transfer_files(const char *from, const char *only, bool needs_all, in
     while (rc == MS_OK && ms_dir_next(&dir)) {
         struct stat st;
 
-        if ((only != NULL && strcmp(dir.name, only) != 0) ||
+        if ((how->only != NULL && strcmp(dir.name, how->only) != 0) ||
             (fstatat(dir.fd, dir.name, &st, 0) == 0 && !S_ISREG(st.st_mode))) {
             continue;
         }
-        if (only != NULL || linkat(dir.fd, dir.name, to_fd, dir.name, 0) != 0) {
-            rc = disk_io_copy_readable(dir.fd, dir.name, to_fd, dir.name, err);
+        if (how->only != NULL || linkat(dir.fd, dir.name, to_fd, dir.name, 0) != 0) {
+            rc = how->must_link ? MS_EAGAIN
+                                : disk_io_copy_readable(dir.fd, dir.name, to_fd, dir.name, err);
         }
-        if (rc == MS_ECORRUPT && needs_all) {
+        if (rc == MS_ECORRUPT && how->needs_all) {
             rc = ms_err_set(err, MS_EIO, 0,
                             "cannot read %s/%s, which may hold the last copy of an entry; if the "
                             "other members are healthy, delete it or replace this member",
@@ -91,11 +122,33 @@ static int transfer_files(const char *from, const char *only, bool needs_all, in
     return ms_dir_close(&dir, rc, from, err);
 }
 
+/* Transfers files of the log to the directory `to`. */
+static int keep_in(const struct ms_config *config, const char *to, const struct transfer *how,
+                   struct ms_err *err)
+{
+    char from[MS_CONFIG_PATH_BYTES];
+    int to_fd = -1;
+    int rc = node_dirs_path(config, corrupt_log_store_name(config), from, err);
+
+    if (rc == MS_OK) {
+        rc = disk_dir_open(to, &to_fd, err);
+    }
+    if (rc == MS_OK) {
+        rc = ms_dir_remove_files(to_fd, NULL, to, err); /* Left by an interrupted attempt. */
+    }
+    if (rc == MS_OK) {
+        rc = transfer_files(from, how, to_fd, err);
+    }
+    ms_file_close(to_fd);
+    return rc;
+}
+
 int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *only,
                      bool needs_all, struct ms_err *err)
 {
+    const uint64_t generation = mark->record.generation + 1;
+    struct transfer how = {.only = only, .needs_all = needs_all, .must_link = only == NULL};
     char path[MS_CONFIG_PATH_BYTES];
-    int to_fd = -1;
     int rc = node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err);
 
     if (rc == MS_OK && !ms_log_loss_is_pending(&mark->record.loss)) {
@@ -105,28 +158,26 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
         rc = disk_dir_open(path, NULL, err);
     }
     if (rc == MS_OK) {
-        rc = corrupt_log_path(config, mark->record.generation + 1, path, err);
+        rc = corrupt_log_path(config, generation, path, err);
     }
     if (rc == MS_OK) {
-        rc = disk_dir_open(path, &to_fd, err);
+        rc = keep_in(config, path, &how, err);
     }
-    if (rc == MS_OK) {
-        rc = ms_dir_remove_files(to_fd, NULL, path, err); /* Left by an interrupted attempt. */
+    /* A copy to another file system would make a passing read fault permanent. */
+    if (rc == MS_EAGAIN) {
+        how.must_link = false;
+        rc = kept_path(config, generation, true, path, err);
+        if (rc == MS_OK) {
+            rc = keep_in(config, path, &how, err);
+        }
     }
-    if (rc == MS_OK) {
-        rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
-    }
-    if (rc == MS_OK) {
-        rc = transfer_files(path, only, needs_all, to_fd, err);
-    }
-    ms_file_close(to_fd);
     mark->record.generation += rc == MS_OK;
     return rc;
 }
 
 static bool is_store_file(const char *name)
 {
-    return strcmp(name, "lost+found") != 0;
+    return strcmp(name, "lost+found") != 0 && fnmatch(MS_NODE_KEPT_IN_LOG_PATTERN, name, 0) != 0;
 }
 
 int corrupt_log_replace(const struct ms_config *config, const char *kept, struct ms_err *err)
@@ -145,7 +196,7 @@ int corrupt_log_replace(const struct ms_config *config, const char *kept, struct
         rc = DISK_IO_ERROR(err, "cannot sync %s", path);
     }
     if (rc == MS_OK && kept != NULL) {
-        rc = transfer_files(kept, NULL, true, dir_fd, err);
+        rc = transfer_files(kept, &(struct transfer){.needs_all = true}, dir_fd, err);
     }
     ms_file_close(dir_fd);
     return rc;

@@ -4,6 +4,7 @@
  * The files go to NODE_DIR/corrupt-log/STORE-GENERATION, where STORE is the name of the log's own
  * directory and GENERATION comes from the log mark. They stay there until the next corruption, and
  * for as long as the log is not repaired, because they may hold the last intact copy of an entry.
+ * If the log is on another file system, they go to a subdirectory of the log instead.
  */
 #ifndef METASTORE_STORAGED_RECOVERY_CORRUPT_LOG_H
 #define METASTORE_STORAGED_RECOVERY_CORRUPT_LOG_H
@@ -22,7 +23,7 @@ const char *corrupt_log_store_name(const struct ms_config *config);
 /* Returns the salvage reader for config->raft_log. */
 log_salvage_reader *corrupt_log_reader(const struct ms_config *config);
 
-/* Builds the path of the kept files of one generation. Returns MS_EINVAL if it is too long. */
+/* Finds the path of the kept files of one generation. Returns MS_EINVAL or MS_EIO on failure. */
 int corrupt_log_path(const struct ms_config *config, uint64_t generation,
                      char path[MS_CONFIG_PATH_BYTES], struct ms_err *err);
 

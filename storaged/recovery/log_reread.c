@@ -67,7 +67,8 @@ static const char *find_intact(const struct ms_config *config, const struct log_
 }
 
 static int put_back(const struct ms_config *config, struct log_mark *mark, const char *kept,
-                    struct ms_log_position end, struct ms_err *err)
+                    const struct log_salvage_source *log, struct ms_log_position end,
+                    struct ms_err *err)
 {
     const struct ms_node_event event = {
         .kind = MS_EVENT_QUARANTINE, .cause = "repaired", .member = config->id};
@@ -78,6 +79,10 @@ static int put_back(const struct ms_config *config, struct log_mark *mark, const
     rc = log_mark_sync(mark, err);
     if (rc == MS_OK) {
         rc = corrupt_log_replace(config, kept, err);
+    }
+    /* If the log has moved to another file system, the files were copied, perhaps wrongly. */
+    if (rc == MS_OK && !includes(log, end)) {
+        rc = ms_err_set(err, MS_EIO, 0, "%s became unreadable while it was put back", kept);
     }
     if (rc == MS_OK) {
         rc = corrupt_log_restore_state(config, err);
@@ -106,7 +111,8 @@ int log_reread_restore(const struct ms_config *config, struct log_mark *mark, st
     struct corrupt_log_sources logs = {0};
     struct log_verification found;
     const char *kept = find_intact(config, mark, &logs, &found);
-    const int rc = kept != NULL ? put_back(config, mark, kept, found.end, err) : MS_OK;
+    const int rc =
+        kept != NULL ? put_back(config, mark, kept, &logs.items[0], found.end, err) : MS_OK;
 
     corrupt_log_sources_fini(&logs);
     return rc;

@@ -81,15 +81,17 @@ int removal_clear(const struct ms_config *config, struct ms_err *err)
 
 /*
  * Returns true if the entry dir->name may hold storaged's data: it is either a file, or one of the
- * subdirectories described in storaged/engine/state_epochs.h. Returns false for other
- * subdirectories, such as lost+found.
+ * subdirectories described in storaged/engine/state_epochs.h, or a kept corrupt log. Returns false
+ * for other subdirectories, such as lost+found.
  */
 static bool is_data(const struct ms_dir *dir)
 {
     struct stat st;
 
     return fstatat(dir->fd, dir->name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISDIR(st.st_mode) ||
-           fnmatch("epoch-[0-9]*", dir->name, 0) == 0 || fnmatch("gone-[0-9]*", dir->name, 0) == 0;
+           fnmatch("epoch-[0-9]*", dir->name, 0) == 0 ||
+           fnmatch("gone-[0-9]*", dir->name, 0) == 0 ||
+           fnmatch(MS_NODE_KEPT_IN_LOG_PATTERN, dir->name, 0) == 0;
 }
 
 bool removal_finds_data(const struct datadir *datadir)

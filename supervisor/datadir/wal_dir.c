@@ -107,7 +107,7 @@ static int remove_old_log(struct datadir *datadir, const struct paths *paths, st
 
 static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_err *err)
 {
-    char to[PATH_BYTES + NAME_MAX + 1];
+    char to[PATH_BYTES + 2 * (NAME_MAX + 1)];
     /*
      * Do not follow symbolic links. storaged could have created a link to a file that its sandbox
      * does not allow it to read.
@@ -131,6 +131,24 @@ static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_er
     return rc;
 }
 
+/* Copies a subdirectory of corrupt files, which may hold the last copy of an entry. */
+static int copy_kept_files(const struct ms_dir *log, const char *to_dir, struct ms_err *err)
+{
+    char to[PATH_BYTES + NAME_MAX + 1];
+    const int fd = openat(log->fd, log->name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct ms_dir from = ms_dir_open(fd, ".");
+    int rc;
+
+    ms_file_close(fd);
+    (void)snprintf(to, sizeof(to), "%s/%s", to_dir, log->name);
+    rc = directories_create(to, err);
+    while (rc == MS_OK && ms_dir_next(&from)) {
+        rc = copy_file(&from, to, err);
+    }
+    rc = ms_dir_close(&from, rc, log->name, err);
+    return rc == MS_OK ? datadir_sync(to, err) : rc;
+}
+
 /* Creates the target directory, with a copy of the current log if there is one. */
 static int create_target(const struct paths *paths, bool has_log, struct ms_err *err)
 {
@@ -147,7 +165,9 @@ static int create_target(const struct paths *paths, bool has_log, struct ms_err 
 
         ms_log(MS_LOG_INFO, "moving the Raft log", MS_F_STR("to", paths->target));
         while (rc == MS_OK && ms_dir_next(&from)) {
-            rc = copy_file(&from, paths->temporary, err);
+            rc = fnmatch(MS_NODE_KEPT_IN_LOG_PATTERN, from.name, 0) == 0
+                     ? copy_kept_files(&from, paths->temporary, err)
+                     : copy_file(&from, paths->temporary, err);
         }
         rc = ms_dir_close(&from, rc, paths->link, err);
     }

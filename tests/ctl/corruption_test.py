@@ -166,15 +166,21 @@ class Availability(unittest.TestCase):
                 trial.start(trial.machines)
                 self.outlast(trial, fault.close)
 
-    def test_startup_with_unreadable_logs_on_another_file_system(self):
-        self.build("memory+wal")
-        with tempfile.TemporaryDirectory(dir="/dev/shm") as disk, self.trial() as trial:
-            trial.start(trial.machines, f"--wal-dir={disk}")
-            self.assertTrue(trial.recovers())
-            trial.stop(trial.machines, "killed")
-            with corruption.overwritten(f"{disk}/*/*.wal", offset=2 * corruption.BLOCK) as fault:
-                trial.start(trial.machines)
-                self.outlast(trial, fault.close)
+    def test_startup_with_misread_logs_on_another_file_system(self):
+        for backend, files, offset in (("memory+wal", "*.wal", 2 * corruption.BLOCK), ("rocksdb+rocksdb", "*.log", 0)):
+            self.build(backend)
+            for sector, moves in ((corruption.BAD_SECTOR, False), (b"wrong bytes", False), (b"wrong bytes", True)):
+                with tempfile.TemporaryDirectory(dir="/dev/shm") as disk, self.trial(backend, sector, moves) as trial:
+                    trial.start(trial.machines, f"--wal-dir={disk}")
+                    self.assertTrue(trial.recovers())
+                    trial.stop(trial.machines, "killed")
+                    with corruption.overwritten(f"{disk}/*/{files}", sector, offset):
+                        trial.start(trial.machines)
+                        until(lambda: all(map(trial.reports_corruption, trial.machines)))
+                        if moves:
+                            trial.stop(trial.machines, "killed")
+                    if moves:
+                        trial.start(trial.machines, f"--wal-dir={disk}/moved")
 
     def test_a_member_does_not_start_without_knowing_of_its_loss(self):
         self.build("memory+wal")
