@@ -17,9 +17,6 @@
 #include "apid/store/private.h"
 #include "common/node/version.h"
 
-/* A renewal is delayed after 1/DELAY_SHARE of an election timeout. */
-#define DELAY_SHARE 5
-
 /* Beyond this number, the oldest fallback is no longer resent. */
 #define FALLBACKS_MAX (STORE_CALLS_MAX / 4)
 
@@ -207,8 +204,8 @@ void store_renew_lease(struct store *store, struct store_renewal *renewal)
         propose(renewal);
         return;
     }
-    renewal->delayed_at =
-        ms_clock_add_ms(ms_clock_now(), store->options.election_timeout_ms / DELAY_SHARE);
+    renewal->delayed_at = ms_clock_add_ms(
+        ms_clock_now(), MS_LEASE_RENEWAL_DELAY_MS(store->options.election_timeout_ms));
     ms_queue_append(&store->renewals, &renewal->node);
     renewal->query = (struct ms_lease_read){
         .lease = renewal->lease,

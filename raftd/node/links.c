@@ -158,15 +158,13 @@ static int handle_apply(struct raftd_links *links, const struct ms_ipc_message *
  * Returns true if the node should read proposals and read requests from the apids. The node
  * normally stops reading while too many entries are waiting to be written or applied. When disk
  * space is low, it keeps reading anyway, so that it can reject proposals promptly and serve reads.
+ * A follower keeps reading too, because the leader's lease timers do not wait for it.
  */
 static bool accepts_requests(const struct raftd_links *links)
 {
-    const bool has_space =
-        entry_store_unapplied_bytes(&links->storage->store) < NODE_UNAPPLIED_BYTES_MAX &&
-        links->storage->log.backlog < LOG_CLIENT_BACKLOG_MAX;
-
     return raftd_is_running(links->env) && !links->requests->draining &&
-           (has_space || links->storage->log.space_level);
+           (!raftd_storage_is_backlogged(links->storage) || links->storage->log.space_level ||
+            links->env->basic.state == RAFT_STATE_FOLLOWER);
 }
 
 static bool may_read(const struct raftd_links *links, const struct api_client *client)

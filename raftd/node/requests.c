@@ -5,6 +5,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/kv/command.h"
+#include "common/kv/space_policy.h"
 #include "common/node/version.h"
 #include "raftd/api/proposals_rejected.h"
 
@@ -159,6 +160,20 @@ static bool add_to_batch(struct raftd_requests *requests, struct api_client_ref 
     return false;
 }
 
+static bool is_lagging_follower(const struct raftd_requests *requests)
+{
+    return requests->env->basic.state == RAFT_STATE_FOLLOWER &&
+           requests->storage->log.space_level == MS_LOG_SPACE_OK &&
+           raftd_storage_is_backlogged(requests->storage);
+}
+
+/* Returns true if a command must wait for raftd_requests_resume_deferred(). */
+static bool must_defer(const struct raftd_requests *requests, const uint8_t *data, size_t len_bytes)
+{
+    return disk_pressure_write_stalled(requests->disk, data, len_bytes) ||
+           (is_lagging_follower(requests) && ms_command_grows_store(data, len_bytes));
+}
+
 int raftd_requests_handle_propose(struct raftd_requests *requests, struct api_client_ref from,
                                   const struct ms_ipc_message *message)
 {
@@ -173,8 +188,7 @@ int raftd_requests_handle_propose(struct raftd_requests *requests, struct api_cl
         reason = MS_REJECTED_NO_SPACE;
     } else if (message->payload_bytes > requests->storage->entry_bytes_max) {
         reason = MS_REJECTED_TOO_LARGE;
-    } else if (disk_pressure_write_stalled(requests->disk, message->payload,
-                                           message->payload_bytes)) {
+    } else if (must_defer(requests, message->payload, message->payload_bytes)) {
         reason = MS_REJECTED_RETRY_LATER;
         requests->has_deferred_proposals = true;
     } else if (add_to_batch(requests, from, &propose, message, &reason)) {
@@ -252,7 +266,8 @@ void raftd_requests_tick(struct raftd_requests *requests)
 
 void raftd_requests_resume_deferred(struct raftd_requests *requests)
 {
-    if (requests->has_deferred_proposals && !requests->storage->log.write_stalled) {
+    if (requests->has_deferred_proposals && !requests->storage->log.write_stalled &&
+        !is_lagging_follower(requests)) {
         requests->has_deferred_proposals = false;
         api_clients_proposals_lost(&requests->api, requests->env->basic.term);
     }

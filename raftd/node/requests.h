@@ -87,7 +87,7 @@ void raftd_requests_schedule_lost(struct raftd_requests *requests);
 /* Sends a scheduled PROPOSALS_LOST if it is due. Call this function on every tick. */
 void raftd_requests_tick(struct raftd_requests *requests);
 
-/* Asks the apids to resend the proposals that a write stall has deferred, if it is over. */
+/* Asks the apids to resend the proposals that a stall or a backlog has deferred, if it is over. */
 void raftd_requests_resume_deferred(struct raftd_requests *requests);
 
 /* ---- forwarded proposals ---- */

@@ -91,4 +91,11 @@ int raftd_storage_handle_terms(struct raftd_storage *storage, const struct ms_ip
 int raftd_storage_handle_compacted(struct raftd_storage *storage,
                                    const struct ms_ipc_message *message);
 
+/* Returns true if too many entries are waiting to be written or applied. */
+static inline bool raftd_storage_is_backlogged(const struct raftd_storage *storage)
+{
+    return entry_store_unapplied_bytes(&storage->store) >= NODE_UNAPPLIED_BYTES_MAX ||
+           storage->log.backlog >= LOG_CLIENT_BACKLOG_MAX;
+}
+
 #endif

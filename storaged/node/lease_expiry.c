@@ -56,6 +56,7 @@ struct lease_expiry {
     /* log index of the last standby promotion for which the lease timers were restarted */
     raft_index promoted_index;
     raft_index last_index; /* end of the log at the time synced_at */
+    bool has_followers;
     struct round round;
     struct ms_instant horizon; /* only timers that were due by this time are acted on */
     struct ms_instant next_check;
@@ -94,6 +95,7 @@ static void sync_role(struct lease_expiry *expiry, struct ms_instant now)
     }
     expiry->synced_at = now;
     expiry->last_index = status.last_index;
+    expiry->has_followers = status.member_count > 1;
     expiry->was_renewable = status.leader != 0 && status.quorum_stalled == 0;
     if (expiry->was_renewable) {
         expiry->paused_ms = 0;
@@ -330,8 +332,13 @@ static void advance_horizon(struct lease_expiry *expiry, struct ms_instant now)
     if (applier_meta(expiry->options.applier)->applied >= target &&
         now.ns >= round->earliest_end.ns) {
         const bool was_slow = ms_clock_elapsed_ms(round->earliest_end, now) > SYNC_GAP_MAX_MS;
+        const uint64_t delay_ms =
+            expiry->has_followers
+                ? MS_LEASE_EXPIRY_DELAY_MS(expiry->options.config->election_timeout_ms)
+                : 0;
 
         expiry->horizon = was_slow ? round->began : now;
+        expiry->horizon.ns -= MIN(expiry->horizon.ns, delay_ms * MS_CLOCK_NS_PER_MS);
         *round = (struct round){.began = now,
                                 .earliest_end =
                                     ms_clock_add_ms(now, was_slow ? LEASE_EXPIRY_GRACE_MS : 0),

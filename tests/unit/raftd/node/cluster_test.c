@@ -413,6 +413,36 @@ Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
     cluster_destroy(cluster);
 }
 
+/* A lease renewal takes the same path as the deletion. */
+Test(node_cluster, backlogged_follower_defers_only_what_grows_the_store)
+{
+    struct cluster *cluster = cluster_create(3);
+    struct ms_ipc_message message;
+    raft_index commit;
+    uint64_t put;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 5);
+    cluster->stalled[3] = true;
+    for (unsigned i = 0; i < 17; i++) {
+        cr_assert(api_propose_sized(cluster->worlds[1], 0, 1u << 20));
+        cluster_settle(cluster);
+    }
+    drain_api(cluster->worlds[3]);
+    commit = cluster_status(cluster, 1).commit;
+    (void)cluster_propose(cluster, 3);
+    put = api_propose_delete(cluster->worlds[3], 0) - 1;
+    cluster_settle(cluster);
+    cr_assert_eq(cluster_status(cluster, 1).commit, commit + 1);
+    api_expect_rejection(cluster->worlds[3], 0, put, MS_REJECTED_RETRY_LATER);
+    cr_assert_not(api_next_response(cluster->worlds[3], 0, &message));
+    cluster->stalled[3] = false;
+    cluster_tick(cluster, 3);
+    cr_assert(api_next_response(cluster->worlds[3], 0, &message));
+    cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
+    cluster_destroy(cluster);
+}
+
 /*
  * If all disks are full, leadership must not keep moving from member to member, because no transfer
  * would help.

@@ -152,6 +152,28 @@ Test(node_lease, the_leader_proposes_expired_leases)
     fixture_fini(&f);
 }
 
+Test(node_lease, expiry_waits_for_the_delayed_renewals_of_followers)
+{
+    const struct ms_raft_status status = {
+        .self = 1, .leader = 1, .term = 3, .role = MS_RAFT_LEADER, .member_count = 3};
+    struct node_fixture f;
+    struct ms_command command;
+    struct ms_instant proposed_by;
+    uint8_t data[8192];
+
+    start(&f);
+    ms_status_page_write(f.page, &status, true);
+    run_at(&f, in_ms(2 * LEASE_EXPIRY_CHECK_MS));
+    proposed_by = in_ms(2000 + MS_LEASE_RENEWAL_DELAY_MS(f.config.election_timeout_ms));
+    grant(&f, 7, 2);
+    run_at(&f, in_ms(1000));
+    run_at(&f, proposed_by);
+    cr_assert(!next_proposal(&f, data, &command));
+    jump_to(&f, 8000);
+    cr_assert(next_proposal(&f, data, &command));
+    fixture_fini(&f);
+}
+
 /*
  * Simulates a leader that applies each entry lag_s seconds late, from second 5 until second end_s.
  * Returns the second in which it proposes to expire a lease that runs out in second 7.
