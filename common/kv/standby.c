@@ -5,15 +5,15 @@
 #include "common/base/le.h"
 
 /*
- * Encoded sizes: POSITION_BYTES is a standby's position without peer_urls, and STATE_BYTES is a
+ * Encoded sizes: POSITION_BYTES is a standby's position without its note, and STATE_BYTES is a
  * standby's state without the position.
  */
-#define POSITION_BYTES (MS_STANDBY_POSITION_BYTES_MAX - MS_STANDBY_PEER_URLS_BYTES_MAX)
+#define POSITION_BYTES (MS_STANDBY_POSITION_BYTES_MAX - MS_STANDBY_NOTE_BYTES_MAX)
 #define STATE_BYTES    (MS_STANDBY_BYTES_MAX - MS_STANDBY_POSITION_BYTES_MAX)
 
 size_t ms_standby_position_encode(const struct ms_standby_position *position, uint8_t *dst)
 {
-    const size_t urls_bytes = strnlen(position->peer_urls, MS_STANDBY_PEER_URLS_BYTES_MAX);
+    const size_t note_bytes = strnlen(position->note, MS_STANDBY_NOTE_BYTES_MAX);
 
     ms_le_put_u64(dst, position->mirror_id);
     ms_le_put_u64(dst + 8, position->source_id);
@@ -21,12 +21,12 @@ size_t ms_standby_position_encode(const struct ms_standby_position *position, ui
     ms_le_put_u64(dst + 24, position->source_revision);
     ms_le_put_u64(dst + 32, position->auth_fingerprint);
     ms_le_put_u32(dst + 40, position->flags);
-    ms_le_put_u32(dst + 44, (uint32_t)urls_bytes);
+    ms_le_put_u32(dst + 44, (uint32_t)note_bytes);
     ms_le_put_u64(dst + 48, position->verified_revision);
     ms_le_put_u64(dst + 56, position->source_bytes);
     ms_le_put_u64(dst + 64, position->source_index);
-    memcpy(dst + POSITION_BYTES, position->peer_urls, urls_bytes);
-    return POSITION_BYTES + urls_bytes;
+    memcpy(dst + POSITION_BYTES, position->note, note_bytes);
+    return POSITION_BYTES + note_bytes;
 }
 
 bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
@@ -45,9 +45,9 @@ bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
                                         .source_bytes = ms_le_get_u64(data + 56),
                                         .source_index = ms_le_get_u64(data + 64),
                                         .flags = ms_le_get_u32(data + 40)};
-    memcpy(out->peer_urls, data + POSITION_BYTES, len_bytes - POSITION_BYTES);
+    memcpy(out->note, data + POSITION_BYTES, len_bytes - POSITION_BYTES);
     return (out->flags & ~(uint32_t)MS_STANDBY_FLAGS) == 0 &&
-           strlen(out->peer_urls) == len_bytes - POSITION_BYTES;
+           strlen(out->note) == len_bytes - POSITION_BYTES;
 }
 
 size_t ms_standby_encode(const struct ms_standby *standby, uint8_t *dst)

@@ -7,8 +7,8 @@
  * little-endian. Fields are listed as "offset size name":
  *
  *   position  0 8 mirror id, 8 8 source id, 16 8 revision, 24 8 source revision,
- *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the peer URLs,
- *             48 8 verified revision, 56 8 source size, 64 8 source index, 72 . peer URLs
+ *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the note,
+ *             48 8 verified revision, 56 8 source size, 64 8 source index, 72 . note
  *   state     0 4 role, 4 4 staged parts, 8 8 epoch, 16 8 sync time, 24 8 promotion index,
  *             32 8 staged keys, 40 8 staged bytes, 48 . position
  */
@@ -21,9 +21,9 @@
 
 #include "common/base/types.h"
 
-#define MS_STANDBY_PEER_URLS_BYTES_MAX 1024
-#define MS_STANDBY_POSITION_BYTES_MAX  (72 + MS_STANDBY_PEER_URLS_BYTES_MAX)
-#define MS_STANDBY_BYTES_MAX           (48 + MS_STANDBY_POSITION_BYTES_MAX)
+#define MS_STANDBY_NOTE_BYTES_MAX     1024
+#define MS_STANDBY_POSITION_BYTES_MAX (72 + MS_STANDBY_NOTE_BYTES_MAX)
+#define MS_STANDBY_BYTES_MAX          (48 + MS_STANDBY_POSITION_BYTES_MAX)
 
 /* Maximum size of the encoded keys that are staged for one atomic write. */
 #define MS_STANDBY_STAGED_BYTES_MAX (UINT64_C(256) << 20)
@@ -73,8 +73,11 @@ struct ms_standby_position {
     uint64_t source_bytes;   /* the size of the source's database, or 0 if it is unknown */
     raft_index source_index; /* the highest applied index that the source has reported */
     uint32_t flags;          /* a set of enum ms_standby_flag */
-    /* with MS_STANDBY_FENCING: the comma-separated peer URLs of the etcd members that must stop */
-    char peer_urls[MS_STANDBY_PEER_URLS_BYTES_MAX + 1];
+    /*
+     * With MS_STANDBY_FENCING, what the takeover must remember about the source. Otherwise a
+     * sentence on the first difference that the last comparison found, or empty.
+     */
+    char note[MS_STANDBY_NOTE_BYTES_MAX + 1];
 };
 
 /* A zeroed struct is the state of a cluster that has never been a standby. */

@@ -8,7 +8,7 @@
 
 #define CONNECT_MS 1000
 
-int peers_list(struct client *source, char dst[static MS_STANDBY_PEER_URLS_BYTES_MAX + 1],
+int peers_list(struct client *source, char dst[static MS_STANDBY_NOTE_BYTES_MAX + 1],
                struct ms_err *err)
 {
     const int rc = client_invoke(source, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST,
@@ -20,15 +20,15 @@ int peers_list(struct client *source, char dst[static MS_STANDBY_PEER_URLS_BYTES
         const struct v3_member *member = &list->members.items[i];
 
         if (!member->is_learner && member->peer_urls.count > 0 &&
-            used_bytes <= MS_STANDBY_PEER_URLS_BYTES_MAX) {
+            used_bytes <= MS_STANDBY_NOTE_BYTES_MAX) {
             const struct bytes url = bytes_of_span(member->peer_urls.items[0]);
 
             used_bytes +=
-                (size_t)snprintf(dst + used_bytes, MS_STANDBY_PEER_URLS_BYTES_MAX + 1 - used_bytes,
+                (size_t)snprintf(dst + used_bytes, MS_STANDBY_NOTE_BYTES_MAX + 1 - used_bytes,
                                  "%s%.*s", used_bytes > 0 ? "," : "", (int)url.len_bytes, url.data);
         }
     }
-    return rc == MS_OK && (used_bytes == 0 || used_bytes > MS_STANDBY_PEER_URLS_BYTES_MAX)
+    return rc == MS_OK && (used_bytes == 0 || used_bytes > MS_STANDBY_NOTE_BYTES_MAX)
                ? ms_err_set(err, MS_EINVAL, 0, "the source's peer URLs are missing or too long")
                : rc;
 }

@@ -23,7 +23,7 @@ struct peer_survey {
 };
 
 /* Writes the voters' peer URLs to dst. Returns MS_EINVAL, or the errors of client_invoke(). */
-int peers_list(struct client *source, char dst[static MS_STANDBY_PEER_URLS_BYTES_MAX + 1],
+int peers_list(struct client *source, char dst[static MS_STANDBY_NOTE_BYTES_MAX + 1],
                struct ms_err *err);
 
 /* Connects to each of the comma-separated URLs. Returns MS_EINTR if `source` is interrupted. */

@@ -68,7 +68,7 @@ static void report(void *ctx, bool is_blocker, const char *text)
 
 static int check_peers(struct takeover *takeover, struct ms_err *err)
 {
-    char urls[MS_STANDBY_PEER_URLS_BYTES_MAX + 1];
+    char urls[MS_STANDBY_NOTE_BYTES_MAX + 1];
     struct peer_survey peers;
     int rc = peers_list(takeover->fence.source, urls, err);
 
@@ -195,7 +195,7 @@ static int store_step(struct takeover *takeover, uint32_t flags, struct ms_err *
     position->flags =
         (position->flags & ~(uint32_t)(MS_STANDBY_FENCING | MS_STANDBY_DRAINED)) | flags;
     if (flags == 0) {
-        position->peer_urls[0] = '\0';
+        position->note[0] = '\0';
     }
     return copy_sink_store(takeover->sink, err);
 }
@@ -242,7 +242,7 @@ static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
         rc = follower_drain(follower, err);
     }
     rc = rc == MS_OK && fence->is_etcd
-             ? peers_list(fence->source, takeover->sink->position.peer_urls, err)
+             ? peers_list(fence->source, takeover->sink->position.note, err)
              : rc;
     return rc == MS_OK ? MS_OK : roll_back(takeover, rc, err);
 }
@@ -329,7 +329,7 @@ static int survey(struct takeover *takeover, struct peer_survey *peers, struct m
 {
     const struct client *source = takeover->fence.source;
     struct page now;
-    int rc = peers_survey(source, takeover->sink->position.peer_urls, peers, err);
+    int rc = peers_survey(source, takeover->sink->position.note, peers, err);
 
     takeover->has_seen_peer |= peers->counts[PEER_RUNNING] > 0;
     if (rc != MS_OK || takeover->has_seen_peer) {
@@ -442,7 +442,7 @@ static int stop_and_promote(struct takeover *takeover, struct ms_err *err)
     int rc;
 
     follower_set_state(&takeover->follower, "drained");
-    takeover->fence.is_etcd = takeover->sink->position.peer_urls[0] != '\0';
+    takeover->fence.is_etcd = takeover->sink->position.note[0] != '\0';
     if (takeover->fence.is_etcd) {
         rc = stop_etcd(takeover, err);
     } else {
@@ -480,7 +480,7 @@ static int check_old_source(const struct takeover *takeover, struct ms_err *err)
                               ", but --from is cluster %" PRIx64,
                               position->source_id, id);
         }
-        if (position->peer_urls[0] != '\0') {
+        if (position->note[0] != '\0') {
             return ms_err_set(
                 err, MS_EBUSY, 0,
                 "the target has taken over, but the source is running at %s, and can serve outdated reads and renew leases; stop it",
