@@ -136,6 +136,9 @@ struct ms_auth_records {
     void *ctx;
 };
 
+/* Stores nothing, for a state that exists only in memory. */
+extern const struct ms_auth_records ms_auth_no_records;
+
 /* Returns an upper bound on the number of records that applying the change writes or removes. */
 size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change);
 

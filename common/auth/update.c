@@ -234,3 +234,21 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
     ms_auth_encode_header(auth, header);
     return records->put(records->ctx, MS_AUTH_HEADER_ID, header, sizeof(header));
 }
+
+static int skip_put(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes)
+{
+    (void)ctx;
+    (void)id;
+    (void)value;
+    (void)value_bytes;
+    return MS_OK;
+}
+
+static int skip_remove(void *ctx, uint32_t id)
+{
+    (void)ctx;
+    (void)id;
+    return MS_OK;
+}
+
+const struct ms_auth_records ms_auth_no_records = {.put = skip_put, .remove = skip_remove};

@@ -188,3 +188,24 @@ bool ms_tls_permits_names(const X509 *ca, X509 *certificate, const char *host)
     NAME_CONSTRAINTS_free(limits);
     return ok;
 }
+
+const char *ms_tls_user_name(const X509 *certificate, size_t *len_bytes)
+{
+    const char *name = NULL;
+    const X509_NAME *subject = X509_get_subject_name(certificate);
+
+    /* If there are several common names, the last one counts, as in etcd. */
+    for (int at = -1; (at = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) {
+        const ASN1_STRING *value = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
+        /*
+         * Ignore a name in UTF-16 or UTF-32, because its raw bytes could spell the name of
+         * another user.
+         */
+        const bool is_wide = ASN1_STRING_type(value) == V_ASN1_BMPSTRING ||
+                             ASN1_STRING_type(value) == V_ASN1_UNIVERSALSTRING;
+
+        name = (const char *)ASN1_STRING_get0_data(value);
+        *len_bytes = is_wide ? 0 : (size_t)ASN1_STRING_length(value);
+    }
+    return name;
+}

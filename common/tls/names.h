@@ -33,4 +33,10 @@ bool ms_tls_has_listed_name(X509 *certificate, const char *names);
  */
 bool ms_tls_permits_names(const X509 *ca, X509 *certificate, const char *host);
 
+/*
+ * Returns the user that a client certificate names, or NULL. The name points into the certificate,
+ * and *len_bytes receives its length.
+ */
+const char *ms_tls_user_name(const X509 *certificate, size_t *len_bytes);
+
 #endif

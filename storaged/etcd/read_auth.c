@@ -46,34 +46,13 @@ static int malformed(const struct reading *reading, struct ms_err *err)
                       reading->kind, reading->label);
 }
 
-/*
- * This callback stores nothing. etcd_auth_export() writes the auth records later, from the finished
- * auth state.
- */
-static int skip_put(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes)
-{
-    (void)ctx;
-    (void)id;
-    (void)value;
-    (void)value_bytes;
-    return MS_OK;
-}
-
-static int skip_remove(void *ctx, uint32_t id)
-{
-    (void)ctx;
-    (void)id;
-    return MS_OK;
-}
-
 static int apply(const struct reading *reading, const struct ms_auth_change *change,
                  struct ms_err *err)
 {
-    static const struct ms_auth_records records = {.put = skip_put, .remove = skip_remove};
     enum ms_result_code code = ms_auth_change_check(change);
 
     if (code == MS_RESULT_OK &&
-        ms_auth_apply(&reading->auth->state, change, 1, &records, &code) != MS_OK) {
+        ms_auth_apply(&reading->auth->state, change, 1, &ms_auth_no_records, &code) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     if (code == MS_RESULT_INVALID_NAME || code == MS_RESULT_KEY_TOO_LONG) {

@@ -133,11 +133,12 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTIONS_DATA | OPTIONS_FOLLOW | OPTION(DRY_RUN) | OPTION(ABORT) | OPTION(FORCE),
       .takes_program = true},
      "replace the source; clients keep watches and leases",
-     "Compares all keys, fences the source, copies the rest, and promotes the standby\n"
+     "Compares all state, fences the source, copies the rest, and promotes the standby\n"
      "at the same revision. Before the promotion, it runs the command after \"--\", and\n"
      "waits until all members of an etcd have stopped. If it is interrupted, run it\n"
-     "again, or with --abort. --force gives up v2 keys and a changed password of\n"
-     "--user, and counts the members that cannot be reached as stopped.\n"
+     "again, or with --abort. --from must name the members, not a load balancer.\n"
+     "--force accepts the blockers that say so, and counts the members that cannot be\n"
+     "reached as stopped. With --abort, it accepts users that have changed meanwhile.\n"
      "  metastorectl mirror takeover --from etcd1:2379 --dry-run\n"
      "  metastorectl mirror takeover --from etcd1:2379 -- ./stop-etcd\n",
      .run_data = ctl_mirror_takeover},

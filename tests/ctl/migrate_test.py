@@ -117,13 +117,13 @@ class Migration(NodeCase):
         self.assertIn('already has the user "gone"', self.stderr)
         self.ctl("--user=admin:pw", "mirror", "demote", "--from", self.node.url)
         self.ctl(*run)
-        self.assertRegex(self.stderr, '"admin" is not in the source.*logged in')
+        self.assertIn("not copied: user delete -- admin", self.stderr)
         self.assertIn("stays enabled", self.stderr)
         self.assertEqual(self.raw("--user=root:old", "user", "list").split(), ["admin", "root"])
 
         self.change(source, "user add root:new", "user add admin:other", "role add app", "user grant-role admin app")
         self.ctl(*run)
-        self.assertIn('"admin" keeps its password and the root role', self.stderr)
+        self.assertRegex(self.stderr, "(?s)not copied: user revoke-role -- admin root.*not copied: user passwd -- admin")
         self.assertEqual(self.json("--user=root:new", "user", "get", "admin")[0]["roles"], ["app", "root"])
 
     @needs_etcd

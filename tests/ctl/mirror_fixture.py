@@ -40,9 +40,9 @@ class MirrorCase(ApiCase):
     def at_source(self, *args, **options):
         return self.raw("-e", self.source.url, *args, **options)
 
-    def start_mirror(self, *args, source=None):
+    def start_mirror(self, *args, source=None, program=()):
         """Starts a mirror. Its warnings and errors appear between its lines of output."""
-        command = (CTL, "mirror", *args, "--from", source or self.source.url)
+        command = (CTL, "mirror", *args, "--from", source or self.source.url, *program)
         mirror = self.enterContext(Process(command, bufsize=0, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                            env=self.env, cwd=self.dir))
         self.addCleanup(mirror.kill)

@@ -487,11 +487,11 @@ class Behavior(MirrorCase):
         self.once("--from-user=root:r", "--user=mirror:old")
         self.at_source("--user=root:r", "user", "passwd", "mirror", "--new-user-password=new")
         self.once("--from-user=root:r", "--user=mirror:old")
-        self.assertIn('"mirror" keeps its password', self.stderr)
-        # The same login does not copy the users again, so it has nothing to warn about.
+        self.assertIn("not copied: user passwd -- mirror", self.stderr)
         self.once("--from-user=root:r", "--user=mirror:old")
-        self.assertNotIn("keeps its password", self.stderr)
+        self.assertIn("keeps its password", self.standby()["difference"])
         self.once("--from-user=root:r", "--user=root:r")
+        self.assertFalse(self.standby().get("difference"))
         self.ctl("--user=mirror:old", "list", status=FAILED)
         self.ctl("--user=mirror:new", "list")
 

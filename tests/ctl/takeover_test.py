@@ -1,43 +1,16 @@
 """`metastorectl mirror takeover` and its failures. `make test-takeover` runs it under load."""
-import concurrent.futures
 import os
 import socket
 import struct
 
-from fixture import CONDITION, CTL, FAILED, STORAGES, UNAVAILABLE, USAGE, b64, free_ports, needs_etcd
+from fixture import CONDITION, CTL, FAILED, STORAGES, UNAVAILABLE, USAGE, free_ports, needs_etcd
 from flood import field, varint
-from mirror_fixture import MirrorCase
 from proxy import grpc_error, proxy
+from takeover_fixture import TakeoverCase
 
 PROMOTE_CALL, DEMOTE_CALL = "/metastorepb.Migration/Promote", "/metastorepb.Migration/Demote"
 INJECTED = grpc_error(3, "injected")
 STATE_BYTES, POSITION_BYTES = 48, 72  # without the peer URLs
-
-
-class TakeoverCase(MirrorCase):
-    def take_over(self, *args, source=None, **options):
-        """Returns the last state that the command has printed, if any."""
-        lines = self.json("mirror", "takeover", "--from", source or self.source.url, *args, **options)
-        return lines[-1]["state"] if lines else None
-
-    def assert_fails(self, pattern, *args, status=CONDITION, **options):
-        self.take_over(*args, status=status, **options)
-        self.assertRegex(self.stderr, pattern)
-
-    def start_two_clusters(self):
-        """Replaces the target by two single nodes with the same cluster ID, and returns the second one."""
-        nodes = [self.start_node(port, f"{self.dir}/{port}/1", f"--data-dir={self.dir}/{port}") for port in free_ports(2)]
-        self.wait_for_cluster_version(3, *(node.socket for node in nodes))
-        self.assertEqual(*(self.post(node, "maintenance/status")["header"]["cluster_id"] for node in nodes))
-        self.node, self.env["METASTORE_ENDPOINTS"] = nodes[0], nodes[0].url
-        return nodes[1]
-
-    def assert_writable(self, writable):
-        """Checks that only the given one of the two clusters, or none, accepts writes."""
-        for node in self.source, self.node:
-            code = self.execute("curl", "-sS", "--noproxy", "*", "-o/dev/null", "-w%{http_code}",
-                                f"{node.url}/v3/kv/put", "-d", f'{{"key": "{b64("/written")}"}}')
-            self.assertEqual(code == "200", node is writable, f"{node.args[0]}: {code}")
 
 
 class FromMetastore(TakeoverCase):
@@ -84,7 +57,7 @@ class FromMetastore(TakeoverCase):
         self.fail_before_the_promotion()
         with proxy(self.source, False, INJECTED, PROMOTE_CALL) as url:
             self.assert_fails("repeat the abort", "--abort", source=url, status=FAILED)
-        self.assert_fails("with --abort first")
+        self.assert_fails("a takeover is in progress", "--dry-run")
         self.take_over("--abort")
         self.assert_writable(self.source)
 
@@ -120,7 +93,7 @@ class FromMetastore(TakeoverCase):
         self.change_source("user add root:old", "user add other:o", "user grant-role other root", "auth enable")
         self.once("--from-user=root:old")
         self.at_source("--user=other:o", "user", "passwd", "root", "--new-user-password=new")
-        self.assert_fails("blocker: the target would keep its own password", "--from-user=root:new", "--user=root:old")
+        self.assert_fails("blocker: .* keeps its password there", "--from-user=root:new", "--user=root:old")
         self.take_over("--from-user=other:o")
         self.assertEqual(self.raw("--user=root:new", "get", "/k"), "v")
 
@@ -150,18 +123,6 @@ class FromMetastore(TakeoverCase):
 
 @needs_etcd
 class FromEtcd(TakeoverCase):
-    def stop_command(self):
-        return "--", "sh", "-c", f"kill -KILL {self.source.pid}"
-
-    def drain(self, *args):
-        """Starts a takeover, which then waits for etcd to stop."""
-        takeover = self.start_mirror("takeover", *args)
-        self.expect(takeover, "stop all members")
-        return takeover
-
-    def etcdctl(self, *args):
-        return self.execute("etcdctl", "--endpoints", self.source.url, *args)
-
     def backdate_last_copy(self, lag_ms):
         """Stores the standby's position again with a lag. See common/v3/import.def and common/kv/standby.h."""
         def call(mirror):
@@ -174,29 +135,9 @@ class FromEtcd(TakeoverCase):
 
         read, write, has_lag = b"\x08\x01", b"\x08\x03", b"\x30\x01"
         response = call(read + field(4, bytes(POSITION_BYTES)))
-        state = response[response.rindex(b"http://") - STATE_BYTES - POSITION_BYTES:]
+        state = response[response.index(b"http://") - STATE_BYTES - POSITION_BYTES:]
         epoch, = struct.unpack_from("<Q", state, 8)
         call(write + b"\x10" + varint(epoch) + field(4, state[STATE_BYTES:]) + has_lag + b"\x38" + varint(lag_ms))
-
-    def start_three_members(self):
-        ports = free_ports(6)
-        clients, peers = ([f"http://127.0.0.1:{port}" for port in part] for part in (ports[:3], ports[3:]))
-        cluster = ",".join(f"{number}={peer}" for number, peer in enumerate(peers))
-
-        def start(number):
-            return self.start_server(
-                "etcd", f"--name={number}", f"--initial-cluster={cluster}", "--heartbeat-interval=20",
-                f"--listen-client-urls={clients[number]}", f"--advertise-client-urls={clients[number]}",
-                f"--listen-peer-urls={peers[number]}", f"--initial-advertise-peer-urls={peers[number]}",
-                "--election-timeout=300")
-
-        with concurrent.futures.ThreadPoolExecutor(3) as pool:
-            members = list(pool.map(start, range(3)))
-        for member, client, peer in zip(members, clients, peers):
-            member.url, member.socket, member.peer_url = client, None, peer
-        self.source = members[0]
-        self.node, = self.start_cluster(1)
-        return members
 
     def test_a_killed_takeover_is_aborted_or_finished_and_a_restarted_etcd_stays_fenced(self):
         self.start_beside_etcd()
@@ -227,9 +168,9 @@ class FromEtcd(TakeoverCase):
         self.execute("curl", "-fsS", "--noproxy", "*", "-XPUT", f"{self.source.url}/v2/keys/old", "-dvalue=v")
         self.assert_fails("blocker: etcd has v2 keys")
         self.etcdctl("put", "k" * 70_000, "v")
-        self.assert_fails("(?s)blocker: etcd has v2 keys.*blocker: the key that starts with kkk", "--dry-run")
+        self.assert_fails("(?s)blocker: etcd has v2 keys.*blocker: .*has 70000 bytes", "--dry-run")
         self.assertIsNone(self.standby())
-        self.assert_fails("has 70000 bytes", "--force", status=FAILED)
+        self.assert_fails("has 70000 bytes", "--force")
         self.assert_writable(self.source)
 
     def test_an_alarm_blocks_the_takeover_and_is_not_disarmed(self):
@@ -323,7 +264,7 @@ class FromEtcd(TakeoverCase):
         self.once()
         self.kill(third)
         third.status()
-        self.assert_fails(f"blocker: cannot connect to the member at {third.peer_url}")
+        self.assert_fails(f"blocker: cannot read etcd's member .*{third.peer_url}")
         self.kill(second)
         self.assert_fails(self.source.url, "--force", "--timeout=2", status=UNAVAILABLE)
         self.restart(second)

@@ -117,7 +117,7 @@ static void read_metrics(struct bytes input)
 {
     char *text = strndup(input.data, input.len_bytes);
 
-    (void)etcd_http_find_auth_revision(text, 1);
+    (void)etcd_http_find_metric(text, 1, "etcd_debugging_auth_revision");
     free(text);
 }
 

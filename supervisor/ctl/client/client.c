@@ -8,13 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "common/base/base64.h"
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
-#include "common/config/options.h"
-#include "common/config/peer_url.h"
 #include "common/node/outage.h"
 
 /*
@@ -33,6 +30,10 @@ struct call {
     enum v3_call_id method;
     const void *request;
 };
+
+static const struct v3_range_request health_key = {.key = {(const uint8_t *)"health", 6},
+                                                   .count_only = true};
+static const struct call health_read = {CLIENT_IDEMPOTENT, V3_CALL_RANGE, &health_key};
 
 /* ---- time ------------------------------------------------------------------------------------ */
 
@@ -78,87 +79,6 @@ int client_pause(const struct client *client, struct ms_instant until, struct ms
     return MS_OK;
 }
 
-/* ---- options --------------------------------------------------------------------------------- */
-
-/*
- * Returns true if host includes a port. Colons inside the brackets of an IPv6 address do not count.
- */
-static bool has_port(const char *host, size_t host_bytes)
-{
-    return memchr(host, ':', host_bytes) != NULL && host[host_bytes - 1] != ']';
-}
-
-/* Adds the unix:// or unixs:// endpoint at text, which ends at a comma or with the string. */
-static int add_socket_endpoint(struct client *client, const char *text, struct ms_err *err)
-{
-    struct ms_peer_url url;
-
-    if (ms_peer_url_parse(text, strcspn(text, ","), &url) != MS_OK) {
-        return ms_err_set(err, MS_EUSAGE, 0, "invalid endpoint \"%.*s\": expected unix://PATH",
-                          (int)strcspn(text, ","), text);
-    }
-    (void)snprintf(client->endpoints[client->endpoint_count++], MS_CLIENT_URLS_BYTES, "%s",
-                   url.text);
-    return MS_OK;
-}
-
-/* Parses and adds the endpoint at text, which ends at a comma or at the end of the string. */
-static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
-{
-    const struct connection_tls *tls = &client->options.tls;
-    const bool is_http = strncmp(text, "http://", strlen("http://")) == 0;
-    const bool is_https = strncmp(text, "https://", strlen("https://")) == 0;
-    const bool has_tls = is_https || (!is_http && (tls->cacert != NULL || tls->cert != NULL));
-    const char *host = is_http || is_https ? strchr(text, '/') + 2 : text;
-    const size_t host_bytes = strcspn(host, ",/?#@ ");
-    const char *end = host + host_bytes + (host[host_bytes] == '/');
-    /* A URL with a scheme but no port uses the scheme's standard port. */
-    const char *port = is_http || is_https || has_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
-
-    if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "too many endpoints (maximum %d)",
-                          MS_STATUS_MEMBERS_MAX);
-    }
-    if (ms_url_is_unix(text)) {
-        return add_socket_endpoint(client, text, err);
-    }
-    if (host_bytes == 0 || (*end != ',' && *end != '\0') ||
-        snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s%s",
-                 has_tls ? "https" : "http", (int)host_bytes, host, port) >= MS_CLIENT_URLS_BYTES) {
-        return ms_err_set(err, MS_EUSAGE, 0, "invalid endpoint \"%.*s\": expected http://HOST:PORT",
-                          (int)strcspn(text, ","), text);
-    }
-    client->endpoint_count++;
-    return MS_OK;
-}
-
-int client_init(struct client *client, const struct client_options *options, struct ms_err *err)
-{
-    const char *const files[] = {options->tls.cacert, options->tls.cert, options->tls.key};
-    int rc;
-
-    *client = (struct client){.interrupt_fd = -1, .not_after = CLIENT_NEVER, .options = *options};
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        if (files[i] != NULL && access(files[i], R_OK) != 0) {
-            return ms_err_set(err, MS_EUSAGE, errno, "cannot read %s", files[i]);
-        }
-    }
-    client->needs_login = options->user != NULL;
-    rc = add_endpoint(client, options->endpoints, err);
-    for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
-        rc = add_endpoint(client, ++at, err);
-    }
-    return rc == MS_OK ? grpc_channel_create(&options->tls, &client->channel, err) : rc;
-}
-
-void client_fini(struct client *client)
-{
-    message_fini(&client->response);
-    grpc_end(client->last_call);
-    grpc_channel_destroy(client->channel);
-    free(client->token);
-}
-
 /* ---- requests to one node -------------------------------------------------------------------- */
 
 static struct grpc_request request_of(const struct client *client, const struct call *call)
@@ -177,15 +97,47 @@ static struct grpc_request request_of(const struct client *client, const struct 
                                  .stays_open = call->method == V3_CALL_WATCH};
 }
 
-/* Waits for a call's response and decodes it into client->response. */
-static int receive(struct client *client, struct grpc_call *call, enum v3_call_id method,
-                   const struct connection_wait *wait, struct ms_err *err)
+/* Waits for a call's response, decodes it into *response, and checks who sent it. */
+static int receive(const struct client *client, struct grpc_call *call, enum v3_call_id method,
+                   const struct connection_wait *wait, struct message *response, struct ms_err *err)
 {
     struct bytes encoded;
-    const int rc = grpc_receive(call, wait, &encoded, err);
+    int rc = grpc_receive(call, wait, &encoded, err);
 
-    return rc == MS_OK ? message_decode(&client->response, v3_calls[method].response, encoded, err)
-                       : rc;
+    rc = rc == MS_OK ? message_decode(response, v3_calls[method].response, encoded, err) : rc;
+    return rc == MS_OK ? client_check_cluster(client, message_header(response), err) : rc;
+}
+
+/*
+ * Checks who is at the other end of a new connection, before `method` is sent there. Its own
+ * response would come too late for a write, and errors and some responses of etcd have no header.
+ */
+static int identify(const struct client *client, struct grpc_channel *channel,
+                    enum v3_call_id method, const struct connection_wait *wait, struct ms_err *err)
+{
+    static const struct v3_status_request no_fields;
+    static const struct call status = {CLIENT_LOCAL, V3_CALL_STATUS, &no_fields};
+    /* A member sends a snapshot of what it has applied, so make it catch up too. */
+    const struct grpc_request request =
+        request_of(client, method == V3_CALL_SNAPSHOT ? &health_read : &status);
+    struct message response = {0};
+    struct grpc_call *call = NULL;
+    int rc;
+
+    if (client->cluster_id == 0 || grpc_connection(channel)->is_identified ||
+        method == V3_CALL_AUTHENTICATE || method == V3_CALL_STATUS || method == V3_CALL_WATCH) {
+        return MS_OK;
+    }
+    rc = grpc_begin(channel, &request, &call, err);
+    rc = rc == MS_OK ? receive(client, call, request.method, wait, &response, err) : rc;
+    if (rc == MS_OK && message_header(&response) == NULL) {
+        rc = ms_err_set(err, MS_EPROTO, 0, "%s does not name its cluster",
+                        client->endpoints[client->current]);
+    }
+    grpc_connection(channel)->is_identified = rc == MS_OK;
+    message_fini(&response);
+    grpc_end(call);
+    return rc;
 }
 
 /*
@@ -202,10 +154,13 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     int rc = grpc_connect(client->channel, client->endpoints[client->current], &wait, err);
 
     if (rc == MS_OK) {
+        rc = identify(client, client->channel, call->method, &wait, err);
+    }
+    if (rc == MS_OK) {
         rc = grpc_begin(client->channel, &request, &started, err);
     }
     if (rc == MS_OK) {
-        rc = receive(client, started, call->method, &wait, err);
+        rc = receive(client, started, call->method, &wait, &client->response, err);
         was_sent = grpc_was_sent(started);
     }
     grpc_end(client->last_call);
@@ -218,6 +173,9 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
         /* The node may be unreachable, so the next call must not reuse the connection. */
         grpc_disconnect(client->channel);
         return call->kind == CLIENT_ONCE && was_sent ? MS_ETIMEDOUT : MS_EUNAVAILABLE;
+    }
+    if (rc == MS_EPROTO) {
+        grpc_disconnect(client->channel); /* A new connection may lead to the right server. */
     }
     return rc == MS_EDROPPED ? MS_EUNAVAILABLE : rc;
 }
@@ -313,13 +271,10 @@ bool client_handle_denial(struct client *client, struct ms_err *err)
  */
 static const struct call *probe_of(const struct client *client)
 {
-    static const struct v3_range_request range = {.key = {(const uint8_t *)"health", 6},
-                                                  .count_only = true};
     static const struct v3_member_list_request members = {.linearizable = true};
-    static const struct call read = {CLIENT_IDEMPOTENT, V3_CALL_RANGE, &range};
     static const struct call list = {CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &members};
 
-    return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &read;
+    return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &health_read;
 }
 
 /*
@@ -375,8 +330,15 @@ static int verify_endpoint(struct client *client, const struct call *call, struc
 int client_check_cluster(const struct client *client, const struct v3_response_header *header,
                          struct ms_err *err)
 {
-    if (client->cluster_id == 0 || header == NULL || header->cluster_id == client->cluster_id) {
+    if (client->cluster_id == 0 || header == NULL) {
         return MS_OK;
+    }
+    if (header->cluster_id == client->cluster_id) {
+        return client->member_id == 0 || header->member_id == client->member_id
+                   ? MS_OK
+                   : ms_err_set(err, MS_EPROTO, 0,
+                                "%s leads to several members; is it a load balancer?",
+                                client->endpoints[client->current]);
     }
     return ms_err_set(err, MS_EPROTO, 0, "%s belongs to cluster %" PRIx64 " instead of %" PRIx64,
                       client->endpoints[client->current], header->cluster_id, client->cluster_id);
@@ -481,7 +443,7 @@ static size_t pipeline(struct client *client, struct call call, size_t first, si
         const struct connection_wait wait =
             client_wait(client, within(client->options.timeout_ms, client->not_after));
 
-        if (receive(client, calls[done], call.method, &wait, NULL) != MS_OK) {
+        if (receive(client, calls[done], call.method, &wait, &client->response, NULL) != MS_OK) {
             break;
         }
         on_response(ctx, done, client->response.fields);
@@ -533,6 +495,9 @@ int client_begin_stream(const struct client *client, struct grpc_channel *channe
 
     grpc_disconnect(channel);
     rc = grpc_connect(channel, client->endpoints[client->current], &wait, err);
+    if (rc == MS_OK) {
+        rc = identify(client, channel, method, &wait, err);
+    }
     if (rc == MS_OK) {
         rc = client_add_stream(client, channel, kind, method, request, out, err);
     }

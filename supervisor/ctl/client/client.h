@@ -55,8 +55,9 @@ struct client {
      * etcd does not.
      */
     bool sends_password;
-    /* If the caller sets this, scans and watches reject the responses of any other cluster. */
+    /* If the caller sets these, calls to any other cluster or member fail with MS_EPROTO. */
     uint64_t cluster_id;
+    uint64_t member_id;
 
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
@@ -85,6 +86,10 @@ struct client {
  * client_fini() even after an error.
  */
 int client_init(struct client *client, const struct client_options *options, struct ms_err *err);
+
+/* Like client_init(), with the login, cluster ID, ticker and interrupt of `model`. */
+int client_init_like(struct client *client, const struct client *model, const char *endpoints,
+                     struct ms_err *err);
 
 /* Closes the client's connections and frees its memory. */
 void client_fini(struct client *client);
@@ -150,7 +155,7 @@ struct connection_wait client_wait(const struct client *client, struct ms_instan
  */
 bool client_handle_denial(struct client *client, struct ms_err *err);
 
-/* Returns MS_EPROTO if a response does not come from client->cluster_id. `header` may be NULL. */
+/* Returns MS_EPROTO if a header, which may be NULL, names the wrong cluster or member. */
 int client_check_cluster(const struct client *client, const struct v3_response_header *header,
                          struct ms_err *err);
 

@@ -517,3 +517,28 @@ int connection_write(struct connection *connection, struct bytes data, size_t *w
     return tls_status(connection,
                       SSL_write_ex(connection->ssl, data.data, data.len_bytes, written_bytes), err);
 }
+
+bool connection_is_local(const struct connection *connection)
+{
+    char hosts[2][NI_MAXHOST] = {"", ""}; /* They stay equal for a Unix-domain socket. */
+
+    for (size_t i = 0; i < 2; i++) {
+        struct sockaddr_storage storage;
+        struct sockaddr *address = (struct sockaddr *)&storage;
+        socklen_t len_bytes = sizeof(storage);
+
+        if ((i == 0 ? getsockname : getpeername)(connection->fd, address, &len_bytes) == 0) {
+            (void)getnameinfo(address, len_bytes, hosts[i], NI_MAXHOST, NULL, 0, NI_NUMERICHOST);
+        }
+    }
+    return strcmp(hosts[0], hosts[1]) == 0 || strncmp(hosts[1], "127.", strlen("127.")) == 0;
+}
+
+void connection_common_name(const struct connection *connection, char *dst, size_t capacity_bytes)
+{
+    const X509 *certificate = connection->ssl != NULL ? SSL_get_certificate(connection->ssl) : NULL;
+    size_t len_bytes = 0;
+    const char *name = certificate != NULL ? ms_tls_user_name(certificate, &len_bytes) : NULL;
+
+    (void)snprintf(dst, capacity_bytes, "%.*s", (int)len_bytes, name != NULL ? name : "");
+}

@@ -41,7 +41,8 @@ struct connection_wait {
 /* To initialize this struct, set `tls`, set `fd` to -1, and zero all other fields. */
 struct connection {
     struct connection_tls tls;
-    int fd; /* -1 if the connection is closed. */
+    int fd;             /* -1 if the connection is closed. */
+    bool is_identified; /* For the caller, who has checked the server. Closing clears it. */
     SSL_CTX *context;
     BIO_METHOD *writer;
     SSL *ssl; /* NULL without TLS. */
@@ -75,5 +76,11 @@ int connection_write(struct connection *connection, struct bytes data, size_t *w
 /* Waits until the connection is readable or, if also_writable is true, writable. */
 int connection_poll(const struct connection *connection, bool also_writable,
                     const struct connection_wait *wait, struct ms_err *err);
+
+/* Returns true if an open connection leads to this machine. */
+bool connection_is_local(const struct connection *connection);
+
+/* Writes the user name in the client certificate of an open connection, or "" if there is none. */
+void connection_common_name(const struct connection *connection, char *dst, size_t capacity_bytes);
 
 #endif

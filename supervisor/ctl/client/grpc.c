@@ -354,7 +354,7 @@ static bool create_session(struct grpc_channel *channel)
  * has closed the connection. Otherwise a put or delete could be sent on the closed connection and
  * fail, and the client could not tell whether the server had executed it.
  */
-static bool is_usable(struct grpc_channel *channel)
+bool grpc_is_usable(struct grpc_channel *channel)
 {
     int rc = channel->session != NULL ? MS_OK : MS_EUNAVAILABLE;
 
@@ -364,13 +364,18 @@ static bool is_usable(struct grpc_channel *channel)
     return rc == MS_EAGAIN && nghttp2_session_check_request_allowed(channel->session) != 0;
 }
 
+struct connection *grpc_connection(struct grpc_channel *channel)
+{
+    return &channel->connection;
+}
+
 int grpc_connect(struct grpc_channel *channel, const char *url, const struct connection_wait *wait,
                  struct ms_err *err)
 {
     struct ms_err why;
     int rc;
 
-    if (strcmp(channel->url, url) == 0 && is_usable(channel)) {
+    if (strcmp(channel->url, url) == 0 && grpc_is_usable(channel)) {
         return MS_OK;
     }
     grpc_disconnect(channel);

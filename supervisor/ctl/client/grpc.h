@@ -42,6 +42,12 @@ void grpc_channel_destroy(struct grpc_channel *channel);
 int grpc_connect(struct grpc_channel *channel, const char *url, const struct connection_wait *wait,
                  struct ms_err *err);
 
+/* Returns true if the channel has a connection that the server has not begun to close. */
+bool grpc_is_usable(struct grpc_channel *channel);
+
+/* Returns the channel's connection, which may be closed. */
+struct connection *grpc_connection(struct grpc_channel *channel);
+
 /* Closes the connection, if there is one. Its calls fail. */
 void grpc_disconnect(struct grpc_channel *channel);
 

@@ -108,6 +108,15 @@ void message_fini(struct message *message)
     message->fields = NULL;
 }
 
+const struct v3_response_header *message_header(const struct message *message)
+{
+    const struct v3_field *first = v3_field_by_number(message->type, 1);
+
+    return first != NULL && first->type == &v3_response_header_type
+               ? *(const struct v3_response_header *const *)message->fields
+               : NULL;
+}
+
 uint64_t message_header_revision(const struct v3_response_header *header)
 {
     return header != NULL ? (uint64_t)header->revision : 0;

@@ -41,6 +41,9 @@ int message_copy(struct message *copy, const struct message *message, struct ms_
 /* Frees a message. The struct can be reused. */
 void message_fini(struct message *message);
 
+/* Returns the header of a decoded response, or NULL if it has none. */
+const struct v3_response_header *message_header(const struct message *message);
+
 /* Returns the store revision in a response header, or 0 if `header` is NULL. */
 uint64_t message_header_revision(const struct v3_response_header *header);
 

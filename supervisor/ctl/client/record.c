@@ -216,3 +216,10 @@ bool record_lease_parse(struct bytes text, uint64_t *out)
     *out = strtoull(digits, NULL, 16);
     return true;
 }
+
+bool record_is_same(const struct record *a, const struct record *b)
+{
+    return a->create_revision == b->create_revision && a->mod_revision == b->mod_revision &&
+           a->version == b->version && a->lease == b->lease && bytes_compare(a->key, b->key) == 0 &&
+           bytes_compare(a->value, b->value) == 0;
+}

@@ -73,6 +73,9 @@ struct record_line {
  */
 int record_parse(struct bytes line, struct record_line *out, struct ms_err *err);
 
+/* Returns true if two records are the same version of the same key. */
+bool record_is_same(const struct record *a, const struct record *b);
+
 /* Frees the record's key and value. */
 void record_fini(struct record *record);
 

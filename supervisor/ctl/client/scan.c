@@ -29,8 +29,7 @@ int scan_page(struct client *client, struct query query, struct page *page, stru
         page->member_id = response->header != NULL ? response->header->member_id : 0;
         page->total = (uint64_t)response->count;
         page->has_more = response->more;
-        rc = client_check_cluster(client, response->header, err);
-        rc = rc == MS_OK ? records_of_range(&page->records, response, err) : rc;
+        rc = records_of_range(&page->records, response, err);
     }
     return rc;
 }

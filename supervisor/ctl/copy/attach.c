@@ -137,8 +137,7 @@ static int check_target(const struct copy_attachment *attachment, const struct c
     if ((position->flags & MS_STANDBY_DIVERGED) != 0) {
         return reject_diverged("an earlier mirror found that", err);
     }
-    if ((position->flags & (attachment->is_takeover ? MS_STANDBY_DRAINED : MS_STANDBY_FENCING)) !=
-        0) {
+    if ((position->flags & MS_STANDBY_FENCING) != 0) {
         return ms_err_set(
             err, MS_EBUSY, 0,
             "a takeover is in progress; finish it with \"metastorectl mirror takeover\", or undo it with --abort");
@@ -155,7 +154,7 @@ static int check_target(const struct copy_attachment *attachment, const struct c
  * a source, because it could have incomplete data or be copying from the target. A demoted primary
  * is allowed, because a switchover copies its last changes.
  */
-static int check_source(struct client *client, const struct copy_standby *target,
+static int check_source(struct copy_source *from, const struct copy_standby *target,
                         uint64_t source_id, struct ms_err *err)
 {
     /*
@@ -166,8 +165,9 @@ static int check_source(struct client *client, const struct copy_standby *target
     const bool may_be_target =
         source_id == target->cluster_id && target->state.role == MS_STANDBY_ACTIVE;
     struct copy_standby source = {.revision = 0};
-    const int rc = copy_standby_read(client, &source, err);
+    const int rc = copy_standby_read(from->client, &source, err);
 
+    from->is_etcd = rc == MS_EVERSION;
     /*
      * Skip the check if the source cannot report its standby state. etcd never can (MS_EVERSION).
      * metastore cannot if the user lacks the root role or the disk is full. Those two errors are
@@ -192,20 +192,16 @@ static int check_source(struct client *client, const struct copy_standby *target
 int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
                                 struct ms_err *err)
 {
-    struct client_options options = all->options;
     const struct v3_status_response *status = NULL;
     struct client client;
-    int rc;
+    int rc = client_init_like(&client, all, all->endpoints[endpoint], err);
 
-    options.endpoints = all->endpoints[endpoint];
-    options.timeout_ms /= all->endpoint_count;
-    rc = client_init(&client, &options, err);
-    client.interrupt_fd = all->interrupt_fd;
-    client.ticker = all->ticker;
+    client.options.timeout_ms /= all->endpoint_count;
+    client.cluster_id = 0;
     rc = rc == MS_OK ? copy_source_status(&(struct copy_source){.client = &client}, &status, err)
                      : rc;
     if (rc == MS_OK) {
-        *cluster_id = status->header != NULL ? status->header->cluster_id : 0;
+        *cluster_id = status->header->cluster_id;
     }
     client_fini(&client);
     return rc;
@@ -268,7 +264,7 @@ int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, stru
     if (target.state.role != MS_STANDBY_ACTIVE) {
         return copy_source_check_distinct(&copier->source, copier->sink.client, err);
     }
-    rc = check_source(copier->source.client, &target, *source_id, err);
+    rc = check_source(&copier->source, &target, *source_id, err);
     /* MS_EBUSY means that the source is itself a standby, which is normal during a switchover. */
     return rc == MS_EBUSY ? MS_OK : rc;
 }
@@ -292,7 +288,7 @@ int copy_attach_check(struct copy_attachment *attachment, struct copy_standby *t
     }
     if (rc == MS_OK && target->state.role != MS_STANDBY_PROMOTED) {
         rc = identify(&copier->source, err);
-        rc = rc == MS_OK ? check_source(source, target, source->cluster_id, err) : rc;
+        rc = rc == MS_OK ? check_source(&copier->source, target, source->cluster_id, err) : rc;
     }
     return rc == MS_OK ? check_target(attachment, target, source->cluster_id, err) : rc;
 }
@@ -314,6 +310,13 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
 }
 
 /* ---- the source's history ---- */
+
+int copy_attach_explain_difference(struct ms_err *err)
+{
+    const struct ms_err difference = *err;
+
+    return reject_diverged(difference.text, err);
+}
 
 int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err)
 {
@@ -405,7 +408,7 @@ int copy_attach_check_log(struct copy_attachment *attachment, struct ms_err *err
     if (rc != MS_OK || status->raft_applied_index >= copier->sink.position.source_index) {
         return rc;
     }
-    return status->header != NULL && status->header->member_id == now.member_id
+    return status->header->member_id == now.member_id
                ? ms_err_set(err, MS_ECORRUPT, 0, "the source's Raft index has gone backward")
                : ms_err_set(err, MS_EUNAVAILABLE, 0, "a member of the source is lagging");
 }

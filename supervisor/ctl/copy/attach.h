@@ -13,7 +13,6 @@
 struct copy_attachment {
     struct copier *copier;
     uint64_t mirror_id;
-    bool is_takeover;   /* Set by the caller. Only a takeover may continue an unfinished one. */
     bool was_attached;  /* True once this mirror has been attached. */
     uint64_t synced_ms; /* Copy of ms_standby.synced_ms, read when the mirror last attached. */
     uint64_t revision;  /* The revision of the standby's store at that time. */
@@ -53,6 +52,9 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err);
  * MS_ECOMPACTED if the source has compacted the last copied revision.
  */
 int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err *err);
+
+/* Adds the likely causes and the remedy to the difference that *err describes. Returns MS_EBUSY. */
+int copy_attach_explain_difference(struct ms_err *err);
 
 /*
  * Records in the standby that it differs from the source, as *err describes, so that no mirror

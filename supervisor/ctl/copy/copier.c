@@ -62,13 +62,11 @@ static int count_keys(struct client *client, struct query query, uint64_t revisi
     return rc;
 }
 
-/* Returns MS_ECOMPACTED if the source cannot be read at the revision any more. */
-static int check_readable(const struct copier *copier, uint64_t revision, struct ms_err *err)
+int copier_check_readable(struct client *client, uint64_t revision, struct ms_err *err)
 {
     uint64_t count;
 
-    return count_keys(copier->source.client, query_key((struct bytes){"\0", 1}), revision, &count,
-                      err);
+    return count_keys(client, query_key((struct bytes){"\0", 1}), revision, &count, err);
 }
 
 int copier_compare_counts(struct copier *copier, struct ms_err *err)
@@ -100,7 +98,7 @@ static int check_deletions(const struct copier *copier, struct ms_err *err)
     const struct query all = query_prefix(bytes_of(""));
     uint64_t expected = 0;
     uint64_t count = 0;
-    int rc = check_readable(copier, sink->position.revision, err);
+    int rc = copier_check_readable(copier->source.client, sink->position.revision, err);
 
     if (rc != MS_ECOMPACTED) {
         return rc;
@@ -163,15 +161,15 @@ static int receive(struct copier *copier, struct ms_instant until, struct ms_err
 
 /* ---- everything else ---- */
 
-/* Finds the source's compact revision by bisection. No call returns it without reading history. */
-static int read_compact_revision(struct copier *copier, struct ms_err *err)
+/* Uses bisection, because no call returns the compact revision without reading history. */
+int copier_read_floor(struct copier *copier, struct client *client, struct ms_err *err)
 {
     uint64_t *known = &copier->sink.compact_revision;
     uint64_t highest = copier->sink.position.revision;
 
     for (uint64_t tried = MAX(*known, 1); tried != 0 && tried < highest;
          tried = *known + (highest - *known) / 2) {
-        const int rc = check_readable(copier, tried, err);
+        const int rc = copier_check_readable(client, tried, err);
 
         if (rc == MS_OK) {
             highest = tried;
@@ -192,7 +190,7 @@ static int refresh(struct copier *copier, struct ms_err *err)
     const struct v3_status_response *status = NULL;
     int rc = copy_leases_sync(&copier->leases, err);
 
-    rc = rc == MS_OK ? read_compact_revision(copier, err) : rc;
+    rc = rc == MS_OK ? copier_read_floor(copier, copier->source.client, err) : rc;
     rc = rc == MS_OK ? copy_source_status(&copier->source, &status, err) : rc;
     if (rc == MS_OK) {
         position->source_bytes = (uint64_t)status->db_size;
@@ -244,6 +242,6 @@ int copier_catch_up(struct copier *copier, struct ms_err *err)
         rc = receive(copier, ms_clock_add_ms(ms_clock_now(), BATCH_MS), err);
     }
     rc = rc == MS_OK ? flush(copier, err) : rc;
-    rc = rc == MS_OK ? read_compact_revision(copier, err) : rc;
+    rc = rc == MS_OK ? copier_read_floor(copier, copier->source.client, err) : rc;
     return rc == MS_OK ? copy_leases_remove_ended(&copier->leases, position->revision, err) : rc;
 }

@@ -45,4 +45,10 @@ int copier_compare_counts(struct copier *copier, struct ms_err *err);
 /* Reads the source's revision into sink.position. Fails if that is below `at_least`. */
 int copier_read_revision(struct copier *copier, uint64_t at_least, struct ms_err *err);
 
+/* Raises sink.compact_revision to that of either cluster, but not beyond sink.position. */
+int copier_read_floor(struct copier *copier, struct client *client, struct ms_err *err);
+
+/* Returns MS_ECOMPACTED if a cluster cannot be read at the revision any more. */
+int copier_check_readable(struct client *client, uint64_t revision, struct ms_err *err);
+
 #endif

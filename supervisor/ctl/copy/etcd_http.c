@@ -2,11 +2,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "common/base/decimal.h"
-
-#define AUTH_REVISION_METRIC "\netcd_debugging_auth_revision "
+/* Up to here, a double holds every integer. */
+#define METRIC_MAX 0x1p53
 
 static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes)
 {
@@ -52,31 +52,66 @@ int etcd_http_get(struct etcd_http *http, const char *endpoint, const char *path
     return s3_http_send(&http->connection, &request, err);
 }
 
-uint64_t etcd_http_find_auth_revision(const char *metrics, uint64_t member_id)
+static uint64_t read_value(const char *metrics, const char *name)
 {
-    const char *value = strstr(metrics, AUTH_REVISION_METRIC);
-    uint64_t revision;
+    const char *line;
+    char start[128];
+    double value;
+
+    (void)snprintf(start, sizeof(start), "\n%s ", name);
+    line = strstr(metrics, start);
+    value = line != NULL ? strtod(line + strlen(start), NULL) : 0;
+    return value > 0 && value <= METRIC_MAX ? (uint64_t)value : 0;
+}
+
+uint64_t etcd_http_find_metric(const char *metrics, uint64_t member_id, const char *name)
+{
     char member[64];
 
     (void)snprintf(member, sizeof(member), "\netcd_server_id{server_id=\"%" PRIx64 "\"}",
                    member_id);
-    if (value == NULL || strstr(metrics, member) == NULL) {
-        return 0;
-    }
-    value += strlen(AUTH_REVISION_METRIC);
-    return ms_decimal_parse(value, strcspn(value, "\n"), &revision) ? revision : 0;
+    return strstr(metrics, member) != NULL ? read_value(metrics, name) : 0;
 }
 
-uint64_t etcd_http_auth_revision(const struct client *source, uint64_t member_id)
+uint64_t etcd_http_metric(const struct client *source, uint64_t member_id, const char *name)
+{
+    uint64_t value = 0;
+    bool is_listed = true;
+
+    for (size_t i = 0; is_listed && value == 0 && i < ETCD_BALANCED_ATTEMPTS_MAX; i++) {
+        struct etcd_http http;
+        struct ms_err ignored;
+
+        is_listed = etcd_http_init(&http, source, &ignored) == MS_OK &&
+                    etcd_http_get(&http, source->endpoints[source->current], "/metrics",
+                                  &ignored) == MS_OK &&
+                    read_value(http.connection.body, name) != 0;
+        value = is_listed ? etcd_http_find_metric(http.connection.body, member_id, name) : 0;
+        etcd_http_fini(&http);
+    }
+    return value;
+}
+
+bool etcd_http_is_metastore(const struct etcd_http *http)
+{
+    return strcmp(s3_http_header(&http->connection, "Server"), "metastore") == 0;
+}
+
+bool etcd_http_is_foreign_peer(const struct client *member, const char *peer_url)
 {
     struct etcd_http http;
-    uint64_t revision = 0;
     struct ms_err ignored;
+    bool is_foreign = false;
 
-    if (etcd_http_init(&http, source, &ignored) == MS_OK &&
-        etcd_http_get(&http, source->endpoints[source->current], "/metrics", &ignored) == MS_OK) {
-        revision = etcd_http_find_auth_revision(http.connection.body, member_id);
+    if (etcd_http_init(&http, member, &ignored) == MS_OK &&
+        etcd_http_get(&http, member->endpoints[0], "/version", &ignored) == MS_OK &&
+        !etcd_http_is_metastore(&http)) {
+        (void)etcd_http_get(&http, peer_url, "/members", &ignored);
+        is_foreign = http.connection.status != 0
+                         ? strtoull(s3_http_header(&http.connection, "X-Etcd-Cluster-ID"), NULL,
+                                    16) != member->cluster_id
+                         : strncmp(peer_url, "http:", strlen("http:")) == 0;
     }
     etcd_http_fini(&http);
-    return revision;
+    return is_foreign;
 }

@@ -1,5 +1,5 @@
 /*
- * Reads what an etcd shows only over HTTP, on its client port.
+ * Reads what an etcd shows only over HTTP.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_ETCD_HTTP_H
 #define METASTORE_SUPERVISOR_CTL_COPY_ETCD_HTTP_H
@@ -27,13 +27,22 @@ void etcd_http_fini(struct etcd_http *http);
 int etcd_http_get(struct etcd_http *http, const char *endpoint, const char *path,
                   struct ms_err *err);
 
-/*
- * Returns the auth revision in the metrics of the current endpoint. Returns 0 if it cannot be read,
- * or if a load balancer has chosen another member than member_id.
- */
-uint64_t etcd_http_auth_revision(const struct client *source, uint64_t member_id);
+/* A load balancer chooses a member for each connection. This many will find a given one. */
+#define ETCD_BALANCED_ATTEMPTS_MAX 64
 
-/* Returns the auth revision in a page of metrics, or 0 if it has none or is another member's. */
-uint64_t etcd_http_find_auth_revision(const char *metrics, uint64_t member_id);
+/* Returns a metric of a member at the current endpoint, or 0 if it cannot be read. */
+uint64_t etcd_http_metric(const struct client *source, uint64_t member_id, const char *name);
+
+/* Returns a value in a page of metrics, or 0 if it has none or is another member's. */
+uint64_t etcd_http_find_metric(const char *metrics, uint64_t member_id, const char *name);
+
+/*
+ * Returns true if the server at peer_url is not of the cluster of `member`. Returns false if that
+ * is unknown, because the server requires a peer certificate or `member` is not an etcd.
+ */
+bool etcd_http_is_foreign_peer(const struct client *member, const char *peer_url);
+
+/* Returns true if the last response came from metastore. */
+bool etcd_http_is_metastore(const struct etcd_http *http);
 
 #endif

@@ -1,5 +1,7 @@
 #include "supervisor/ctl/copy/fence.h"
 
+#include "common/base/clock.h"
+
 /* The cluster ID distinguishes a standby from one that was restored from its backup. */
 static uint64_t id_of(const struct fence *fence)
 {
@@ -16,13 +18,21 @@ static bool may_lift(const struct fence *fence, uint64_t id)
     return is_own(fence, id) && id <= id_of(fence);
 }
 
+static bool is_superseded(const struct fence *fence)
+{
+    return fence->state.state.role == MS_STANDBY_ACTIVE &&
+           (fence->state.state.position.flags & MS_STANDBY_SUPERSEDED) != 0;
+}
+
 static int change_alarm(const struct fence *fence, enum v3_alarm_action action, uint64_t id,
                         struct ms_err *err)
 {
     const struct v3_alarm_request request = {
         .action = action, .member_id = id, .alarm = V3_ALARM_CORRUPT};
 
-    return client_invoke(fence->source, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &request, err);
+    return client_invoke(fence->source,
+                         action == V3_ALARM_ACTIVATE ? CLIENT_ONCE : CLIENT_IDEMPOTENT,
+                         V3_CALL_ALARM, &request, err);
 }
 
 /* Reads the alarms, and with `lifts` disarms those that this command may lift. */
@@ -33,7 +43,6 @@ static int visit_alarms(struct fence *fence, bool lifts, struct ms_err *err)
                          &(struct v3_alarm_request){.action = V3_ALARM_GET}, &response, err);
     const struct v3_alarm_response *list = response.fields;
 
-    rc = rc == MS_OK ? client_check_cluster(fence->source, list->header, err) : rc;
     for (size_t i = 0; rc == MS_OK && i < list->alarms.count; i++) {
         const struct v3_alarm_member *alarm = &list->alarms.items[i];
 
@@ -66,7 +75,7 @@ static int read_role(struct fence *fence, struct ms_err *err)
             fence->obstacle = "the source is a standby of another cluster";
         } else if (is_own(fence, position->mirror_id)) {
             fence->is_raised = true;
-        } else if (fence_is_superseded(fence)) {
+        } else if (is_superseded(fence)) {
             fence->obstacle = "another cluster has taken over from the source";
         }
     }
@@ -97,10 +106,24 @@ static int change_role(struct fence *fence, enum ms_mirror_action action, uint64
     return copy_standby_call(fence->source, &request, &fence->state, err);
 }
 
+static int raise_alarm(struct fence *fence, struct ms_err *err)
+{
+    struct client *source = fence->source;
+    int rc = MS_ETIMEDOUT;
+
+    for (size_t i = 0; rc == MS_ETIMEDOUT && i <= source->endpoint_count; i++) {
+        source->not_after = ms_clock_add_ms(ms_clock_now(), source->options.timeout_ms / 2);
+        rc = change_alarm(fence, V3_ALARM_ACTIVATE, id_of(fence), err);
+        fence->has_lost_request |= rc == MS_ETIMEDOUT || rc == MS_EINTR;
+    }
+    source->not_after = CLIENT_NEVER;
+    return rc;
+}
+
 int fence_raise(struct fence *fence, struct ms_err *err)
 {
     /* Of two standbys that raise an alarm and then read the alarms, at least one sees the other. */
-    int rc = fence->is_etcd ? change_alarm(fence, V3_ALARM_ACTIVATE, id_of(fence), err) : MS_OK;
+    int rc = fence->is_etcd ? raise_alarm(fence, err) : MS_OK;
 
     rc = rc == MS_OK ? fence_read(fence, err) : rc;
     if (rc == MS_OK && fence->obstacle != NULL) {
@@ -109,10 +132,13 @@ int fence_raise(struct fence *fence, struct ms_err *err)
     if (rc != MS_OK || fence->is_etcd) {
         return rc;
     }
-    return fence_is_superseded(fence) ||
-                   (fence->is_raised && !may_lift(fence, fence->state.state.position.mirror_id))
-               ? ms_err_set(err, MS_EBUSY, 0, "another takeover has replaced this one")
-               : change_role(fence, MS_MIRROR_DEMOTE, id_of(fence), 0, err);
+    rc = is_superseded(fence) ||
+                 (fence->is_raised && !may_lift(fence, fence->state.state.position.mirror_id))
+             ? ms_err_set(err, MS_EBUSY, 0, "another takeover has replaced this one")
+             : change_role(fence, MS_MIRROR_DEMOTE, id_of(fence), 0, err);
+    /* A demotion is conditional, so once one copy has taken effect, no other can. */
+    fence->has_lost_request = rc == MS_EUNAVAILABLE || rc == MS_EINTR;
+    return rc;
 }
 
 int fence_supersede(struct fence *fence, struct ms_err *err)
@@ -135,8 +161,22 @@ int fence_lift(struct fence *fence, struct ms_err *err)
                : rc;
 }
 
-bool fence_is_superseded(const struct fence *fence)
+int fence_check_writable(struct fence *fence, struct ms_err *err)
 {
-    return fence->state.state.role == MS_STANDBY_ACTIVE &&
-           (fence->state.state.position.flags & MS_STANDBY_SUPERSEDED) != 0;
+    const struct bytes key = bytes_of("metastorectl-takeover-probe");
+    struct v3_compare never = message_compare_revision(key, INT64_MAX);
+    struct v3_put_request put = {.key = bytes_to_span(key)};
+    struct v3_request_op operation = {.which = V3_REQUEST_PUT, .request_put = &put};
+    const struct v3_txn_request request = {.compare = {&never, 1}, .success = {&operation, 1}};
+    int rc = fence_read(fence, err);
+
+    if (rc == MS_OK && (fence->obstacle != NULL || fence->state.state.role == MS_STANDBY_ACTIVE)) {
+        return ms_err_set(err, MS_EBUSY, 0, "the target is not taking over, but %s",
+                          fence->obstacle != NULL
+                              ? fence->obstacle
+                              : "the source is demoted; \"mirror promote\" makes it writable");
+    }
+    rc = rc == MS_OK ? client_invoke(fence->source, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err)
+                     : rc;
+    return rc == MS_EINVAL ? MS_EBUSY : rc;
 }

@@ -19,6 +19,7 @@ struct fence {
     const uint64_t *epoch; /* The standby's epoch, as this command knows it. */
     bool is_etcd;          /* Also true for a metastore cluster that is too old to be demoted. */
     bool is_raised;        /* The source has a fence of this standby. */
+    bool has_lost_request; /* A request for a fence had no response, and may still take effect. */
     const char *obstacle;  /* Describes any other alarm or fence of the source, or is NULL. */
     struct copy_standby state; /* Of a source that is not an etcd. */
 };
@@ -35,7 +36,7 @@ int fence_supersede(struct fence *fence, struct ms_err *err);
 /* Lifts this standby's fences up to the epoch, if there are any. */
 int fence_lift(struct fence *fence, struct ms_err *err);
 
-/* Returns true if fence_supersede() was in effect when the source was last read. */
-bool fence_is_superseded(const struct fence *fence);
+/* Sends a write that changes nothing. Returns MS_EBUSY if the source rejects it. */
+int fence_check_writable(struct fence *fence, struct ms_err *err);
 
 #endif

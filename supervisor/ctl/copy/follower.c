@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
-#include <xxhash.h>
 
 #include "common/os/file.h"
 #include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/copy/members.h"
 #include "supervisor/ctl/copy/seed.h"
 #include "supervisor/ctl/copy/standby.h"
 
@@ -21,15 +21,10 @@
 #define ONCE_ATTEMPTS_MAX 5
 
 /*
- * Users and roles are copied when the source's auth revision changes, which is checked before newer
- * keys are written, and every USERS_CHECK_MS. If the source reports no auth revision, they are
- * copied when it enables authentication, and every USERS_COPY_MS.
- *
- * Copying them holds up the mirroring of keys. The next periodic copy therefore waits at least
- * USERS_PAUSE_FACTOR times as long as the last one took.
+ * Users and roles are checked before newer keys are written, and every USERS_CHECK_MS. Copying them
+ * holds up the keys, so the pause is at least USERS_PAUSE_FACTOR times as long as the last check.
  */
 #define USERS_CHECK_MS     1000
-#define USERS_COPY_MS      60000
 #define USERS_PAUSE_FACTOR 4
 
 static struct ms_instant after_ms(uint64_t delay_ms)
@@ -127,6 +122,24 @@ static uint64_t take_lag_ms(struct follower *follower)
     return lag_ms;
 }
 
+/* Puts the present difference into the position, from where `status` shows it. */
+static void update_note(struct follower *follower)
+{
+    struct ms_standby_position *position = &follower->copier.sink.position;
+    const char *difference =
+        follower->users.difference != NULL && follower->findings.severity != COPY_BLOCKER
+            ? follower->users.difference
+            : follower->findings.worst;
+
+    if (!follower->has_compared || (position->flags & MS_STANDBY_FENCING) != 0) {
+        return;
+    }
+    if (difference[0] != '\0' && strcmp(difference, position->note) != 0) {
+        (void)fprintf(stderr, "warning: %s\n", difference);
+    }
+    (void)snprintf(position->note, sizeof(position->note), "%s", difference);
+}
+
 /*
  * Records in the standby how far the mirror has got and how far it lags behind the source. All
  * received changes must already have been written.
@@ -144,6 +157,7 @@ static int heartbeat(struct follower *follower, struct ms_err *err)
     }
     add_sample(follower, (struct follower_sample){position->source_revision, began});
     lag_ms = take_lag_ms(follower);
+    update_note(follower);
     rc = copy_sink_report(&copier->sink, lag_ms, err);
     if (rc != MS_OK) {
         return rc;
@@ -158,114 +172,15 @@ static int heartbeat(struct follower *follower, struct ms_err *err)
 
 /* ---- users and roles ---- */
 
-static int check_credentials(const struct follower *follower, struct ms_err *err)
-{
-    const struct client_options *target = &follower->ctx->client.options;
-
-    return target->user != NULL || target->tls.cert != NULL
-               ? MS_OK
-               : ms_err_set(err, MS_EUSAGE, 0,
-                            "the source requires authentication, so the standby will too; use "
-                            "--user to name a user of the source who has the root role");
-}
-
-static int copy_users(struct follower *follower, struct ms_err *err)
-{
-    int rc = copy_users_sync(&follower->users, err);
-
-    if (rc == MS_OK && follower->users.source_has_auth) {
-        rc = check_credentials(follower, err);
-    }
-    return rc == MS_OK ? copy_users_enable(&follower->users, err) : rc;
-}
-
-/* Updates follower->standby_has_auth. Nothing disables authentication in a standby. */
-static int read_standby_auth(struct follower *follower, struct ms_err *err)
-{
-    const struct copy_source standby = {.client = &follower->ctx->client};
-    uint64_t revision;
-
-    return follower->standby_has_auth
-               ? MS_OK
-               : copy_source_auth_state(&standby, &revision, &follower->standby_has_auth, err);
-}
-
-/* Fails unless the standby requires authentication. Call this after copying the users. */
-static int check_protected(struct follower *follower, struct ms_err *err)
-{
-    const int rc = read_standby_auth(follower, err);
-
-    if (rc != MS_OK || follower->standby_has_auth) {
-        return rc;
-    }
-    return ms_err_set(err, MS_EPEER, 0, "authentication was switched during the copy");
-}
-
-/*
- * Identifies the result of copying the users and roles at the source's auth revision `revision`.
- * The result also depends on --user, because a copy spares the users that the mirror's own access
- * may depend on. A mirror with another login must therefore repeat the copy.
- */
-static uint64_t auth_fingerprint(const struct follower *follower, uint64_t revision)
-{
-    const char *login = follower->ctx->client.options.user;
-
-    return revision != 0 && login != NULL ? XXH64(login, strlen(login), revision) : revision;
-}
-
-static bool are_users_current(const struct follower *follower, uint64_t auth_revision)
-{
-    const struct ms_standby_position *position = &follower->copier.sink.position;
-
-    return (position->flags & MS_STANDBY_COPYING_USERS) == 0 &&
-           (auth_revision != 0
-                ? auth_fingerprint(follower, auth_revision) == position->auth_fingerprint
-                : !client_has_passed(follower->copy_users_at));
-}
-
-/* Copies the users and roles, which the source has at least at its auth revision `revision`. */
-static int update_users(struct follower *follower, uint64_t revision, struct ms_err *err)
-{
-    struct copy_sink *sink = &follower->copier.sink;
-    const struct ms_instant began = ms_clock_now();
-    const int rc = copy_users(follower, err);
-    const uint64_t pause_ms = USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
-
-    if (rc != MS_OK) {
-        return rc;
-    }
-    follower->check_users_at = after_ms(MAX(pause_ms, USERS_CHECK_MS));
-    follower->copy_users_at = after_ms(MAX(pause_ms, USERS_COPY_MS));
-    sink->position.auth_fingerprint = auth_fingerprint(follower, revision);
-    sink->position.flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
-    return copy_sink_store(sink, err);
-}
-
-/*
- * Copies the users and roles if they have changed since the standby last received them. Fails if
- * the source requires authentication and the standby cannot be made to.
- */
 static int sync_users(struct follower *follower, struct ms_err *err)
 {
-    const struct copy_source *source = &follower->copier.source;
-    uint64_t revision = 0;
-    bool has_auth = false;
+    const struct ms_instant began = ms_clock_now();
     struct page before;
-    int rc = copy_source_probe(source, &before, err);
+    int rc = copy_source_probe(&follower->copier.source, &before, err);
 
-    follower->check_users_at = after_ms(USERS_CHECK_MS);
-    rc = rc == MS_OK ? copy_source_auth_state(source, &revision, &has_auth, err) : rc;
-    if (rc == MS_OK && has_auth) {
-        rc = check_credentials(follower, err);
-        rc = rc == MS_OK ? read_standby_auth(follower, err) : rc;
-    }
-    if (rc == MS_OK &&
-        (!are_users_current(follower, revision) || (has_auth && !follower->standby_has_auth))) {
-        rc = update_users(follower, revision, err);
-    }
-    if (rc == MS_OK && has_auth) {
-        rc = check_protected(follower, err);
-    }
+    rc = rc == MS_OK ? copy_users_sync(&follower->users, err) : rc;
+    follower->check_users_at = after_ms(
+        MAX(USERS_CHECK_MS, USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now())));
     follower->users_revision = rc == MS_OK ? before.revision : 0;
     return rc;
 }
@@ -307,7 +222,6 @@ static int start(struct follower *follower, struct ms_err *err)
     copier_fini(copier);
     copy_verifier_fini(&follower->verifier);
     follower->sample_count = 0;
-    follower->standby_has_auth = false;
     rc = copy_attach(&follower->attachment, err);
     /* A standby raises no such alarm, but can have one from before it became a standby. */
     rc = rc == MS_OK ? copy_standby_disarm(&follower->ctx->client, err) : rc;
@@ -332,6 +246,26 @@ static int start(struct follower *follower, struct ms_err *err)
                : copier_start(copier, err);
 }
 
+/* Compares everything but the keys. A metastore source compares its members by itself. */
+static int compare_state(struct follower *follower, struct ms_err *err)
+{
+    struct copier *copier = &follower->copier;
+    struct copy_findings findings = {0};
+    struct copy_members members = {0};
+    int rc = copy_verifier_check_state(copier, &findings, err);
+
+    if (rc == MS_OK && copier->source.is_etcd) {
+        rc = copy_members_find(&members, copier->source.client, false, &findings, err);
+        rc = rc == MS_OK ? copy_members_compare(&members, false, &findings, err) : rc;
+    }
+    if (rc == MS_OK) {
+        follower->findings = findings;
+        follower->has_compared = true;
+    }
+    copy_members_fini(&members);
+    return rc;
+}
+
 /* Does whatever is due, and waits briefly for changes. The comparison starts at verify_revision. */
 static int step(struct follower *follower, bool is_once, uint64_t verify_revision,
                 struct ms_err *err)
@@ -342,9 +276,11 @@ static int step(struct follower *follower, bool is_once, uint64_t verify_revisio
     int rc = MS_OK;
 
     if (may_verify && client_has_passed(verifier->due_at)) {
-        rc = copy_verifier_step(verifier, &copier->source, &copier->sink, is_once, err);
-        follower->activity =
-            (struct copy_activity){"verifying", verifier->keys, verifier->standby.total};
+        rc = verifier->standby.client == NULL && !follower->is_takeover
+                 ? compare_state(follower, err)
+                 : MS_OK;
+        rc = rc == MS_OK ? copy_verifier_step(verifier, copier, is_once, &follower->activity, err)
+                         : rc;
     }
     rc =
         rc == MS_OK ? copier_follow(copier, may_verify ? verifier->due_at : CLIENT_NEVER, err) : rc;
@@ -360,6 +296,16 @@ static int step(struct follower *follower, bool is_once, uint64_t verify_revisio
     return rc;
 }
 
+int follower_catch_up(struct follower *follower, struct ms_err *err)
+{
+    int rc;
+
+    follower->users.poll_at = ms_clock_now();
+    rc = sync_users(follower, err);
+    rc = rc == MS_OK ? copier_catch_up(&follower->copier, err) : rc;
+    return rc == MS_OK ? heartbeat(follower, err) : rc;
+}
+
 static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
 {
     int rc = start(follower, err);
@@ -372,9 +318,7 @@ static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
                  ? ms_err_set(err, MS_EINTR, 0, "interrupted")
                  : step(follower, is_once, backlog_end, err);
     }
-    rc = rc == MS_OK ? sync_users(follower, err) : rc;
-    rc = rc == MS_OK ? copier_catch_up(&follower->copier, err) : rc;
-    rc = rc == MS_OK ? heartbeat(follower, err) : rc;
+    rc = rc == MS_OK ? follower_catch_up(follower, err) : rc;
     /* A read at the standby's revision can meet a restored source before a heartbeat does. */
     if (rc == MS_EINVAL && message_error_has(err, "is a future revision")) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "it is at a later revision than the source");
@@ -384,32 +328,23 @@ static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
 
 int follower_drain(struct follower *follower, struct ms_err *err)
 {
-    struct copier *copier = &follower->copier;
-    /* Read every TTL again, because a lease can be revoked and granted between two listings. */
-    int rc = copy_leases_adopt(&copier->leases, err);
+    int rc;
 
-    follower->copy_users_at = ms_clock_now();
-    rc = rc == MS_OK ? sync_users(follower, err) : rc;
-    rc = rc == MS_OK ? copier_catch_up(copier, err) : rc;
-    rc = rc == MS_OK ? copier_compare_counts(copier, err) : rc;
+    follower->users_revision = UINT64_MAX;
+    follower->copier.leases.is_last_round = true;
+    rc = copier_catch_up(&follower->copier, err);
+    rc = rc == MS_OK ? follower_check_unchanged(follower, err) : rc;
     return rc == MS_OK ? heartbeat(follower, err) : rc;
 }
 
 int follower_check_unchanged(struct follower *follower, struct ms_err *err)
 {
-    const struct ms_standby_position *position = &follower->copier.sink.position;
-    uint64_t auth_revision = 0;
-    struct page now;
-    int rc = copy_source_probe(&follower->copier.source, &now, err);
+    struct page now = {0};
+    int rc = copy_users_check_unchanged(&follower->users, err);
 
-    rc =
-        rc == MS_OK ? copy_source_auth_revision(&follower->copier.source, &auth_revision, err) : rc;
-    return rc == MS_OK &&
-                   (now.revision != position->revision ||
-                    auth_fingerprint(follower, auth_revision) != position->auth_fingerprint ||
-                    (auth_revision == 0 && copy_users_are_outdated(&follower->users)))
-               ? ms_err_set(err, MS_EBUSY, 0,
-                            "the source's keys or users have changed behind the fence")
+    rc = rc == MS_OK ? copy_source_probe(&follower->copier.source, &now, err) : rc;
+    return rc == MS_OK && now.revision != follower->copier.sink.position.revision
+               ? ms_err_set(err, MS_EBUSY, 0, "the source's keys have changed behind the fence")
                : rc;
 }
 
@@ -499,7 +434,8 @@ int follower_init(struct follower *follower, struct command_context *ctx, struct
 {
     const struct arguments *arguments = ctx->arguments;
     struct client *client = &follower->source.client;
-    const struct copy_source source = {client, arguments->number[OPTION_MAX_RATE] << 20};
+    const struct copy_source source = {client,
+                                       .bytes_per_s = arguments->number[OPTION_MAX_RATE] << 20};
     int rc;
 
     *follower = (struct follower){

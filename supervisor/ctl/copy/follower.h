@@ -34,14 +34,15 @@ struct follower {
     struct copy_attachment attachment;
     struct copy_verifier verifier;
     struct copy_activity activity;
+    bool is_takeover; /* Set by a caller that compares everything but the keys by itself. */
+    bool has_compared;
+    struct copy_findings findings; /* Of the last comparison. */
     bool needs_seed; /* True if the changes after the standby's position are not available. */
     uint64_t backoff_ms;
     struct ms_instant heartbeat_at;
     struct ms_instant check_users_at;
-    struct ms_instant copy_users_at;
     /* The standby has all changes of users that the source made before it reached this revision. */
     uint64_t users_revision;
-    bool standby_has_auth; /* True once the standby is known to require authentication. */
     struct follower_sample samples[FOLLOWER_SAMPLES_MAX]; /* Oldest first. */
     size_t sample_count;
 
@@ -71,7 +72,13 @@ void follower_fini(struct follower *follower);
  */
 int follower_run(struct follower *follower, bool is_once, struct ms_err *err);
 
-/* After a run with is_once, copies the rest of a source that accepts no more writes. No retries. */
+/* After a run with is_once, copies what the source has changed since. No retries. */
+int follower_catch_up(struct follower *follower, struct ms_err *err);
+
+/*
+ * Like follower_catch_up(), for a fenced source. A fenced etcd lets any client change its users and
+ * roles, so these are not copied, and a change gives MS_EBUSY.
+ */
 int follower_drain(struct follower *follower, struct ms_err *err);
 
 /* Returns MS_EBUSY if the source's revision or users differ from the position in the sink. */

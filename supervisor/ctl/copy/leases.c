@@ -21,6 +21,14 @@
  */
 #define TTLS_PER_ROUND 64
 
+/*
+ * Only an id that a client has chosen is granted twice. Those that a server generates share their
+ * high bits, so the last round reads the TTLs in all small groups of ids again, up to a limit that
+ * bounds the pause of a takeover.
+ */
+#define GROUP_SHIFT   48
+#define LAST_TTLS_MAX 1024
+
 _Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch are read at once");
 
 struct lease {
@@ -157,6 +165,21 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
     return rc;
 }
 
+int copy_leases_compare(const struct copy_leases *leases, bool *is_equal, struct ms_err *err)
+{
+    const struct copy_source target = {.client = leases->sink->client};
+    uint64_t *ids = NULL;
+    size_t count = 0;
+    const int rc = copy_source_list_leases(&target, &ids, &count, err);
+
+    *is_equal = count == leases->table.count;
+    for (size_t i = 0; i < count; i++) {
+        *is_equal &= find(leases, ids[i]) != NULL;
+    }
+    free(ids);
+    return rc;
+}
+
 /* Sorts the ids, removes duplicates and the id 0, and returns the number of ids that remain. */
 static size_t make_distinct(uint64_t *ids, size_t count)
 {
@@ -242,23 +265,42 @@ int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, stru
 
 /* ---- following the source ---- */
 
+/* Returns the end of the group that starts at ids[first]. */
+static size_t end_of_group(const uint64_t *ids, size_t count, size_t first)
+{
+    size_t end = first;
+
+    while (end < count && ids[end] >> GROUP_SHIFT == ids[first] >> GROUP_SHIFT) {
+        end++;
+    }
+    return end;
+}
+
 /*
- * Processes the lease ids that the source has listed. For each lease that is already copied,
+ * Processes the sorted ids that the source has listed. For each lease that is already copied,
  * records in seen_round that it still exists. Moves the ids whose TTLs must be read to the front
  * of `ids`, and returns their number.
  */
 static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t count)
 {
     const size_t rounds = count / TTLS_PER_ROUND + 1;
+    size_t budget = leases->is_last_round ? LAST_TTLS_MAX : 0;
     size_t new_count = 0;
+    size_t group_end = 0;
+    bool reads_group = false;
 
     for (size_t i = 0; i < count; i++) {
         struct lease *lease = find(leases, ids[i]);
 
+        if (i == group_end) {
+            group_end = end_of_group(ids, count, i);
+            reads_group = group_end - i <= budget;
+            budget -= reads_group ? group_end - i : 0;
+        }
         if (is_live(lease)) {
             lease->seen_round = leases->round;
         }
-        if (!is_live(lease) ||
+        if (!is_live(lease) || reads_group ||
             XXH3_64bits(&ids[i], sizeof(ids[i])) % rounds == leases->round % rounds) {
             ids[new_count++] = ids[i];
         }

@@ -19,6 +19,7 @@ struct copy_leases {
     struct ms_hash_table table;
     size_t ended_count; /* Number of copied leases that no longer exist in the source. */
     uint64_t round;     /* Number of calls of copy_leases_sync(). */
+    bool is_last_round; /* Set by the caller, so that leases with reusable ids are read again. */
 };
 
 /* Initializes an empty set of copied leases. Borrows the source and the sink. */
@@ -45,5 +46,8 @@ int copy_leases_sync(struct copy_leases *leases, struct ms_err *err);
  * written all changes up to that revision to the target.
  */
 int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, struct ms_err *err);
+
+/* Sets *is_equal to true if the target has exactly the copied leases. */
+int copy_leases_compare(const struct copy_leases *leases, bool *is_equal, struct ms_err *err);
 
 #endif

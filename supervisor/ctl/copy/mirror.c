@@ -3,7 +3,6 @@
  */
 #include <string.h>
 
-#include "common/base/clock.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/follower.h"
@@ -39,7 +38,6 @@ int ctl_migrate(struct command_context *ctx, struct ms_err *err)
         }
         (void)ctl_signals_read(ctx->client.interrupt_fd);
     }
-    follower.copy_users_at = ms_clock_now();
     rc = rc == MS_OK ? follower_run(&follower, true, err) : rc;
     if (rc == MS_OK) {
         follower_set_state(&follower, "verified");

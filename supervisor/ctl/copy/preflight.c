@@ -9,13 +9,12 @@
 #include "supervisor/ctl/copy/etcd_http.h"
 #include "supervisor/etcd/settings.h"
 
-#define ARGUMENTS_MAX (2 * ETCD_FLAGS_MAX)
+#define WORDS_MAX (2 * ETCD_FLAGS_MAX)
 
 struct inspection {
     struct etcd_http http;
     json_t *reported; /* An object whose keys are the findings so far. */
-    copy_finding_fn *report;
-    void *ctx;
+    struct copy_findings *findings;
 };
 
 /* The flags that clients depend on, and that a standby does not copy. None holds a secret. */
@@ -48,7 +47,7 @@ add_finding(const struct inspection *inspection, bool is_blocker, const char *fo
     va_end(arguments);
     if (json_object_get(inspection->reported, text) == NULL) {
         (void)json_object_set_new_nocheck(inspection->reported, text, json_true());
-        inspection->report(inspection->ctx, is_blocker, text);
+        copy_report(inspection->findings, is_blocker ? COPY_FORCIBLE : COPY_WARNING, "%s", text);
     }
 }
 
@@ -92,12 +91,12 @@ static bool check_command_line(const struct inspection *inspection, const json_t
 {
     char *const no_environment[] = {NULL};
     const size_t count = json_array_size(arguments);
-    char *argv[ARGUMENTS_MAX];
+    char *argv[WORDS_MAX];
     const struct etcd_flag *flag;
     const char *file;
     struct ms_err err;
 
-    if (count == 0 || count > ARGUMENTS_MAX) {
+    if (count == 0 || count > WORDS_MAX) {
         return false;
     }
     *settings = (struct etcd_settings){0};
@@ -134,7 +133,7 @@ static void check_v2_keys(struct inspection *inspection, const char *endpoint)
                     "etcd has v2 keys, which metastore neither copies nor serves; move their "
                     "clients to the v3 API, and delete the keys");
     } else if (root == NULL && inspection->http.connection.status != 404) {
-        add_finding(inspection, false, "cannot check %s for v2 keys: %s", endpoint, err.text);
+        add_finding(inspection, true, "cannot check %s for v2 keys: %s", endpoint, err.text);
     }
     json_decref(response);
 }
@@ -146,9 +145,9 @@ static void check_endpoint(struct inspection *inspection, const char *endpoint,
     json_t *variables = get_json(&inspection->http, endpoint, "/debug/vars", &err);
 
     if (inspection->http.connection.status == 0) {
-        add_finding(inspection, false, "cannot check the flags and the v2 keys of %s: %s", endpoint,
+        add_finding(inspection, true, "cannot check the flags and the v2 keys of %s: %s", endpoint,
                     err.text);
-    } else if (strcmp(s3_http_header(&inspection->http.connection, "Server"), "metastore") != 0) {
+    } else if (!etcd_http_is_metastore(&inspection->http)) {
         if (!check_command_line(inspection, json_object_get(variables, "cmdline"), settings)) {
             add_finding(inspection, false, "cannot check the flags of %s: %s", endpoint, err.text);
         }
@@ -157,20 +156,22 @@ static void check_endpoint(struct inspection *inspection, const char *endpoint,
     json_decref(variables);
 }
 
-void copy_preflight_inspect(const struct client *source, copy_finding_fn *report, void *ctx)
+void copy_preflight_inspect(const struct client *source, const struct copy_members *members,
+                            struct copy_findings *findings)
 {
-    struct inspection inspection = {.reported = json_object(), .report = report, .ctx = ctx};
+    struct inspection inspection = {.reported = json_object(), .findings = findings};
     struct etcd_settings *settings = malloc(sizeof(*settings));
     struct ms_err err;
     const int rc = settings != NULL ? etcd_http_init(&inspection.http, source, &err)
                                     : ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
 
     if (rc != MS_OK) {
-        add_finding(&inspection, false, "cannot check the source's flags and v2 keys: %s",
-                    err.text);
+        add_finding(&inspection, true, "cannot check the source's flags and v2 keys: %s", err.text);
     }
-    for (size_t i = 0; rc == MS_OK && i < source->endpoint_count; i++) {
-        check_endpoint(&inspection, source->endpoints[i], settings);
+    for (size_t i = 0; rc == MS_OK && i < members->count; i++) {
+        if (members->at[i].is_reached) {
+            check_endpoint(&inspection, members->at[i].client.endpoints[0], settings);
+        }
     }
     etcd_http_fini(&inspection.http);
     json_decref(inspection.reported);

@@ -5,15 +5,13 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_PREFLIGHT_H
 #define METASTORE_SUPERVISOR_CTL_COPY_PREFLIGHT_H
 
-#include "supervisor/ctl/client/client.h"
-
-/* Receives one sentence, which can quote any bytes. A blocker would make a takeover lose data. */
-typedef void copy_finding_fn(void *ctx, bool is_blocker, const char *text);
+#include "supervisor/ctl/copy/members.h"
 
 /*
- * Checks the command line of each endpoint of `source`, and looks for v2 keys. Whatever cannot be
- * checked is reported as a finding too. Reports nothing for an endpoint that is a metastore node.
+ * Checks the command line of each member that was reached, and looks for v2 keys. Whatever cannot
+ * be checked is a finding too. Reports nothing for a member that is a metastore node.
  */
-void copy_preflight_inspect(const struct client *source, copy_finding_fn *report, void *ctx);
+void copy_preflight_inspect(const struct client *source, const struct copy_members *members,
+                            struct copy_findings *findings);
 
 #endif

@@ -10,14 +10,14 @@
 #include <xxhash.h>
 
 #include "common/base/array.h"
+#include "common/base/clock.h"
 #include "common/os/file.h"
 
 struct seed {
     struct copy_sink *sink;
     struct copy_activity *activity;
     uint64_t revision; /* The standby's, before the seed. */
-    struct ms_offline_response snapshot;
-    int fd;
+    struct copy_extract snapshot;
     struct buffer input;
     struct record item; /* The next item, which points into `input`. Its key is empty at the end. */
     /* Sorted hashes of the standby's keys that the compacted history changed, but never deleted. */
@@ -32,7 +32,7 @@ static int take(struct seed *seed, size_t len_bytes, struct bytes *out, struct m
     int rc = MS_OK;
 
     while (rc == MS_OK && !is_at_end && buffer_peek(&seed->input).len_bytes < len_bytes) {
-        rc = buffer_read(&seed->input, seed->fd, &is_at_end, err);
+        rc = buffer_read(&seed->input, seed->snapshot.fd, &is_at_end, err);
     }
     *out = buffer_take(&seed->input, len_bytes);
     seed->activity->done += out->len_bytes;
@@ -93,7 +93,7 @@ static int find_survivors(struct seed *seed, struct ms_err *err)
     }
     (void)buffer_take(&seed->input, buffer_peek(&seed->input).len_bytes);
     seed->activity->done = 0;
-    return rc == MS_OK && lseek(seed->fd, 0, SEEK_SET) != 0
+    return rc == MS_OK && lseek(seed->snapshot.fd, 0, SEEK_SET) != 0
                ? ms_err_set(err, MS_EIO, errno, "cannot rewind the temporary file")
                : rc;
 }
@@ -154,7 +154,8 @@ static int write_changes(struct seed *seed, struct ms_err *err)
     int rc = MS_OK;
 
     sink->compact_revision =
-        has_own_history ? seed->snapshot.revision : seed->snapshot.compact_revision;
+        MAX(sink->compact_revision,
+            has_own_history ? seed->snapshot.revision : seed->snapshot.compact_revision);
     sink->position.flags |= MS_STANDBY_COPYING_KEYS;
     sink->position.verified_revision = 0;
     while (rc == MS_OK && seed->item.key.len_bytes > 0) {
@@ -172,30 +173,111 @@ static int write_changes(struct seed *seed, struct ms_err *err)
     return copy_sink_store(sink, err);
 }
 
+/* Opens the changes after the revision `base`. Call close_seed() even after an error. */
+static int open_seed(struct seed *seed, const struct copy_source *source, uint64_t base,
+                     struct ms_err *err)
+{
+    const int rc = copy_source_extract(source, MS_OFFLINE_EXTRACT_SEED, base, seed->activity,
+                                       &seed->snapshot, err);
+
+    seed->input.limit_bytes = MS_STANDBY_STAGED_BYTES_MAX;
+    return rc == MS_OK && seed->snapshot.revision < seed->revision
+               ? ms_err_set(err, MS_EUNAVAILABLE, 0, "the snapshot has only revision %" PRIu64,
+                            seed->snapshot.revision)
+               : rc;
+}
+
+static void begin_activity(const struct seed *seed, const char *what)
+{
+    struct stat file;
+
+    *seed->activity = (struct copy_activity){
+        what, .total = fstat(seed->snapshot.fd, &file) == 0 ? (uint64_t)file.st_size : 0};
+}
+
+static void close_seed(struct seed *seed)
+{
+    seed->activity->what = NULL;
+    copy_sink_fini(seed->sink);
+    buffer_fini(&seed->input);
+    free(seed->survivors);
+    ms_file_close(seed->snapshot.fd);
+}
+
 int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *activity,
               struct ms_err *err)
 {
-    struct seed seed = {&copier->sink, activity, revision,
-                        .input.limit_bytes = MS_STANDBY_STAGED_BYTES_MAX};
-    int rc = copy_source_extract(&copier->source, MS_OFFLINE_EXTRACT_SEED, revision, activity,
-                                 &seed.snapshot, &seed.fd, err);
-    struct stat file;
+    struct seed seed = {&copier->sink, activity, .revision = revision};
+    int rc = open_seed(&seed, &copier->source, revision, err);
 
-    if (rc == MS_OK && seed.snapshot.revision < revision) {
-        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "the snapshot has only revision %" PRIu64,
-                        seed.snapshot.revision);
-    }
     rc = rc == MS_OK ? copier->before_write(copier->ctx, seed.snapshot.revision, err) : rc;
-    *activity = (struct copy_activity){
-        "writing", .total = rc == MS_OK && fstat(seed.fd, &file) == 0 ? (uint64_t)file.st_size : 0};
+    begin_activity(&seed, "writing");
     rc = rc == MS_OK && revision > 1 ? find_survivors(&seed, err) : rc;
     rc = rc == MS_OK ? next_item(&seed, err) : rc;
     rc = rc == MS_OK ? compare_old_keys(&seed, err) : rc;
     rc = rc == MS_OK ? write_changes(&seed, err) : rc;
-    activity->what = NULL;
-    copy_sink_fini(seed.sink);
-    buffer_fini(&seed.input);
-    free(seed.survivors);
-    ms_file_close(seed.fd);
+    close_seed(&seed);
+    return rc;
+}
+
+/* ---- trials ---- */
+
+static int skip_through(struct seed *seed, uint64_t revision, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    while (rc == MS_OK && has_old_key(seed) && seed->item.mod_revision <= revision) {
+        rc = next_item(seed, err);
+    }
+    return rc;
+}
+
+/* Compares the events after sink->compact_revision, and raises that if it cannot get to the end. */
+static int compare_events(struct seed *seed, struct ms_err *err)
+{
+    struct copy_sink *sink = seed->sink;
+    struct client_watcher watcher;
+    const struct records *events = &watcher.changes;
+    int rc = skip_through(seed, sink->compact_revision, err);
+
+    client_watcher_init(&watcher, sink->client, query_prefix(bytes_of("")),
+                        sink->compact_revision + 1);
+    while (rc == MS_OK && has_old_key(seed)) {
+        rc = client_watcher_next(
+            &watcher, ms_clock_add_ms(ms_clock_now(), sink->client->options.timeout_ms), err);
+        for (size_t i = 0;
+             rc == MS_OK && i < events->count && events->at[i].mod_revision <= seed->revision;
+             i++) {
+            if (record_is_same(&events->at[i], &seed->item)) {
+                rc = next_item(seed, err);
+            } else {
+                watcher.compact_revision = MAX(seed->revision, events->at[i].mod_revision + 1);
+                rc = MS_ECOMPACTED;
+            }
+        }
+    }
+    if (rc == MS_ECOMPACTED) {
+        sink->compact_revision = MAX(watcher.compact_revision, sink->compact_revision + 1);
+    }
+    client_watcher_fini(&watcher);
+    return rc == MS_ECOMPACTED ? MS_OK : rc;
+}
+
+int copy_seed_try(struct copier *copier, uint64_t revision, bool has_history,
+                  struct copy_activity *activity, struct ms_err *err)
+{
+    struct copy_sink *sink = &copier->sink;
+    struct seed seed = {sink, activity, .revision = revision};
+    int rc = open_seed(&seed, &copier->source,
+                       has_history ? MAX(sink->compact_revision, 1) : revision, err);
+
+    begin_activity(&seed, "comparing");
+    sink->compact_revision = MAX(sink->compact_revision, seed.snapshot.compact_revision);
+    rc = rc == MS_OK ? next_item(&seed, err) : rc;
+    while (rc == MS_OK && has_old_key(&seed)) {
+        rc = has_history ? compare_events(&seed, err) : next_item(&seed, err);
+    }
+    rc = rc == MS_OK ? write_changes(&seed, err) : rc;
+    close_seed(&seed);
     return rc;
 }

@@ -19,4 +19,13 @@
 int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *activity,
               struct ms_err *err);
 
+/*
+ * Passes what a standby at `revision` lacks to a sink that is in a trial. With has_history, first
+ * compares the standby's events after sink.compact_revision with the snapshot's. A watch of etcd's
+ * whole history would stall its writes. Raises sink.compact_revision to the revision from which the
+ * two histories would be equal. Returns the errors of copy_seed().
+ */
+int copy_seed_try(struct copier *copier, uint64_t revision, bool has_history,
+                  struct copy_activity *activity, struct ms_err *err);
+
 #endif

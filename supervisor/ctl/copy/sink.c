@@ -15,6 +15,32 @@
 /* Maximum length of a key in an error message. */
 #define SHOWN_BYTES_MAX 200
 
+/*
+ * Sends only a request that is larger than all before it. Its epoch is 0, which a standby rejects
+ * after it has made its other checks.
+ */
+static int try_request(const struct copy_sink *sink, const struct v3_import_request *request,
+                       struct ms_err *err)
+{
+    struct copy_trial *trial = sink->trial;
+    uint64_t size_bytes = MS_IMPORT_HEADER_BYTES;
+    int rc = MS_EPEER;
+
+    for (size_t i = 0; i < request->kvs.count; i++) {
+        size_bytes += MS_IMPORT_KEY_BYTES + request->kvs.items[i].key.len_bytes +
+                      request->kvs.items[i].value.len_bytes;
+    }
+    if (size_bytes > trial->accepted_bytes) {
+        rc = client_invoke(sink->client, CLIENT_IDEMPOTENT, V3_CALL_MIRROR, request, err);
+    }
+    if (rc != MS_EPEER) {
+        return rc;
+    }
+    trial->accepted_bytes = MAX(trial->accepted_bytes, size_bytes);
+    trial->added_bytes += size_bytes;
+    return MS_OK;
+}
+
 /* Completes and sends a request. Its position is at the revision of its last key, if any. */
 static int send_request(struct copy_sink *sink, struct v3_import_request request,
                         struct v3_import_mirror mirror, struct ms_err *err)
@@ -26,7 +52,7 @@ static int send_request(struct copy_sink *sink, struct v3_import_request request
     if (request.kvs.count > 0) {
         position.revision = (uint64_t)request.kvs.items[request.kvs.count - 1].mod_revision;
     }
-    mirror.epoch = sink->epoch;
+    mirror.epoch = sink->trial == NULL ? sink->epoch : 0;
     mirror.position = (struct v3_span){encoded, ms_standby_position_encode(&position, encoded)};
     request.floor = sink->compact_revision;
     request.mirror = &mirror;
@@ -34,7 +60,9 @@ static int send_request(struct copy_sink *sink, struct v3_import_request request
      * Never retry this request. A duplicate could arrive after a later request, and move the
      * standby's position backward.
      */
-    rc = client_invoke(sink->client, CLIENT_ONCE, V3_CALL_MIRROR, &request, err);
+    rc = sink->trial == NULL
+             ? client_invoke(sink->client, CLIENT_ONCE, V3_CALL_MIRROR, &request, err)
+             : try_request(sink, &request, err);
     if (rc == MS_OK && mirror.action == MS_MIRROR_WRITE) {
         sink->position.revision = position.revision;
     }
@@ -135,6 +163,16 @@ static size_t count_fitting(const struct v3_key_value *kvs, size_t count)
     return fitting;
 }
 
+static bool is_sorted(const struct v3_key_value *kvs, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        if (by_key(&kvs[i - 1], &kvs[i]) > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Writes one revision in as many parts as necessary. The standby applies them with the last one. */
 static int write_in_parts(struct copy_sink *sink, struct v3_key_value *kvs, size_t count,
                           struct ms_err *err)
@@ -143,7 +181,6 @@ static int write_in_parts(struct copy_sink *sink, struct v3_key_value *kvs, size
     size_t keys_max = MS_IMPORT_ITEMS_MAX;
     int rc = MS_OK;
 
-    qsort(kvs, count, sizeof(*kvs), by_key);
     for (size_t done = 0; rc == MS_OK && done < count;) {
         const struct v3_import_request request = {
             .kvs = {kvs + done, count_fitting(kvs + done, MIN(keys_max, count - done))}};
@@ -184,6 +221,20 @@ static int write_some(struct copy_sink *sink, struct v3_key_value *kvs, size_t c
         }
     }
     *written = first_count;
+    if (!is_sorted(kvs, first_count)) {
+        const int rc =
+            first_count <= MS_IMPORT_ITEMS_MAX
+                ? send_request(sink, (struct v3_import_request){.kvs = {kvs, first_count}}, mirror,
+                               err)
+                : MS_ERANGE;
+
+        if (rc != MS_ERANGE) {
+            return rc;
+        }
+        /* Parts must be sorted. Give up the history rather than keep it in the wrong order. */
+        qsort(kvs, first_count, sizeof(*kvs), by_key);
+        sink->compact_revision = MAX(sink->compact_revision, (uint64_t)kvs[0].mod_revision + 1);
+    }
     return write_in_parts(sink, kvs, first_count, err);
 }
 

@@ -9,9 +9,16 @@
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/record.h"
 
+/* The state of a trial, which finds out whether the standby would accept the writes. */
+struct copy_trial {
+    uint64_t added_bytes;    /* Estimates how much the standby would grow. */
+    uint64_t accepted_bytes; /* The largest write so far. */
+};
+
 /* To initialize this struct, set the `client` field and zero all other fields. */
 struct copy_sink {
     struct client *client;
+    struct copy_trial *trial; /* If not NULL, writes have no effect. */
     uint64_t epoch;
     uint64_t compact_revision; /* Every write compacts the standby up to here, as far as it can. */
     /* Stored with every write. Its revision is the last one that has been written. */

@@ -1,20 +1,26 @@
 #include "supervisor/ctl/copy/source.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/download.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/copy/etcd_http.h"
 #include "supervisor/worker/offline.h"
 
 /* TTL of the temporary lease that copy_source_check_distinct() grants. */
 #define MARKER_TTL_S 600
+
+#define SIZE_CHECK_MS            100
+#define ETCD_DEFAULT_QUOTA_BYTES (UINT64_C(2) << 30)
 
 int copy_source_login_init(struct copy_source_login *login, const struct arguments *arguments,
                            struct ms_err *err)
@@ -52,7 +58,9 @@ int copy_source_status(const struct copy_source *source, const struct v3_status_
                                  &(struct v3_status_request){}, err);
 
     *out = source->client->response.fields;
-    return rc == MS_OK ? client_check_cluster(source->client, (*out)->header, err) : rc;
+    return rc == MS_OK && (*out)->header == NULL
+               ? ms_err_set(err, MS_EPROTO, 0, "a status has no header")
+               : rc;
 }
 
 /*
@@ -118,6 +126,7 @@ int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, si
     for (*count = 0; *count < response->leases.count; ++*count) {
         (*ids)[*count] = (uint64_t)response->leases.items[*count].id;
     }
+    qsort(*ids, *count, sizeof(**ids), ms_array_compare_u64);
     return MS_OK;
 }
 
@@ -200,8 +209,15 @@ uint64_t copy_source_cost_ms(const struct copy_source *source, uint64_t len_byte
 struct download {
     const struct copy_source *source;
     struct copy_activity *activity;
+    struct copy_extract *out;
     struct ms_instant began;
     int fd;
+    struct client member; /* Does not fail over from the member that sends the snapshot. */
+    /* That member's database, if it is an etcd. */
+    uint64_t first_size_bytes;
+    uint64_t size_bytes_max;
+    bool has_grown;
+    struct ms_instant check_at;
 };
 
 static int open_temporary_file(int *fd, struct ms_err *err)
@@ -221,10 +237,57 @@ static void tick(const struct download *download)
     ticker->tick(ticker->ctx);
 }
 
+/* Allows three quarters of the quota, or an eighth of what is left of it. */
+static uint64_t size_limit_of(const struct download *download, uint64_t quota_bytes)
+{
+    const uint64_t size_bytes = download->first_size_bytes;
+
+    if (quota_bytes == 0) {
+        quota_bytes = etcd_http_metric(&download->member, download->member.member_id,
+                                       "etcd_server_quota_backend_bytes");
+    }
+    /* A database beyond the default quota has a higher one, or none. */
+    if (quota_bytes == 0) {
+        quota_bytes =
+            size_bytes < ETCD_DEFAULT_QUOTA_BYTES ? ETCD_DEFAULT_QUOTA_BYTES : size_bytes / 2 * 3;
+    }
+    return MAX(quota_bytes / 4 * 3, size_bytes + (quota_bytes - MIN(quota_bytes, size_bytes)) / 8);
+}
+
+/* While etcd sends a snapshot, it cannot reuse the pages that writes free, so it grows. */
+static int check_size(struct download *download, struct ms_err *err)
+{
+    const struct v3_status_response *status = NULL;
+    int rc;
+
+    if (!download->source->is_etcd || !client_has_passed(download->check_at)) {
+        return MS_OK;
+    }
+    rc = copy_source_status(&(struct copy_source){.client = &download->member}, &status, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    download->check_at = ms_clock_add_ms(ms_clock_now(), SIZE_CHECK_MS);
+    if (download->member.member_id == 0) {
+        download->member.member_id = status->header->member_id;
+        download->first_size_bytes = (uint64_t)status->db_size;
+        download->size_bytes_max = size_limit_of(download, (uint64_t)status->db_size_quota);
+    }
+    download->has_grown |= (uint64_t)status->db_size > download->first_size_bytes;
+    return (uint64_t)status->db_size > download->size_bytes_max
+               ? ms_err_set(
+                     err, MS_EBUSY, 0,
+                     "etcd has grown to %" PRId64
+                     " bytes during the download, and could reach its quota; compact and defragment it, raise its quota, or run this command closer to it",
+                     status->db_size)
+               : MS_OK;
+}
+
 static int save_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
 {
-    const struct download *download = ctx;
+    struct download *download = ctx;
     struct copy_activity *activity = download->activity;
+    int rc;
 
     if (!ms_file_write_at(download->fd, part.data, part.len_bytes, (off_t)activity->done)) {
         return ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
@@ -232,10 +295,38 @@ static int save_part(void *ctx, struct bytes part, uint64_t total_bytes, struct 
     activity->done += part.len_bytes;
     activity->total = total_bytes;
     tick(download);
+    rc = check_size(download, err);
+    if (rc != MS_OK || download->has_grown) {
+        return rc;
+    }
     return client_pause(
         download->source->client,
         ms_clock_add_ms(download->began, copy_source_cost_ms(download->source, activity->done)),
         err);
+}
+
+/* Downloads from the member whose size is checked. */
+static int save_snapshot(struct download *download, struct ms_err *err)
+{
+    struct client *client = download->source->client;
+    unsigned attempts = 0;
+    struct page now;
+    /* A download neither fails over nor logs in. */
+    int rc = copy_source_probe(download->source, &now, err);
+
+    rc = rc == MS_OK
+             ? client_init_like(&download->member, client, client->endpoints[client->current], err)
+             : rc;
+    rc = rc == MS_OK ? check_size(download, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    do {
+        rc = client_download(&download->member, CLIENT_IDEMPOTENT, V3_CALL_SNAPSHOT,
+                             &(struct v3_snapshot_request){}, save_part, download, err);
+    } while (rc == MS_EPROTO && download->activity->done == 0 &&
+             ++attempts < ETCD_BALANCED_ATTEMPTS_MAX);
+    return rc;
 }
 
 static void on_helper_progress(void *ctx, const struct ms_offline_response *event)
@@ -249,17 +340,21 @@ static void on_helper_progress(void *ctx, const struct ms_offline_response *even
 
 static void on_helper_finding(void *ctx, const struct ms_offline_response *event)
 {
-    (void)ctx;
+    const struct download *download = ctx;
+
     if (event->state != MS_OFFLINE_OK) {
+        download->out->has_warned = true;
         (void)fprintf(stderr, "warning: %s\n", event->text);
     }
 }
 
-static int run_helper(struct download *download, struct ms_offline_request *request, int fd,
-                      struct ms_offline_response *done, struct ms_err *err)
+static int run_helper(struct download *download, struct ms_offline_request *request,
+                      struct ms_err *err)
 {
     const struct offline_events events = {on_helper_progress, on_helper_finding, download,
                                           download->source->client->interrupt_fd};
+    const int fd = download->out->fd;
+    struct ms_offline_response done = {0};
     struct offline helper;
     int rc = offline_start(&helper, err);
 
@@ -268,34 +363,32 @@ static int run_helper(struct download *download, struct ms_offline_request *requ
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s",
                    ms_file_temporary_dir());
     if (rc == MS_OK) {
-        rc = offline_run(&helper, request, fd, &events, done, err);
+        rc = offline_run(&helper, request, fd, &events, &done, err);
         offline_stop(&helper);
     }
+    download->out->revision = done.revision;
+    download->out->compact_revision = done.compact_revision;
     return rc == MS_OK && lseek(fd, 0, SEEK_SET) != 0
                ? ms_err_set(err, MS_EIO, errno, "cannot read the temporary file")
                : rc;
 }
 
 int copy_source_extract(const struct copy_source *source, enum ms_offline_work work,
-                        uint64_t revision, struct copy_activity *activity,
-                        struct ms_offline_response *done, int *fd, struct ms_err *err)
+                        uint64_t revision, struct copy_activity *activity, struct copy_extract *out,
+                        struct ms_err *err)
 {
     struct ms_offline_request request = {.work = work, .target.revision = revision};
-    struct download download = {source, activity, ms_clock_now(), -1};
+    struct download download = {source, activity, out, ms_clock_now(), .fd = -1};
     struct ms_err why;
-    struct page now;
     int rc = open_temporary_file(&download.fd, &why);
 
-    *fd = download.fd;
+    *out = (struct copy_extract){.fd = download.fd};
     *activity = (struct copy_activity){.what = "downloading"};
-    /* A member sends what it has applied, so make it catch up first. */
-    rc = rc == MS_OK ? copy_source_probe(source, &now, &why) : rc;
-    rc = rc == MS_OK ? client_download(source->client, CLIENT_IDEMPOTENT, V3_CALL_SNAPSHOT,
-                                       &(struct v3_snapshot_request){}, save_part, &download, &why)
-                     : rc;
-    rc = rc == MS_OK && work == MS_OFFLINE_EXTRACT_SEED ? open_temporary_file(fd, &why) : rc;
-    rc = rc == MS_OK ? run_helper(&download, &request, *fd, done, &why) : rc;
-    if (*fd != download.fd) {
+    rc = rc == MS_OK ? save_snapshot(&download, &why) : rc;
+    client_fini(&download.member);
+    rc = rc == MS_OK && work == MS_OFFLINE_EXTRACT_SEED ? open_temporary_file(&out->fd, &why) : rc;
+    rc = rc == MS_OK ? run_helper(&download, &request, &why) : rc;
+    if (out->fd != download.fd) {
         ms_file_close(download.fd);
     }
     activity->what = NULL;

@@ -25,12 +25,13 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
 struct copy_source {
     struct client *client;
     uint64_t bytes_per_s; /* The limit for snapshots and comparisons, or 0 for none. */
+    bool is_etcd; /* Set by copy_attach_check(). A metastore below cluster version 3 counts too. */
 };
 
 /* Reads the source's current revision and cluster id into *out, without reading any keys. */
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err);
 
-/* Reads the status of one member. *out is valid until the next call of the client. */
+/* Reads the status of one member. *out has a header, and is valid until the next call. */
 int copy_source_status(const struct copy_source *source, const struct v3_status_response **out,
                        struct ms_err *err);
 
@@ -41,7 +42,7 @@ int copy_source_status(const struct copy_source *source, const struct v3_status_
 int copy_source_check_distinct(const struct copy_source *source, struct client *target,
                                struct ms_err *err);
 
-/* Sets *ids to a new array with the ids of all leases. The caller must free the array. */
+/* Sets *ids to a new, sorted array with the ids of all leases. The caller must free it. */
 int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,
                             struct ms_err *err);
 
@@ -79,13 +80,20 @@ struct copy_activity {
     uint64_t total;
 };
 
+struct copy_extract {
+    int fd; /* The resulting file, or -1. The caller must close it, even after an error. */
+    uint64_t revision;
+    uint64_t compact_revision;
+    bool has_warned; /* True if something could not be converted. */
+};
+
 /*
  * Downloads a snapshot of the source, and has the offline helper run `work` on it, which is
- * MS_OFFLINE_EXTRACT_USERS or MS_OFFLINE_EXTRACT_SEED for `revision`. *fd receives the resulting
- * file, or -1. The caller must close it, even after an error.
+ * MS_OFFLINE_EXTRACT_USERS or MS_OFFLINE_EXTRACT_SEED for `revision`. Returns MS_EBUSY if the
+ * download would fill the quota of an etcd.
  */
 int copy_source_extract(const struct copy_source *source, enum ms_offline_work work,
-                        uint64_t revision, struct copy_activity *activity,
-                        struct ms_offline_response *done, int *fd, struct ms_err *err);
+                        uint64_t revision, struct copy_activity *activity, struct copy_extract *out,
+                        struct ms_err *err);
 
 #endif

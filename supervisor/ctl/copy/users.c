@@ -1,470 +1,368 @@
 #include "supervisor/ctl/copy/users.h"
 
-#include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
+#include <xxhash.h>
 
-#include "common/auth/state.h"
-#include "common/os/file.h"
-#include "supervisor/ctl/client/auth.h"
+#include "common/auth/password.h"
+#include "common/base/clock.h"
 #include "supervisor/ctl/copy/etcd_http.h"
 
-#define ROOT "root"
+/* Polling etcd 3.4 holds up the keys, so the pause is at least a multiple of the last poll. */
+#define POLL_MS           60000
+#define POLL_PAUSE_FACTOR 4
 
-/* ---- reading the source ---- */
+/* Set in ms_standby_position.auth_fingerprint if the copy has left a difference. */
+#define INEXACT UINT64_C(1)
 
-/* Like copy_source_auth_revision(), but also tries the metrics of etcd 3.4, which is slower. */
-static int read_revision(const struct copy_source *source, uint64_t *revision, struct ms_err *err)
-{
-    bool is_enabled = false;
-    struct page now;
-    int rc = copy_source_auth_state(source, revision, &is_enabled, err);
+/* ---- revisions ---- */
 
-    if (rc != MS_OK || *revision != 0) {
-        return rc;
-    }
-    /* A member reports what it has applied, so make it catch up first. */
-    rc = copy_source_probe(source, &now, err);
-    if (rc == MS_OK) {
-        const uint64_t reported = etcd_http_auth_revision(source->client, now.member_id);
-
-        *revision = reported != 0 ? 2 * reported + is_enabled : 0;
-    }
-    return rc;
-}
-
-static int read_changes(struct copy_users *users, struct buffer *changes, struct ms_err *err)
-{
-    struct ms_offline_response done;
-    bool is_at_end = false;
-    int fd = -1;
-    int rc = copy_source_extract(users->source, MS_OFFLINE_EXTRACT_USERS, 0, users->activity, &done,
-                                 &fd, err);
-
-    while (rc == MS_OK && !is_at_end) {
-        rc = buffer_read(changes, fd, &is_at_end, err);
-    }
-    ms_file_close(fd);
-    return rc;
-}
-
-/* ---- writing the target ---- */
-
-static struct ms_auth_bytes auth_bytes(struct bytes bytes)
-{
-    return (struct ms_auth_bytes){(const uint8_t *)bytes.data, bytes.len_bytes};
-}
-
-static struct ms_auth_change change_of(enum ms_auth_action action, const char *name)
-{
-    return (struct ms_auth_change){.action = action, .name = auth_bytes(bytes_of(name))};
-}
-
-/* Applies a change that removes something. Succeeds if the object is already gone. */
-static int remove_one(struct copy_users *users, const struct ms_auth_change *change,
-                      struct ms_err *err)
-{
-    const int rc = copy_sink_write_auth(users->sink, change, err);
-
-    return rc == MS_ENOENT ? MS_OK : rc;
-}
-
-static int note_name(json_t *names, const char *name, struct ms_err *err)
-{
-    return json_object_set_new(names, name, json_true()) == 0
-               ? MS_OK
-               : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-}
-
-static void warn_kept(const char *kind, const char *name, const char *difference,
-                      const char *reason)
-{
-    (void)fprintf(stderr, "warning: the %s \"%s\" %s, because %s\n", kind, name, difference,
-                  reason);
-}
-
-/* State of one pass over the source's users and roles. */
-struct pass {
-    struct copy_users *users;
-    json_t *source_users; /* The set of the names of the source's users. */
-    json_t *source_roles; /* The set of the names of the source's roles. */
-    json_t *grants;       /* The source's grants, as a set of grant_id() strings. */
+/* As from copy_source_auth_revision(). */
+struct revisions {
+    uint64_t source;
+    uint64_t target;
+    bool source_has_auth;
 };
 
-/*
- * Returns a new JSON string that identifies a grant: either a role granted to a user, or a key
- * range granted to a role.
- */
-static json_t *grant_id(const struct ms_auth_change *change)
+static uint64_t fingerprint_of(const struct revisions *revisions)
 {
-    const bool is_role =
-        change->action == MS_AUTH_GRANT_ROLE || change->action == MS_AUTH_REVOKE_ROLE;
-    json_t *argument = message_bytes(
-        (struct bytes){(const char *)change->argument.data, change->argument.len_bytes});
-    json_t *end = message_bytes(
-        (struct bytes){(const char *)change->range_end.data, change->range_end.len_bytes});
-    json_t *id = argument != NULL && end != NULL
-                     ? json_sprintf("%d %s %s %.*s", is_role, json_string_value(argument),
-                                    json_string_value(end), (int)change->name.len_bytes,
-                                    (const char *)change->name.data)
-                     : NULL;
-
-    json_decref(argument);
-    json_decref(end);
-    return id;
+    return revisions->source != 0
+               ? XXH64(&revisions->source, sizeof(revisions->source), revisions->target) & ~INEXACT
+               : 0;
 }
 
-/*
- * Revokes a role or a permission in the target, unless the source also grants it. A client of the
- * target may be relying on such a grant.
- */
-static int revoke_grant(const struct pass *pass, const struct ms_auth_change *change,
-                        struct ms_err *err)
+static int read_target_revision(const struct copy_users *users, uint64_t *out, struct ms_err *err)
 {
-    json_t *id = grant_id(change);
-    const bool is_granted = json_object_get(pass->grants, json_string_value(id)) != NULL;
-
-    json_decref(id);
-    return is_granted ? MS_OK : remove_one(pass->users, change, err);
+    return copy_source_auth_revision(&(struct copy_source){.client = users->sink->client}, out,
+                                     err);
 }
 
-static int revoke_permissions(const struct pass *pass, const char *name, struct ms_err *err)
+/* etcd 3.4 shows its auth revision only in its metrics. */
+static int poll_revision(const struct copy_source *source, struct revisions *out,
+                         struct ms_err *err)
 {
-    const struct v3_auth_role_get_request request = {.role = v3_text(name)};
-    struct message response = {0};
-    int rc = client_read(pass->users->sink->client, V3_CALL_ROLE_GET, &request, &response, err);
-    const struct v3_auth_role_get_response *role = response.fields;
+    uint64_t revision = 1; /* That of a new etcd, which has no users or roles either. */
+    bool has_any = false;
+    /* This also makes the member catch up. */
+    const int rc = copy_source_has_users(source, &has_any, err);
+    const struct v3_response_header *header =
+        rc == MS_OK ? message_header(&source->client->response) : NULL;
 
-    for (size_t i = 0; rc == MS_OK && i < role->perm.count; i++) {
-        struct ms_auth_change change = change_of(MS_AUTH_REVOKE_PERMISSION, name);
-
-        change.argument = auth_bytes(bytes_of_span(role->perm.items[i].key));
-        change.range_end = auth_bytes(bytes_of_span(role->perm.items[i].range_end));
-        rc = revoke_grant(pass, &change, err);
+    if (has_any) {
+        revision = header != NULL ? etcd_http_metric(source->client, header->member_id,
+                                                     "etcd_debugging_auth_revision")
+                                  : 0;
     }
-    message_fini(&response);
+    out->source = revision != 0 ? 2 * revision + out->source_has_auth : 0;
     return rc;
 }
 
-/*
- * Creates a role in the target. If the role already exists, revokes the
- * permissions that it does not have in the source.
- */
-static int add_role(const struct pass *pass, const char *name, struct ms_err *err)
+/* With `polls`, also tries the slower way that etcd 3.4 needs. */
+static int read_revisions(const struct copy_users *users, bool polls, struct revisions *out,
+                          struct ms_err *err)
 {
-    struct copy_users *users = pass->users;
-    const struct ms_auth_change change = change_of(MS_AUTH_ADD_ROLE, name);
-    int rc = copy_sink_write_auth(users->sink, &change, err);
+    const struct client_options *login = &users->sink->client->options;
+    int rc = copy_source_auth_state(users->source, &out->source, &out->source_has_auth, err);
 
-    if (rc != MS_EEXIST) {
-        return rc;
+    if (rc == MS_OK && out->source == 0 && polls) {
+        rc = poll_revision(users->source, out, err);
     }
-    /* The root role always allows everything, so it has no permissions to replace. */
-    return strcmp(name, ROOT) == 0 ? MS_OK : revoke_permissions(pass, name, err);
+    if (rc == MS_OK && out->source_has_auth && login->user == NULL && login->tls.cert == NULL) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "the source requires authentication, so the standby will too; use "
+                          "--user to name a user of the source who has the root role");
+    }
+    return rc == MS_OK ? read_target_revision(users, &out->target, err) : rc;
 }
 
-static bool has_root_role(const struct client_names *roles)
+static int read_wanted(struct copy_users *users, uint64_t revision, struct ms_err *err)
 {
-    for (size_t i = 0; i < roles->count; i++) {
-        if (strcmp(roles->at[i], ROOT) == 0) {
-            return true;
-        }
-    }
-    return false;
+    const int rc = revision == 0 || revision != users->wanted_revision
+                       ? copy_auth_download(users->source, users->activity, &users->wanted,
+                                            &users->is_wanted_exact, err)
+                       : MS_OK;
+
+    users->wanted_revision = rc == MS_OK ? revision : 0;
+    return rc;
 }
 
-/*
- * Checks whether this command's own access to the target might depend on the root role of the user
- * `name`. If so, returns the reason as text for a warning. Otherwise returns NULL.
- */
-static const char *login_reason(const struct pass *pass, const char *name,
-                                const struct client_names *roles)
-{
-    const char *login = pass->users->sink->client->options.user;
+/* ---- writing the standby ---- */
 
-    if (!pass->users->target_has_auth || !has_root_role(roles)) {
-        return NULL;
-    }
-    if (login != NULL) {
-        return strcmp(name, login) == 0 ? "this command is logged in as that user" : NULL;
-    }
-    return json_object_get(pass->users->copied_users, name) != NULL
-               ? NULL
-               : "this command's certificate may name that user; log in with --user instead";
+struct pass {
+    struct copy_users *users;
+    bool is_trial;
+    bool is_protected; /* The standby requires authentication throughout the pass. */
+    char login[MS_AUTH_NAME_BYTES_MAX + 1]; /* This command's user in the standby. */
+    const char *difference;
+};
+
+static struct ms_auth_bytes auth_text(const char *text)
+{
+    return (struct ms_auth_bytes){(const uint8_t *)text, bytes_of(text).len_bytes};
 }
 
-static bool is_required_root(const struct copy_users *users, const char *name)
+/* `user` must be from a row, whose hash is a C string. */
+static bool accepts_password(const struct pass *pass, const struct ms_auth_change *user)
 {
-    return users->target_has_auth && strcmp(name, ROOT) == 0;
+    const struct client_options *login = &pass->users->sink->client->options;
+
+    return login->user == NULL ||
+           ms_password_verify((const char *)user->argument.data, auth_text(login->password),
+                              MS_BCRYPT_COST_MIN) == MS_OK;
 }
 
-/*
- * Sets the password of an existing user in the target, and revokes the roles that the user does not
- * have in the source. To avoid a lockout, the user that this command is logged in as keeps its
- * password and the root role. While authentication is enabled, the user root also keeps the root
- * role.
- */
-static int reset_user(const struct pass *pass, const char *name, struct ms_auth_bytes hash,
-                      struct ms_err *err)
+/* Returns the reason why a standby with authentication must not get a change, or NULL. */
+static const char *find_objection(const struct pass *pass, const struct ms_auth_change *change)
 {
-    struct copy_users *users = pass->users;
-    struct ms_auth_change change = change_of(MS_AUTH_CHANGE_PASSWORD, name);
-    struct client_names roles;
-    int rc = client_auth_roles_of(users->sink->client, name, &roles, err);
-    const char *reason = login_reason(pass, name, &roles);
-    const bool keeps_root = reason != NULL || is_required_root(users, name);
-    const bool keeps_password = reason != NULL && users->sink->client->options.user != NULL;
+    const bool is_login = ms_auth_bytes_compare(change->name, auth_text(pass->login)) == 0;
+    const bool is_root = ms_auth_bytes_compare(change->name, MS_AUTH_ROOT) == 0;
+    const bool demotes = change->action == MS_AUTH_DELETE_USER ||
+                         (change->action == MS_AUTH_REVOKE_ROLE &&
+                          ms_auth_bytes_compare(change->argument, MS_AUTH_ROOT) == 0);
 
-    if (rc == MS_OK && reason != NULL) {
-        warn_kept("user", name,
-                  keeps_password ? "keeps its password and the root role" : "keeps the root role",
-                  reason);
+    if (change->action == MS_AUTH_DISABLE || (is_root && demotes)) {
+        return "authentication is disabled in the source, but stays enabled in the standby until a takeover";
     }
-    if (rc == MS_OK && !keeps_password) {
-        change.argument = hash;
-        rc = copy_sink_write_auth(users->sink, &change, err);
+    if (is_root && change->action == MS_AUTH_DELETE_ROLE) {
+        return "only the standby has a role named root; add that role in the source";
     }
-    change.action = MS_AUTH_REVOKE_ROLE;
-    for (size_t i = 0; rc == MS_OK && i < roles.count; i++) {
-        const char *role = roles.at[i];
-
-        if (!keeps_root || strcmp(role, ROOT) != 0) {
-            change.argument = auth_bytes(bytes_of(role));
-            rc = revoke_grant(pass, &change, err);
-        }
+    if (is_login && demotes) {
+        return "the user who logs in to the standby keeps the root role there, but does not have it in the source; log in as another user";
     }
-    client_names_fini(&roles);
-    return rc == MS_OK && reason == NULL ? note_name(users->copied_users, name, err) : rc;
+    if (is_login && change->action == MS_AUTH_CHANGE_PASSWORD && !accepts_password(pass, change)) {
+        return "the user who logs in to the standby keeps its password there, but has another one in the source; log in as another user";
+    }
+    return NULL;
 }
 
-static int add_user(const struct pass *pass, const char *name, const struct ms_auth_change *change,
-                    struct ms_err *err)
+static int write_change(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
 {
-    int rc = copy_sink_write_auth(pass->users->sink, change, err);
+    struct pass *pass = ctx;
+    const char *objection = pass->is_protected ? find_objection(pass, change) : NULL;
 
-    if (rc == MS_EEXIST) {
-        return reset_user(pass, name, change->argument, err);
+    if (objection == NULL) {
+        return pass->is_trial ? MS_OK : copy_sink_write_auth(pass->users->sink, change, err);
     }
-    return rc == MS_OK ? note_name(pass->users->copied_users, name, err) : rc;
-}
-
-/*
- * Decodes a change, and copies its user or role name to `name`, which must hold
- * MS_AUTH_NAME_BYTES_MAX + 1 bytes.
- */
-static int decode_change(struct bytes encoded, struct ms_auth_change *change, char *name,
-                         struct ms_err *err)
-{
-    if (ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, change) != MS_OK) {
-        return ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
+    if (!pass->is_trial) {
+        (void)fputs("warning: not copied: ", stderr);
+        copy_auth_print(change);
     }
-    (void)snprintf(name, MS_AUTH_NAME_BYTES_MAX + 1, "%.*s", (int)change->name.len_bytes,
-                   change->name.len_bytes > 0 ? (const char *)change->name.data : "");
+    pass->difference = pass->difference != NULL ? pass->difference : objection;
     return MS_OK;
 }
 
-static int write_change(const struct pass *pass, const struct ms_auth_change *change,
-                        const char *name, struct ms_err *err)
+/* Fails if enabling authentication would lock this command out of the standby. */
+static int check_login(const struct pass *pass, struct ms_err *err)
 {
-    struct copy_users *users = pass->users;
+    const struct ms_auth *wanted = &pass->users->wanted;
+    const struct ms_auth_row *user = ms_auth_find(wanted, MS_AUTH_ADD_USER, auth_text(pass->login));
 
-    users->source_has_auth |= change->action == MS_AUTH_ENABLE;
-    if (change->action == MS_AUTH_ADD_ROLE) {
-        return add_role(pass, name, err);
-    }
-    if (change->action == MS_AUTH_ADD_USER) {
-        return add_user(pass, name, change, err);
-    }
-    return change->action == MS_AUTH_ENABLE ? MS_OK
-                                            : copy_sink_write_auth(users->sink, change, err);
+    return user != NULL && ms_auth_has_role(wanted, user->value.name, MS_AUTH_ROOT) &&
+                   accepts_password(pass, &user->value)
+               ? MS_OK
+               : ms_err_set(
+                     err, MS_EPERM, 0,
+                     "the standby will get the source's users, but its login is not that of a user who has the root role in the source; check --user or --cert");
 }
 
-/* Fills the sets in `pass` with the source's users, roles and grants. */
-static int collect_source(const struct pass *pass, struct buffer changes, struct ms_err *err)
+static int run_pass(struct pass *pass, struct ms_err *err)
 {
-    char name[MS_AUTH_NAME_BYTES_MAX + 1];
-    struct ms_auth_change change;
-    struct bytes encoded;
-    int rc = MS_OK;
+    const struct copy_users *users = pass->users;
+    struct client *target = users->sink->client;
+    struct ms_auth found = {0};
+    int rc = copy_auth_list(target, &found, err);
 
-    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
-        rc = decode_change(encoded, &change, name, err);
-        if (rc != MS_OK) {
-            break;
-        }
-        if (change.action == MS_AUTH_ADD_USER) {
-            rc = note_name(pass->source_users, name, err);
-        } else if (change.action == MS_AUTH_ADD_ROLE) {
-            rc = note_name(pass->source_roles, name, err);
-        } else if (change.action == MS_AUTH_GRANT_ROLE ||
-                   change.action == MS_AUTH_GRANT_PERMISSION) {
-            json_t *id = grant_id(&change);
-
-            rc = note_name(pass->grants, json_string_value(id), err);
-            json_decref(id);
-        }
+    if (target->options.user != NULL) {
+        (void)snprintf(pass->login, sizeof(pass->login), "%s", target->options.user);
+    } else {
+        connection_common_name(grpc_connection(target->channel), pass->login, sizeof(pass->login));
     }
+    pass->is_protected = found.is_enabled && (users->wanted.is_enabled || !users->may_disable);
+    if (!users->is_wanted_exact) {
+        pass->difference =
+            "a password, role or permission of the source cannot be converted; the mirror's log or --dry-run names it";
+    }
+    if (rc == MS_OK && users->wanted.is_enabled && !found.is_enabled) {
+        rc = check_login(pass, err);
+    }
+    rc = rc == MS_OK ? copy_auth_diff(&found, &users->wanted, write_change, pass, err) : rc;
+    ms_auth_fini(&found);
     return rc;
 }
 
-/* Deletes a user or role that the source does not have, or warns that it stays. */
-static int delete_extra(const struct pass *pass, bool is_user, const char *name, struct ms_err *err)
+/* Covers the fence of another standby, and one of this standby that has arrived late. */
+static int check_not_fenced(const struct copy_source *source, struct ms_err *err)
 {
-    struct copy_users *users = pass->users;
-    const char *reason = NULL;
-    int rc = MS_OK;
+    const struct v3_alarm_request get = {.action = V3_ALARM_GET, .alarm = V3_ALARM_CORRUPT};
+    const int rc = client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &get, err);
+    const struct v3_alarm_response *list = source->client->response.fields;
 
-    if (is_required_root(users, name)) {
-        reason = "the target's authentication requires it";
-    } else if (is_user) {
-        struct client_names roles;
-
-        rc = client_auth_roles_of(users->sink->client, name, &roles, err);
-        reason = login_reason(pass, name, &roles);
-        client_names_fini(&roles);
-    }
-    if (rc == MS_OK && reason != NULL) {
-        warn_kept(is_user ? "user" : "role", name, "is not in the source but stays in the target",
-                  reason);
-    } else if (rc == MS_OK) {
-        const struct ms_auth_change change =
-            change_of(is_user ? MS_AUTH_DELETE_USER : MS_AUTH_DELETE_ROLE, name);
-
-        rc = remove_one(users, &change, err);
-    }
-    return rc == MS_ENOENT ? MS_OK : rc;
+    return rc == MS_OK && list->alarms.count > 0
+               ? ms_err_set(
+                     err, MS_EBUSY, 0,
+                     "etcd's users or roles have changed, and under its CORRUPT alarm any client can change them; disarm it, and check them before you start the mirror again")
+               : rc;
 }
 
-/*
- * Calls delete_extra() for each user (or role, if is_user is false) that the target has and the
- * source lacks. It asks the target for its full list, so that it also finds those left by an
- * earlier mirror.
- */
-static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *err)
+static int copy(struct copy_users *users, struct revisions *now, struct ms_err *err)
 {
-    const json_t *in_source = is_user ? pass->source_users : pass->source_roles;
-    struct client_names names;
-    int rc = client_auth_list(pass->users->sink->client, is_user, &names, err);
+    struct ms_standby_position *position = &users->sink->position;
+    struct pass pass = {.users = users};
+    int rc = read_wanted(users, now->source, err);
 
-    for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
-        const char *name = names.at[i];
-
-        if (json_object_get(in_source, name) == NULL) {
-            rc = delete_extra(pass, is_user, name, err);
-        }
+    if (rc == MS_OK && users->source->is_etcd && now->target % 2 == 1) {
+        rc = check_not_fenced(users->source, err);
     }
-    client_names_fini(&names);
-    return rc;
-}
-
-static int write_changes(struct copy_users *users, struct buffer changes, struct ms_err *err)
-{
-    const struct pass pass = {.users = users,
-                              .source_users = json_object(),
-                              .source_roles = json_object(),
-                              .grants = json_object()};
-    struct v3_auth_status_response status;
-    struct bytes encoded;
-    int rc = client_auth_status(users->sink->client, &status, err);
-
-    users->target_has_auth = status.enabled;
-    users->source_has_auth = false;
-    users->copied_users = users->copied_users != NULL ? users->copied_users : json_object();
-    rc = rc == MS_OK ? collect_source(&pass, changes, err) : rc;
-    /*
-     * Delete the extra users and roles before writing the copied ones. In the other order, deleting
-     * the root role would revoke it from users that were just copied.
-     */
-    rc = rc == MS_OK ? delete_extras(&pass, true, err) : rc;
-    rc = rc == MS_OK ? delete_extras(&pass, false, err) : rc;
-    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
-        char name[MS_AUTH_NAME_BYTES_MAX + 1];
-        struct ms_auth_change change;
-
-        rc = decode_change(encoded, &change, name, err);
-        rc = rc == MS_OK ? write_change(&pass, &change, name, err) : rc;
-    }
-    if (rc == MS_OK && users->target_has_auth && !users->source_has_auth) {
-        (void)fputs(
-            "warning: authentication is disabled in the source, but stays enabled in the target, where the user root keeps the root role\n",
-            stderr);
-    }
-    json_decref(pass.source_users);
-    json_decref(pass.source_roles);
-    json_decref(pass.grants);
-    return rc;
-}
-
-/* ---- the whole copy ---- */
-
-/* Writes users->changes to the target, unless the target is known to have them already. */
-static int update_target(struct copy_users *users, struct ms_err *err)
-{
-    const struct copy_source target = {.client = users->sink->client};
-    uint64_t revision = 0;
-    int rc = copy_source_auth_revision(&target, &revision, err);
-
-    if (rc != MS_OK || (users->is_written && revision == users->target_revision)) {
+    rc = rc == MS_OK ? run_pass(&pass, err) : rc;
+    rc = rc == MS_OK ? read_target_revision(users, &now->target, err) : rc;
+    if (rc != MS_OK) {
         return rc;
     }
-    rc = write_changes(users, users->changes, err);
-    if (rc == MS_OK) {
-        rc = copy_source_auth_revision(&target, &users->target_revision, err);
+    users->difference = pass.difference;
+    position->auth_fingerprint = fingerprint_of(now) | (pass.difference != NULL ? INEXACT : 0);
+    position->flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
+    return copy_sink_store(users->sink, err);
+}
+
+static bool is_current(const struct copy_users *users, const struct revisions *now, bool has_polled)
+{
+    const struct ms_standby_position *position = &users->sink->position;
+
+    if ((position->flags & MS_STANDBY_COPYING_USERS) != 0 ||
+        (now->source_has_auth && now->target % 2 == 0)) {
+        return false;
     }
-    users->is_written = rc == MS_OK;
-    return rc;
+    /* A new process does not know the difference, and so repeats an inexact copy. */
+    return now->source != 0 ? position->auth_fingerprint ==
+                                  (fingerprint_of(now) | (users->difference != NULL ? INEXACT : 0))
+                            : !has_polled;
 }
 
 int copy_users_sync(struct copy_users *users, struct ms_err *err)
 {
-    struct buffer changes = {.limit_bytes = 2 * MS_AUTH_STATE_BYTES_MAX};
-    uint64_t revision = 0;
-    bool has_any = false;
-    int rc = read_revision(users->source, &revision, err);
+    const struct ms_instant began = ms_clock_now();
+    const bool polls = client_has_passed(users->poll_at);
+    struct revisions now = {0};
+    int rc = read_revisions(users, polls, &now, err);
 
-    rc = rc == MS_OK ? copy_source_has_users(users->source, &has_any, err) : rc;
-    if (rc == MS_OK && revision != 0 && revision == users->auth_revision) {
-        return update_target(users, err);
+    if (rc == MS_OK && !is_current(users, &now, polls)) {
+        rc = copy(users, &now, err);
     }
-    if (rc == MS_OK && has_any) {
-        rc = read_changes(users, &changes, err);
+    if (rc == MS_OK && polls) {
+        users->poll_at = ms_clock_add_ms(
+            ms_clock_now(),
+            MAX(POLL_MS, POLL_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now())));
+    }
+    return rc == MS_OK && now.source_has_auth && now.target % 2 == 0
+               ? ms_err_set(err, MS_EPEER, 0, "authentication was switched during the copy")
+               : rc;
+}
+
+/* ---- takeovers ---- */
+
+int copy_users_try(struct copy_users *users, struct copy_findings *findings, struct ms_err *err)
+{
+    struct pass pass = {.users = users, .is_trial = true};
+    struct revisions now = {0};
+    int rc = read_revisions(users, true, &now, err);
+
+    if (rc == MS_OK && !is_current(users, &now, true)) {
+        rc = read_wanted(users, now.source, err);
+        rc = rc == MS_OK ? run_pass(&pass, err) : rc;
     }
     if (rc != MS_OK) {
-        buffer_fini(&changes);
         return rc;
     }
-    users->is_written &= bytes_compare(buffer_peek(&changes), buffer_peek(&users->changes)) == 0;
-    buffer_fini(&users->changes);
-    users->changes = changes;
-    users->auth_revision = revision;
-    return update_target(users, err);
-}
-
-bool copy_users_are_outdated(const struct copy_users *users)
-{
-    uint64_t revision = 0;
-    struct ms_err ignored;
-
-    return users->auth_revision != 0 &&
-           read_revision(users->source, &revision, &ignored) == MS_OK && revision != 0 &&
-           revision != users->auth_revision;
-}
-
-int copy_users_enable(struct copy_users *users, struct ms_err *err)
-{
-    static const struct ms_auth_change enable = {.action = MS_AUTH_ENABLE};
-    int rc = MS_OK;
-
-    if (users->source_has_auth && !users->target_has_auth) {
-        rc = copy_sink_write_auth(users->sink, &enable, err);
-        users->target_has_auth = rc == MS_OK;
+    if (pass.difference != NULL) {
+        copy_report(findings, COPY_FORCIBLE, "%s", pass.difference);
     }
-    return rc;
+    if (now.source == 0) {
+        copy_report(
+            findings, COPY_FORCIBLE,
+            "cannot read the auth revision in etcd's /metrics, so a change of users behind the fence would be lost unnoticed");
+    }
+    if (!now.source_has_auth && now.target % 2 == 1) {
+        copy_report(
+            findings, COPY_WARNING,
+            "authentication is disabled in the source, so the takeover disables it in the target");
+    }
+    if (now.source_has_auth && users->source->is_etcd) {
+        copy_report(
+            findings, COPY_WARNING,
+            "while it is fenced, etcd 3.4 or 3.5 lets any client change users and roles, and so read all keys; such a change stops the takeover, and is not copied");
+    }
+    return MS_OK;
+}
+
+/* Returns true if the source rejects the login with which the users were copied. */
+static bool is_locked_out(int status, const struct ms_err *err)
+{
+    return status == MS_EUSAGE ||
+           (status != MS_OK && (message_error_has(err, "permission denied") ||
+                                message_error_has(err, "authentication failed") ||
+                                message_error_has(err, "requires authentication")));
+}
+
+int copy_users_check_unchanged(const struct copy_users *users, struct ms_err *err)
+{
+    const uint64_t copied = users->sink->position.auth_fingerprint & ~INEXACT;
+    struct revisions now = {0};
+    int rc = read_revisions(users, true, &now, err);
+
+    if (rc == MS_OK && copied != 0 && now.source == 0) {
+        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot read the source's auth revision");
+    }
+    return is_locked_out(rc, err) || (rc == MS_OK && copied != 0 && fingerprint_of(&now) != copied)
+               ? ms_err_set(err, MS_EBUSY, 0,
+                            "the source's users or roles have changed behind the fence")
+               : rc;
+}
+
+static int print_undo(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
+{
+    bool *has_printed = ctx;
+
+    (void)err;
+    if (!*has_printed) {
+        (void)fputs(
+            "warning: any client may have changed etcd's users behind the fence; to undo the changes, run:\n",
+            stderr);
+    }
+    *has_printed = true;
+    (void)fputs("  etcdctl ", stderr);
+    copy_auth_print(change);
+    return MS_OK;
+}
+
+int copy_users_list_undo(struct copy_users *users, struct ms_err *err)
+{
+    const struct copy_source standby = {.client = users->sink->client};
+    struct ms_auth copied = {0};
+    struct revisions now = {0};
+    bool has_printed = false;
+    bool is_exact;
+    int rc = read_target_revision(users, &now.target, err);
+
+    if (rc != MS_OK || now.target % 2 == 0) {
+        return rc;
+    }
+    rc = read_revisions(users, true, &now, err);
+    if (rc != MS_OK ||
+        (now.source != 0 &&
+         fingerprint_of(&now) == (users->sink->position.auth_fingerprint & ~INEXACT))) {
+        return rc;
+    }
+    rc = read_wanted(users, now.source, err);
+    rc = rc == MS_OK ? copy_auth_download(&standby, users->activity, &copied, &is_exact, err) : rc;
+    rc = rc == MS_OK ? copy_auth_diff(&users->wanted, &copied, print_undo, &has_printed, err) : rc;
+    ms_auth_fini(&copied);
+    return has_printed
+               ? ms_err_set(err, MS_EBUSY, 0,
+                            "the source's users or roles differ from those before the fence")
+               : rc;
 }
 
 void copy_users_fini(struct copy_users *users)
 {
-    buffer_fini(&users->changes);
-    json_decref(users->copied_users);
+    ms_auth_fini(&users->wanted);
 }

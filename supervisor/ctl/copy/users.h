@@ -1,14 +1,13 @@
 /*
- * Copies users, roles and permissions. The functions return the same errors as client_invoke().
- *
- * No call of etcd's API returns a password hash. This module therefore saves a snapshot of the
- * source in a temporary file, and has the offline helper read the users and roles from it.
+ * Keeps a standby's users and roles equal to the source's. The functions return the same errors as
+ * client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_USERS_H
 #define METASTORE_SUPERVISOR_CTL_COPY_USERS_H
 
+#include "supervisor/ctl/copy/auth_state.h"
+#include "supervisor/ctl/copy/findings.h"
 #include "supervisor/ctl/copy/sink.h"
-#include "supervisor/ctl/copy/source.h"
 
 /* To initialize this struct, set the fields from `source` to `activity`, and zero the others. */
 struct copy_users {
@@ -16,29 +15,33 @@ struct copy_users {
     struct copy_sink *sink;
     struct copy_activity *activity;
 
-    bool source_has_auth; /* True if authentication is enabled in the source. */
-    bool target_has_auth;
-    bool is_written;          /* True once the target has everything in `changes`. */
-    uint64_t auth_revision;   /* The source's auth revision at the last copy, or 0 if unknown. */
-    uint64_t target_revision; /* The target's auth revision after the last copy. */
-    /* Encoded changes that recreate the source's users and roles, as last read. */
-    struct buffer changes;
-    json_t *copied_users; /* The set of the names of the users whose passwords were copied. */
+    bool may_disable;          /* The caller sets this to copy `auth disable` too. */
+    struct ms_instant poll_at; /* When an etcd 3.4 is checked next. The caller may advance this. */
+    const char *difference;    /* What the last copy had to leave different, or NULL. */
+
+    struct ms_auth wanted;    /* The source's state, as last read. */
+    uint64_t wanted_revision; /* The source's auth revision before that, or 0 if it is unknown. */
+    bool is_wanted_exact;
 };
 
 /*
- * Copies the source's users and roles to the target, unless they are unchanged since the last call.
- * Warns about every difference that remains afterwards.
- *
- * Neither root nor the user that this command logs in as ever loses access.
+ * Copies the users and roles, unless both clusters are unchanged since an exact copy. This command
+ * never loses its access to the standby. Fails if the source requires authentication, and the
+ * standby cannot be made to.
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
 
-/* Returns true if the source is known to have changed since the last copy_users_sync(). */
-bool copy_users_are_outdated(const struct copy_users *users);
+/* Reports what a takeover would leave different or could not check. Changes nothing. */
+int copy_users_try(struct copy_users *users, struct copy_findings *findings, struct ms_err *err);
 
-/* Enables authentication in the target if the source had it enabled at the last copy. */
-int copy_users_enable(struct copy_users *users, struct ms_err *err);
+/* Returns MS_EBUSY if either cluster has changed since the copy that sink->position records. */
+int copy_users_check_unchanged(const struct copy_users *users, struct ms_err *err);
+
+/*
+ * If the standby requires authentication, prints the commands that would make the source's users
+ * and roles equal to the standby's again. Returns MS_EBUSY if there are any.
+ */
+int copy_users_list_undo(struct copy_users *users, struct ms_err *err);
 
 /* Frees the struct's memory. */
 void copy_users_fini(struct copy_users *users);

@@ -1,5 +1,6 @@
 #include "supervisor/ctl/copy/verifier.h"
 
+#include <inttypes.h>
 #include <sys/param.h>
 
 #include "common/base/clock.h"
@@ -8,20 +9,13 @@
 #define PAUSE_FACTOR      9
 #define PASS_PAUSE_MS_MIN 30000
 
-static bool is_same(const struct record *a, const struct record *b)
-{
-    return a->create_revision == b->create_revision && a->mod_revision == b->mod_revision &&
-           a->version == b->version && a->lease == b->lease && bytes_compare(a->key, b->key) == 0 &&
-           bytes_compare(a->value, b->value) == 0;
-}
-
 /* Adds the size of the records to *size_bytes. Returns the first key that differs, or NULL. */
 static const struct bytes *find_difference(const struct records *a, const struct records *b,
                                            uint64_t *size_bytes)
 {
     size_t i = 0;
 
-    for (; i < a->count && i < b->count && is_same(&a->at[i], &b->at[i]); i++) {
+    for (; i < a->count && i < b->count && record_is_same(&a->at[i], &b->at[i]); i++) {
         *size_bytes += a->at[i].key.len_bytes + a->at[i].value.len_bytes;
     }
     if (i < a->count && (i == b->count || bytes_compare(a->at[i].key, b->at[i].key) < 0)) {
@@ -31,7 +25,7 @@ static const struct bytes *find_difference(const struct records *a, const struct
 }
 
 /* The standby's page bounds the range, because etcd counts all its keys despite a limit. */
-static int compare_page(struct scan *standby, struct client *source, uint64_t *size_bytes,
+static int compare_page(struct scan *standby, const struct copier *copier, uint64_t *size_bytes,
                         struct ms_err *err)
 {
     struct query range = query_prefix(bytes_of(""));
@@ -46,10 +40,12 @@ static int compare_page(struct scan *standby, struct client *source, uint64_t *s
         .range_end = bytes_to_span(standby->page.has_more ? standby->next_key : bytes_of("")),
         .revision = (int64_t)standby->revision,
         .limit = (int64_t)standby->page.records.count + 1};
-    rc = rc == MS_OK ? scan_page(source, range, &page, err) : rc;
+    rc = rc == MS_OK ? scan_page(copier->source.client, range, &page, err) : rc;
     if (rc == MS_OK &&
         (difference = find_difference(&standby->page.records, &page.records, size_bytes)) != NULL) {
         rc = copy_sink_differs(*difference, standby->revision, err);
+    } else if (rc == MS_ECOMPACTED && copier->sink.trial != NULL) {
+        rc = MS_OK; /* The standby is too far behind. A seed will replace these keys. */
     } else if (rc == MS_ECOMPACTED) {
         /* The source has just compacted this revision. Repeat the page at a later one. */
         rc = bytes_copy(&standby->next_key, first, err);
@@ -61,9 +57,10 @@ static int compare_page(struct scan *standby, struct client *source, uint64_t *s
     return rc;
 }
 
-int copy_verifier_step(struct copy_verifier *verifier, const struct copy_source *source,
-                       struct copy_sink *sink, bool is_urgent, struct ms_err *err)
+int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bool is_urgent,
+                       struct copy_activity *activity, struct ms_err *err)
 {
+    struct copy_sink *sink = &copier->sink;
     const struct ms_instant began = ms_clock_now();
     uint64_t size_bytes = 0;
     uint64_t pause_ms;
@@ -74,8 +71,9 @@ int copy_verifier_step(struct copy_verifier *verifier, const struct copy_source 
         verifier->first_revision = sink->position.revision;
         verifier->began = began;
     }
-    verifier->standby.revision = sink->position.revision;
-    rc = compare_page(&verifier->standby, source->client, &size_bytes, err);
+    /* During a trial, another process may advance the standby. */
+    verifier->standby.revision = sink->trial == NULL ? sink->position.revision : 0;
+    rc = compare_page(&verifier->standby, copier, &size_bytes, err);
     verifier->keys += verifier->standby.page.records.count;
     pause_ms = is_urgent ? 0 : PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
     if (rc == MS_OK && !verifier->standby.page.has_more) {
@@ -85,9 +83,40 @@ int copy_verifier_step(struct copy_verifier *verifier, const struct copy_source 
         scan_fini(&verifier->standby);
         *verifier = (struct copy_verifier){.passes = verifier->passes + 1};
     }
-    verifier->due_at =
-        ms_clock_add_ms(ms_clock_now(), MAX(pause_ms, copy_source_cost_ms(source, size_bytes)));
+    *activity = (struct copy_activity){"verifying", verifier->keys, verifier->standby.total};
+    verifier->due_at = ms_clock_add_ms(
+        ms_clock_now(), MAX(pause_ms, copy_source_cost_ms(&copier->source, size_bytes)));
     return rc;
+}
+
+int copy_verifier_check_floor(const struct copier *copier, struct copy_findings *findings,
+                              struct ms_err *err)
+{
+    const uint64_t floor = copier->sink.compact_revision;
+    const int rc =
+        floor > 1 ? copier_check_readable(copier->source.client, floor - 1, err) : MS_ECOMPACTED;
+
+    if (rc == MS_OK) {
+        copy_report(
+            findings, COPY_FORCIBLE,
+            "the standby cannot serve the source's history before revision %" PRIu64
+            "; compact the source up to there. If this recurs, raise the standby's --history-max-bytes and --quota-backend-bytes",
+            floor);
+    }
+    return rc == MS_ECOMPACTED ? MS_OK : rc;
+}
+
+int copy_verifier_check_state(struct copier *copier, struct copy_findings *findings,
+                              struct ms_err *err)
+{
+    bool has_leases = false;
+    int rc = copy_leases_compare(&copier->leases, &has_leases, err);
+
+    if (rc == MS_OK && !has_leases) {
+        copy_report(findings, COPY_FORCIBLE, "the standby's leases differ from the source's");
+    }
+    rc = rc == MS_OK ? copier_read_floor(copier, copier->sink.client, err) : rc;
+    return rc == MS_OK ? copy_verifier_check_floor(copier, findings, err) : rc;
 }
 
 void copy_verifier_fini(struct copy_verifier *verifier)

@@ -1,5 +1,6 @@
 /*
- * Compares every key of a standby with the source, one page at a time.
+ * Compares a standby's keys, leases and range of history with the source's. A pass compares every
+ * key, one page at a time.
  *
  * Both clusters read each page at the revision that the standby has then reached. A pass therefore
  * never needs an old revision, however long it takes.
@@ -7,8 +8,8 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_VERIFIER_H
 #define METASTORE_SUPERVISOR_CTL_COPY_VERIFIER_H
 
-#include "supervisor/ctl/copy/sink.h"
-#include "supervisor/ctl/copy/source.h"
+#include "supervisor/ctl/copy/copier.h"
+#include "supervisor/ctl/copy/findings.h"
 
 /* Starts zeroed. */
 struct copy_verifier {
@@ -23,10 +24,18 @@ struct copy_verifier {
 /*
  * Compares the next page. At the end of a pass, sets sink->position.verified_revision. Unless
  * is_urgent, the pages keep the source busy for at most a tenth of the time. Returns MS_ECORRUPT
- * for a difference, or the errors of client_invoke().
+ * for a key that differs, or the errors of client_invoke().
  */
-int copy_verifier_step(struct copy_verifier *verifier, const struct copy_source *source,
-                       struct copy_sink *sink, bool is_urgent, struct ms_err *err);
+int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bool is_urgent,
+                       struct copy_activity *activity, struct ms_err *err);
+
+/* Reports if the source has history from before sink.compact_revision. */
+int copy_verifier_check_floor(const struct copier *copier, struct copy_findings *findings,
+                              struct ms_err *err);
+
+/* Compares the range of the history and the leases of a standby that `copier` is following. */
+int copy_verifier_check_state(struct copier *copier, struct copy_findings *findings,
+                              struct ms_err *err);
 
 /* Abandons the pass, and zeroes the struct. */
 void copy_verifier_fini(struct copy_verifier *verifier);

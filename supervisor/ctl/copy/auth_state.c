@@ -1,0 +1,247 @@
+#include "supervisor/ctl/copy/auth_state.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/os/file.h"
+#include "supervisor/ctl/client/auth.h"
+
+/* ---- reading ---- */
+
+static struct ms_auth_bytes auth_bytes(struct v3_span bytes)
+{
+    return (struct ms_auth_bytes){bytes.data, bytes.len_bytes};
+}
+
+/* Leaves out what metastore cannot store. A download reports that. */
+static int add(struct ms_auth *auth, struct ms_auth_change change, struct ms_err *err)
+{
+    enum ms_result_code code = ms_auth_change_check(&change);
+
+    return code != MS_RESULT_OK ||
+                   ms_auth_apply(auth, &change, 1, &ms_auth_no_records, &code) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+}
+
+static int list_role(struct client *client, struct v3_span name, struct ms_auth *out,
+                     struct ms_err *err)
+{
+    struct ms_auth_change change = {MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
+    int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
+                           &(struct v3_auth_role_get_request){.role = name}, err);
+    const struct v3_auth_role_get_response *role = client->response.fields;
+
+    rc = rc == MS_OK ? add(out, change, err) : rc;
+    change.action = MS_AUTH_GRANT_PERMISSION;
+    /* The root role allows everything, and the API shows that instead of what is stored. */
+    for (size_t i = 0; rc == MS_OK && !v3_span_equals(name, "root") && i < role->perm.count; i++) {
+        change.access = MS_AUTH_READ + (unsigned)role->perm.items[i].perm_type;
+        change.argument = auth_bytes(role->perm.items[i].key);
+        change.range_end = auth_bytes(role->perm.items[i].range_end);
+        rc = add(out, change, err);
+    }
+    return rc;
+}
+
+static int list_user(struct client *client, struct v3_span name, struct ms_auth *out,
+                     struct ms_err *err)
+{
+    struct ms_auth_change change = {MS_AUTH_ADD_USER, .name = auth_bytes(name),
+                                    .argument = auth_bytes(v3_text("unknown"))};
+    int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
+                           &(struct v3_auth_user_get_request){.name = name}, err);
+    const struct v3_auth_user_get_response *user = client->response.fields;
+
+    rc = rc == MS_OK ? add(out, change, err) : rc;
+    change.action = MS_AUTH_GRANT_ROLE;
+    for (size_t i = 0; rc == MS_OK && i < user->roles.count; i++) {
+        change.argument = auth_bytes(user->roles.items[i]);
+        rc = add(out, change, err);
+    }
+    return rc;
+}
+
+static int list_all(struct client *client, bool is_user, struct ms_auth *out, struct ms_err *err)
+{
+    struct client_names names;
+    int rc = client_auth_list(client, is_user, &names, err);
+
+    for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
+        rc = (is_user ? list_user : list_role)(client, v3_text(names.at[i]), out, err);
+        rc = rc == MS_ENOENT ? MS_OK : rc; /* It has just been deleted. */
+    }
+    client_names_fini(&names);
+    return rc;
+}
+
+int copy_auth_list(struct client *client, struct ms_auth *out, struct ms_err *err)
+{
+    uint64_t revision;
+    bool is_enabled = false;
+    int rc = copy_source_auth_state(&(struct copy_source){.client = client}, &revision, &is_enabled,
+                                    err);
+
+    ms_auth_fini(out);
+    ms_auth_init(out);
+    rc = rc == MS_OK ? list_all(client, false, out, err) : rc;
+    rc = rc == MS_OK ? list_all(client, true, out, err) : rc;
+    return rc == MS_OK && is_enabled
+               ? add(out, (struct ms_auth_change){.action = MS_AUTH_ENABLE}, err)
+               : rc;
+}
+
+int copy_auth_download(const struct copy_source *source, struct copy_activity *activity,
+                       struct ms_auth *out, bool *is_exact, struct ms_err *err)
+{
+    struct buffer changes = {.limit_bytes = 2 * MS_AUTH_STATE_BYTES_MAX};
+    struct copy_extract extract = {.fd = -1};
+    struct bytes encoded;
+    bool has_any = false;
+    int rc = copy_source_has_users(source, &has_any, err);
+
+    ms_auth_fini(out);
+    ms_auth_init(out);
+    if (rc == MS_OK && has_any) {
+        rc = copy_source_extract(source, MS_OFFLINE_EXTRACT_USERS, 0, activity, &extract, err);
+    }
+    for (bool is_at_end = !has_any; rc == MS_OK && !is_at_end;) {
+        rc = buffer_read(&changes, extract.fd, &is_at_end, err);
+    }
+    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
+        struct ms_auth_change change;
+
+        rc = ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, &change) ==
+                     MS_OK
+                 ? add(out, change, err)
+                 : ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
+    }
+    *is_exact = !extract.has_warned;
+    ms_file_close(extract.fd);
+    buffer_fini(&changes);
+    return rc;
+}
+
+/* ---- differences ---- */
+
+/* Each kind of row depends only on the kinds before it. */
+static const struct {
+    enum ms_auth_action add;
+    enum ms_auth_action remove;
+} kinds[] = {{MS_AUTH_ADD_ROLE, MS_AUTH_DELETE_ROLE},
+             {MS_AUTH_GRANT_PERMISSION, MS_AUTH_REVOKE_PERMISSION},
+             {MS_AUTH_ADD_USER, MS_AUTH_DELETE_USER},
+             {MS_AUTH_GRANT_ROLE, MS_AUTH_REVOKE_ROLE},
+             {MS_AUTH_ENABLE, MS_AUTH_DISABLE}};
+
+#define KIND_COUNT (sizeof(kinds) / sizeof(kinds[0]))
+
+/* Finds the row for the same object as `row`, whatever its password or its access is. */
+static const struct ms_auth_change *find(const struct ms_auth *auth,
+                                         const struct ms_auth_change *row)
+{
+    const struct ms_auth_rows rows = ms_auth_named(auth, row->action, row->name);
+
+    for (size_t i = 0; i < rows.count; i++) {
+        const struct ms_auth_change *found = &rows.items[i]->value;
+
+        if (row->action == MS_AUTH_ADD_USER ||
+            (ms_auth_bytes_compare(found->argument, row->argument) == 0 &&
+             ms_auth_bytes_compare(found->range_end, row->range_end) == 0)) {
+            return found;
+        }
+    }
+    return NULL;
+}
+
+/* The root role can be granted without existing, but deleting it revokes it. */
+static bool is_revoked_with_role(const struct ms_auth *from, const struct ms_auth *to,
+                                 const struct ms_auth_change *row)
+{
+    return row->action == MS_AUTH_GRANT_ROLE &&
+           ms_auth_find(from, MS_AUTH_ADD_ROLE, row->argument) != NULL &&
+           ms_auth_find(to, MS_AUTH_ADD_ROLE, row->argument) == NULL;
+}
+
+int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_auth_fn *visit,
+                   void *ctx, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    for (size_t kind = KIND_COUNT; kind-- > 0;) {
+        const struct ms_auth_rows rows = ms_auth_all(from, kinds[kind].add);
+
+        for (size_t i = 0; rc == MS_OK && i < rows.count; i++) {
+            const struct ms_auth_change *row = &rows.items[i]->value;
+            struct ms_auth_change removal = {kinds[kind].remove, .name = row->name,
+                                             .range_end = row->range_end};
+
+            if (row->action != MS_AUTH_ADD_USER) {
+                removal.argument = row->argument;
+            }
+            rc = find(to, row) == NULL ? visit(ctx, &removal, err) : MS_OK;
+        }
+    }
+    for (size_t kind = 0; kind < KIND_COUNT; kind++) {
+        const struct ms_auth_rows rows = ms_auth_all(to, kinds[kind].add);
+
+        for (size_t i = 0; rc == MS_OK && i < rows.count; i++) {
+            struct ms_auth_change row = rows.items[i]->value;
+            const struct ms_auth_change *old = find(from, &row);
+
+            if (old == NULL || old->access != row.access || is_revoked_with_role(from, to, &row)) {
+                rc = visit(ctx, &row, err);
+            } else if (ms_auth_bytes_compare(old->argument, row.argument) != 0) {
+                row.action = MS_AUTH_CHANGE_PASSWORD;
+                rc = visit(ctx, &row, err);
+            }
+        }
+    }
+    return rc;
+}
+
+/* An attacker may have chosen the word, and an operator will paste it into a shell. */
+static void print_word(struct ms_auth_bytes word)
+{
+    (void)fputs(word.len_bytes > 0 ? " " : "", stderr);
+    for (size_t i = 0; i < word.len_bytes; i++) {
+        const uint8_t byte = word.data[i];
+
+        (void)fprintf(stderr,
+                      isalnum(byte) || (byte != 0 && strchr("-_./:@", byte) != NULL) ? "%c"
+                                                                                     : "$'\\x%02x'",
+                      byte);
+    }
+}
+
+void copy_auth_print(const struct ms_auth_change *change)
+{
+    static const char *const commands[MS_AUTH_ACTION_MAX + 1] = {
+        [MS_AUTH_ENABLE] = "auth enable",
+        [MS_AUTH_DISABLE] = "auth disable",
+        [MS_AUTH_ADD_USER] = "user add",
+        [MS_AUTH_DELETE_USER] = "user delete",
+        [MS_AUTH_CHANGE_PASSWORD] = "user passwd",
+        [MS_AUTH_GRANT_ROLE] = "user grant-role",
+        [MS_AUTH_REVOKE_ROLE] = "user revoke-role",
+        [MS_AUTH_ADD_ROLE] = "role add",
+        [MS_AUTH_DELETE_ROLE] = "role delete",
+        [MS_AUTH_GRANT_PERMISSION] = "role grant-permission",
+        [MS_AUTH_REVOKE_PERMISSION] = "role revoke-permission"};
+    static const char *const accesses[] = {"", " read", " write", " readwrite"};
+    const struct ms_auth_bytes zero = {(const uint8_t *)"", 1};
+    const bool is_open = ms_auth_bytes_compare(change->range_end, zero) == 0;
+
+    (void)fprintf(stderr, "%s%s%s", commands[change->action], is_open ? " --from-key" : "",
+                  change->name.len_bytes > 0 ? " --" : "");
+    print_word(change->name);
+    (void)fputs(accesses[change->access], stderr);
+    if (change->action != MS_AUTH_ADD_USER && change->action != MS_AUTH_CHANGE_PASSWORD) {
+        print_word(change->argument);
+    }
+    if (!is_open) {
+        print_word(change->range_end);
+    }
+    (void)fputc('\n', stderr);
+}

@@ -1,0 +1,335 @@
+#include "supervisor/ctl/copy/members.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/array.h"
+#include "common/base/clock.h"
+#include "supervisor/ctl/copy/auth_state.h"
+
+/* etcd hashes this much in about a tenth of a second. */
+#define QUICK_HASH_BYTES_MAX (UINT64_C(100) << 20)
+
+/* The members are read one after the other, so a concurrent change can look like a difference. */
+#define ATTEMPTS_MAX     4
+#define ATTEMPT_PAUSE_MS 100
+
+/* ---- finding the members ---- */
+
+static void copy_text(char *dst, size_t capacity_bytes, struct v3_span text)
+{
+    (void)snprintf(dst, capacity_bytes, "%.*s", (int)text.len_bytes, bytes_of_span(text).data);
+}
+
+static struct copy_member *member_of(const struct copy_members *members, uint64_t id)
+{
+    for (size_t i = 0; i < members->count; i++) {
+        if (members->at[i].id == id) {
+            return &members->at[i];
+        }
+    }
+    return NULL;
+}
+
+/* Gives the URL to whichever member responds there. Returns MS_OK or MS_EINTR. */
+static int try_url(struct copy_members *members, const struct client *source, const char *url,
+                   struct ms_err *err)
+{
+    const struct v3_status_response *status = NULL;
+    struct copy_member *member;
+    struct client client;
+    int rc = client_init_like(&client, source, url, err);
+
+    client.not_after = ms_clock_add_ms(ms_clock_now(), source->options.timeout_ms / 3);
+    rc = rc == MS_OK ? copy_source_status(&(struct copy_source){.client = &client}, &status, err)
+                     : rc;
+    member = rc == MS_OK ? member_of(members, status->header->member_id) : NULL;
+    if (member == NULL || member->is_reached) {
+        client_fini(&client);
+        return rc == MS_EINTR ? rc : MS_OK;
+    }
+    member->is_reached = true;
+    member->size_bytes = (uint64_t)status->db_size;
+    message_fini(&client.response);
+    member->client = client;
+    member->client.member_id = member->id;
+    member->client.not_after = CLIENT_NEVER;
+    return MS_OK;
+}
+
+/* Returns true if other members advertise the same URL, which then belongs to a load balancer. */
+static bool is_shared(const struct v3_member_list_response *list, const char *url)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < list->members.count; i++) {
+        for (size_t j = 0; j < list->members.items[i].client_urls.count; j++) {
+            count += v3_span_equals(list->members.items[i].client_urls.items[j], url);
+        }
+    }
+    return count > 1;
+}
+
+static int try_advertised(struct copy_members *members, const struct client *source,
+                          const struct v3_member_list_response *list, size_t index,
+                          struct ms_err *err)
+{
+    const struct v3_member *listed = &list->members.items[index];
+    /* A password that is meant for TLS must not travel without it. */
+    const char *scheme =
+        strncmp(source->endpoints[0], "https", strlen("https")) == 0 ? "https" : "http";
+    int rc = MS_OK;
+
+    for (size_t i = 0;
+         rc == MS_OK && !members->at[index].is_reached && i < listed->client_urls.count; i++) {
+        char url[MS_CLIENT_URLS_BYTES];
+
+        copy_text(url, sizeof(url), listed->client_urls.items[i]);
+        if (strncmp(url, scheme, strlen(scheme)) == 0 && strchr(url, ',') == NULL &&
+            !is_shared(list, url)) {
+            rc = try_url(members, source, url, err);
+        }
+    }
+    return rc;
+}
+
+static int read_list(struct client *source, struct message *response, struct ms_err *err)
+{
+    return client_read(source, V3_CALL_MEMBER_LIST,
+                       &(struct v3_member_list_request){.linearizable = true}, response, err);
+}
+
+static int add_members(struct copy_members *members, const struct v3_member_list_response *list,
+                       struct ms_err *err)
+{
+    if (list->members.count == 0 || list->members.count > MS_STATUS_MEMBERS_MAX) {
+        return ms_err_set(err, MS_EPROTO, 0, "the source lists %zu members", list->members.count);
+    }
+    members->at = calloc(list->members.count, sizeof(*members->at));
+    for (; members->at != NULL && members->count < list->members.count; members->count++) {
+        const struct v3_member *listed = &list->members.items[members->count];
+        struct copy_member *member = &members->at[members->count];
+
+        member->id = listed->id;
+        member->is_learner = listed->is_learner;
+        copy_text(member->name, sizeof(member->name), listed->name);
+        if (listed->peer_urls.count > 0) {
+            copy_text(member->peer_url, sizeof(member->peer_url), listed->peer_urls.items[0]);
+        }
+    }
+    return members->at != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+}
+
+int copy_members_find(struct copy_members *members, struct client *source, bool uses_advertised,
+                      struct copy_findings *findings, struct ms_err *err)
+{
+    struct message response = {0};
+    size_t endpoint = 0;
+    int rc = read_list(source, &response, err);
+
+    copy_members_fini(members);
+    rc = rc == MS_OK ? add_members(members, response.fields, err) : rc;
+    for (size_t i = 0; rc == MS_OK && uses_advertised && i < members->count; i++) {
+        rc = try_advertised(members, source, response.fields, i, err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < members->count; i++) {
+        const struct copy_member *member = &members->at[i];
+
+        while (rc == MS_OK && !member->is_reached && endpoint < source->endpoint_count) {
+            rc = try_url(members, source, source->endpoints[endpoint++], err);
+        }
+        if (rc == MS_OK && !member->is_reached && !member->is_learner) {
+            copy_report(
+                findings, COPY_FORCIBLE,
+                "cannot read etcd's member \"%s\" (%s); start or remove it, and make --from name every member, not a load balancer",
+                member->name, member->peer_url);
+        }
+    }
+    message_fini(&response);
+    return rc;
+}
+
+int copy_members_check_unchanged(const struct copy_members *members, struct client *source,
+                                 struct ms_err *err)
+{
+    struct message response = {0};
+    int rc = read_list(source, &response, err);
+    const struct v3_member_list_response *list = response.fields;
+
+    for (size_t i = 0; rc == MS_OK && i < list->members.count; i++) {
+        const struct copy_member *known = member_of(members, list->members.items[i].id);
+
+        if (known == NULL || known->is_learner != list->members.items[i].is_learner) {
+            rc = ms_err_set(err, MS_EBUSY, 0, "the source's members have changed");
+        }
+    }
+    message_fini(&response);
+    return rc;
+}
+
+void copy_members_fini(struct copy_members *members)
+{
+    for (size_t i = 0; i < members->count; i++) {
+        client_fini(&members->at[i].client);
+    }
+    free(members->at);
+    *members = (struct copy_members){0};
+}
+
+/* ---- comparing two members; a difference is MS_ECORRUPT ---- */
+
+/* Each linearizable read must see at least the revision of the one before it. */
+static int compare_revisions(const struct copy_source pair[2], struct ms_err *err)
+{
+    struct page now = {0};
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < 3; i++) {
+        const uint64_t earlier = now.revision;
+
+        rc = copy_source_probe(&pair[i % 2], &now, err);
+        if (rc == MS_OK && now.revision < earlier) {
+            rc = ms_err_set(err, MS_ECORRUPT, 0, "revisions");
+        }
+    }
+    return rc;
+}
+
+static int read_hash(const struct copy_source *member, uint64_t *revision,
+                     struct v3_hash_kv_response *out, struct ms_err *err)
+{
+    struct v3_hash_kv_request request = {0};
+    struct page now;
+    int rc = copy_source_probe(member, &now, err);
+
+    *revision = *revision != 0 ? *revision : now.revision;
+    request.revision = (int64_t)*revision;
+    rc = rc == MS_OK
+             ? client_invoke(member->client, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV, &request, err)
+             : rc;
+    /* etcd 3.4 hashes its compact revision only as "the latest one". */
+    if (rc == MS_ECOMPACTED && now.revision == *revision) {
+        request.revision = 0;
+        rc = client_invoke(member->client, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV, &request, err);
+    }
+    if (rc == MS_OK) {
+        *out = *(const struct v3_hash_kv_response *)member->client->response.fields;
+    }
+    return rc;
+}
+
+static int compare_hashes(const struct copy_source pair[2], struct ms_err *err)
+{
+    struct v3_hash_kv_response hashes[2] = {0};
+    uint64_t revision = 0;
+    int rc = read_hash(&pair[0], &revision, &hashes[0], err);
+
+    rc = rc == MS_OK ? read_hash(&pair[1], &revision, &hashes[1], err) : rc;
+    if (rc == MS_OK && hashes[0].compact_revision != hashes[1].compact_revision) {
+        return ms_err_set(err, MS_ECOMPACTED, 0, "their histories begin at different revisions");
+    }
+    return rc == MS_OK && hashes[0].hash != hashes[1].hash
+               ? ms_err_set(err, MS_ECORRUPT, 0, "keys or history")
+               : rc;
+}
+
+struct lease_list {
+    uint64_t *ids;
+    size_t count;
+};
+
+static bool has_lease(const struct lease_list *list, uint64_t id)
+{
+    return bsearch(&id, list->ids, list->count, sizeof(id), ms_array_compare_u64) != NULL;
+}
+
+/* A lease that one member lists twice must be in the other's list from in between. */
+static int compare_leases(const struct copy_source pair[2], struct ms_err *err)
+{
+    struct lease_list lists[4] = {0};
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < 4; i++) {
+        rc = copy_source_list_leases(&pair[i % 2], &lists[i].ids, &lists[i].count, err);
+        for (size_t j = 0; rc == MS_OK && i >= 2 && j < lists[i].count; j++) {
+            if (has_lease(&lists[i - 2], lists[i].ids[j]) &&
+                !has_lease(&lists[i - 1], lists[i].ids[j])) {
+                rc = ms_err_set(err, MS_ECORRUPT, 0, "leases");
+            }
+        }
+    }
+    for (size_t i = 0; i < 4; i++) {
+        free(lists[i].ids);
+    }
+    return rc;
+}
+
+static int reject_change(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
+{
+    (void)ctx, (void)change;
+    return ms_err_set(err, MS_ECORRUPT, 0, "users or roles");
+}
+
+static int compare_users(const struct copy_source pair[2], struct ms_err *err)
+{
+    struct ms_auth states[2] = {0};
+    int rc = copy_auth_list(pair[0].client, &states[0], err);
+
+    rc = rc == MS_OK ? copy_auth_list(pair[1].client, &states[1], err) : rc;
+    rc = rc == MS_OK ? copy_auth_diff(&states[0], &states[1], reject_change, NULL, err) : rc;
+    ms_auth_fini(&states[0]);
+    ms_auth_fini(&states[1]);
+    return rc;
+}
+
+static int compare_pair(const struct copy_source pair[2], bool hashes, struct ms_err *err)
+{
+    for (unsigned attempts = 1;; attempts++) {
+        int rc = compare_revisions(pair, err);
+
+        rc = rc == MS_OK ? compare_leases(pair, err) : rc;
+        rc = rc == MS_OK ? compare_users(pair, err) : rc;
+        rc = rc == MS_OK && hashes ? compare_hashes(pair, err) : rc;
+        if ((rc != MS_ECORRUPT && rc != MS_ECOMPACTED) || attempts == ATTEMPTS_MAX) {
+            return rc;
+        }
+        rc = client_pause(pair[0].client, ms_clock_add_ms(ms_clock_now(), ATTEMPT_PAUSE_MS), err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+}
+
+int copy_members_compare(struct copy_members *members, bool is_thorough,
+                         struct copy_findings *findings, struct ms_err *err)
+{
+    struct copy_member *first = NULL;
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc != MS_EINTR && i < members->count; i++) {
+        struct copy_member *other = &members->at[i];
+
+        if (!other->is_reached || other->is_learner) {
+            continue;
+        }
+        if (first == NULL) {
+            first = other;
+            continue;
+        }
+        rc = compare_pair(
+            (struct copy_source[]){{.client = &first->client}, {.client = &other->client}},
+            is_thorough || first->size_bytes <= QUICK_HASH_BYTES_MAX, err);
+        if (rc == MS_ECORRUPT) {
+            copy_report(
+                findings, COPY_BLOCKER,
+                "etcd's members \"%s\" and \"%s\" have different %s; remove the member whose data is wrong",
+                first->name, other->name, err->text);
+        } else if (rc != MS_OK && rc != MS_EINTR) {
+            copy_report(findings, COPY_FORCIBLE,
+                        "cannot compare etcd's members \"%s\" and \"%s\": %s", first->name,
+                        other->name, err->text);
+        }
+    }
+    return rc == MS_EINTR ? rc : MS_OK;
+}
