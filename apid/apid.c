@@ -217,6 +217,8 @@ void apid_run_once(struct apid *apid, int wait_ms)
     http_run(apid->http, wait_ms);
     now = ms_clock_now();
     store_check_outage(apid->store, now);
+    http_limit_connection_age(apid->http,
+                              (store_gate_state(apid->store) & GATE_BIT(GATE_SUPERSEDED)) != 0);
     activity_pump(&apid->activity, now);
     auth_pump(apid->auth, now);
     v3_pump(&apid->v3, now);

@@ -92,6 +92,8 @@ bool http_connection_timed_out(struct http_connection *connection, enum http_pha
                                struct ms_instant now)
 {
     const struct http_options *options = &connection->server->options;
+    const uint64_t idle_ms =
+        connection->server->limits_age ? HTTP_AGE_LIMIT_MS : options->idle_timeout_ms;
 
     if (phase != connection->phase) {
         connection->phase = phase;
@@ -99,5 +101,5 @@ bool http_connection_timed_out(struct http_connection *connection, enum http_pha
     }
     return phase != HTTP_RESPONDING &&
            ms_clock_elapsed_ms(connection->phase_since, now) >=
-               (phase == HTTP_IDLE ? options->idle_timeout_ms : options->arrival_timeout_ms);
+               (phase == HTTP_IDLE ? idle_ms : options->arrival_timeout_ms);
 }

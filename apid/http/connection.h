@@ -43,4 +43,10 @@ enum http_phase http_connection_phase(const struct http_connection *connection);
 bool http_connection_timed_out(struct http_connection *connection, enum http_phase phase,
                                struct ms_instant now);
 
+/* Returns true if http_limit_connection_age() applies to a connection that began at `since`. */
+static inline bool http_is_too_old(const struct http_server *server, struct ms_instant since)
+{
+    return server->limits_age && ms_clock_elapsed_ms(since, ms_clock_now()) >= HTTP_AGE_LIMIT_MS;
+}
+
 #endif

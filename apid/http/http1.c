@@ -104,6 +104,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     http_add_cors(&exchange->base, &request->res.headers);
     /* After a framing defect, the start of the next request cannot be determined. */
     if (input.framing != FRAMING_VALID ||
+        http_is_too_old(connection->server, connection->accepted_at) ||
         (untrusted_is_limited(connection) && pipelines_too_much(connection))) {
         request->http1_is_persistent = 0;
         http_linger_on_close(connection);

@@ -332,8 +332,10 @@ static void check_stream(struct http2_stream *stream, struct ms_instant now)
 static void check_connection(struct http2_connection *connection, struct ms_instant now)
 {
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
+    const bool is_too_old = http_is_too_old(connection->server, connection->began_at);
 
-    if (ms_clock_elapsed_ms(connection->checked_at, now) < CHECK_EVERY_MS) {
+    if (ms_clock_elapsed_ms(connection->checked_at, now) < CHECK_EVERY_MS &&
+        (!is_too_old || connection->has_announced_close)) {
         return;
     }
     connection->checked_at = now;
@@ -352,8 +354,8 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         ms_clock_elapsed_ms(connection->pinged_at, now) >= PING_EVERY_MS) {
         ping(connection, now);
     }
-    if (node == NULL && ms_clock_elapsed_ms(connection->busy_at, now) >
-                            connection->server->options.idle_timeout_ms) {
+    if (is_too_old || (node == NULL && ms_clock_elapsed_ms(connection->busy_at, now) >
+                                           connection->server->options.idle_timeout_ms)) {
         /* The announcement comes one check earlier, so that a request in transit is served. */
         close_connection(connection->base, connection->has_announced_close ? HTTP_CLOSE_WHEN_IDLE
                                                                            : HTTP_CLOSE_ANNOUNCE);
@@ -518,6 +520,7 @@ void http2_start(struct http_connection *base)
                                             .flush.cb = on_flush,
                                             .checked_at = now,
                                             .pinged_at = now,
+                                            .began_at = now,
                                             .busy_at = now,
                                             .keepalive.has_received = true,
                                             .credit = HTTP2_CREDIT_MAX};

@@ -55,8 +55,9 @@ struct http2_connection {
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
     struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
+    struct ms_instant began_at;   /* Time at which the connection preface arrived. */
     struct ms_instant busy_at;    /* Time at which the last stream ended or the connection began. */
-    bool has_announced_close;     /* The connection has been idle, and has sent the first GOAWAY. */
+    bool has_announced_close;     /* The first GOAWAY was sent to an idle or old connection. */
     bool is_closing; /* The final GOAWAY has been submitted, but perhaps not sent yet. */
     struct keepalive keepalive;
 

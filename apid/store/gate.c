@@ -11,7 +11,7 @@ static const struct {
     /* The member still applies entries, and the operator must be able to list its alarm. */
     [GATE_QUARANTINED] = {.rejects = DATA | GATE_HEALTH},
     [GATE_REMOVED] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH},
-    [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_LINEARIZABLE},
+    [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_LINEARIZABLE | GATE_HEALTH},
     /* The mirror lists and counts the standby's keys to resume a seed. */
     [GATE_SEEDING] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_VALUES},
     [GATE_STALLED] = {.rejects = GATE_STREAM | GATE_HEALTH},

@@ -369,8 +369,12 @@ void store_read(struct store *store, struct store_read_request *req)
         .is_permitted = is_permitted, .start = start, .audit = audit_denial};
     struct store_result denial;
 
-    /* read_view() checks the permission before it reads, but storaged would scan the range. */
-    if (is_for_view(store, req) || access_permits_op(store, req, &denial)) {
+    /*
+     * read_view() checks the permission before it reads, but storaged would scan the range. The
+     * gate's error takes precedence, because etcdctl takes a denial for a sign of health.
+     */
+    if (is_for_view(store, req) || access_permits_op(store, req, &denial) ||
+        read_gate_status(store, req) != STORE_OK) {
         start(store, &req->call);
     } else {
         recheck_begin(store, &req->call, &kind, req->serializable);

@@ -26,7 +26,7 @@ STATES = {name: State(dict(zip(COLUMNS, outcomes.split(), strict=True)), conditi
     ("users lost",              "S  R  R  R  R  R  R  R  R  R  R  R  R  R", "USERS_LOST"),
     ("seeding",                 "S  S  S  S  S  S  S  R  R  S  S  R  R  R", "SEEDING"),
     ("standby",                 "S  S  S  S  S  S  S  S  S  S  S  S  S  S", "OPEN"),
-    ("superseded",              "S  R  S  S  S  S  S  S  R  S  S  R  R  R", "SUPERSEDED"),
+    ("superseded",              "S  R  R  S  S  S  S  S  R  S  S  R  R  R", "SUPERSEDED"),
     ("removed",                 "S  R  R  S  S  R  R  R  R  R  R  R  R  R", "REMOVED"),
     ("restarted after removal", "S  R  R  W  W  W  W  W  W  W  W  W  W  W", "JOINING"),
 ]}

@@ -20,6 +20,7 @@ from gate_table import STATES, enumerators, grpc
 
 REQUESTS = list(gate_table.requests())
 PUBLIC = ("probe", "ready", "health", "login")
+CLOSES_CONNECTIONS = ("superseded",)
 BULK_BYTES = 200_000
 ATTACH, WRITE, DEMOTE = 2, 3, 6  # See common/kv/import.h.
 SUPERSEDED = 32  # See common/kv/standby.h.
@@ -166,7 +167,7 @@ class Open(Case):
             for request, letters, response in cells:
                 to[request.column].wait(lambda: "W" in letters or outcome(response) != "W")
             # Give the requests that must wait some event loop iterations in which to be served.
-            for connection in 2 * list(to.values()):
+            for connection in 2 * list(to.values()) if state not in CLOSES_CONNECTIONS else ():
                 connection.call("GET", "/version")
         wrong = [f"{request.name} ({request.column}) is not {letters}: {response}"
                  for request, letters, response in cells if outcome(response) not in letters]
@@ -181,7 +182,8 @@ class Open(Case):
             self.check_requests(state, token)
         for column, response in self.streams:
             must_end = STATES[state].outcomes[column] == "R"
-            self.held.call("GET", "/version")
+            if state not in CLOSES_CONNECTIONS:
+                self.held.call("GET", "/version")
             self.held.wait(lambda: response.has_ended or not must_end)
             self.assertEqual((response.has_ended, outcome(response) == "R"), (must_end, must_end), (state, response))
             checked.append(state)

@@ -1,14 +1,19 @@
 """Tests of how a node acts on the flags of its standby state, which they set with raw Migration calls."""
+import http.client
 import json
 import os
 import struct
+import time
 
-from fixture import STORAGES, b64, until
+from fixture import STORAGES, TIMEOUT_S, b64, until
+from flood import frame
+from gate_client import Connection
 from mirror_fixture import MirrorCase
 
 # See common/kv/import.h and common/kv/standby.h.
 READ, ATTACH, WRITE, DEMOTE = 1, 2, 3, 6
 DIVERGED, SUPERSEDED, FENCING = 4, 32, 64
+GOAWAY = 7
 TEXT = "another cluster has taken over"
 
 
@@ -35,6 +40,8 @@ class StandbyState(MirrorCase):
             self.assertIn(TEXT, self.call(path, status=503, **fields)["message"])
         self.assertIn("grpc-status: 14", self.grpc("etcdserverpb.KV/RangeStream", b"\n\x02/k"))
         self.assertIn(TEXT.encode(), self.send("GET", "/readyz", status=503))
+        for path, status in (("/health", 503), ("/readyz/serializable_read", 503), ("/livez?verbose", 200)):
+            self.send("GET", path, status=status)
         self.assertEqual(self.send("GET", "/k?consistency=serializable"), b"v")
 
     def test_no_member_of_a_superseded_cluster_serves_linearizable_reads(self):
@@ -53,6 +60,47 @@ class StandbyState(MirrorCase):
                 self.assertEqual(self.send("GET", "/k"), b"v")
             for node in nodes:
                 self.kill(node)
+
+    def open_connections(self):
+        """Returns two HTTP/1 connections and an HTTP/2 connection, each of which has served a request."""
+        port = int(self.node.url.rpartition(":")[2])
+        http1 = [http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S) for _ in range(2)]
+        for connection in http1:
+            self.addCleanup(connection.close)
+            self.is_told_to_close(connection)
+        http2 = self.enterContext(Connection(port))
+        http2.call("GET", "/version")
+        return *http1, http2
+
+    def is_told_to_close(self, connection):
+        try:
+            connection.request("GET", "/k?consistency=serializable")
+            response = connection.getresponse()
+        except ConnectionError:  # On a starved machine, the connection can count as idle.
+            return True
+        self.assertEqual(response.read(), b"v")
+        return response.will_close
+
+    def assert_sent_away(self, began, busy, idle, http2):
+        until(lambda: self.is_told_to_close(busy))
+        self.assertGreaterEqual(time.monotonic() - began, 1, "clients would reconnect in a hot loop")
+        self.assertFalse(idle.sock and idle.sock.recv(1))
+        with http2.socket.makefile("rb") as rest:
+            self.assertIn(frame(GOAWAY, 0, 0, struct.pack(">II", len(http2.responses) * 2 - 1, 0)), rest.read())
+
+    def test_only_a_superseded_cluster_closes_its_connections(self):
+        self.node, = self.start_cluster(1, "--api-workers=2")
+        self.wait_for_cluster_version(3, self.node.socket)
+        self.ctl("put", "/k", "v")
+        self.migrate("Demote", DEMOTE, 0)
+        began, connections = time.monotonic(), self.open_connections()
+        until(lambda: self.assertFalse(self.is_told_to_close(connections[0])) or time.monotonic() > began + 1.5)
+        self.migrate("Demote", DEMOTE, SUPERSEDED)
+        self.assert_sent_away(began, *connections)
+        self.node.stop()
+        self.node = self.restart(self.node)
+        self.assert_superseded()
+        self.assert_sent_away(time.monotonic(), *self.open_connections())
 
     def test_a_superseded_cluster_can_be_managed_and_mirrored_to(self):
         self.start_pair()
@@ -92,14 +140,22 @@ class StandbyState(MirrorCase):
             self.assertIn(b"snapshot installed", os.pread(self.node.log.fileno(), 1 << 20, 0))
 
     def test_a_superseded_cluster_accepts_logins_and_renews_no_lease(self):
-        self.node, = self.start_cluster(1)
+        for storage in STORAGES:
+            self.token = ""
+            self.check_logins_and_leases(storage)
+
+    def check_logins_and_leases(self, storage):
+        self.node, = self.start_cluster(1, *storage)
         self.wait_for_cluster_version(3, self.node.socket)
         self.call("lease/grant", ID=1, TTL=600)
         self.enable()
+        self.call("auth/user/add", "root:root-secret", name="probe", password="secret")
         self.token = self.call("auth/authenticate", name="root", password="root-secret")["token"]
         self.migrate("Demote", DEMOTE, SUPERSEDED)
         self.assertIn(TEXT, self.ctl("--user=root:root-secret", "status"))
         self.call("auth/authenticate", status=400, name="root", password="wrong")
+        # `etcdctl endpoint health` takes "permission denied" for a sign of health.
+        self.assertIn(TEXT, self.call("kv/range", "probe:secret", 503, key=b64("health"))["message"])
         self.assertIn(TEXT, str(self.call("lease/keepalive", "root:root-secret", 503, ID=1)))
         self.ctl("--user=root:root-secret", "mirror", "promote", "--force")
 
