@@ -100,6 +100,7 @@ static void sample_status_page(struct ms_metrics *metrics, const struct ms_statu
         {MS_METRIC_QUOTA_BYTES, &page->storaged.quota_bytes},
         {MS_METRIC_STANDBY_INCONSISTENT, &page->storaged.is_standby_inconsistent},
         {MS_METRIC_STANDBY_DIVERGED, &page->storaged.has_standby_diverged},
+        {MS_METRIC_STANDBY_DIFFERENCE, &page->storaged.has_standby_difference},
         {MS_METRIC_STANDBY_SOURCE_ID, &page->storaged.standby_source_id},
         {MS_METRIC_STANDBY_REVISION, &page->storaged.standby_revision},
         {MS_METRIC_STANDBY_LAG_REVISIONS, &page->storaged.standby_lag_revisions},

@@ -42,6 +42,12 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
     node->size_bytes = ms_status_get(&storaged->size_bytes);
     node->resident_bytes = ms_status_get(&page->supervisor.resident_bytes);
     node->is_standby_taking_over = ms_status_get(&storaged->is_standby_taking_over) != 0;
+    for (size_t i = 0; i < MS_STATUS_DIFFERENCE_BYTES; i++) {
+        const char byte = storaged->standby_difference[i];
+
+        node->standby_difference[i] =
+            (char)(byte == '\0' || (byte >= ' ' && byte <= '~') ? byte : '?');
+    }
     node->backup_interval_s = ms_status_get(&page->supervisor.backup_interval_s);
     node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);
     node->backup_size_bytes = ms_status_get(&page->supervisor.backup_size_bytes);

@@ -49,6 +49,7 @@ struct ms_node_status {
     uint64_t size_bytes;
     uint64_t resident_bytes;
     bool is_standby_taking_over;
+    char standby_difference[MS_STATUS_DIFFERENCE_BYTES]; /* printable ASCII; no NUL if it is full */
     raft_index snapshot_index;
     uint64_t revision;
 };

@@ -328,7 +328,8 @@ static bool build_standby(const struct ms_node_status *node, struct v3_arena *ar
                                                .size_bytes = node->size_bytes,
                                                .resident_bytes = node->resident_bytes,
                                                .takeover = node->is_standby_taking_over};
-    return true;
+    return copy_text(arena, node->standby_difference, sizeof(node->standby_difference),
+                     &out->standby->difference);
 }
 
 int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *arena,

@@ -112,6 +112,8 @@ enum ms_metric_type {
       "1 while the standby has only a part of a copy of its source, and 0 otherwise.")                                           \
     X(STANDBY_DIVERGED, APID, SAMPLED, "metastore_standby_diverged", "",                                                         \
       "1 if mirroring has stopped because the source has lost changes or a comparison found a difference, and 0 otherwise.")     \
+    X(STANDBY_DIFFERENCE, APID, SAMPLED, "metastore_standby_difference", "",                                                     \
+      "1 if the last comparison with the source found a difference or was incomplete, and 0 otherwise.")                         \
     X(STANDBY_SOURCE_ID, APID, SAMPLED, "metastore_standby_source_cluster_id", "",                                               \
       "Cluster ID of the standby's source, or 0 if there is none.")                                                              \
     X(STANDBY_REVISION, APID, SAMPLED, "metastore_standby_source_revision", "",                                                  \

@@ -24,6 +24,8 @@
 #include "common/status/member_health.h"
 #include "common/status/role_page.h"
 
+#define MS_STATUS_DIFFERENCE_BYTES 640
+
 enum ms_raft_role {
     MS_RAFT_NONE = 0, /* raftd has not finished recovery */
     MS_RAFT_FOLLOWER = 1,
@@ -222,6 +224,9 @@ struct ms_storaged_status {
     struct ms_status_value standby_verified_revision;
     struct ms_status_value standby_source_bytes;
     struct ms_status_value is_standby_taking_over;
+    struct ms_status_value has_standby_difference;
+    /* Untrusted text, only for display: a reader can see parts of two versions, or no NUL. */
+    _Atomic char standby_difference[MS_STATUS_DIFFERENCE_BYTES];
 
     /*
      * While the cluster has the flag MS_STANDBY_SUPERSEDED, an applied index at which it had the

@@ -6,7 +6,7 @@ import struct
 import time
 
 from fixture import STORAGES, TIMEOUT_S, b64, until
-from flood import frame
+from flood import field, frame
 from gate_client import Connection
 from mirror_fixture import MirrorCase
 
@@ -26,10 +26,10 @@ class StandbyState(MirrorCase):
                             "-Hcontent-type: application/grpc", "--data-binary", "@-", f"{self.node.url}/{method}",
                             f"-Htoken:{self.token}", stdin=struct.pack(">BI", 0, len(message)) + message)
 
-    def migrate(self, method, action, flags, source_id=0, epoch=0, verified=0, size=0):
-        position = struct.pack("<5Q2I3Q", 1, source_id, verified, verified, 0, flags, 0, verified, size, 0)
-        mirror = bytes([8, action, 16, epoch, 34, len(position)]) + position
-        self.assertIn("grpc-status: 0", self.grpc(f"metastorepb.Migration/{method}", bytes([34, len(mirror)]) + mirror))
+    def migrate(self, method, action, flags, source_id=0, epoch=0, verified=0, size=0, note=b""):
+        position = struct.pack("<5Q2I3Q", 1, source_id, verified, verified, 0, flags, len(note), verified, size, 0) + note
+        mirror = bytes([8, action, 16, epoch]) + field(4, position)
+        self.assertIn("grpc-status: 0", self.grpc(f"metastorepb.Migration/{method}", field(4, mirror)))
 
     def assert_superseded(self):
         key = {"key": b64("/k")}
@@ -158,6 +158,18 @@ class StandbyState(MirrorCase):
         self.assertIn(TEXT, self.call("kv/range", "probe:secret", 503, key=b64("health"))["message"])
         self.assertIn(TEXT, str(self.call("lease/keepalive", "root:root-secret", 503, ID=1)))
         self.ctl("--user=root:root-secret", "mirror", "promote", "--force")
+
+    def test_a_difference_is_shown(self):
+        self.node, = self.start_cluster(1)
+        self.wait_for_cluster_version(3, self.node.socket)
+        self.migrate("Mirror", ATTACH, 0, source_id=1)
+        for flags, note, shown in ((0, b"x" * 1024, "x" * 640), (FENCING, b"members", ""),
+                                   (0, b"a\x1b\n\xff%s", "a???%s"), (0, b"", "")):
+            self.migrate("Mirror", WRITE, flags, source_id=1, epoch=1, note=note)
+            until(lambda: self.metric("metastore_standby_difference") == bool(shown))
+            self.assertEqual(self.standby()["difference"], shown)
+            for text in self.ctl("status"), self.admin("status"):
+                self.assertEqual(f"difference   {shown}\n" in text, bool(shown))
 
     def test_the_progress_of_a_takeover_is_shown(self):
         self.node, = self.start_cluster(1)

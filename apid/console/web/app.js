@@ -96,7 +96,8 @@ function standbyNotice({node}) {
         node.metrics.sum('standby_inconsistent') > 0 &&
             ' A copy is incomplete, so keys can be missing or outdated.',
         node.metrics.sum('standby_diverged') > 0 &&
-            ' The mirror has stopped: the source lost changes, or a comparison found a difference.');
+            ' The mirror has stopped: the source lost changes, or a comparison found a difference.',
+        Boolean(node.difference) && ` Last comparison: ${node.difference}`);
 }
 
 function drawStatus() {

@@ -145,6 +145,7 @@ class Monitor extends EventTarget {
             state: node.state,
             leader: node.leader,
             term: node.term,
+            difference: node.standby?.difference,
             health: healthOf(health),
             members: members.map((member) => memberOf(member, this.#clientUrls)),
             version,
