@@ -23,6 +23,7 @@ const struct space_input *disk_budget_input(struct disk_budget *budget)
     input->applied = meta->applied;
     input->compact_revision = meta->compact_revision;
     input->history_bytes = history->bytes;
+    input->is_standby = applier_is_mirrored(applier);
     input->applied_bytes = applier_bytes(applier);
     input->stored_bytes = history->stored_bytes;
     input->dropped_bytes = history->dropped_bytes;

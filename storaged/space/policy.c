@@ -20,14 +20,16 @@ uint64_t space_catch_up_bytes(const struct space_input *input, uint64_t state_by
 
 uint64_t space_history_bytes_max(const struct space_input *input)
 {
+    uint64_t bytes = input->config->history_max_bytes;
+
     if (input->config->history == 0) {
         return UINT64_MAX;
     }
-    if (input->config->history_max_bytes != 0) {
-        return input->config->history_max_bytes;
+    if (bytes == 0) {
+        bytes = MIN(MAX(input->engine.limit_bytes / SPACE_HISTORY_SHARE, SPACE_HISTORY_BYTES_MIN),
+                    SPACE_HISTORY_BYTES);
     }
-    return MIN(MAX(input->engine.limit_bytes / SPACE_HISTORY_SHARE, SPACE_HISTORY_BYTES_MIN),
-               SPACE_HISTORY_BYTES);
+    return input->is_standby ? bytes + bytes / 2 : bytes;
 }
 
 uint64_t space_history_bytes_available(const struct space_input *input, uint64_t disk_bytes,

@@ -88,6 +88,7 @@ struct space_input {
     raft_index applied;
     uint64_t compact_revision;
     uint64_t history_bytes; /* current size of the MVCC history */
+    bool is_standby;
     /* The following sizes are totals since startup. */
     uint64_t applied_bytes; /* of the applied entries */
     uint64_t stored_bytes;  /* of the versions written */
@@ -160,7 +161,10 @@ uint64_t space_log_growth_max(uint64_t wanted_bytes, uint64_t available_bytes);
 /* Returns how much log to keep for slow followers of a state of state_bytes. */
 uint64_t space_catch_up_bytes(const struct space_input *input, uint64_t state_bytes);
 
-/* Returns the configured limit on the MVCC history: --history-max-bytes, or its default. */
+/*
+ * Returns the configured limit on the MVCC history: --history-max-bytes, or its default. A standby
+ * gets half as much again, so that it never compacts further than a source with the same options.
+ */
 uint64_t space_history_bytes_max(const struct space_input *input);
 
 /*

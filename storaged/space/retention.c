@@ -101,11 +101,10 @@ struct retention_decision retention_decide(struct retention *retention,
     add_sample(retention, input);
     expired = MIN(aged_revision(retention, input), input->hold);
     expired = MIN(expired, input->revision - MIN(revisions, input->revision));
-    if (input->config->history == 0) {
-        if (!input->is_standby) {
-            return (struct retention_decision){.revision = 0};
-        }
+    if (input->is_standby) {
         expired = 0;
+    } else if (input->config->history == 0) {
+        return (struct retention_decision){.revision = 0};
     }
     forced = forced_revision(input);
     if (forced > input->compact_revision) {

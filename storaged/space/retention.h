@@ -9,8 +9,8 @@
  * The compaction then goes somewhat further, so that space does not run low again at once. This
  * extra part never includes a revision that a reader needs.
  *
- * No client compacts the history of a standby, even if the clients of its source do. A standby
- * therefore makes space in this way even with `--history 0`, and also to stay within its quota.
+ * A standby must keep all the history that its source has, so it compacts by itself only to make
+ * space. It does so even with `--history 0`, and also to stay within its quota.
  *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.

@@ -25,6 +25,14 @@ Test(policy, the_history_limit_follows_the_options_and_the_engine)
     }
 }
 
+Test(policy, a_standby_may_keep_more_history_than_its_source)
+{
+    const struct ms_config config = {.history = 1, .history_max_bytes = MIB(100)};
+    const struct space_input input = {.config = &config, .is_standby = true};
+
+    cr_expect_eq(space_history_bytes_max(&input), MIB(150));
+}
+
 Test(policy, the_history_shrinks_when_space_is_low)
 {
     /* The engine is nearly full above 700 MiB, and has 50 of at most 200 MiB of history. */

@@ -53,6 +53,16 @@ Test(retention, history_stays_for_the_period_and_the_count)
     cr_assert_eq(decide_after(0).revision, 0);
 }
 
+Test(retention, a_standby_keeps_expired_history_until_it_is_promoted)
+{
+    overwrite(30, 1);
+    input.is_standby = true;
+    cr_assert_eq(decide_after(0).revision, 0);
+    cr_assert_eq(decide_after(2 * PERIOD_MS).revision, 0);
+    input.is_standby = false;
+    cr_assert_eq(decide_after(0).revision, input.revision - config.history);
+}
+
 Test(retention, a_standby_makes_space_even_if_compaction_is_off)
 {
     config.history = 0;
