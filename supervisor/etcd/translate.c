@@ -595,3 +595,21 @@ int etcd_translate(struct etcd_settings *settings, struct etcd_translation *out,
     }
     return settings->is_full ? ms_err_set(err, MS_EUSAGE, 0, "the options are too long") : rc;
 }
+
+int etcd_translate_client_flags(struct etcd_settings *settings, struct etcd_translation *out,
+                                struct ms_err *err)
+{
+    const struct translator t = {.settings = settings, .out = out, .err = err};
+    const struct etcd_flag *flag;
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && (flag = etcd_flag_at(i)) != NULL; i++) {
+        rc = flag->treatment != ETCD_REJECTED ? prepare(&t, flag) : MS_OK;
+    }
+    rc = rc == MS_OK ? derive_numbers(&t) : rc;
+    rc = rc == MS_OK ? derive_compaction(&t) : rc;
+    rc = rc == MS_OK ? derive_cipher_suites(&t) : rc;
+    prefix_names(&t, "client-cert-allowed-hostname", "SAN=");
+    emit_all(&t);
+    return rc;
+}

@@ -30,4 +30,12 @@ struct etcd_translation {
 int etcd_translate(struct etcd_settings *settings, struct etcd_translation *out,
                    struct ms_err *err);
 
+/*
+ * Like etcd_translate(), for an etcd on another machine: reads no file, and accepts unsupported
+ * flags. Only the options that clients depend on are meaningful. *out is filled in even after an
+ * error.
+ */
+int etcd_translate_client_flags(struct etcd_settings *settings, struct etcd_translation *out,
+                                struct ms_err *err);
+
 #endif

@@ -51,7 +51,8 @@ struct v3 {
     char client_urls[MS_CLIENT_URLS_BYTES]; /* Comma-separated client URLs of this member. */
     uint64_t max_learners;                  /* The value of --max-learners. */
     /* ---- internal state, initially zero ---- */
-    struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
+    struct ms_raft_status raft;     /* Last Raft status that was read, without the member list. */
+    const struct ms_config *config; /* The options that ClusterStatus reports, or NULL. */
     struct ms_status_cache status_cache;
     struct rpc_frame *frames;  /* Stack of calls whose requests are being processed; see rpc.h. */
     struct ms_queue streams;   /* All long-lived calls; see streams.h. */

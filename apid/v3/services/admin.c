@@ -3,11 +3,45 @@
  */
 #include "apid/v3/services/services.h"
 #include "common/base/clock.h"
+#include "common/config/options.h"
 #include "common/status/cluster_status.h"
 
 _Static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
                    (int)V3_OPERATION_TRANSFER_LEADERSHIP == (int)MS_MEMBER_TRANSFER,
                "the operations must have the same numbers");
+
+/* Lists for root the options that clients depend on. Returns false if out of memory. */
+static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *response)
+{
+    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
+    const struct ms_config *config = rpc->v3->config;
+    struct store_result denial;
+    size_t count = 0;
+
+    if (config == NULL || !store_authorize(rpc->v3->store, rpc->user, &root, &denial)) {
+        return true;
+    }
+    while (ms_option_at(count) != NULL) {
+        count++;
+    }
+    response->options.items = v3_arena_alloc(&rpc->arena, count * sizeof(struct v3_option));
+    for (size_t i = 0; i < count; i++) {
+        const struct ms_option *option = ms_option_at(i);
+
+        if (ms_option_affects_clients(option->name)) {
+            const size_t value_bytes = (size_t)ms_option_format(config, option, NULL, 0) + 1;
+            char *value = v3_arena_alloc(&rpc->arena, value_bytes);
+
+            if (value == NULL || response->options.items == NULL) {
+                return false;
+            }
+            (void)ms_option_format(config, option, value, value_bytes);
+            response->options.items[response->options.count++] =
+                (struct v3_option){.name = v3_text(option->name), .value = v3_text(value)};
+        }
+    }
+    return true;
+}
 
 void v3_admin_cluster_status(struct rpc *rpc)
 {
@@ -18,7 +52,8 @@ void v3_admin_cluster_status(struct rpc *rpc)
         return;
     }
     store_get_node_status(rpc->v3->store, ms_clock_now(), node);
-    if (ms_cluster_status_build(node, &rpc->arena, &response) != MS_OK) {
+    if (ms_cluster_status_build(node, &rpc->arena, &response) != MS_OK ||
+        !add_options(rpc, &response)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }

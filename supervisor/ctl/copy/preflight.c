@@ -5,36 +5,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/config/options.h"
 #include "supervisor/ctl/copy/etcd_http.h"
-#include "supervisor/etcd/settings.h"
+#include "supervisor/etcd/translate.h"
 
 #define WORDS_MAX (2 * ETCD_FLAGS_MAX)
 
 struct inspection {
     struct etcd_http http;
-    json_t *reported; /* An object whose keys are the findings so far. */
+    json_t *reported;                         /* An object whose keys are the findings so far. */
+    struct v3_cluster_status_response target; /* Release 0.3.0 reports no options. */
     struct copy_findings *findings;
 };
-
-/* The flags that clients depend on, and that a standby does not copy. None holds a secret. */
-static const char *const flags_to_match[] = {"max-request-bytes",
-                                             "max-txn-ops",
-                                             "max-concurrent-streams",
-                                             "quota-backend-bytes",
-                                             "auto-compaction-mode",
-                                             "auto-compaction-retention",
-                                             "watch-progress-notify-interval",
-                                             "grpc-keepalive-min-time",
-                                             "auth-token-ttl",
-                                             "client-cert-auth",
-                                             "trusted-ca-file",
-                                             "client-crl-file",
-                                             "client-cert-allowed-hostname",
-                                             "cipher-suites",
-                                             "tls-min-version",
-                                             "cors",
-                                             "host-whitelist"};
 
 __attribute__((format(printf, 3, 4))) static void
 add_finding(const struct inspection *inspection, bool is_blocker, const char *format, ...)
@@ -67,6 +51,8 @@ static json_t *get_json(struct etcd_http *http, const char *endpoint, const char
 static void check_flag(const struct inspection *inspection, const struct etcd_flag *flag,
                        const struct etcd_setting *setting)
 {
+    const bool is_compaction = strstr(flag->name, "auto-compaction-") != NULL;
+
     if (setting->text == NULL || strcmp(setting->text, flag->usual) == 0) {
         return;
     }
@@ -75,12 +61,51 @@ static void check_flag(const struct inspection *inspection, const struct etcd_fl
                     flag->treatment == ETCD_IGNORED ? "ignores" : "rejects",
                     flag->note[0] != '\0' ? ". " : "", flag->note);
     }
-    for (size_t i = 0; i < sizeof(flags_to_match) / sizeof(flags_to_match[0]); i++) {
-        if (strcmp(flag->name, flags_to_match[i]) == 0) {
-            /* Only the flags for automatic compaction have no single counterpart. */
-            add_finding(inspection, false, "etcd runs with %s=%.256s%s; check the target's --%s",
-                        setting->origin, setting->text, flag->type == ETCD_DURATION ? "ms" : "",
-                        flag->target[0] != '\0' ? flag->target : "history and --history-retention");
+    if (inspection->target.options.count == 0 &&
+        (is_compaction || ms_option_affects_clients(flag->target))) {
+        add_finding(inspection, false, "etcd runs with %s=%.256s%s; check the target's --%s",
+                    setting->origin, setting->text, flag->type == ETCD_DURATION ? "ms" : "",
+                    is_compaction ? "history and --history-retention" : flag->target);
+    }
+}
+
+/* Reports an option of the target that differs from etcd's flags, or is below etcd's default. */
+static void check_option(const struct inspection *inspection, const struct etcd_arguments *given,
+                         const struct v3_option *option)
+{
+    /* etcd allows any number of streams, but metastore's default is not worth a warning. */
+    static const char *const minimums[] = {
+        "--max-request-bytes=1572864", "--max-txn-ops=128", "--max-concurrent-streams=10000",
+        "--quota-backend-bytes=2147483648", "--auth-token-ttl=300000"};
+    char actual[2 * MS_CONFIG_LIST_BYTES];
+    size_t name_bytes;
+    uint64_t number;
+
+    (void)snprintf(actual, sizeof(actual), "--%.*s=%.*s", (int)MIN(option->name.len_bytes, 64),
+                   bytes_of_span(option->name).data, (int)option->value.len_bytes,
+                   bytes_of_span(option->value).data);
+    name_bytes = strcspn(actual, "=") + 1;
+    number = strtoull(actual + name_bytes, NULL, 10);
+    for (int i = 0; i < given->argc; i++) {
+        /* The same file can have another path on another machine. */
+        const bool is_file = v3_span_equals(option->name, "tls-client-ca") ||
+                             v3_span_equals(option->name, "tls-client-crl");
+
+        if (strncmp(given->argv[i], actual, name_bytes) == 0) {
+            if (is_file ? option->value.len_bytes == 0 : strcmp(given->argv[i], actual) != 0) {
+                add_finding(inspection, false,
+                            "etcd's flags amount to %.256s, but the target has %.256s",
+                            given->argv[i], actual);
+            }
+            return;
+        }
+    }
+    for (size_t i = 0; i < sizeof(minimums) / sizeof(minimums[0]); i++) {
+        if (strncmp(minimums[i], actual, name_bytes) == 0 && number != 0 &&
+            number < strtoull(minimums[i] + name_bytes, NULL, 10)) {
+            add_finding(inspection, false,
+                        "etcd's default needs at least %s, but the target has %.256s", minimums[i],
+                        actual);
         }
     }
 }
@@ -92,6 +117,7 @@ static bool check_command_line(const struct inspection *inspection, const json_t
     char *const no_environment[] = {NULL};
     const size_t count = json_array_size(arguments);
     char *argv[WORDS_MAX];
+    struct etcd_translation translation = {0};
     const struct etcd_flag *flag;
     const char *file;
     struct ms_err err;
@@ -113,6 +139,12 @@ static bool check_command_line(const struct inspection *inspection, const json_t
     }
     for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {
         check_flag(inspection, flag, &settings->of[i]);
+    }
+    if (etcd_translate_client_flags(settings, &translation, &err) != MS_OK) {
+        add_finding(inspection, false, "cannot check all of etcd's flags: %s", err.text);
+    }
+    for (size_t i = 0; i < inspection->target.options.count; i++) {
+        check_option(inspection, &translation.given, &inspection->target.options.items[i]);
     }
     file = etcd_settings_get(settings, "config-file")->text;
     add_finding(
@@ -157,7 +189,7 @@ static void check_endpoint(struct inspection *inspection, const char *endpoint,
 }
 
 void copy_preflight_inspect(const struct client *source, const struct copy_members *members,
-                            struct copy_findings *findings)
+                            struct client *target, struct copy_findings *findings)
 {
     struct inspection inspection = {.reported = json_object(), .findings = findings};
     struct etcd_settings *settings = malloc(sizeof(*settings));
@@ -167,6 +199,12 @@ void copy_preflight_inspect(const struct client *source, const struct copy_membe
 
     if (rc != MS_OK) {
         add_finding(&inspection, true, "cannot check the source's flags and v2 keys: %s", err.text);
+    }
+    if (client_invoke(target, CLIENT_LOCAL, V3_CALL_CLUSTER_STATUS,
+                      &(struct v3_cluster_status_request){}, &err) == MS_OK) {
+        inspection.target = *(const struct v3_cluster_status_response *)target->response.fields;
+    } else {
+        add_finding(&inspection, false, "cannot read the target's options: %s", err.text);
     }
     for (size_t i = 0; rc == MS_OK && i < members->count; i++) {
         if (members->at[i].is_reached) {

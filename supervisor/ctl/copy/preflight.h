@@ -8,10 +8,11 @@
 #include "supervisor/ctl/copy/members.h"
 
 /*
- * Checks the command line of each member that was reached, and looks for v2 keys. Whatever cannot
- * be checked is a finding too. Reports nothing for a member that is a metastore node.
+ * Checks the command line of each member that was reached against the options of `target`, and
+ * looks for v2 keys. Whatever cannot be checked is a finding too. Reports nothing for a member that
+ * is a metastore node.
  */
 void copy_preflight_inspect(const struct client *source, const struct copy_members *members,
-                            struct copy_findings *findings);
+                            struct client *target, struct copy_findings *findings);
 
 #endif

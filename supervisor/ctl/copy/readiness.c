@@ -74,7 +74,7 @@ static int check_etcd(const struct copier *copier, struct copy_findings *finding
     int rc = copy_members_find(&members, copier->source.client, true, findings, err);
 
     if (rc == MS_OK) {
-        copy_preflight_inspect(copier->source.client, &members, findings);
+        copy_preflight_inspect(copier->source.client, &members, copier->sink.client, findings);
     }
     rc = rc == MS_OK ? shutdown_describe(&members, note, err) : rc;
     rc = rc == MS_OK ? shutdown_check_peers(&members, findings, err) : rc;
