@@ -198,14 +198,18 @@ test-lifetimes:
 TAKEOVER_PAGES := systemd kubeadm
 ROUNDS ?= 20
 DATA_MB ?= 1
+CASES ?= 54
 .PHONY: test-takeover
 test-takeover:
 	@deploy/install-deps.sh test golang-go golang-etcd-server-dev curl iproute2
 	@$(MAKE) $(BUILDING) all etcd $(REFERENCE_DIR) $(BUILD)/patroni $(BUILD)/tests/takeover/workload
-ifneq ($(filter-out $(TAKEOVER_PAGES),$(or $(T),all)),)
+ifneq ($(filter-out generated $(TAKEOVER_PAGES),$(or $(T),all)),)
 	@tests/takeover/run.py --etcd $(REFERENCE_DIR)/etcd --workload $(BUILD)/tests/takeover/workload \
 	    --patroni $(BUILD)/patroni --rounds $(ROUNDS) --data-mb $(DATA_MB) $(ENGINE:%=--engine %) \
-	    $(filter-out $(TAKEOVER_PAGES),$(T))
+	    $(filter-out generated $(TAKEOVER_PAGES),$(T))
+endif
+ifneq ($(filter generated,$(or $(T),generated)),)
+	@tests/takeover/generated.py --etcd etcd --etcd $(REFERENCE_DIR)/etcd --cases $(CASES) $(CASE)
 endif
 ifneq ($(filter $(TAKEOVER_PAGES),$(or $(T),$(TAKEOVER_PAGES))),)
 	@tests/takeover/guides.sh $(BUILD) $(REFERENCE_DIR) $(filter $(TAKEOVER_PAGES),$(T))

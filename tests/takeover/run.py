@@ -172,13 +172,18 @@ def run(name, scenario, seed):
     shutil.rmtree(directory, ignore_errors=True)
 
 
-def main():
-    seed = int(os.environ.get("MS_SEED") or random.getrandbits(32))
-    print(f"MS_SEED={seed}", flush=True)
+def prepare_process():
+    """Makes SIGTERM clean up, and removes the variables that would affect the servers and their clients."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     for name in list(os.environ):
         if name.startswith(("ETCD_", "METASTORE_")) or name.lower().endswith("_proxy"):
             del os.environ[name]
+
+
+def main():
+    seed = int(os.environ.get("MS_SEED") or random.getrandbits(32))
+    print(f"MS_SEED={seed}", flush=True)
+    prepare_process()
     fixture.TIMEOUT_S += OPTIONS.data_mb
     scenarios = {str(number): functools.partial(under_load, switch, OPTIONS.etcd, "")
                  for number, switch in zip(range(1, OPTIONS.rounds + 1), switches(random.Random(seed)))}
