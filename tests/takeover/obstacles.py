@@ -11,14 +11,14 @@ from surroundings import alive
 
 # `needs` overrides parts of the plan. Unless `must_block` is set, an identical copy is correct too.
 Obstacle = collections.namedtuple("Obstacle", "plant needs must_block", defaults=({}, True))
-MARK, OTHER_MARK, MARKED_TTL = b"~divergence-a", b"~divergence-b", 7_654_321_012
+MARK, OTHER_MARK, MARKED_ID = b"~divergence-a", b"~divergence-b", 7_654_321_012
 
 
 def diverge(part, site, client, rng):
     """Edits the database of one member, whose pages have no checksums."""
-    old, new = (varint(MARKED_TTL), varint(MARKED_TTL + 1)) if part == "lease" else (MARK, OTHER_MARK)
+    old, new = (varint(MARKED_ID), varint(MARKED_ID + 1)) if part == "lease" else (MARK, OTHER_MARK)
     if part == "lease":
-        client.call("LeaseGrant", TTL=MARKED_TTL)
+        client.call("LeaseGrant", ID=MARKED_ID, TTL=3600)  # The TTL would not do: clients see only the leader's.
     elif part == "user":
         client.call("UserAdd", name=MARK.decode(), password=PASSWORDS[0])
     else:
@@ -35,7 +35,6 @@ def diverge(part, site, client, rng):
     if part == "revision":
         site.connect(member).call("Txn", compare=[{"key": b"/marked", "target": "VALUE", "value": MARK}],
                                   success=[{"request_put": {"key": b"/majority"}}])
-    # Only the leader reports a lease's TTL, so the API may not show that difference.
     assert new in database.read_bytes(), "the member has not diverged"
 
 
