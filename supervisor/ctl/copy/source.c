@@ -356,6 +356,7 @@ static int run_helper(struct download *download, struct ms_offline_request *requ
     const int fd = download->out->fd;
     struct ms_offline_response done = {0};
     struct offline helper;
+    const char *rest;
     int rc = offline_start(&helper, err);
 
     (void)snprintf(request->file, sizeof(request->file), "/proc/%d/fd/%d", (int)getpid(),
@@ -365,6 +366,12 @@ static int run_helper(struct download *download, struct ms_offline_request *requ
     if (rc == MS_OK) {
         rc = offline_run(&helper, request, fd, &events, &done, err);
         offline_stop(&helper);
+    }
+    /* The name of the temporary file means nothing to the user. */
+    if (rc != MS_OK && (rest = strstr(err->text, request->file)) != NULL) {
+        rest += strlen(request->file);
+        rest += strspn(rest, ": ");
+        memmove(err->text, rest, strlen(rest) + 1);
     }
     download->out->revision = done.revision;
     download->out->compact_revision = done.compact_revision;
