@@ -139,8 +139,8 @@ const struct ctl_command ctl_commands[] = {
      "again, or with --abort. --from must name the members, not a load balancer.\n"
      "--force accepts the blockers that say so, and counts the members that cannot be\n"
      "reached as stopped. With --abort, it accepts users that have changed meanwhile.\n"
-     "  metastorectl mirror takeover --from etcd1:2379 --dry-run\n"
-     "  metastorectl mirror takeover --from etcd1:2379 -- ./stop-etcd\n",
+     "  metastorectl mirror takeover --from db1:2379,db2:2379,db3:2379 --dry-run\n"
+     "  metastorectl mirror takeover --from db1:2379,db2:2379,db3:2379 -- ./stop-etcd\n",
      .run_data = ctl_mirror_takeover},
     {{"mirror", "promote", 0, 0, "mirror promote",
       .options = OPTIONS_DATA | OPTION(FORCE) | OPTION(MIN_REVISION)},

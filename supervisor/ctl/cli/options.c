@@ -61,7 +61,7 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_ONCE] = {"--once", "", .help = "run once and exit"},
     [OPTION_INTERVAL] = {"--interval", "SECONDS", "how often to print the lag", SECONDS,
                          .default_value = "10"},
-    [OPTION_FORCE] = {"--force", "", .help = "promote despite the risk described above"},
+    [OPTION_FORCE] = {"--force", "", .help = "accept the risks described above"},
     [OPTION_FILE] = {"--file", "FILE", "read this backup or etcd snapshot, not a cluster",
                      .excludes = OPTIONS_CONNECTION},
     [OPTION_BY] = {"--by", "requests|bytes|events", "what to sort by", .default_value = "requests"},

@@ -111,7 +111,7 @@ static int give_back(struct takeover *takeover, struct ms_err *err)
         if (rc != MS_OK) {
             return advise(
                 rc,
-                "the fence is lifted; undo any changes and repeat the abort, or accept the source's users with --abort --force",
+                "the fence is lifted; undo any changes and repeat the abort; add --force to keep them, or once you have reset a password",
                 err);
         }
     }
@@ -155,7 +155,7 @@ static int abort_takeover(struct takeover *takeover, struct ms_err *err)
     int rc = fence_read(&takeover->fence, err);
 
     if (rc != MS_OK) {
-        return advise(rc, "an abort needs the source to be running at --from", err);
+        return advise(rc, "an abort needs the source to be running and to accept the login", err);
     }
     if (!takeover->fence.is_raised && (state->position.flags & MS_STANDBY_FENCING) == 0) {
         return fence_check_writable(&takeover->fence, err);
