@@ -194,3 +194,10 @@ class Trust(TakeoverCase):
             self.expect(mirror, "could reach its quota")
             self.assertEqual(mirror.status(), CONDITION)
         self.assert_writable(self.source)
+
+    def test_members_are_equal_after_a_full_compaction_and_a_restart(self):
+        members = self.start_three_members()
+        self.compact_source()
+        self.kill(members[1])
+        self.start_server(*members[1].args)
+        self.assertEqual(self.take_over("--dry-run"), "ready")

@@ -196,27 +196,36 @@ static int compare_revisions(const struct copy_source pair[2], struct ms_err *er
     return rc;
 }
 
+static int request_hash(struct client *member, uint64_t revision, uint64_t *latest,
+                        struct v3_hash_kv_response *out, struct ms_err *err)
+{
+    const int rc = client_invoke(member, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV,
+                                 &(struct v3_hash_kv_request){.revision = (int64_t)revision}, err);
+
+    if (rc == MS_OK) {
+        *out = *(const struct v3_hash_kv_response *)member->response.fields;
+        *latest = out->header != NULL ? (uint64_t)out->header->revision : 0;
+    }
+    return rc;
+}
+
+/*
+ * Asks for "the latest revision" where possible. Given the number of its compact revision, etcd 3.4
+ * fails, and 3.5 returns the hash from before the compaction, but only until it restarts.
+ */
 static int read_hash(const struct copy_source *member, uint64_t *revision,
                      struct v3_hash_kv_response *out, struct ms_err *err)
 {
-    struct v3_hash_kv_request request = {0};
     struct page now;
     int rc = copy_source_probe(member, &now, err);
 
+    if (rc == MS_OK && (*revision == 0 || *revision == now.revision)) {
+        rc = request_hash(member->client, 0, &now.revision, out, err);
+    }
     *revision = *revision != 0 ? *revision : now.revision;
-    request.revision = (int64_t)*revision;
-    rc = rc == MS_OK
-             ? client_invoke(member->client, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV, &request, err)
-             : rc;
-    /* etcd 3.4 hashes its compact revision only as "the latest one". */
-    if (rc == MS_ECOMPACTED && now.revision == *revision) {
-        request.revision = 0;
-        rc = client_invoke(member->client, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV, &request, err);
-    }
-    if (rc == MS_OK) {
-        *out = *(const struct v3_hash_kv_response *)member->client->response.fields;
-    }
-    return rc;
+    return rc == MS_OK && now.revision != *revision
+               ? request_hash(member->client, *revision, &now.revision, out, err)
+               : rc;
 }
 
 static int compare_hashes(const struct copy_source pair[2], struct ms_err *err)
