@@ -201,3 +201,19 @@ class Trust(TakeoverCase):
         self.kill(members[1])
         self.start_server(*members[1].args)
         self.assertEqual(self.take_over("--dry-run"), "ready")
+
+    def test_a_mirror_waits_neither_for_an_isolated_member_nor_for_many_roles(self):
+        def pass_only_status(data):
+            if getattr(connection, "has_status", False) and len(data) > 40:
+                done.wait()
+            connection.has_status = getattr(connection, "has_status", False) or version in data
+
+        members, connection, done = self.start_three_members(), threading.local(), threading.Event()
+        self.addCleanup(done.set)
+        version = self.post(self.source, "maintenance/status")["version"].encode()
+        for number in range(17):
+            self.post(self.source, "auth/role/add", name=str(number))
+        with Relay(0, members[2].url.removeprefix("http://"), pass_only_status) as relay:
+            self.once("--timeout=3600", source=f"{members[0].url},{members[1].url},{relay.url}")
+        self.assertIn("cannot read etcd's member", self.stderr)
+        self.assertEqual(self.source_metric('grpc_server_started_total{grpc_method="RoleGet"'), 0)

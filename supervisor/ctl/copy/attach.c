@@ -237,13 +237,13 @@ static int identify(const struct copy_source *source, struct ms_err *err)
 {
     struct client *client = source->client;
     struct page now;
-    bool has_users;
+    size_t name_count;
     int rc;
 
     client->cluster_id = 0;
     rc = copy_source_probe(source, &now, err);
     client->cluster_id = now.cluster_id;
-    rc = rc == MS_OK ? copy_source_has_users(source, &has_users, err) : rc;
+    rc = rc == MS_OK ? copy_source_count_names(source, &name_count, err) : rc;
     return rc == MS_EPERM && message_error_has(err, "permission denied")
                ? ms_err_set(err, rc, 0,
                             "permission denied: the user of the source %s needs the root role",

@@ -98,15 +98,15 @@ int copy_auth_download(const struct copy_source *source, struct copy_activity *a
     struct buffer changes = {.limit_bytes = 2 * MS_AUTH_STATE_BYTES_MAX};
     struct copy_extract extract = {.fd = -1};
     struct bytes encoded;
-    bool has_any = false;
-    int rc = copy_source_has_users(source, &has_any, err);
+    size_t count = 0;
+    int rc = copy_source_count_names(source, &count, err);
 
     ms_auth_fini(out);
     ms_auth_init(out);
-    if (rc == MS_OK && has_any) {
+    if (rc == MS_OK && count > 0) {
         rc = copy_source_extract(source, MS_OFFLINE_EXTRACT_USERS, 0, activity, &extract, err);
     }
-    for (bool is_at_end = !has_any; rc == MS_OK && !is_at_end;) {
+    for (bool is_at_end = count == 0; rc == MS_OK && !is_at_end;) {
         rc = buffer_read(&changes, extract.fd, &is_at_end, err);
     }
     while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {

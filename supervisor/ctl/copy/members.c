@@ -8,7 +8,12 @@
 #include "common/base/clock.h"
 #include "supervisor/ctl/copy/auth_state.h"
 
-/* etcd hashes this much in about a tenth of a second. */
+/*
+ * Limits for a mirror, which copies nothing while it compares. etcd hashes that many bytes in about
+ * a tenth of a second, and writes to its log for each user or role that is read.
+ */
+#define QUICK_RESPONSE_MS    1000
+#define QUICK_NAMES_MAX      16
 #define QUICK_HASH_BYTES_MAX (UINT64_C(100) << 20)
 
 /* The members are read one after the other, so a concurrent change can look like a difference. */
@@ -34,23 +39,30 @@ static struct copy_member *member_of(const struct copy_members *members, uint64_
 
 /* Gives the URL to whichever member responds there. Returns MS_OK or MS_EINTR. */
 static int try_url(struct copy_members *members, const struct client *source, const char *url,
-                   struct ms_err *err)
+                   bool is_thorough, struct ms_err *err)
 {
     const struct v3_status_response *status = NULL;
     struct copy_member *member;
     struct client client;
     int rc = client_init_like(&client, source, url, err);
 
-    client.not_after = ms_clock_add_ms(ms_clock_now(), source->options.timeout_ms / 3);
+    client.not_after = ms_clock_add_ms(ms_clock_now(), is_thorough ? source->options.timeout_ms / 3
+                                                                   : QUICK_RESPONSE_MS);
     rc = rc == MS_OK ? copy_source_status(&(struct copy_source){.client = &client}, &status, err)
                      : rc;
     member = rc == MS_OK ? member_of(members, status->header->member_id) : NULL;
-    if (member == NULL || member->is_reached) {
+    if (member != NULL) {
+        member->size_bytes = (uint64_t)status->db_size;
+    }
+    /* A member that is cut off from the others reports its status, but lets reads time out. */
+    if (member != NULL && !member->is_learner && !is_thorough) {
+        rc = copy_source_probe(&(struct copy_source){.client = &client}, &(struct page){0}, err);
+    }
+    if (rc != MS_OK || member == NULL || member->is_reached) {
         client_fini(&client);
         return rc == MS_EINTR ? rc : MS_OK;
     }
     member->is_reached = true;
-    member->size_bytes = (uint64_t)status->db_size;
     message_fini(&client.response);
     member->client = client;
     member->client.member_id = member->id;
@@ -88,7 +100,7 @@ static int try_advertised(struct copy_members *members, const struct client *sou
         copy_text(url, sizeof(url), listed->client_urls.items[i]);
         if (strncmp(url, scheme, strlen(scheme)) == 0 && strchr(url, ',') == NULL &&
             !is_shared(list, url)) {
-            rc = try_url(members, source, url, err);
+            rc = try_url(members, source, url, true, err);
         }
     }
     return rc;
@@ -121,7 +133,7 @@ static int add_members(struct copy_members *members, const struct v3_member_list
     return members->at != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
-int copy_members_find(struct copy_members *members, struct client *source, bool uses_advertised,
+int copy_members_find(struct copy_members *members, struct client *source, bool is_thorough,
                       struct copy_findings *findings, struct ms_err *err)
 {
     struct message response = {0};
@@ -130,14 +142,14 @@ int copy_members_find(struct copy_members *members, struct client *source, bool 
 
     copy_members_fini(members);
     rc = rc == MS_OK ? add_members(members, response.fields, err) : rc;
-    for (size_t i = 0; rc == MS_OK && uses_advertised && i < members->count; i++) {
+    for (size_t i = 0; rc == MS_OK && is_thorough && i < members->count; i++) {
         rc = try_advertised(members, source, response.fields, i, err);
     }
     for (size_t i = 0; rc == MS_OK && i < members->count; i++) {
         const struct copy_member *member = &members->at[i];
 
         while (rc == MS_OK && !member->is_reached && endpoint < source->endpoint_count) {
-            rc = try_url(members, source, source->endpoints[endpoint++], err);
+            rc = try_url(members, source, source->endpoints[endpoint++], is_thorough, err);
         }
         if (rc == MS_OK && !member->is_reached && !member->is_learner) {
             copy_report(
@@ -280,11 +292,16 @@ static int reject_change(void *ctx, const struct ms_auth_change *change, struct 
     return ms_err_set(err, MS_ECORRUPT, 0, "users or roles");
 }
 
-static int compare_users(const struct copy_source pair[2], struct ms_err *err)
+static int compare_users(const struct copy_source pair[2], bool is_thorough, struct ms_err *err)
 {
     struct ms_auth states[2] = {0};
-    int rc = copy_auth_list(pair[0].client, &states[0], err);
+    size_t count = 0;
+    int rc = is_thorough ? MS_OK : copy_source_count_names(&pair[0], &count, err);
 
+    if (rc != MS_OK || count > QUICK_NAMES_MAX) {
+        return rc;
+    }
+    rc = copy_auth_list(pair[0].client, &states[0], err);
     rc = rc == MS_OK ? copy_auth_list(pair[1].client, &states[1], err) : rc;
     rc = rc == MS_OK ? copy_auth_diff(&states[0], &states[1], reject_change, NULL, err) : rc;
     ms_auth_fini(&states[0]);
@@ -292,13 +309,16 @@ static int compare_users(const struct copy_source pair[2], struct ms_err *err)
     return rc;
 }
 
-static int compare_pair(const struct copy_source pair[2], bool hashes, struct ms_err *err)
+static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, bool is_thorough,
+                        struct ms_err *err)
 {
+    const bool hashes = is_thorough || size_bytes <= QUICK_HASH_BYTES_MAX;
+
     for (unsigned attempts = 1;; attempts++) {
         int rc = compare_revisions(pair, err);
 
         rc = rc == MS_OK ? compare_leases(pair, err) : rc;
-        rc = rc == MS_OK ? compare_users(pair, err) : rc;
+        rc = rc == MS_OK ? compare_users(pair, is_thorough, err) : rc;
         rc = rc == MS_OK && hashes ? compare_hashes(pair, err) : rc;
         if ((rc != MS_ECORRUPT && rc != MS_ECOMPACTED) || attempts == ATTEMPTS_MAX) {
             return rc;
@@ -328,7 +348,7 @@ int copy_members_compare(struct copy_members *members, bool is_thorough,
         }
         rc = compare_pair(
             (struct copy_source[]){{.client = &first->client}, {.client = &other->client}},
-            is_thorough || first->size_bytes <= QUICK_HASH_BYTES_MAX, err);
+            first->size_bytes, is_thorough, err);
         if (rc == MS_ECORRUPT) {
             copy_report(
                 findings, COPY_BLOCKER,

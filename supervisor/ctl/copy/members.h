@@ -25,11 +25,11 @@ struct copy_members {
 };
 
 /*
- * Replaces *members, and looks for each one at the endpoints of `source`. With uses_advertised, its
- * own client URLs come first. Reports each voter that is not found. Returns the errors of
- * client_invoke().
+ * Replaces *members, and looks for each one at the endpoints of `source`. With is_thorough, its
+ * own client URLs come first; otherwise it must serve a read at once. Reports each voter that is
+ * not found. Returns the errors of client_invoke().
  */
-int copy_members_find(struct copy_members *members, struct client *source, bool uses_advertised,
+int copy_members_find(struct copy_members *members, struct client *source, bool is_thorough,
                       struct copy_findings *findings, struct ms_err *err);
 
 /* Returns MS_EBUSY if the source has other members by now, or the errors of client_invoke(). */
@@ -38,8 +38,8 @@ int copy_members_check_unchanged(const struct copy_members *members, struct clie
 
 /*
  * Reports whether the voters differ in their revisions, keys, history, leases or users. Hashing
- * delays a member's writes, so a large database is hashed only if is_thorough. Returns MS_EINTR if
- * it is interrupted.
+ * delays a member's writes, so a large database is hashed, and many users are read, only if
+ * is_thorough. Returns MS_EINTR if it is interrupted.
  */
 int copy_members_compare(struct copy_members *members, bool is_thorough,
                          struct copy_findings *findings, struct ms_err *err);

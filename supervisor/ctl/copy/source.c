@@ -150,7 +150,7 @@ int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids,
                              ttls_s, err);
 }
 
-int copy_source_has_users(const struct copy_source *source, bool *has_any, struct ms_err *err)
+int copy_source_count_names(const struct copy_source *source, size_t *count, struct ms_err *err)
 {
     struct client_names users;
     struct client_names roles = {0};
@@ -159,7 +159,7 @@ int copy_source_has_users(const struct copy_source *source, bool *has_any, struc
     if (rc == MS_OK) {
         rc = client_auth_list(source->client, false, &roles, err);
     }
-    *has_any = users.count > 0 || roles.count > 0;
+    *count = users.count + roles.count;
     client_names_fini(&roles);
     client_names_fini(&users);
     return rc;

@@ -53,8 +53,8 @@ int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, si
 int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids, size_t count,
                           uint64_t *ttls_s, struct ms_err *err);
 
-/* Sets *has_any to true if the source has a user or a role. Requires the root role. */
-int copy_source_has_users(const struct copy_source *source, bool *has_any, struct ms_err *err);
+/* Counts the source's users and roles together. Requires the root role. */
+int copy_source_count_names(const struct copy_source *source, size_t *count, struct ms_err *err);
 
 /*
  * Reads a number that changes with every change of the users and roles. The number is 0 if the

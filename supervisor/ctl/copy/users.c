@@ -42,13 +42,13 @@ static int poll_revision(const struct copy_source *source, struct revisions *out
                          struct ms_err *err)
 {
     uint64_t revision = 1; /* That of a new etcd, which has no users or roles either. */
-    bool has_any = false;
+    size_t count = 0;
     /* This also makes the member catch up. */
-    const int rc = copy_source_has_users(source, &has_any, err);
+    const int rc = copy_source_count_names(source, &count, err);
     const struct v3_response_header *header =
         rc == MS_OK ? message_header(&source->client->response) : NULL;
 
-    if (has_any) {
+    if (count > 0) {
         revision = header != NULL ? etcd_http_metric(source->client, header->member_id,
                                                      "etcd_debugging_auth_revision")
                                   : 0;
