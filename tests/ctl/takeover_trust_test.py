@@ -217,3 +217,15 @@ class Trust(TakeoverCase):
             self.once("--timeout=3600", source=f"{members[0].url},{members[1].url},{relay.url}")
         self.assertIn("cannot read etcd's member", self.stderr)
         self.assertEqual(self.source_metric('grpc_server_started_total{grpc_method="RoleGet"'), 0)
+
+    def test_a_stolen_root_user_reaches_no_other_standby_and_can_be_taken_back(self):
+        self.start_beside_etcd(source=["--bcrypt-cost=4"])
+        self.change_source("user add root:r", "role add root", "user grant-role root root", "auth enable")
+        self.kill(self.drain(ROOT))
+        self.post(self.source, "auth/user/changepw", name="root", password="stolen")
+        self.assert_fails("etcdctl user passwd", ROOT, "--abort", status=FAILED)
+        self.execute("etcdctl", "--endpoints", self.source.url, "user", "passwd", "root", "--interactive=false", stdin="r\n")
+        self.start_cluster(1)
+        self.once(ROOT, status=CONDITION)
+        self.assertIn("any client can change", self.stderr)
+        self.assertEqual(self.take_over(ROOT, "-e", self.node.url, "--abort", "--force"), "aborted")

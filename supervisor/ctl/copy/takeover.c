@@ -64,9 +64,8 @@ static int advise(int status, const char *advice, struct ms_err *err)
 
 static bool has_word(const struct takeover *takeover, const char *word)
 {
-    const struct ms_standby_position *position = &takeover->sink->position;
-
-    return (position->flags & MS_STANDBY_FENCING) != 0 && strstr(position->note, word) != NULL;
+    return (takeover->sink->position.flags & MS_STANDBY_FENCING) != 0 &&
+           strstr(takeover->sink->position.note, word) != NULL;
 }
 
 static void set_word(struct takeover *takeover, const char *word, bool is_set)
@@ -155,7 +154,12 @@ static int abort_takeover(struct takeover *takeover, struct ms_err *err)
     int rc = fence_read(&takeover->fence, err);
 
     if (rc != MS_OK) {
-        return advise(rc, "an abort needs the source to be running and to accept the login", err);
+        return advise(
+            rc,
+            copy_users_is_locked_out(rc, err)
+                ? "if the login was changed behind the fence, restore it with \"etcdctl user passwd\" or \"user grant-role\", for which a fenced etcd needs no login"
+                : "an abort needs the source to be running at --from",
+            err);
     }
     if (!takeover->fence.is_raised && (state->position.flags & MS_STANDBY_FENCING) == 0) {
         return fence_check_writable(&takeover->fence, err);
@@ -278,7 +282,6 @@ static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
 static int check_fence(struct takeover *takeover, struct ms_err *err)
 {
     struct fence *fence = &takeover->fence;
-    struct ms_err ignored;
     int rc = fence_read(fence, err);
 
     if (rc == MS_OK && !fence->is_raised) {
@@ -293,7 +296,7 @@ static int check_fence(struct takeover *takeover, struct ms_err *err)
     if (rc == MS_EBUSY && takeover->program.pid != 0) {
         (void)kill(takeover->program.pid, SIGKILL);
     }
-    if (rc == MS_EBUSY && store_step(takeover, MS_STANDBY_FENCING, &ignored) != MS_OK) {
+    if (rc == MS_EBUSY && store_step(takeover, MS_STANDBY_FENCING, &(struct ms_err){0}) != MS_OK) {
         takeover->sink->position.flags |= MS_STANDBY_DRAINED;
         return advise(rc, "do not stop the source", err);
     }
@@ -496,13 +499,11 @@ static int check_old_source(const struct takeover *takeover, struct ms_err *err)
 static int take_over(struct takeover *takeover, struct ms_err *err)
 {
     const struct ms_standby *state = &takeover->standby.state;
+    const bool was_drained = (state->position.flags & MS_STANDBY_DRAINED) != 0;
     int rc = MS_OK;
 
-    if ((state->position.flags & MS_STANDBY_DRAINED) != 0) {
+    if (was_drained) {
         rc = state->role == MS_STANDBY_PROMOTED ? check_old_source(takeover, err) : MS_OK;
-        if (rc != MS_OK) {
-            return rc;
-        }
         takeover->follower.synced_ms = state->synced_ms;
     } else {
         /* Starting over takes long, so the source must not stay fenced meanwhile. */
@@ -512,11 +513,11 @@ static int take_over(struct takeover *takeover, struct ms_err *err)
         rc = rc == MS_OK ? check_readiness(takeover, false, err) : rc;
         rc = rc == MS_OK ? prepare(takeover, err) : rc;
         rc = rc == MS_OK ? fence_and_drain(takeover, err) : rc;
-        if (rc != MS_OK) {
-            return rc;
-        }
-        rc = store_step(takeover, MS_STANDBY_FENCING | MS_STANDBY_DRAINED, err);
     }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = was_drained ? MS_OK : store_step(takeover, MS_STANDBY_FENCING | MS_STANDBY_DRAINED, err);
     rc = rc == MS_OK && state->role != MS_STANDBY_PROMOTED ? stop_and_promote(takeover, err) : rc;
     if (rc != MS_OK && (takeover->sink->position.flags & MS_STANDBY_DRAINED) == 0) {
         return roll_back(takeover, rc, err);
@@ -526,8 +527,7 @@ static int take_over(struct takeover *takeover, struct ms_err *err)
             rc, "run the command again to finish the takeover, or with --abort to undo it", err);
     }
     if (state->role != MS_STANDBY_PROMOTED) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the target has been replaced, and the source is still fenced");
+        return ms_err_set(err, MS_EBUSY, 0, "the target has been replaced; the source is fenced");
     }
     output_fields(&takeover->follower.ctx->output,
                   json_pack("{ss so}", "state", "promoted", "revision",

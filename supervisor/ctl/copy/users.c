@@ -200,7 +200,7 @@ static int check_not_fenced(const struct copy_source *source, struct ms_err *err
     return rc == MS_OK && list->alarms.count > 0
                ? ms_err_set(
                      err, MS_EBUSY, 0,
-                     "etcd's users or roles have changed, and under its CORRUPT alarm any client can change them; disarm it, and check them before you start the mirror again")
+                     "etcd has a CORRUPT alarm, under which any client can change its users and roles; disarm it, and check them before you start the mirror again")
                : rc;
 }
 
@@ -210,7 +210,9 @@ static int copy(struct copy_users *users, struct revisions *now, struct ms_err *
     struct pass pass = {.users = users};
     int rc = read_wanted(users, now->source, err);
 
-    if (rc == MS_OK && users->source->is_etcd && now->target % 2 == 1) {
+    if (rc == MS_OK && users->source->is_etcd &&
+        (now->target % 2 == 1 ||
+         ms_auth_find(&users->wanted, MS_AUTH_ADD_USER, MS_AUTH_ROOT) != NULL)) {
         rc = check_not_fenced(users->source, err);
     }
     rc = rc == MS_OK ? run_pass(&pass, err) : rc;
@@ -294,8 +296,7 @@ int copy_users_try(struct copy_users *users, struct copy_findings *findings, str
     return MS_OK;
 }
 
-/* Returns true if the source rejects the login with which the users were copied. */
-static bool is_locked_out(int status, const struct ms_err *err)
+bool copy_users_is_locked_out(int status, const struct ms_err *err)
 {
     return status == MS_EUSAGE ||
            (status != MS_OK && (message_error_has(err, "permission denied") ||
@@ -312,7 +313,8 @@ int copy_users_check_unchanged(const struct copy_users *users, struct ms_err *er
     if (rc == MS_OK && copied != 0 && now.source == 0) {
         rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot read the source's auth revision");
     }
-    return is_locked_out(rc, err) || (rc == MS_OK && copied != 0 && fingerprint_of(&now) != copied)
+    return copy_users_is_locked_out(rc, err) ||
+                   (rc == MS_OK && copied != 0 && fingerprint_of(&now) != copied)
                ? ms_err_set(err, MS_EBUSY, 0,
                             "the source's users or roles have changed behind the fence")
                : rc;

@@ -34,6 +34,9 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err);
 /* Reports what a takeover would leave different or could not check. Changes nothing. */
 int copy_users_try(struct copy_users *users, struct copy_findings *findings, struct ms_err *err);
 
+/* Returns true if an error means that a cluster rejects this command's login. */
+bool copy_users_is_locked_out(int status, const struct ms_err *err);
+
 /* Returns MS_EBUSY if either cluster has changed since the copy that sink->position records. */
 int copy_users_check_unchanged(const struct copy_users *users, struct ms_err *err);
 
