@@ -3,6 +3,7 @@ import contextlib
 import os
 import re
 import socket
+import subprocess
 import threading
 
 from fixture import CONDITION, FAILED, UNAVAILABLE, b64, free_ports, needs_etcd
@@ -229,3 +230,14 @@ class Trust(TakeoverCase):
         self.once(ROOT, status=CONDITION)
         self.assertIn("any client can change", self.stderr)
         self.assertEqual(self.take_over(ROOT, "-e", self.node.url, "--abort", "--force"), "aborted")
+
+    def test_a_mirror_can_follow_through_a_proxy_that_balances_requests(self):
+        members, url = self.start_three_members(), f"127.0.0.1:{free_ports(1)[0]}"
+        self.at_source("put", "/large", stdin="v" * 1_000_000)
+        balancer = self.enterContext(subprocess.Popen(
+            ["etcd", "grpc-proxy", "start", f"--listen-addr={url}", f"--advertise-client-url={url}",
+             "--endpoints=" + ",".join(member.url for member in members)], cwd=self.dir, stderr=subprocess.DEVNULL))
+        self.addCleanup(balancer.kill)
+        self.execute("etcdctl", "--endpoints", url, "--dial-timeout=50s", "--command-timeout=50s", "get", "/ready")
+        self.once("--max-rate=1", source=url)
+        self.assert_mirrored()

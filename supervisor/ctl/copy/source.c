@@ -264,10 +264,11 @@ static int check_size(struct download *download, struct ms_err *err)
         return MS_OK;
     }
     rc = copy_source_status(&(struct copy_source){.client = &download->member}, &status, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
     download->check_at = ms_clock_add_ms(ms_clock_now(), SIZE_CHECK_MS);
+    if (rc != MS_OK) {
+        /* A gRPC proxy sends each request to another member. */
+        return rc == MS_EPROTO && download->member.member_id != 0 ? MS_OK : rc;
+    }
     if (download->member.member_id == 0) {
         download->member.member_id = status->header->member_id;
         download->first_size_bytes = (uint64_t)status->db_size;
