@@ -137,11 +137,6 @@ static int check_target(const struct copy_attachment *attachment, const struct c
     if ((position->flags & MS_STANDBY_DIVERGED) != 0) {
         return reject_diverged("an earlier mirror found that", err);
     }
-    if ((position->flags & MS_STANDBY_FENCING) != 0) {
-        return ms_err_set(
-            err, MS_EBUSY, 0,
-            "a takeover is in progress; finish it with \"metastorectl mirror takeover\", or undo it with --abort");
-    }
     if (standby->role == MS_STANDBY_ACTIVE) {
         return MS_OK;
     }
@@ -285,6 +280,12 @@ int copy_attach_check(struct copy_attachment *attachment, struct copy_standby *t
     } else if (rc == MS_OK) {
         rc = copy_attach_check_endpoints(copier->sink.client, err);
         rc = rc == MS_OK ? copy_attach_check_endpoints(source, err) : rc;
+    }
+    if (rc == MS_OK && target->state.role == MS_STANDBY_ACTIVE &&
+        (target->state.position.flags & MS_STANDBY_FENCING) != 0) {
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "a takeover is in progress; finish it with \"metastorectl mirror takeover\", or undo it with --abort");
     }
     if (rc == MS_OK && target->state.role != MS_STANDBY_PROMOTED) {
         rc = identify(&copier->source, err);
