@@ -241,6 +241,7 @@ class History(MirrorCase):
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", stdin="x" * 1200000))
         self.once(status=FAILED)
         self.assertEqual((self.standby()["inconsistent"], self.raw("list", "/k", "--count")), (True, "1"))
+        self.assertIn("stopped with an error", self.standby()["difference"])
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", "new"))
         self.once()
         self.assert_mirrored()

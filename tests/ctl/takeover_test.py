@@ -197,8 +197,9 @@ class FromEtcd(TakeoverCase):
     def test_a_change_during_the_stop_command_stops_the_takeover(self):
         self.start_beside_etcd()
         for change, error in ("role add late", "changed behind the fence"), ("alarm disarm", "fence has been lifted"):
+            # A child that survived would keep the command's output open.
             self.assert_fails(error, "--", "sh", "-c",
-                              f"etcdctl --endpoints {self.source.url} {change} >&2 && exec sleep infinity")
+                              f"sleep 600 & etcdctl --endpoints {self.source.url} {change} >&2; wait")
         self.assert_writable(self.source)
         self.take_over(*self.stop_command())
         self.assertEqual((self.raw("list"), self.raw("role", "list")), ("/written", "late"))
@@ -290,4 +291,6 @@ class FromEtcd(TakeoverCase):
         self.assert_writable(None)
         self.kill(self.source)
         self.source.status()
-        self.assertEqual(self.take_over(), "promoted")
+        for program in [], ["--", "false"]:
+            self.assert_fails("a firewall may be", "--timeout=2", *program, status=UNAVAILABLE)
+        self.assertEqual(self.take_over("--", "true"), "promoted")

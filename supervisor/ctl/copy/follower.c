@@ -425,7 +425,16 @@ static int run(struct follower *follower, bool is_once, struct ms_err *err)
 int follower_run(struct follower *follower, bool is_once, struct ms_err *err)
 {
     const int rc = run(follower, is_once, err);
+    struct copy_sink *sink = &follower->copier.sink;
+    struct ms_err ignored;
 
+    /* Every user may read the note, but the error can quote a key. */
+    if (follower->attachment.was_attached && rc != MS_EEXIST && is_permanent(rc, err)) {
+        (void)snprintf(
+            sink->position.note, sizeof(sink->position.note),
+            "the mirror has stopped with an error; its log or --dry-run names the cause");
+        (void)copy_sink_store(sink, &ignored);
+    }
     /* The exit status of MS_EBUSY tells a service manager not to restart a fenced mirror. */
     return rc == MS_EEXIST ? MS_EBUSY : rc;
 }

@@ -106,6 +106,11 @@ static int check_data(struct follower *follower, const struct copy_standby *stan
         (standby->state.position.flags & (MS_STANDBY_COPYING_KEYS | MS_STANDBY_DEMOTED)) == 0;
     int rc = copy_attach_check_log(&follower->attachment, err);
 
+    if (is_dry_run && !is_seeded) {
+        copy_report(
+            findings, COPY_WARNING,
+            "the target has no copy yet; run the mirror first, to see that the data fits its memory and disk");
+    }
     rc = rc == MS_OK ? copy_users_try(&follower->users, findings, err) : rc;
     if (rc == MS_OK && is_seeded && is_dry_run) {
         rc = compare_keys(follower, err);

@@ -112,7 +112,7 @@ static bool accepts_password(const struct pass *pass, const struct ms_auth_chang
 }
 
 /* Returns the reason why a standby with authentication must not get a change, or NULL. */
-static const char *find_objection(const struct pass *pass, const struct ms_auth_change *change)
+static const char *find_reason_to_skip(const struct pass *pass, const struct ms_auth_change *change)
 {
     const bool is_login = ms_auth_bytes_compare(change->name, auth_text(pass->login)) == 0;
     const bool is_root = ms_auth_bytes_compare(change->name, MS_AUTH_ROOT) == 0;
@@ -138,16 +138,16 @@ static const char *find_objection(const struct pass *pass, const struct ms_auth_
 static int write_change(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
 {
     struct pass *pass = ctx;
-    const char *objection = pass->is_protected ? find_objection(pass, change) : NULL;
+    const char *reason = pass->is_protected ? find_reason_to_skip(pass, change) : NULL;
 
-    if (objection == NULL) {
+    if (reason == NULL) {
         return pass->is_trial ? MS_OK : copy_sink_write_auth(pass->users->sink, change, err);
     }
     if (!pass->is_trial) {
         (void)fputs("warning: not copied: ", stderr);
         copy_auth_print(change);
     }
-    pass->difference = pass->difference != NULL ? pass->difference : objection;
+    pass->difference = pass->difference != NULL ? pass->difference : reason;
     return MS_OK;
 }
 
