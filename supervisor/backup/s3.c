@@ -227,6 +227,7 @@ struct listing {
     void *ctx;
     char name[KEY_BYTES];
     uint64_t size_bytes;
+    bool is_archived;
     bool is_complete;
 };
 
@@ -241,10 +242,15 @@ static int on_element(void *ctx, const char *element, const char *text, struct m
                        slash != NULL ? slash + 1 : text);
     } else if (strcmp(element, "Size") == 0) {
         listing->size_bytes = strtoull(text, NULL, 10);
+    } else if (strcmp(element, "StorageClass") == 0) {
+        listing->is_archived = strcmp(text, "GLACIER") == 0 || strcmp(text, "DEEP_ARCHIVE") == 0;
     } else if (strcmp(element, "IsTruncated") == 0) {
         listing->is_complete = strcmp(text, "false") == 0;
     } else if (strcmp(element, "Contents") == 0) {
-        return listing->visit(listing->ctx, listing->name, listing->size_bytes, err);
+        const bool is_archived = listing->is_archived;
+
+        listing->is_archived = false;
+        return listing->visit(listing->ctx, listing->name, listing->size_bytes, is_archived, err);
     }
     return MS_OK;
 }

@@ -25,8 +25,12 @@ int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_e
 /* Frees the client. Accepts NULL. */
 void s3_destroy(struct s3 *s3);
 
-/* Receives the last component of an object's key. An error ends the listing. */
-typedef int s3_visitor(void *ctx, const char *name, uint64_t size_bytes, struct ms_err *err);
+/*
+ * Receives the last component of an object's key. is_archived is true for the storage classes
+ * GLACIER and DEEP_ARCHIVE, whose objects are not readable on demand. An error ends the listing.
+ */
+typedef int s3_visitor(void *ctx, const char *name, uint64_t size_bytes, bool is_archived,
+                       struct ms_err *err);
 
 /* Lists the objects whose URLs start with `prefix` and have no further slash. */
 int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, struct ms_err *err);

@@ -131,7 +131,8 @@ struct listing {
     char prefix[BACKUP_NAME_BYTES];
 };
 
-static int add_file(void *ctx, const char *text, uint64_t size_bytes, struct ms_err *err)
+static int add_file(void *ctx, const char *text, uint64_t size_bytes, bool is_archived,
+                    struct ms_err *err)
 {
     const struct listing *listing = ctx;
     struct backup_dir *dir = listing->dir;
@@ -145,6 +146,7 @@ static int add_file(void *ctx, const char *text, uint64_t size_bytes, struct ms_
         return ms_err_set(err, MS_ENOMEM, 0, "%s has too many files to list", dir->path);
     }
     name.size_bytes = size_bytes;
+    name.is_archived = is_archived;
     dir->files[dir->count++] = name;
     return MS_OK;
 }
@@ -169,8 +171,9 @@ static int list_local(struct listing *listing, const char *path, struct ms_err *
         /* A restore would stop short if it ignored a link to the last segment. */
         if (fstatat(entries.fd, entries.name, &st, listing->is_archive ? 0 : AT_SYMLINK_NOFOLLOW) ==
             0) {
-            rc = S_ISREG(st.st_mode) ? add_file(listing, entries.name, (uint64_t)st.st_size, err)
-                                     : MS_OK;
+            rc = S_ISREG(st.st_mode)
+                     ? add_file(listing, entries.name, (uint64_t)st.st_size, false, err)
+                     : MS_OK;
         } else if (errno != ENOENT) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot read backup directory %s", path);
         }

@@ -47,6 +47,7 @@ struct backup_name {
     uint64_t index;                   /* 0 for a backup of 0.2.0, whose name has none. */
     uint64_t revision;
     bool is_segment;
+    bool is_archived;    /* In a cold storage class of S3. Not part of the name; set in a list. */
     uint64_t size_bytes; /* Not part of the name; set in a list. */
 };
 
