@@ -1,10 +1,9 @@
 /*
- * The command `metastorectl backup list`. It reads only the names of the files.
+ * The command `metastorectl backup list`. It reads only the listing, and no file.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/param.h>
 
 #include "common/base/decimal.h"
 #include "common/base/exit_codes.h"
@@ -17,6 +16,25 @@ struct window {
     const struct backup_name *first; /* A backup. */
     const struct backup_name *last;
 };
+
+/* Removes the files that the listing shows to be unreadable. */
+static void drop_unreadable(struct backup_dir *dir)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < dir->count; i++) {
+        if (!dir->files[i].is_archived && dir->files[i].size_bytes > 0) {
+            dir->files[kept++] = dir->files[i];
+        }
+    }
+    if (kept < dir->count) {
+        (void)fprintf(
+            stderr,
+            "warning: files that are empty or in cold storage do not count as restorable (%zu)\n",
+            dir->count - kept);
+    }
+    dir->count = kept;
+}
 
 /* Finds the window that starts with the next backup at or after *position, and advances past it. */
 static bool next_window(const struct backup_dir *dir, size_t *position, struct window *out)
@@ -40,13 +58,13 @@ static bool next_window(const struct backup_dir *dir, size_t *position, struct w
     return out->first != NULL;
 }
 
-/* A backup can have writes of the second in which it began. */
+/* A backup can have writes of the second in which it began, so a window may contain no time. */
 static uint64_t first_time_s(const struct window *window)
 {
-    return MIN(window->first->time_s + 1, window->last->time_s);
+    return window->first->time_s + 1;
 }
 
-static int print_json(const struct backup_dir *dir)
+static int print_json(struct backup_dir *dir)
 {
     json_t *result = json_pack("{s:[], s:[]}", "backups", "restorable");
     char series[BACKUP_NAME_BYTES];
@@ -67,6 +85,7 @@ static int print_json(const struct backup_dir *dir)
                                                     (json_int_t)file->size_bytes));
         }
     }
+    drop_unreadable(dir);
     for (size_t position = 0; next_window(dir, &position, &window);) {
         done |= json_array_append_new(json_object_get(result, "restorable"),
                                       json_pack("{s:s, s:I, s:I, s:I, s:I}", "series",
@@ -81,7 +100,7 @@ static int print_json(const struct backup_dir *dir)
     return done;
 }
 
-static int print_text(const struct backup_dir *dir)
+static int print_text(struct backup_dir *dir)
 {
     char times[2][MS_CLOCK_TIME_BYTES];
     char size[MS_DECIMAL_SIZE_BYTES];
@@ -101,11 +120,14 @@ static int print_text(const struct backup_dir *dir)
                          ms_decimal_format_size(file->size_bytes, size), name);
         }
     }
+    drop_unreadable(dir);
     (void)printf("\n%-20s  %-20s  %-28s  %s\n", "RESTORABLE FROM", "TO", "SERIES", "REVISIONS");
     for (size_t position = 0; next_window(dir, &position, &window);) {
-        (void)printf("%s  %s  %-28s  %" PRIu64 " to %" PRIu64 "\n",
-                     ms_clock_format_time(first_time_s(&window), times[0]),
-                     ms_clock_format_time(window.last->time_s, times[1]),
+        const bool has_times = first_time_s(&window) <= window.last->time_s;
+
+        (void)printf("%-20s  %-20s  %-28s  %" PRIu64 " to %" PRIu64 "\n",
+                     has_times ? ms_clock_format_time(first_time_s(&window), times[0]) : "-",
+                     has_times ? ms_clock_format_time(window.last->time_s, times[1]) : "-",
                      backup_name_series(window.first, name), window.first->revision,
                      window.last->revision);
     }
