@@ -27,7 +27,7 @@ struct restore_options {
      * directory node_dir must exist and must contain no storaged files.
      */
     const struct ms_config *config;
-    /* Membership of the new cluster. The cluster ID in this struct is ignored. */
+    /* Membership of the new cluster. If its cluster ID is 0, the restore derives one. */
     const struct ms_conf_state *conf;
     /*
      * A string that is hashed into the new cluster ID. Clusters restored from the same backup get

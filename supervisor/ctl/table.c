@@ -279,8 +279,9 @@ const struct ctl_command ctl_commands[] = {
                  OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "create a new --data-dir from a backup or from etcd",
      "From a --backup-dir, restores the newest state, or the one that --to-time or\n"
-     "--to-revision selects. TIME is in UTC, and has the forms that events accepts.\n"
-     "  metastorectl restore s3://bucket/prod --to-time 10:04 --data-dir restored\n\n"
+     "--to-revision selects. TIME is a date and time (2026-11-21T10:04+01:00), a time\n"
+     "in the last 12 hours (10:04Z), or an age (15m).\n"
+     "  metastorectl restore s3://bucket/prod --to-time 10:04Z --data-dir restored\n\n"
      "The source may also be the data directory of a surviving member. If several\n"
      "sources are given, the one with the most up-to-date log is used. A corrupt\n"
      "source is an error. With --salvage, the readable parts of all sources are\n"

@@ -210,7 +210,7 @@ static int measure_source(struct restore_source_env *env, struct ms_offline_requ
     struct restore_point point;
     struct source source;
     int fd = -1;
-    int rc = restore_point_open(env, (char *[]){request->file}, 1, &source, &point, err);
+    int rc = restore_point_open(env, (char *[]){request->file}, 1, NULL, &source, &point, err);
 
     if (rc == MS_OK && source.info.last_index > source.info.index) {
         (void)fprintf(stderr, "warning: the log entries after index %" PRIu64 " are not counted\n",

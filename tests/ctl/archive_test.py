@@ -135,22 +135,26 @@ class Directory(Scenarios, ArchiveCase):
         self.archived(self.put("k"))
 
     def test_the_guide_brings_back_a_deleted_prefix(self):
-        self.start()
+        self.start(self.create_key("backup.key"))
         earlier = self.put("/app/a", "old")
         second = next_second()
-        last = self.put("/app/a", "new")
-        self.ctl("del", "--prefix", "/app/")
-        self.archived(self.put("/other", "later"))
+        self.enable()
+        self.path("root.password").write_text("root-secret\n")
+        root = "--user=root:root-secret"
+        last = self.json(root, "put", "/app/a", "new")[0]["revision"]
+        self.ctl(root, "del", "--prefix", "/app/")
+        self.archived(self.json(root, "put", "/other", "later")[0]["revision"])
         text = GUIDE.read_text(encoding="utf-8").split("### Bringing back a deleted prefix")[1].split("\n#")[0]
-        values = {"s3://bucket/prod": self.store, "10:04": iso(second), "8101": earlier + 1, "8126": last,
-                  "--limit 100": "--limit 2", **dict(zip(("9131", "9031"), free_ports(2)))}
+        values = {"s3://bucket/prod": self.store, "10:04Z": iso(second), "8101": earlier + 1, "8126": last,
+                  "watch ": "watch --limit 2 ", **dict(zip(("9131", "9031"), free_ports(2)))}
         text = re.sub("|".join(values), lambda match: str(values[match[0]]), text)
         self.env.update(PATH=os.path.dirname(CTL) + os.pathsep + self.env["PATH"])
         output = ""
-        for line in "".join(re.findall(r"```sh\n(.*?)```", text, re.S)).strip().splitlines():
+        variables, *lines = filter(str.strip, "".join(re.findall(r"```sh\n(.*?)```", text, re.S)).splitlines())
+        for line in lines:
             if line.endswith("&"):
                 self.start_server(*self.node_command(*line.split()[1:-1]))
             else:
-                output += self.execute("bash", "-o", "pipefail", "-c", line)
+                output += self.execute("bash", "-o", "pipefail", "-c", f"{variables}\n{line}")
         self.assertRegex(output, f"(?s)revision {earlier},.*{last + 1} +delete +/app/a")
-        self.assertEqual([self.raw("get", key) for key in ("/app/a", "/other")], ["new", "later"])
+        self.assertEqual([self.raw(root, "get", key) for key in ("/app/a", "/other")], ["new", "later"])

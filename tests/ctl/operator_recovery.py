@@ -81,7 +81,7 @@ class RecoverySteps(OperatorCase):
         size = 1 if is_data_dir else self.random.choice([1, 3])
         members = self.new_members(size, [member.peer_url for member in self.cluster.members if self.chance(0.7)])
         # Several members derive the cluster ID from the source and the peer URLs, so only a token can change it.
-        inputs = (*sources, *options, *sorted(member.peer_url for member in members))
+        inputs = (*sources, *sorted(member.peer_url for member in members))
         token = [f"--token={next(self.numbers)}"] if size > 1 and inputs in self.restored else []
         self.restored.add(inputs)
         for member in members:

@@ -40,7 +40,7 @@ common/base common/os common/node common/v3 common/kv common/auth common/config 
 common/status common/ipc
 supervisor/worker supervisor/datadir supervisor/audit supervisor/events supervisor/admin supervisor/backup supervisor/etcd
 supervisor/start supervisor/listen supervisor/node
-supervisor/ctl/cli supervisor/ctl/admin supervisor/ctl/client supervisor/ctl/keys supervisor/ctl/auth supervisor/ctl/copy
+supervisor/ctl/cli supervisor/ctl/client supervisor/ctl/admin supervisor/ctl/keys supervisor/ctl/auth supervisor/ctl/copy
 supervisor/ctl/backup supervisor/ctl supervisor/main
 raftd/core raftd/conf raftd/peer raftd/storage raftd/snapshot raftd/member raftd/api
 raftd/reports raftd/leader raftd/join raftd/node raftd

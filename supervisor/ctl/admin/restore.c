@@ -82,9 +82,10 @@ static void warn_if_clock_behind(const struct restore *restore)
  */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
-    int rc = restore_point_open(&restore->env, restore->arguments->operands,
-                                (int)restore->arguments->operand_count, &restore->source,
-                                &restore->point, err);
+    const struct restore_group group = {&restore->request.conf, restore->config.id, restore->token};
+    int rc = restore_point_open(
+        &restore->env, restore->arguments->operands, (int)restore->arguments->operand_count,
+        group.conf->member_count > 1 ? &group : NULL, &restore->source, &restore->point, err);
 
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,

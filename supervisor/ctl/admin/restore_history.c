@@ -1,5 +1,8 @@
 #include "supervisor/ctl/admin/restore_history.h"
 
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,11 +14,12 @@
 #define LIST_HINT "\"metastorectl backup list\" shows what can be restored"
 
 struct series {
-    const struct backup_name *files;
+    struct backup_name *files;
     size_t count;
-    uint64_t first_time_s;
     uint64_t last_time_s;
+    uint64_t last_revision;
     uint64_t origin_ms; /* The cluster's first timestamp, or 0 if it is not known. */
+    bool is_unreadable;
     bool has_base;
     bool reaches_target;
     bool is_chosen;
@@ -36,8 +40,14 @@ bool restore_history_may_be_base(const struct ms_offline_target *target,
            (target->revision == 0 || file->revision <= target->revision);
 }
 
+bool restore_history_may_skip(int status, const struct ms_err *err)
+{
+    return status == MS_ECORRUPT || status == MS_EINVAL || status == MS_EPERM ||
+           (status == MS_EIO && err->sys_errno != ENOSPC && err->sys_errno != EDQUOT);
+}
+
 /* --series is the start of a name. Only the full name selects a member's later branch. */
-static bool is_wanted(const struct backup_name *file, const char *wanted)
+bool restore_history_is_wanted(const struct backup_name *file, const char *wanted)
 {
     char name[BACKUP_NAME_BYTES];
 
@@ -47,14 +57,15 @@ static bool is_wanted(const struct backup_name *file, const char *wanted)
              strcmp(name, wanted) == 0));
 }
 
-static int find_series(struct survey *survey, const char *wanted, struct ms_err *err)
+static int find_series(struct survey *survey, const char *wanted, uint64_t ignored_id,
+                       struct ms_err *err)
 {
     struct series *series = NULL;
 
     for (size_t i = 0; i < survey->dir->count; i++) {
-        const struct backup_name *file = &survey->dir->files[i];
+        struct backup_name *file = &survey->dir->files[i];
 
-        if (!is_wanted(file, wanted)) {
+        if (file->cluster_id == ignored_id || !restore_history_is_wanted(file, wanted)) {
             continue;
         }
         if (series == NULL || !backup_name_same_series(file, series->files)) {
@@ -62,10 +73,11 @@ static int find_series(struct survey *survey, const char *wanted, struct ms_err 
                 return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
             }
             series = &survey->series[survey->count++];
-            *series = (struct series){.files = file, .first_time_s = file->time_s};
+            *series = (struct series){.files = file};
         }
         series->count++;
         series->last_time_s = MAX(series->last_time_s, file->time_s);
+        series->last_revision = MAX(series->last_revision, file->revision);
         series->has_base |= restore_history_may_be_base(survey->target, file);
         series->reaches_target |=
             file->time_s >= survey->target->time_s && file->revision >= survey->target->revision;
@@ -77,11 +89,10 @@ static int find_series(struct survey *survey, const char *wanted, struct ms_err 
 
 /* An unusable file leaves the origin unknown. The replay reports the file if it needs it. */
 static int read_origin(struct restore_source_env *env, const struct backup_dir *dir,
-                       struct series *series, struct ms_err *err)
+                       struct series *series, size_t position, struct ms_err *err)
 {
     char path[PATH_MAX];
-    struct verifier verifier = {.name =
-                                    backup_dir_path(dir, &series->files[series->count - 1], path),
+    struct verifier verifier = {.name = backup_dir_path(dir, &series->files[position], path),
                                 .monitor = &env->monitor};
     int fd = -1;
     int rc = restore_source_fetch(env, path, &fd, err);
@@ -90,7 +101,12 @@ static int read_origin(struct restore_source_env *env, const struct backup_dir *
     progress_end(&env->progress);
     ms_file_close(fd);
     series->origin_ms = rc == MS_OK ? verifier.info.origin_ms : 0;
-    return rc == MS_ECORRUPT || rc == MS_EINVAL || rc == MS_EPERM ? MS_OK : rc;
+    if (!restore_history_may_skip(rc, err)) {
+        return rc;
+    }
+    (void)fprintf(stderr, "warning: %s\n", err->text);
+    series->is_unreadable = true;
+    return MS_OK;
 }
 
 /* Returns true if another series has the cluster ID of series i. The list is sorted by that ID. */
@@ -100,6 +116,19 @@ static bool shares_id(const struct survey *survey, size_t i)
 
     return (i > 0 && survey->series[i - 1].files->cluster_id == id) ||
            (i + 1 < survey->count && survey->series[i + 1].files->cluster_id == id);
+}
+
+/* Without both origins, returns true if the writer of `next` appears to have replaced that of
+ * `old`. */
+static bool continues(const struct series *next, const struct series *old)
+{
+    const bool has_timestamps = old->last_revision > 1 && old->files->index != 0;
+
+    if (has_timestamps && next->origin_ms / 1000 > old->last_time_s) {
+        return false;
+    }
+    return next->files->time_s >= old->last_time_s && next->files->revision >= old->last_revision &&
+           (next->files->sequence == 1 || old->is_unreadable || next->is_unreadable);
 }
 
 static bool same_history(const struct series *a, const struct series *b)
@@ -114,7 +143,8 @@ static bool same_history(const struct series *a, const struct series *b)
         return a->origin_ms == b->origin_ms;
     }
     /* A cluster that has lost its disks and started empty has members with two data directories. */
-    return strncmp(source, b->files->source, strcspn(source, ".") + 1) != 0;
+    return strncmp(source, b->files->source, strcspn(source, ".") + 1) != 0 || continues(a, b) ||
+           continues(b, a);
 }
 
 /* Returns a series that reaches the target from a backup of its history, or NULL. */
@@ -149,27 +179,53 @@ static int check_order(const struct series *series, struct ms_err *err)
     return MS_OK;
 }
 
-/* Chooses every series that may hold the target, and fails unless they have one history. */
+/*
+ * An idle cluster writes no files, and retention deletes the oldest ones. A time therefore rules
+ * out only a series that is known to have begun later.
+ */
+static bool may_be_meant(const struct series *series, const struct ms_offline_target *target)
+{
+    if (target->revision != 0) {
+        return series->has_base && series->reaches_target;
+    }
+    return target->time_s == 0 || series->has_base || series->files->is_segment ||
+           series->files->sequence > 1;
+}
+
+/* Prints the series from which the operator can choose. */
+static void print_series(const struct survey *survey)
+{
+    char times[2][MS_CLOCK_TIME_BYTES];
+    char name[BACKUP_NAME_BYTES];
+
+    for (const struct series *at = survey->series; at < survey->series + survey->count; at++) {
+        (void)fprintf(stderr, "series %s: %s to %s, revisions %" PRIu64 " to %" PRIu64 "\n",
+                      backup_name_series(at->files, name),
+                      ms_clock_format_time(at->files->time_s, times[0]),
+                      ms_clock_format_time(at->last_time_s, times[1]), at->files->revision,
+                      at->last_revision);
+    }
+}
+
+/* Chooses every series that may be meant, and fails unless they have one history. */
 static int choose_series(struct survey *survey, const struct series *complete, struct ms_err *err)
 {
-    char names[2][BACKUP_NAME_BYTES];
     int rc = MS_OK;
 
     for (size_t i = 0; rc == MS_OK && i < survey->count; i++) {
         struct series *series = &survey->series[i];
-        /* An idle cluster writes no files, so it may have run for longer than its series shows. */
-        const bool may_be_idle =
-            survey->target->time_s != 0 && series->last_time_s > complete->first_time_s;
 
-        series->is_chosen = same_history(series, complete) ||
-                            (series->has_base && (series->reaches_target || may_be_idle));
+        series->is_chosen = same_history(series, complete) || may_be_meant(series, survey->target);
         for (size_t j = 0; series->is_chosen && j < i; j++) {
             if (survey->series[j].is_chosen && !same_history(series, &survey->series[j])) {
+                print_series(survey);
                 return ms_err_set(
                     err, MS_EINVAL, 0,
-                    "several clusters have written to %s, such as %s and %s; choose one with --series; " LIST_HINT,
-                    survey->dir->path, backup_name_series(survey->series[j].files, names[0]),
-                    backup_name_series(series->files, names[1]));
+                    "several clusters have written to %s; choose one with --series and %s, on every machine",
+                    survey->dir->path,
+                    series->files->cluster_id == survey->series[j].files->cluster_id
+                        ? "a full name"
+                        : "its ID, the first 16 digits");
             }
         }
         rc = series->is_chosen ? check_order(series, err) : MS_OK;
@@ -179,34 +235,39 @@ static int choose_series(struct survey *survey, const struct series *complete, s
 
 int restore_history_choose(struct restore_source_env *env, struct backup_dir *dir,
                            const struct ms_offline_target *target, const char *target_text,
-                           struct ms_err *err)
+                           uint64_t ignored_id, size_t *count, struct ms_err *err)
 {
     struct survey survey = {.dir = dir, .target = target};
     const struct series *complete;
     bool any_has_base = false;
-    int rc = find_series(&survey, env->arguments->text[OPTION_SERIES], err);
+    int rc = find_series(&survey, env->arguments->text[OPTION_SERIES], ignored_id, err);
 
     for (size_t i = 0; rc == MS_OK && i < survey.count; i++) {
-        rc = shares_id(&survey, i) ? read_origin(env, dir, &survey.series[i], err) : MS_OK;
+        struct series *series = &survey.series[i];
+
+        rc = shares_id(&survey, i) ? read_origin(env, dir, series, series->count - 1, err) : MS_OK;
+        if (series->is_unreadable && series->count > 1) {
+            rc = read_origin(env, dir, series, 0, err);
+        }
     }
     if (rc == MS_OK) {
         complete = find_complete(&survey, &any_has_base);
-        rc = complete != NULL
-                 ? choose_series(&survey, complete, err)
-                 : ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; %s", target_text,
-                              any_has_base ? "that is after the end of the archive in"
-                                           : "there is no earlier backup in",
-                              dir->path,
-                              any_has_base ? "omit the target to restore every archived write"
-                                           : LIST_HINT);
+        rc = complete != NULL ? choose_series(&survey, complete, err)
+                              : ms_err_set(err, MS_ERANGE, 0,
+                                           "cannot restore %s: %s %s; " LIST_HINT, target_text,
+                                           any_has_base ? "that is after the end of the archive in"
+                                                        : "there is no earlier backup in",
+                                           dir->path);
     }
-    dir->count = 0;
+    *count = 0;
     for (size_t i = 0; i < survey.count; i++) {
         const struct series *series = &survey.series[i];
 
-        if (series->is_chosen) {
-            memmove(&dir->files[dir->count], series->files, series->count * sizeof(*dir->files));
-            dir->count += series->count;
+        for (size_t j = 0; series->is_chosen && j < series->count; j++) {
+            const struct backup_name chosen = series->files[j];
+
+            series->files[j] = dir->files[*count];
+            dir->files[(*count)++] = chosen;
         }
     }
     free(survey.series);

@@ -15,13 +15,19 @@
 bool restore_history_may_be_base(const struct ms_offline_target *target,
                                  const struct backup_name *file);
 
+/* Returns true if a file matches `wanted`, the value of --series, or if that is NULL. */
+bool restore_history_is_wanted(const struct backup_name *file, const char *wanted);
+
+/* Returns true if an error in reading a file leaves a chance that other files can be read. */
+bool restore_history_may_skip(int status, const struct ms_err *err);
+
 /*
- * Reduces the list in `dir` to the history that contains the target, within --series. May read the
- * last file of each series. Returns MS_ERANGE if there is no such history, and MS_EINVAL if there
- * are several. target_text is for the error message.
+ * Moves the *count files of the history that contains the target to the start of `dir`. Considers
+ * only --series, and ignores the cluster ignored_id. May read two files of each series. Returns
+ * MS_ERANGE if there is no such history. If there are several, prints them and returns MS_EINVAL.
  */
 int restore_history_choose(struct restore_source_env *env, struct backup_dir *dir,
                            const struct ms_offline_target *target, const char *target_text,
-                           struct ms_err *err);
+                           uint64_t ignored_id, size_t *count, struct ms_err *err);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "common/os/file.h"
 #include "supervisor/admin/events.h"
@@ -13,11 +14,16 @@
 /* Tolerated difference between the clocks of two members. */
 #define CLOCK_SLACK_S 60
 
+#define HOUR_S INT64_C(3600)
+#define DAY_S  (24 * HOUR_S)
+
 struct search {
     struct restore_source_env *env;
     struct restore_point *point;
+    const struct restore_group *group; /* NULL for a single member. */
     struct backup_dir dir;
-    size_t count; /* The first `count` files in `dir` have not been tried. */
+    size_t history_count; /* The number of files at the start of `dir` that may be used. */
+    size_t count;         /* The first `count` files in `dir` have not been tried. */
     /* A backup with the target revision can have later leases and users, so it is the last resort.
      */
     bool accepts_target_revision;
@@ -26,6 +32,8 @@ struct search {
     /* Without a later entry, a state with this index and this revision counts as the target. */
     raft_index sufficient_index;
     uint64_t sufficient_revision;
+    raft_index skipped_index; /* The furthest that an unreadable file would have reached. */
+    struct ms_err skipped; /* The reason for the last file that is unreadable, but not corrupt. */
     struct ms_offline_request request;
     struct ms_offline_response response;
 };
@@ -51,23 +59,72 @@ int restore_point_list(struct restore_source_env *env, const char *path, struct 
     return rc == MS_EAGAIN ? rc : MS_EINVAL;
 }
 
+static bool is_local_time_utc(time_t time_s)
+{
+    struct tm local;
+
+    tzset();
+    return localtime_r(&time_s, &local) != NULL && local.tm_gmtoff == 0;
+}
+
+/* Sets the target to --to-time, unless the operator or another machine could read it differently.
+ */
+static int read_time(struct search *search, const char *text, struct ms_err *err)
+{
+    const char *colon = strchr(text, ':');
+    const bool is_age = strpbrk(text, ":-") == NULL;
+    const uint64_t now_ms = ms_clock_wall_ms();
+    const time_t now_s = (time_t)(now_ms / 1000);
+    uint64_t time_ms = 0;
+    time_t time_s;
+
+    if (admin_events_parse_time(text, now_ms, &time_ms) != MS_OK || time_ms < 1000) {
+        return ms_err_set(
+            err, MS_EUSAGE, 0,
+            "--to-time must be a time such as 10:04Z, 10m or 2026-11-21T10:04:30+01:00");
+    }
+    time_s = (time_t)(time_ms / 1000);
+    /* When summer time ends, a local time also occurs an hour earlier. */
+    if (!is_age && (colon == NULL || strpbrk(colon, "Zz+-") == NULL) &&
+        !(is_local_time_utc(now_s) && is_local_time_utc(time_s) &&
+          is_local_time_utc(time_s - HOUR_S))) {
+        return ms_err_set(
+            err, MS_EUSAGE, 0,
+            "--to-time %s could be local time or UTC; end the time of day with Z for UTC, or with its offset, as in 10:04+01:00",
+            text);
+    }
+    if (colon != NULL && (size_t)(colon - text) <= strlen("HH")) {
+        time_s = now_s - (now_s - time_s + 2 * DAY_S) % DAY_S;
+        /* A time that is slightly in the future is a mistake, and must not undo a whole day. */
+        if (now_s - time_s > DAY_S / 2) {
+            return ms_err_set(
+                err, MS_EUSAGE, 0,
+                "--to-time %s is not within the last 12 hours; check its zone, and add the date (it is now %s)",
+                text, ms_clock_format_time((uint64_t)now_s, search->target_text));
+        }
+    }
+    search->target.time_s = (uint64_t)time_s;
+    (void)fprintf(stderr, "target time: %s\n",
+                  ms_clock_format_time(search->target.time_s, search->target_text));
+    if (is_age && search->group != NULL) {
+        return ms_err_set(
+            err, MS_EUSAGE, 0,
+            "an age would be another time on each machine; pass --to-time %s on all of them",
+            search->target_text);
+    }
+    return MS_OK;
+}
+
 static int read_target(struct search *search, struct ms_err *err)
 {
     const struct arguments *arguments = search->env->arguments;
-    const char *when = arguments->text[OPTION_TO_TIME];
     struct ms_offline_target *target = &search->target;
-    uint64_t time_ms = 0;
 
-    if (when != NULL &&
-        (admin_events_parse_time(when, ms_clock_wall_ms(), &time_ms) != MS_OK || time_ms < 1000)) {
-        return ms_err_set(err, MS_EUSAGE, 0,
-                          "--to-time must be a time such as 10:04, 10m or 2026-11-21T10:04:30Z");
+    if (arguments_has(arguments, OPTION_TO_TIME)) {
+        return read_time(search, arguments->text[OPTION_TO_TIME], err);
     }
-    *target = (struct ms_offline_target){.time_s = time_ms / 1000,
-                                         .revision = arguments->number[OPTION_TO_REVISION]};
-    if (target->time_s != 0) {
-        (void)ms_clock_format_time(target->time_s, search->target_text);
-    } else if (target->revision != 0) {
+    target->revision = arguments->number[OPTION_TO_REVISION];
+    if (target->revision != 0) {
         (void)snprintf(search->target_text, sizeof(search->target_text), "revision %" PRIu64,
                        target->revision);
     } else {
@@ -137,7 +194,7 @@ static bool take_next(struct search *search, char path[static PATH_MAX])
     return best != NULL;
 }
 
-/* Passes one file to the helper. A file that is unusable but has changed nothing is skipped. */
+/* Passes the file just taken to the helper. Skips it if it is unusable but has changed nothing. */
 static int apply_file(struct search *search, enum ms_offline_work work, const char *path,
                       struct ms_err *err)
 {
@@ -153,9 +210,10 @@ static int apply_file(struct search *search, enum ms_offline_work work, const ch
                      : rc;
     ms_file_close(fd);
     search->point->segments += rc == MS_OK && !is_base;
-    if ((rc == MS_ECORRUPT || rc == MS_EINVAL || (rc == MS_EPERM && !is_base)) &&
-        (is_base || search->response.replay.index != 0)) {
+    if (restore_history_may_skip(rc, err) && (is_base || search->response.replay.index != 0)) {
         (void)fprintf(stderr, "warning: %s\n", err->text);
+        search->skipped_index = MAX(search->skipped_index, search->dir.files[search->count].index);
+        search->skipped = rc != MS_ECORRUPT ? *err : search->skipped;
         return MS_OK;
     }
     return rc == MS_ERANGE && is_base ? MS_OK : rc;
@@ -172,7 +230,7 @@ static int check_timestamps(const struct search *search, uint64_t base_revision,
             "cannot restore %s: the log has no times before cluster version 3; use --to-revision",
             search->target_text);
     }
-    for (size_t i = 0; i < search->dir.count; i++) {
+    for (size_t i = 0; i < search->history_count; i++) {
         const struct backup_name *file = &search->dir.files[i];
 
         /* This segment cannot have been written before the entry that ended the replay. */
@@ -188,6 +246,28 @@ static int check_timestamps(const struct search *search, uint64_t base_revision,
     return MS_OK;
 }
 
+/* Explains why the replay has ended before the target. */
+static int fail_short(const struct search *search, struct ms_err *err)
+{
+    const struct ms_offline_replay *replay = &search->response.replay;
+    const bool has_cause = search->skipped.status != MS_OK;
+    char gap[MS_ERR_TEXT_BYTES];
+
+    if (replay->index == 0) {
+        return ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s", search->target_text,
+                          has_cause ? search->skipped.text : "there is no valid earlier backup");
+    }
+    (void)snprintf(gap, sizeof(gap),
+                   "the archive segment with entry %" PRIu64 " is missing or corrupt",
+                   replay->index + 1);
+    return ms_err_set(err, MS_ERANGE, 0,
+                      "cannot restore %s: %s; --to-revision %" PRIu64 " restores what precedes it",
+                      search->target_text,
+                      has_cause && search->skipped_index > replay->index ? search->skipped.text
+                                                                         : gap,
+                      replay->revision);
+}
+
 static int replay_to_target(struct search *search, struct ms_err *err)
 {
     const struct ms_offline_replay *replay = &search->response.replay;
@@ -199,9 +279,7 @@ static int replay_to_target(struct search *search, struct ms_err *err)
     while (rc == MS_OK && replay->index == 0) {
         rc = take_next(search, search->point->base)
                  ? apply_file(search, MS_OFFLINE_REPLAY_BASE, search->point->base, err)
-                 : ms_err_set(err, MS_ERANGE, 0,
-                              "cannot restore %s: there is no valid earlier backup in %s",
-                              search->target_text, search->dir.path);
+                 : fail_short(search, err);
     }
     base_revision = replay->revision;
     progress_begin(&progress);
@@ -210,14 +288,12 @@ static int replay_to_target(struct search *search, struct ms_err *err)
         progress_show_count(&progress, "replaying", search->point->segments, 0, "segments");
     }
     progress_end(&progress);
+    /* Another member, which can read the skipped file, might stop at a later entry. */
     if (rc == MS_OK && !replay->is_at_target &&
         (replay->index < search->sufficient_index ||
-         replay->revision < search->sufficient_revision)) {
-        return ms_err_set(err, MS_ERANGE, 0,
-                          "cannot restore %s: the archive segment with entry %" PRIu64
-                          " is missing or corrupt; --to-revision %" PRIu64
-                          " restores what precedes it",
-                          search->target_text, replay->index + 1, replay->revision);
+         replay->revision < search->sufficient_revision ||
+         (search->group != NULL && search->skipped_index > replay->index))) {
+        return fail_short(search, err);
     }
     search->point->last_write_s = replay->time_s;
     return rc == MS_OK && search->target.time_s != 0 ? check_timestamps(search, base_revision, err)
@@ -234,6 +310,12 @@ static int load_target_revision(struct search *search, struct ms_err *err)
     search->response.replay.index = 0;
     search->point->segments = 0;
     rc = replay_to_target(search, err);
+    if (rc == MS_OK && search->group != NULL && search->skipped_index != 0) {
+        return ms_err_set(
+            err, MS_ERANGE, 0,
+            "a machine that can read more files might restore %s differently; restore the file %s on all of them",
+            search->target_text, search->point->base);
+    }
     if (rc == MS_OK) {
         (void)fprintf(
             stderr,
@@ -249,14 +331,21 @@ static int open_state(struct search *search, struct source *source, struct ms_er
 {
     struct restore_source_env *env = search->env;
     struct ms_offline_request *request = &search->request;
+    const uint64_t started_id =
+        search->group != NULL ? restore_group_find_started(search->group, env, &search->dir) : 0;
     int rc;
 
+    if (started_id != 0) {
+        (void)fprintf(stderr, "other members have already started as cluster %016" PRIx64 "\n",
+                      started_id);
+    }
     for (size_t i = 0; i < search->dir.count; i++) {
         search->point->newest_time_s =
             MAX(search->point->newest_time_s, search->dir.files[i].time_s);
     }
-    rc = restore_history_choose(env, &search->dir, &search->target, search->target_text, err);
-    search->count = search->dir.count;
+    rc = restore_history_choose(env, &search->dir, &search->target, search->target_text, started_id,
+                                &search->history_count, err);
+    search->count = search->history_count;
     find_sufficient_state(search);
     request->target = search->target;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
@@ -265,11 +354,17 @@ static int open_state(struct search *search, struct source *source, struct ms_er
     rc = rc == MS_OK ? restore_source_scratch(env, &source->fd, err) : rc;
     request->work = MS_OFFLINE_REPLAY_END;
     rc = rc == MS_OK ? restore_source_run(env, request, source->fd, &search->response, err) : rc;
-    return rc == MS_OK ? restore_source_verify(env, request, source, err) : rc;
+    rc = rc == MS_OK ? restore_source_verify(env, request, source, err) : rc;
+    if (rc != MS_OK || search->group == NULL) {
+        return rc;
+    }
+    return restore_group_assign_id(search->group, env->arguments, &search->dir, &source->info,
+                                   started_id, err);
 }
 
 int restore_point_open(struct restore_source_env *env, char *const names[], int count,
-                       struct source *source, struct restore_point *point, struct ms_err *err)
+                       const struct restore_group *group, struct source *source,
+                       struct restore_point *point, struct ms_err *err)
 {
     struct search *search = calloc(1, sizeof(*search));
     int rc;
@@ -281,6 +376,7 @@ int restore_point_open(struct restore_source_env *env, char *const names[], int 
     }
     search->env = env;
     search->point = point;
+    search->group = group;
     rc = read_target(search, err);
     rc = rc == MS_OK && count == 1 ? restore_point_list(env, names[0], &search->dir, err) : rc;
     if (rc == MS_OK && search->dir.count > 0) {

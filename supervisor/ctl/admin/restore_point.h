@@ -3,13 +3,12 @@
  *
  * The module loads the newest backup that precedes the target, and has the offline helper replay
  * archive segments (storaged/offline/replay.h). All members archive the same log, so one member's
- * files take the place of another's that are missing or corrupt.
+ * files take the place of another's that are missing or unreadable.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_POINT_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_POINT_H
 
-#include "supervisor/backup/series.h"
-#include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/admin/restore_group.h"
 
 /* How a source was computed. `base` is "" if the source is not a --backup-dir. */
 struct restore_point {
@@ -30,9 +29,10 @@ int restore_point_list(struct restore_source_env *env, const char *path, struct 
  * Like restore_source_open_best(), but a single name can also be a --backup-dir. The result is then
  * the state that --to-time or --to-revision selects, or the newest. Returns MS_ERANGE if exactly
  * that state cannot be computed, MS_EINVAL if several clusters have one, and MS_EUSAGE for an
- * invalid target.
+ * invalid target. `group` is NULL for a single member. A --backup-dir sets its cluster ID.
  */
 int restore_point_open(struct restore_source_env *env, char *const names[], int count,
-                       struct source *source, struct restore_point *point, struct ms_err *err);
+                       const struct restore_group *group, struct source *source,
+                       struct restore_point *point, struct ms_err *err);
 
 #endif

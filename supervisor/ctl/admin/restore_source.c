@@ -317,9 +317,10 @@ int restore_source_verify(struct restore_source_env *env, struct ms_offline_requ
              ? restore_source_run(env, request, source->fd, &source->info, err)
              : ms_err_set(err, MS_EIO, errno, "cannot read %s", source->name);
     return rc == MS_OK && source->info.is_segment != 0
-               ? ms_err_set(err, MS_EINVAL, 0,
-                            "%s is an archive segment; name the whole backup directory instead",
-                            source->name)
+               ? ms_err_set(
+                     err, MS_EINVAL, 0,
+                     "%s is an archive segment; name the whole backup directory, and choose a state with --to-time or --to-revision",
+                     source->name)
                : rc;
 }
 

@@ -228,6 +228,10 @@ Test(restore, cluster_id_depends_on_backup_members_and_token)
     (void)strcpy(site.conf.members[0].peer_url, "http://other:1");
     cr_assert_neq(restore_cluster_id(&site.conf, site.digest, ""), first);
 
+    MUST(site_restore(&site, &first, err));
+    cr_assert_eq(first, 77);
+
+    site.conf.cluster_id = 0;
     site.conf.member_count = 1;
     MUST(site_restore(&site, &first, err));
     MUST(site_restore(&site, &second, err));
