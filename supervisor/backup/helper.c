@@ -145,6 +145,7 @@ static int take_backup(const struct backup_helper_request *request,
     report->end =
         (struct backup_position){result.file.cluster_id, result.file.index, result.end_hash};
     report->has_diverged = result.has_diverged;
+    report->has_leftover = result.has_leftover;
     report->deleted = result.deleted;
     (void)snprintf(report->path, sizeof(report->path), "%.*s", (int)sizeof(report->path) - 1,
                    result.path);

@@ -40,6 +40,7 @@ struct backup_helper_report {
     struct backup_position end; /* Of the new file, or of the archive that was found. */
     uint32_t branch;            /* Only for BACKUP_HELPER_FIND. */
     uint32_t has_diverged;
+    uint32_t has_leftover;
     uint64_t deleted;
     char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;

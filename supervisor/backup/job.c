@@ -329,7 +329,14 @@ static int finish_stream(struct backup_job *job, struct ms_err *err)
         rc = backup_encoder_finish(&job->encoder, err);
     }
     if (rc == MS_OK && job->destination == TO_S3) {
-        return s3_upload_finish(&job->upload, err);
+        struct ms_err second_err;
+
+        rc = s3_upload_finish(&job->upload, err);
+        if (rc != MS_OK && job->upload.is_created) {
+            job->result->has_leftover =
+                s3_delete(job->dir.s3, job->result->path, &second_err) != MS_OK;
+        }
+        return rc;
     }
     /* Pipes, sockets and devices cannot be synced. */
     if (rc == MS_OK && fsync(STDOUT_FILENO) != 0 && errno != EINVAL && errno != EROFS) {

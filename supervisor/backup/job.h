@@ -49,6 +49,7 @@ struct backup_result {
     bool is_complete;
     bool has_output;   /* True if anything was written to standard output. */
     bool has_diverged; /* True if the job failed because the log contradicts the archive. */
+    bool has_leftover; /* True if an upload could be neither verified nor deleted. */
     char path[PATH_MAX];
     struct backup_name file; /* Without `dir`, the source and the sequence are not set. */
     uint64_t term;

@@ -453,6 +453,7 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
         call->is_exclusive = false; /* The server does not implement conditional writes. */
         rc = invoke(s3, call, err);
     }
+    upload->is_created = rc == MS_OK;
     /* These two errors can mean that an earlier attempt succeeded, and its response was lost. */
     if (rc != MS_OK && s3->http.status != 404 && s3->http.status != 412) {
         return rc;

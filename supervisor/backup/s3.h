@@ -46,7 +46,7 @@ int s3_delete(struct s3 *s3, const char *url, struct ms_err *err);
 
 /*
  * Writes a new object, which appears only when it is complete. The server verifies the SHA-256 and
- * the MD5 of each part. The fields are private.
+ * the MD5 of each part. Only is_created is public.
  */
 struct s3_upload {
     struct s3 *s3;
@@ -56,6 +56,7 @@ struct s3_upload {
     uint8_t *part;
     size_t used_bytes;
     size_t part_bytes;
+    bool is_created; /* True once the server has accepted the object, even if it is not intact. */
     char *manifest;  /* The list of the parts, which completes a multipart upload. */
     char writer[33]; /* Random metadata, which tells this upload's object from any other. */
     char id[3 * S3_UPLOAD_ID_BYTES]; /* Percent-encoded; "" unless a multipart upload is open. */

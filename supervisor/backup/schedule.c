@@ -129,7 +129,8 @@ static bool check_gap(struct backup_schedule *schedule)
     const bool has_gap = archive->start_index > schedule->newest.index ||
                          archive->end.cluster_id != schedule->newest.cluster_id;
 
-    if (has_gap && !schedule->must_find && !backup_task_is_running(schedule->task) &&
+    if (has_gap && !schedule->must_find && schedule->retry_ms == 0 &&
+        !backup_task_is_running(schedule->task) &&
         ms_clock_take_token(&archive->next_gap_backup_at, ms_clock_now(),
                             schedule->interval_ms / GAP_BACKUPS_PER_INTERVAL,
                             GAP_BACKUPS_PER_INTERVAL)) {
@@ -311,6 +312,10 @@ static void on_backup_done(void *ctx, const struct backup_helper_report *report,
         on_found(schedule, report);
     } else if (!schedule->must_find && report->has_backup) {
         on_written(schedule, report, duration_ms);
+    } else if (report->has_leftover && schedule->retry_ms != 0) {
+        count_failure(schedule, "a failed backup cannot be deleted; waiting for the next interval",
+                      &report->err);
+        backup_task_schedule(schedule->task, schedule->interval_ms);
     } else {
         retry_later(schedule, &report->err);
     }

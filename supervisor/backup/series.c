@@ -25,6 +25,9 @@
  */
 #define ABANDONED_S 86400
 
+/* One protected file must not stop the pruning, but a server that does not respond must. */
+#define FAILED_DELETIONS_MS_MAX 5000
+
 void backup_name_format(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES])
 {
     const time_t time_s = (time_t)name->time_s;
@@ -282,6 +285,7 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
     char series[BACKUP_NAME_BYTES];
     uint64_t oldest_index = newest->index; /* Of the backups that are kept. */
     uint64_t count = 1;
+    uint64_t failed_ms = 0;
     int rc = backup_dir_list(dir, backup_name_series(newest, series), true, err);
 
     *deleted = 0;
@@ -291,8 +295,8 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
     for (size_t i = 0; i < dir->count; i++) {
         count += replaces(newest, &dir->files[i]);
     }
-    /* One protected file must not fill the disk. With S3, each failure could take long. */
-    for (size_t i = 0; i < dir->count && (rc == MS_OK || dir->s3 == NULL); i++) {
+    for (size_t i = 0; i < dir->count && failed_ms < FAILED_DELETIONS_MS_MAX; i++) {
+        const struct ms_instant started_at = ms_clock_now();
         const struct backup_name *file = &dir->files[i];
 
         if (!backup_name_same_series(file, newest)) {
@@ -305,6 +309,7 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
             *deleted += !file->is_segment;
         } else {
             rc = MS_EIO;
+            failed_ms += ms_clock_elapsed_ms(started_at, ms_clock_now());
         }
     }
     return rc;
