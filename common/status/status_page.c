@@ -84,9 +84,10 @@ uint64_t ms_status_page_archive_lag_s(const struct ms_status_page *page)
 {
     const struct ms_instant archived_at = {ms_status_get(&page->supervisor.archived_at_ns)};
 
+    /* A time before the machine booted has wrapped around, which the subtraction undoes. */
     return ms_status_get(&page->supervisor.archive_interval_s) == 0
                ? 0
-               : ms_clock_elapsed_ms(archived_at, ms_clock_now()) / 1000;
+               : (ms_clock_now().ns - archived_at.ns) / MS_CLOCK_NS_PER_MS / 1000;
 }
 
 uint64_t ms_status_page_local_hold(const struct ms_status_page *page)

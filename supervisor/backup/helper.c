@@ -10,6 +10,8 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
@@ -23,6 +25,9 @@
 
 /* Nice value of the helper and its verifier. Client requests take precedence over a backup. */
 #define NICE 10
+
+/* A check downloads a file only if it takes at most this part of the node's free disk space. */
+#define FREE_SPACE_SHARE 4
 
 static bool send_report(const struct backup_helper_report *report)
 {
@@ -55,70 +60,166 @@ static const char *format_source(const struct backup_helper_request *request, ui
     return dst;
 }
 
-/* Reads the last file of the archive. If that fails, the archive needs a new backup. */
-static void read_end(const struct backup_helper_request *request,
-                     const struct backup_monitor *monitor, const struct backup_dir *dir,
-                     struct backup_helper_report *report)
+/* Verifies a stored file, and describes it in *info. */
+static int read_file(const struct backup_helper_request *request, const struct backup_dir *dir,
+                     const struct backup_name *file, struct ms_offline_response *info,
+                     struct ms_err *err)
 {
     char path[PATH_MAX];
-    struct verifier verifier = {
-        .name = backup_dir_path(dir, backup_series_follow(dir, &report->file), path),
-        .monitor = monitor,
-        .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
+    struct verifier verifier = {.name = backup_dir_path(dir, file, path),
+                                .monitor = dir->monitor,
+                                .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
     const int fd = dir->s3 != NULL ? ms_file_open_temporary(request->config.node_dir)
                                    : ms_file_open(AT_FDCWD, path, O_RDONLY);
+    int rc = fd >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
 
-    if (fd < 0) {
-        (void)ms_err_set(&report->end_err, MS_EIO, errno, "cannot read %s", path);
-        return;
+    if (rc == MS_OK && dir->s3 != NULL) {
+        rc = s3_download(dir->s3, path, fd, err);
     }
-    report->has_backup =
-        (dir->s3 == NULL || s3_download(dir->s3, path, fd, &report->end_err) == MS_OK) &&
-        verifier_check_file(&verifier, fd, &request->keys, &report->end_err) == MS_OK;
-    if (report->has_backup) {
-        report->end = (struct backup_position){verifier.info.cluster_id, verifier.info.index,
-                                               verifier.info.end_hash};
+    if (rc == MS_OK) {
+        rc = verifier_check_file(&verifier, fd, &request->keys, err);
     }
     ms_file_close(fd);
+    *info = verifier.info;
+    if (rc == MS_OK && (info->cluster_id != file->cluster_id || info->index != file->index ||
+                        info->is_segment != file->is_segment)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s was replaced by another file", path);
+    }
+    return rc;
 }
 
-static int find_newest(const struct backup_helper_request *request,
-                       const struct backup_monitor *monitor, struct backup_helper_report *report)
+static bool has_space_to_read(const struct backup_helper_request *request,
+                              const struct backup_dir *dir, const struct backup_name *file)
+{
+    struct statvfs disk;
+
+    return dir->s3 == NULL ||
+           (statvfs(request->config.node_dir, &disk) == 0 &&
+            file->size_bytes < (uint64_t)disk.f_bavail * disk.f_frsize / FREE_SPACE_SHARE);
+}
+
+/* Checks the next file of a chain, and adds it. The chain's hash is 0 where it is not known. */
+static int extend_chain(const struct backup_helper_request *request, const struct backup_dir *dir,
+                        const struct backup_name *file, struct backup_chain *chain,
+                        struct ms_err *err)
+{
+    const struct backup_chain *known = &request->verified;
+    const bool ends_known = file->index == known->end.index;
+    struct ms_offline_response info = {.end_hash = ends_known ? known->end.hash : 0};
+    char path[PATH_MAX];
+    int rc = MS_OK;
+
+    (void)backup_dir_path(dir, file, path);
+    chain->size_bytes += file->size_bytes;
+    chain->files++;
+    if (file->is_archived) {
+        rc = ms_err_set(err, MS_EIO, 0, "%s was moved to a cold storage class", path);
+    } else if (ends_known && chain->size_bytes != known->size_bytes) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "%s or a file before it has changed", path);
+    } else if (file->index > known->end.index && has_space_to_read(request, dir, file)) {
+        rc = read_file(request, dir, file, &info, err);
+        if (rc == MS_OK && chain->end.hash != 0 && file->sequence == chain->end.index + 1 &&
+            info.start_hash != chain->end.hash) {
+            rc = ms_err_set(err, MS_ECORRUPT, 0, "%s does not continue the file before it", path);
+        }
+    } else if (dir->s3 != NULL) {
+        rc = file->is_segment ? MS_OK : s3_find(dir->s3, path, err);
+    } else if (access(path, R_OK) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
+    }
+    chain->end = (struct backup_position){file->cluster_id, file->index, info.end_hash};
+    return rc;
+}
+
+static int check_chain(const struct backup_helper_request *request, const struct backup_dir *dir,
+                       struct backup_helper_report *report)
+{
+    const struct backup_name *base = &request->newest;
+    const struct backup_name *last = NULL;
+
+    for (size_t i = 0; i < dir->count; i++) {
+        const struct backup_name *file = &dir->files[i];
+        const bool is_base = !file->is_segment && backup_name_same_series(file, base) &&
+                             file->sequence == base->sequence &&
+                             file->size_bytes == base->size_bytes;
+
+        if (last == NULL ? is_base : backup_name_continues(file, last)) {
+            const int rc = extend_chain(request, dir, file, &report->verified, &report->end_err);
+
+            if (rc != MS_OK || file->index >= request->after.index) {
+                return rc;
+            }
+            /* A change of the total size does not tell which of the unread segments is bad. */
+            if (is_base || file->index >= request->verified.end.index) {
+                report->end_time_s = file->time_s;
+            }
+            last = file;
+        }
+    }
+    return ms_err_set(&report->end_err, MS_ENOENT, 0, "%s has lost %s", dir->path,
+                      last == NULL ? "the newest backup" : "a segment");
+}
+
+static int check_files(const struct backup_helper_request *request, struct backup_dir *dir,
+                       struct backup_helper_report *report)
+{
+    char series[BACKUP_NAME_BYTES];
+    const int rc =
+        backup_dir_list(dir, backup_name_series(&request->newest, series), true, &report->err);
+
+    report->listed = dir->count;
+    report->has_backup = rc == MS_OK && check_chain(request, dir, report) == MS_OK;
+    return rc;
+}
+
+/* Reads the last file of the archive. If that fails, the archive needs a new backup. */
+static void read_end(const struct backup_helper_request *request, const struct backup_dir *dir,
+                     struct backup_helper_report *report)
+{
+    const struct backup_name *last = backup_series_follow(dir, &report->file);
+    struct ms_offline_response info;
+
+    report->has_backup = read_file(request, dir, last, &info, &report->end_err) == MS_OK;
+    if (report->has_backup) {
+        report->end = (struct backup_position){info.cluster_id, info.index, info.end_hash};
+        report->end_time_s = last->time_s;
+    }
+}
+
+static int find_newest(const struct backup_helper_request *request, struct backup_dir *dir,
+                       struct backup_helper_report *report)
 {
     char source[BACKUP_SOURCE_BYTES];
     char series[BACKUP_NAME_BYTES];
-    struct backup_dir dir;
-    int rc = backup_dir_open(&dir, request->config.backup_dir, monitor, &report->err);
+    int rc = backup_dir_list(dir, "", false, &report->err);
 
-    rc = rc == MS_OK ? backup_dir_list(&dir, "", false, &report->err) : rc;
     report->branch = request->branch;
-    for (size_t i = 0; i < dir.count; i++) {
-        const uint32_t branch = backup_name_branch(&dir.files[i]);
+    for (size_t i = 0; i < dir->count; i++) {
+        const uint32_t branch = backup_name_branch(&dir->files[i]);
 
-        if (strcmp(dir.files[i].source, format_source(request, branch, source)) == 0) {
+        if (strcmp(dir->files[i].source, format_source(request, branch, source)) == 0) {
             report->branch = MAX(report->branch, branch);
         }
     }
     (void)format_source(request, report->branch, source);
-    rc = rc == MS_OK ? backup_series_find_newest(&dir, source, &report->file, &report->err) : rc;
-    if (rc == MS_OK && dir.s3 == NULL) {
-        backup_series_remove_partial(dir.path, source);
+    rc = rc == MS_OK ? backup_series_find_newest(dir, source, &report->file, &report->err) : rc;
+    if (rc == MS_OK && dir->s3 == NULL) {
+        backup_series_remove_partial(dir->path, source);
     }
     /* The archive cannot continue a backup without an index. */
     report->has_backup = rc == MS_OK && report->file.index != 0;
     if (report->has_backup && request->config.backup_archive_interval_ms != 0 &&
         request->after.index == 0) {
-        rc = backup_dir_list(&dir, backup_name_series(&report->file, series), true, &report->err);
+        rc = backup_dir_list(dir, backup_name_series(&report->file, series), true, &report->err);
         if (rc == MS_OK) {
-            read_end(request, monitor, &dir, report);
+            read_end(request, dir, report);
         }
     }
-    backup_dir_close(&dir);
     return rc;
 }
 
-static int take_backup(const struct backup_helper_request *request,
-                       const struct backup_monitor *monitor, struct backup_helper_report *report)
+static int take_backup(const struct backup_helper_request *request, struct backup_dir *dir,
+                       struct backup_helper_report *report)
 {
     const struct ms_config *config = &request->config;
     const bool is_segment = request->work == BACKUP_HELPER_ARCHIVE;
@@ -126,14 +227,14 @@ static int take_backup(const struct backup_helper_request *request,
     const struct backup_options options = {
         .dir = config->backup_dir,
         .is_segment = is_segment,
-        .backup_bytes = request->backup_bytes,
+        .backup_bytes = is_segment ? request->newest.size_bytes : 0,
         .after = request->after,
         .source = format_source(request, request->branch, source),
         .keep = is_segment ? 0 : config->backup_keep,
         .wal_dir = config->wal_dir[0] != '\0' ? config->wal_dir : NULL,
         .keys = &request->keys,
         .is_sandboxed = config->sandbox == MS_SANDBOX_ON,
-        .monitor = *monitor,
+        .monitor = *dir->monitor,
     };
     struct backup_socket node = {.path = config->admin_socket,
                                  .after_index = is_segment ? request->after.index : 0};
@@ -163,6 +264,7 @@ int backup_helper_main(void)
     struct ms_instant reported_at = ms_clock_now();
     const struct backup_monitor monitor = {on_progress, &reported_at, MS_FD_CONTROL};
     struct backup_helper_request request;
+    struct backup_dir dir = {0};
     int rc = MS_OK;
 
     (void)prctl(PR_SET_NAME, PROCESS_BACKUP_NAME);
@@ -181,9 +283,14 @@ int backup_helper_main(void)
         rc = ms_sandbox_hide_memory(&report.err);
     }
     if (rc == MS_OK) {
-        rc = request.work == BACKUP_HELPER_FIND ? find_newest(&request, &monitor, &report)
-                                                : take_backup(&request, &monitor, &report);
+        rc = backup_dir_open(&dir, request.config.backup_dir, &monitor, &report.err);
     }
+    if (rc == MS_OK) {
+        rc = request.work == BACKUP_HELPER_FIND    ? find_newest(&request, &dir, &report)
+             : request.work == BACKUP_HELPER_CHECK ? check_files(&request, &dir, &report)
+                                                   : take_backup(&request, &dir, &report);
+    }
+    backup_dir_close(&dir);
     report.err.status = rc;
     return send_report(&report) ? MS_EXIT_OK : MS_EXIT_ORPHANED;
 }

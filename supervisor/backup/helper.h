@@ -21,12 +21,21 @@ enum backup_helper_work {
     BACKUP_HELPER_FIND, /* Reports the newest backup, and how far the archive continues it. */
     BACKUP_HELPER_BACKUP,
     BACKUP_HELPER_ARCHIVE,
+    BACKUP_HELPER_CHECK, /* Checks that `newest` and its segments up to `after` can be restored. */
+};
+
+/* A backup and the segments that continue it, as far as they have been read and found intact. */
+struct backup_chain {
+    struct backup_position end;
+    uint64_t size_bytes;
+    uint64_t files;
 };
 
 struct backup_helper_request {
     uint32_t work;                /* enum backup_helper_work */
     struct backup_position after; /* The end of the archive, or zeros if that is not known. */
-    uint64_t backup_bytes;        /* For a segment, the size of the last backup. */
+    struct backup_name newest;    /* The newest backup, or zeros. */
+    struct backup_chain verified; /* The files that a check need not read again. */
     uint32_t data_id;
     uint32_t branch; /* For BACKUP_HELPER_FIND, the lowest branch that may be continued. */
     struct ms_cluster_keys keys;
@@ -42,9 +51,12 @@ struct backup_helper_report {
     uint32_t has_diverged;
     uint32_t has_leftover;
     uint64_t deleted;
+    struct backup_chain verified;
+    uint64_t listed;     /* The number of files in the series. */
+    uint64_t end_time_s; /* The time of the last usable file that was found, or 0. */
     char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;
-    struct ms_err end_err; /* Why BACKUP_HELPER_FIND could not read the end of the archive. */
+    struct ms_err end_err; /* Why the files that were found cannot be restored. */
 };
 
 /* Entry point of the helper. Returns its exit status. */

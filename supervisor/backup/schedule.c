@@ -1,9 +1,11 @@
 #include "supervisor/backup/schedule.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -29,6 +31,22 @@
 #define STARTUP_MS 30000
 #define CHECK_MS   100
 
+/* Checks are paced in ticks of one archive interval, so that their cost per tick is bounded. */
+#define DEFAULT_TICK_MS       10000
+#define CHECK_TICKS_MIN       5
+#define LISTED_FILES_PER_TICK 500
+#define REREAD_FILES_PER_TICK 2
+#define REREAD_BYTES_PER_TICK (128 << 10)
+
+struct check {
+    struct backup_task *task;
+    uint64_t tick_ms;
+    struct backup_chain verified;
+    struct ms_instant reread_at; /* When a check last began to read all files. */
+    bool is_unreachable;
+    bool has_loss;
+};
+
 struct archive {
     struct backup_task *task;
     uint64_t interval_ms; /* 0 if the log is not archived. */
@@ -45,6 +63,8 @@ struct backup_schedule {
     struct backup_schedule_node node;
     struct backup_task *task;
     struct archive archive;
+    struct check check;
+    uint64_t created_s;        /* When the data directory was created, or 0 if that is not known. */
     uint32_t branch;           /* See supervisor/backup/series.h. */
     struct backup_name newest; /* The newest backup, or zeros. */
     /* dir, key_file and interval_ms are the options as of the last reload. */
@@ -65,19 +85,19 @@ struct backup_schedule {
     uint64_t retry_ms; /* Delay after the last failure, or 0 after a success. */
 };
 
-static void start_helper(const struct backup_schedule *schedule, enum backup_helper_work work)
+static void start_helper(const struct backup_schedule *schedule, struct backup_task *task,
+                         enum backup_helper_work work)
 {
-    const bool is_segment = work == BACKUP_HELPER_ARCHIVE;
     struct backup_helper_request request = {.work = work,
                                             .after = schedule->archive.end,
                                             .data_id = (uint32_t)schedule->node.datadir->data_id,
                                             .branch = schedule->branch,
-                                            .backup_bytes =
-                                                is_segment ? schedule->newest.size_bytes : 0,
+                                            .newest = schedule->newest,
+                                            .verified = schedule->check.verified,
                                             .keys = schedule->keys,
                                             .config = *schedule->node.config};
 
-    backup_task_start(is_segment ? schedule->archive.task : schedule->task, &request);
+    backup_task_start(task, &request);
     explicit_bzero(&request.keys, sizeof(request.keys));
 }
 
@@ -122,11 +142,22 @@ static void set_archive_lag(const struct backup_schedule *schedule, uint64_t age
                   ms_clock_now().ns - age_ms * MS_CLOCK_NS_PER_MS);
 }
 
-/* Returns true if the archive does not reach back to the newest backup, and requests another. */
+/* Sets the lag from the time of the last usable file. Without one, no write can be restored. */
+static void set_archive_time(const struct backup_schedule *schedule, uint64_t time_s)
+{
+    const uint64_t now_ms = ms_clock_wall_ms();
+    const uint64_t since_ms =
+        1000 * (time_s != 0 && time_s <= now_ms / 1000 ? time_s : schedule->created_s);
+
+    set_archive_lag(schedule, since_ms <= now_ms ? now_ms - since_ms : now_ms);
+}
+
+/* Returns true if a restore may not reach the archive's end. Requests a backup if that helps. */
 static bool check_gap(struct backup_schedule *schedule)
 {
     struct archive *archive = &schedule->archive;
-    const bool has_gap = archive->start_index > schedule->newest.index ||
+    const bool has_gap = schedule->check.has_loss ||
+                         archive->start_index > schedule->newest.index ||
                          archive->end.cluster_id != schedule->newest.cluster_id;
 
     if (has_gap && !schedule->must_find && schedule->retry_ms == 0 &&
@@ -136,7 +167,7 @@ static bool check_gap(struct backup_schedule *schedule)
                             GAP_BACKUPS_PER_INTERVAL)) {
         backup_task_schedule(schedule->task, 0);
     }
-    return has_gap;
+    return has_gap || schedule->check.is_unreachable;
 }
 
 /* Stops all work, and looks again for the newest backup and the end of the archive. */
@@ -144,6 +175,7 @@ static void start_over(struct backup_schedule *schedule)
 {
     backup_task_cancel(schedule->task);
     backup_task_cancel(schedule->archive.task);
+    backup_task_cancel(schedule->check.task);
     set_archive_end(schedule, (struct backup_position){0});
     schedule->archive.is_unchecked = false;
     schedule->must_find = true;
@@ -211,7 +243,7 @@ static void on_segment_due(void *ctx)
         backup_task_schedule(archive->task, CHECK_MS);
     } else if (archive->is_unchecked ||
                ms_status_get(&page->storaged.applied) != archive->end.index) {
-        start_helper(schedule, BACKUP_HELPER_ARCHIVE);
+        start_helper(schedule, archive->task, BACKUP_HELPER_ARCHIVE);
     } else {
         if (!check_gap(schedule) && ms_status_page_outage(page) == MS_OUTAGE_NONE) {
             set_archive_lag(schedule, 0);
@@ -254,6 +286,8 @@ static void retry_later(struct backup_schedule *schedule, const struct ms_err *e
 static void set_newest(struct backup_schedule *schedule, const struct backup_name *file)
 {
     schedule->newest = *file;
+    schedule->check.verified = (struct backup_chain){0};
+    backup_task_cancel(schedule->check.task);
     ms_status_set(&schedule->node.status_page->supervisor.backup_size_bytes, file->size_bytes);
     ms_status_set(&schedule->node.status_page->supervisor.backup_time_s, file->time_s);
 }
@@ -279,6 +313,12 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
         schedule->archive.is_unchecked |=
             report->end.index != 0 && schedule->key_err.status == MS_OK;
         age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
+        backup_task_schedule(schedule->check.task, 0);
+    } else {
+        set_newest(schedule, &(struct backup_name){0});
+    }
+    if (report->end_time_s != 0 || !report->has_backup) {
+        set_archive_time(schedule, report->end_time_s);
     }
     backup_task_schedule(schedule->task, schedule->interval_ms - age_ms);
 }
@@ -289,6 +329,10 @@ static void on_written(struct backup_schedule *schedule, const struct backup_hel
     schedule->retry_ms = 0;
     set_newest(schedule, &report->file);
     begin_archive(schedule, report->end);
+    schedule->check.verified = (struct backup_chain){report->end, report->file.size_bytes, 1};
+    schedule->check.has_loss = false;
+    schedule->check.is_unreachable = false;
+    backup_task_schedule(schedule->check.task, CHECK_TICKS_MIN * schedule->check.tick_ms);
     ms_log(MS_LOG_INFO, "wrote and verified a scheduled backup", MS_F_STR("file", report->path),
            MS_F_U64("revision", report->file.revision), MS_F_U64("bytes", report->file.size_bytes),
            MS_F_U64("duration_ms", duration_ms), MS_F_U64("deleted", report->deleted));
@@ -329,14 +373,70 @@ static void on_backup_due(void *ctx)
         return;
     }
     if (schedule->must_find) {
-        start_helper(schedule, BACKUP_HELPER_FIND);
+        start_helper(schedule, schedule->task, BACKUP_HELPER_FIND);
     } else if (is_starting(schedule) || schedule->archive.is_unchecked) {
         backup_task_schedule(schedule->task, CHECK_MS);
     } else if (schedule->key_err.status != MS_OK) {
         retry_later(schedule, &schedule->key_err);
     } else {
-        start_helper(schedule, BACKUP_HELPER_BACKUP);
+        backup_task_cancel(schedule->check.task); /* Its files may be pruned. */
+        start_helper(schedule, schedule->task, BACKUP_HELPER_BACKUP);
     }
+}
+
+/* ---- checks ---------------------------------------------------------------------------------- */
+
+static void on_check_done(void *ctx, const struct backup_helper_report *report,
+                          uint64_t duration_ms)
+{
+    struct backup_schedule *schedule = ctx;
+    struct check *check = &schedule->check;
+
+    (void)duration_ms;
+    if (report == NULL || report->err.status != MS_OK) {
+        if (report != NULL && !check->is_unreachable) {
+            record_failure("cannot check the backups", &report->err);
+            check->is_unreachable = true;
+        }
+        backup_task_schedule(check->task, check->tick_ms);
+        return;
+    }
+    check->is_unreachable = false;
+    check->has_loss = !report->has_backup;
+    if (!check->has_loss) {
+        check->verified = report->verified;
+        backup_task_schedule(check->task,
+                             (CHECK_TICKS_MIN + report->listed / LISTED_FILES_PER_TICK) *
+                                 check->tick_ms);
+        return;
+    }
+    set_archive_time(schedule, report->end_time_s);
+    if (report->end_time_s == 0) {
+        set_newest(schedule, &(struct backup_name){0});
+    }
+    count_failure(schedule, "a new full backup is needed", &report->end_err);
+    (void)check_gap(schedule);
+}
+
+static void on_check_due(void *ctx)
+{
+    struct backup_schedule *schedule = ctx;
+    struct check *check = &schedule->check;
+    const uint64_t reread_ticks = check->verified.files / REREAD_FILES_PER_TICK +
+                                  check->verified.size_bytes / REREAD_BYTES_PER_TICK;
+
+    if (schedule->is_stopped || schedule->newest.index == 0 || schedule->key_err.status != MS_OK) {
+        return;
+    }
+    if (backup_task_is_running(schedule->task)) {
+        backup_task_schedule(check->task, CHECK_MS);
+        return;
+    }
+    if (ms_clock_elapsed_ms(check->reread_at, ms_clock_now()) >= reread_ticks * check->tick_ms) {
+        check->verified = (struct backup_chain){0};
+        check->reread_at = ms_clock_now();
+    }
+    start_helper(schedule, check->task, BACKUP_HELPER_CHECK);
 }
 
 /* ---- options --------------------------------------------------------------------------------- */
@@ -376,12 +476,14 @@ static bool configure_archive(struct backup_schedule *schedule, bool has_new_dir
     const bool was_off = archive->interval_ms == 0;
 
     if (has_new_dir || was_off) {
-        set_archive_lag(schedule, 0);
+        set_archive_time(schedule, 0);
     }
     archive->interval_ms =
         schedule->dir[0] != '\0' ? schedule->node.config->backup_archive_interval_ms : 0;
     ms_status_set(&schedule->node.status_page->supervisor.archive_interval_s,
                   archive->interval_ms / 1000);
+    schedule->check.tick_ms = archive->interval_ms != 0 ? archive->interval_ms : DEFAULT_TICK_MS;
+    backup_task_schedule(schedule->check.task, 0);
     set_archive_end(schedule, archive->end);
     backup_task_schedule(archive->task, 0);
     return was_off != (archive->interval_ms == 0);
@@ -421,16 +523,25 @@ int backup_schedule_create(const struct backup_schedule_node *node, struct backu
                                                 on_backup_done, schedule};
     const struct backup_task_options segments = {node->loop, node->program_fd, on_segment_due,
                                                  on_segment_done, schedule};
+    const struct backup_task_options checks = {node->loop, node->program_fd, on_check_due,
+                                               on_check_done, schedule};
+    struct statx data;
 
     if (schedule != NULL) {
         schedule->task = backup_task_create(&backups);
-        schedule->archive.task = schedule->task != NULL ? backup_task_create(&segments) : NULL;
+        schedule->archive.task = backup_task_create(&segments);
+        schedule->check.task = backup_task_create(&checks);
     }
-    if (schedule == NULL || schedule->archive.task == NULL) {
+    if (schedule == NULL || schedule->task == NULL || schedule->archive.task == NULL ||
+        schedule->check.task == NULL) {
         backup_schedule_destroy(schedule);
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the backup schedule");
     }
     schedule->node = *node;
+    if (statx(node->datadir->dir_fd, "", AT_EMPTY_PATH, STATX_BTIME, &data) == 0 &&
+        (data.stx_mask & STATX_BTIME) != 0) {
+        schedule->created_s = (uint64_t)data.stx_btime.tv_sec;
+    }
     schedule->startup_ends_at = ms_clock_add_ms(ms_clock_now(), STARTUP_MS);
     *out = schedule;
     return configure(schedule, err);
@@ -459,6 +570,7 @@ void backup_schedule_stop(struct backup_schedule *schedule)
 {
     if (schedule != NULL) {
         schedule->is_stopped = true;
+        backup_task_cancel(schedule->check.task);
         backup_task_cancel(schedule->task);
         backup_task_cancel(schedule->archive.task);
     }
@@ -468,6 +580,7 @@ void backup_schedule_destroy(struct backup_schedule *schedule)
 {
     if (schedule != NULL) {
         backup_task_destroy(schedule->task);
+        backup_task_destroy(schedule->check.task);
         backup_task_destroy(schedule->archive.task);
         explicit_bzero(schedule, sizeof(*schedule));
         free(schedule);

@@ -5,6 +5,7 @@
  *
  * The backup directory is the only persistent state. At startup, the time in the name of the newest
  * backup tells when the next one is due. From then on, the schedule uses a monotonic clock.
+ * Recurring checks confirm that the directory still holds what the schedule has written.
  */
 #ifndef METASTORE_SUPERVISOR_BACKUP_SCHEDULE_H
 #define METASTORE_SUPERVISOR_BACKUP_SCHEDULE_H

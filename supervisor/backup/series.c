@@ -79,6 +79,12 @@ bool backup_name_same_series(const struct backup_name *a, const struct backup_na
     return a->cluster_id == b->cluster_id && strcmp(a->source, b->source) == 0;
 }
 
+bool backup_name_continues(const struct backup_name *file, const struct backup_name *last)
+{
+    return file->is_segment && file->sequence <= last->index + 1 && file->index > last->index &&
+           backup_name_same_series(file, last);
+}
+
 uint32_t backup_name_branch(const struct backup_name *name)
 {
     uint32_t branch;
@@ -107,6 +113,7 @@ int backup_dir_open(struct backup_dir *dir, const char *path, const struct backu
         len_bytes--;
     }
     memcpy(dir->path, path, len_bytes);
+    dir->monitor = monitor;
     return s3_is_url(path) ? s3_create(monitor, &dir->s3, err) : MS_OK;
 }
 
@@ -251,8 +258,7 @@ const struct backup_name *backup_series_follow(const struct backup_dir *dir,
     for (size_t i = 0; i < dir->count; i++) {
         const struct backup_name *file = &dir->files[i];
 
-        if (file->is_segment && file->sequence <= last->index + 1 && file->index > last->index &&
-            backup_name_same_series(file, backup)) {
+        if (backup_name_continues(file, last)) {
             last = file;
         }
     }

@@ -60,6 +60,9 @@ bool backup_name_parse(const char *text, struct backup_name *out);
 /* Returns true if both files belong to one series. */
 bool backup_name_same_series(const struct backup_name *a, const struct backup_name *b);
 
+/* Returns true if `file` is a segment that extends the series of `last` without a gap. */
+bool backup_name_continues(const struct backup_name *file, const struct backup_name *last);
+
 /* Returns the BRANCH in the source of a file, or 0 if there is none. */
 uint32_t backup_name_branch(const struct backup_name *name);
 
@@ -70,6 +73,7 @@ const char *backup_name_series(const struct backup_name *name, char dst[static B
 struct backup_dir {
     char path[PATH_MAX - 2 * BACKUP_NAME_BYTES]; /* Without a trailing slash. */
     struct s3 *s3;                               /* NULL for a local directory. */
+    const struct backup_monitor *monitor;
     /* The last list, sorted by series, with a series' backups first, and then by sequence. */
     struct backup_name *files;
     size_t count;

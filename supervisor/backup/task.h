@@ -1,7 +1,7 @@
 /*
  * A recurring task of the schedule: a timer, and at most one running backup helper.
  *
- * The full backups and the archive each have a task, so neither waits for the other.
+ * The full backups, the archive and the checks each have a task, so that they can overlap.
  */
 #ifndef METASTORE_SUPERVISOR_BACKUP_TASK_H
 #define METASTORE_SUPERVISOR_BACKUP_TASK_H
