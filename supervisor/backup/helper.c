@@ -229,6 +229,7 @@ static int take_backup(const struct backup_helper_request *request, struct backu
         .is_segment = is_segment,
         .backup_bytes = is_segment ? request->newest.size_bytes : 0,
         .after = request->after,
+        .time_s = request->local_time_s,
         .source = format_source(request, request->branch, source),
         .keep = is_segment ? 0 : config->backup_keep,
         .wal_dir = config->wal_dir[0] != '\0' ? config->wal_dir : NULL,
@@ -237,6 +238,7 @@ static int take_backup(const struct backup_helper_request *request, struct backu
         .monitor = *dir->monitor,
     };
     struct backup_socket node = {.path = config->admin_socket,
+                                 .is_local = request->local_time_s != 0,
                                  .after_index = is_segment ? request->after.index : 0};
     struct backup_result result;
     const int rc = backup_job_run(&options, backup_from_socket, &node, &result, &report->err);

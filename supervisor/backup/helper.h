@@ -36,6 +36,8 @@ struct backup_helper_request {
     struct backup_position after; /* The end of the archive, or zeros if that is not known. */
     struct backup_name newest;    /* The newest backup, or zeros. */
     struct backup_chain verified; /* The files that a check need not read again. */
+    /* If not 0, no leader confirms that the segment is current, and its name gets this time. */
+    uint64_t local_time_s;
     uint32_t data_id;
     uint32_t branch; /* For BACKUP_HELPER_FIND, the lowest branch that may be continued. */
     struct ms_cluster_keys keys;

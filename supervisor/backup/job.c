@@ -406,7 +406,7 @@ int backup_job_run(const struct backup_options *options, backup_source_fn *sourc
     int rc;
 
     memset(result, 0, sizeof(*result));
-    result->file.time_s = ms_clock_wall_ms() / 1000;
+    result->file.time_s = options->time_s != 0 ? options->time_s : ms_clock_wall_ms() / 1000;
     if (job == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the buffers for a backup");
     }

@@ -35,6 +35,7 @@ struct backup_options {
     struct backup_position after; /* For a segment, the end of the archive. */
     /* For a segment, the size of the last backup. The disk must keep space for the next one. */
     uint64_t backup_bytes;
+    uint64_t time_s;    /* The TIME part of the file name, or 0 for the current time. */
     const char *source; /* With `dir`, the SOURCE part of the file name; see backup/series.h. */
     uint64_t keep;      /* With `dir`, the number of backups to keep, or 0 for all. */
     /* The node's --wal-dir, or NULL. A backup on the same disk leaves free space for the log. */

@@ -20,6 +20,9 @@
 
 #define ARCHIVE_RETRY_MS_MIN UINT64_C(1000)
 
+/* The longest time for which the archive delays a stop. */
+#define FLUSH_MS 5000
+
 /* Limits the backups that close gaps, so that they cannot displace all older ones. */
 #define GAP_BACKUPS_PER_INTERVAL 4
 
@@ -57,6 +60,9 @@ struct archive {
     /* True until the log was compared with an archive that was found. Backups wait for that. */
     bool is_unchecked;
     struct ms_instant next_gap_backup_at;
+    uint64_t time_s; /* The member has applied all that was acknowledged before this time. */
+    struct ms_instant flush_ends_at;
+    bool is_flushing; /* True once the last segment has been started. */
 };
 
 struct backup_schedule {
@@ -77,6 +83,8 @@ struct backup_schedule {
     bool must_find; /* True if the next step is to find the newest existing backup. */
     bool is_serving;
     bool is_stopped;
+    void (*resume_stop)(void *ctx);
+    void *stop_ctx;
     /*
      * After startup, backups wait until the node has caught up with the leader. This is the
      * deadline for that wait, or 0 once the node has caught up.
@@ -88,14 +96,16 @@ struct backup_schedule {
 static void start_helper(const struct backup_schedule *schedule, struct backup_task *task,
                          enum backup_helper_work work)
 {
-    struct backup_helper_request request = {.work = work,
-                                            .after = schedule->archive.end,
-                                            .data_id = (uint32_t)schedule->node.datadir->data_id,
-                                            .branch = schedule->branch,
-                                            .newest = schedule->newest,
-                                            .verified = schedule->check.verified,
-                                            .keys = schedule->keys,
-                                            .config = *schedule->node.config};
+    struct backup_helper_request request = {
+        .work = work,
+        .after = schedule->archive.end,
+        .data_id = (uint32_t)schedule->node.datadir->data_id,
+        .branch = schedule->branch,
+        .newest = schedule->newest,
+        .local_time_s = schedule->archive.is_flushing ? schedule->archive.time_s : 0,
+        .verified = schedule->check.verified,
+        .keys = schedule->keys,
+        .config = *schedule->node.config};
 
     backup_task_start(task, &request);
     explicit_bzero(&request.keys, sizeof(request.keys));
@@ -189,7 +199,7 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
     struct archive *archive = &schedule->archive;
     struct ms_err gap;
 
-    if (report == NULL) {
+    if (report == NULL || (schedule->is_stopped && !archive->is_flushing && !report->has_backup)) {
         backup_task_schedule(archive->task, 0);
         return;
     }
@@ -221,6 +231,7 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
         record_failure("the archive has a gap", &gap);
     }
     archive->retry_ms = 0;
+    archive->time_s = report->file.time_s;
     set_archive_end(schedule, report->end);
     if (!check_gap(schedule)) {
         set_archive_lag(schedule, duration_ms);
@@ -319,6 +330,7 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
     }
     if (report->end_time_s != 0 || !report->has_backup) {
         set_archive_time(schedule, report->end_time_s);
+        schedule->archive.time_s = report->end_time_s;
     }
     backup_task_schedule(schedule->task, schedule->interval_ms - age_ms);
 }
@@ -398,7 +410,7 @@ static void on_check_done(void *ctx, const struct backup_helper_report *report,
             record_failure("cannot check the backups", &report->err);
             check->is_unreachable = true;
         }
-        backup_task_schedule(check->task, check->tick_ms);
+        backup_task_schedule(check->task, report == NULL ? 0 : check->tick_ms);
         return;
     }
     check->is_unreachable = false;
@@ -425,7 +437,11 @@ static void on_check_due(void *ctx)
     const uint64_t reread_ticks = check->verified.files / REREAD_FILES_PER_TICK +
                                   check->verified.size_bytes / REREAD_BYTES_PER_TICK;
 
-    if (schedule->is_stopped || schedule->newest.index == 0 || schedule->key_err.status != MS_OK) {
+    if (schedule->is_stopped) {
+        schedule->resume_stop(schedule->stop_ctx); /* backup_schedule_flush() borrows this timer. */
+        return;
+    }
+    if (schedule->newest.index == 0 || schedule->key_err.status != MS_OK) {
         return;
     }
     if (backup_task_is_running(schedule->task)) {
@@ -566,14 +582,52 @@ int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err)
                       cause.text);
 }
 
-void backup_schedule_stop(struct backup_schedule *schedule)
+void backup_schedule_stop(struct backup_schedule *schedule, void (*resume)(void *ctx), void *ctx)
 {
-    if (schedule != NULL) {
-        schedule->is_stopped = true;
-        backup_task_cancel(schedule->check.task);
-        backup_task_cancel(schedule->task);
-        backup_task_cancel(schedule->archive.task);
+    if (schedule == NULL) {
+        return;
     }
+    schedule->is_stopped = true;
+    schedule->resume_stop = resume;
+    schedule->stop_ctx = ctx;
+    backup_task_cancel(schedule->check.task);
+    if (schedule->archive.interval_ms == 0 ||
+        (schedule->archive.end.index != 0 && !check_gap(schedule))) {
+        backup_task_cancel(schedule->task);
+    } else if (schedule->must_find && !backup_task_is_running(schedule->task)) {
+        start_helper(schedule, schedule->task, BACKUP_HELPER_FIND);
+    }
+}
+
+bool backup_schedule_flush(struct backup_schedule *schedule)
+{
+    struct archive *archive = &schedule->archive;
+    const struct ms_status_page *page = schedule->node.status_page;
+    struct ms_raft_status status;
+    struct ms_err err;
+
+    if (archive->flush_ends_at.ns == 0) {
+        archive->flush_ends_at = ms_clock_add_ms(ms_clock_now(), FLUSH_MS);
+    }
+    if (!backup_task_is_running(archive->task) && !backup_task_is_running(schedule->task)) {
+        if (archive->is_flushing || archive->interval_ms == 0 || archive->end.index == 0 ||
+            schedule->key_err.status != MS_OK ||
+            ms_status_get(&page->storaged.applied) <= archive->end.index) {
+            return true;
+        }
+        /* Other voters may have acknowledged later writes, which the name must not claim. */
+        archive->time_s = ms_status_page_read(page, true, &status) == MS_OK && status.sole_voter
+                              ? ms_clock_wall_ms() / 1000
+                              : MAX(archive->time_s, schedule->newest.time_s);
+        archive->is_flushing = true;
+        start_helper(schedule, archive->task, BACKUP_HELPER_ARCHIVE);
+    } else if (ms_clock_now().ns >= archive->flush_ends_at.ns) {
+        (void)ms_err_set(&err, MS_ETIMEDOUT, 0, "%s did not respond in time", schedule->dir);
+        record_failure("stopping without archiving the last writes", &err);
+        return true;
+    }
+    backup_task_schedule(schedule->check.task, CHECK_MS);
+    return false;
 }
 
 void backup_schedule_destroy(struct backup_schedule *schedule)

@@ -48,8 +48,14 @@ void backup_schedule_on_serving(struct backup_schedule *schedule);
  */
 int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err);
 
-/* Cancels a running backup, and starts no further ones. Never blocks. Accepts NULL. */
-void backup_schedule_stop(struct backup_schedule *schedule);
+/* Cancels the work that backup_schedule_flush() does not need. Never blocks. Accepts NULL. */
+void backup_schedule_stop(struct backup_schedule *schedule, void (*resume)(void *ctx), void *ctx);
+
+/*
+ * Archives the last applied entries of a stopped schedule, which needs no leader. Returns true once
+ * that has succeeded, failed or timed out. Otherwise, `resume` will be called to ask again.
+ */
+bool backup_schedule_flush(struct backup_schedule *schedule);
 
 /*
  * Stops the schedule, and kills a helper that has not cleaned up within a second. The memory is

@@ -109,7 +109,8 @@ int backup_snapshot_open(const struct backup_socket *node, const struct backup_m
     int rc;
 
     if (node->after_index != 0) {
-        (void)snprintf(line, sizeof(line), "--json archive %" PRIu64 "\n", node->after_index);
+        (void)snprintf(line, sizeof(line), "--json archive %" PRIu64 "%s\n", node->after_index,
+                       node->is_local ? " --local" : "");
     } else {
         (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
                        node->is_local ? " --local" : "");

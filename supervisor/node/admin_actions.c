@@ -119,8 +119,10 @@ static int forward_to_worker(struct supervisor *s, enum ms_role role, enum ms_co
                              void *request, uint64_t *deadline_ns, struct ms_err *err)
 {
     struct worker *worker = worker_table_by_role(&s->workers, role, 0);
+    const bool is_segment = type == MS_CONTROL_TAKE_SNAPSHOT &&
+                            ((const struct ms_control_take_snapshot *)request)->after_index != 0;
 
-    if (s->state >= NODE_STOPPING) {
+    if (s->state >= NODE_STOPPING && !is_segment) {
         return ms_err_set(err, MS_EBUSY, 0, "the node is stopping");
     }
     if (worker == NULL || !worker_is_alive(worker) || worker->terminating) {

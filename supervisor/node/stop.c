@@ -123,6 +123,11 @@ static void cancel_restarts(struct supervisor *s)
     }
 }
 
+static void resume_stop(void *ctx)
+{
+    stop_advance(ctx);
+}
+
 void stop_begin(struct supervisor *s, enum ms_exit exit_status, const char *reason)
 {
     struct ms_err err = {0};
@@ -141,7 +146,7 @@ void stop_begin(struct supervisor *s, enum ms_exit exit_status, const char *reas
         return;
     }
     s->state = NODE_STOPPING;
-    backup_schedule_stop(s->backups);
+    backup_schedule_stop(s->backups, resume_stop, s);
     ms_log(MS_LOG_INFO, "stopping", MS_F_STR("reason", reason));
     node_events_stopping(s, reason);
     /*
@@ -194,10 +199,19 @@ static bool phase_is_finished(const struct supervisor *s)
     return true;
 }
 
+/* The last segment needs only storaged. raftd stops first, so that the cluster does not wait. */
+static bool waits_for_archive(struct supervisor *s)
+{
+    return s->stop_phase + 1 ==
+               worker_table_by_role(&s->workers, MS_ROLE_STORAGED, 0)->role->stop_phase &&
+           !s->stop_forced && !has_failed(s) && s->backups != NULL &&
+           !backup_schedule_flush(s->backups);
+}
+
 void stop_advance(struct supervisor *s)
 {
     assert(s->state >= NODE_STOPPING);
-    while (s->state == NODE_STOPPING && phase_is_finished(s)) {
+    while (s->state == NODE_STOPPING && phase_is_finished(s) && !waits_for_archive(s)) {
         s->stop_phase++;
         if (s->stop_phase == worker_table_stop_phases()) {
             s->state = NODE_STOPPED;

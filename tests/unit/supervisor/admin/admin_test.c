@@ -238,7 +238,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "events [--since TIME]",
                                         "snapshot",
                                         "backup --descriptor [--local]",
-                                        "archive INDEX",
+                                        "archive INDEX [--local]",
                                         "auth reset-root HASH",
                                         "stop",
                                         "help"};
