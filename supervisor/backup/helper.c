@@ -218,6 +218,85 @@ static int find_newest(const struct backup_helper_request *request, struct backu
     return rc;
 }
 
+/* Returns true if a member wrote `file`, from a data directory that `current` does not list. */
+static bool is_of_former_member(const struct backup_name *file,
+                                const struct ms_offline_response *current)
+{
+    node_id id;
+    uint32_t data_id;
+    bool is_former = sscanf(file->source, "m%20" SCNu64 ".%8" SCNx32, &id, &data_id) == 2;
+
+    for (size_t i = 0; is_former && i < MS_STATUS_MEMBERS_MAX; i++) {
+        is_former = current->member_ids[i] != id ||
+                    (current->data_ids[i] != 0 && (uint32_t)current->data_ids[i] != data_id);
+    }
+    return is_former;
+}
+
+/*
+ * Returns the backup at which this member's window begins. Returns NULL if the window is not full
+ * yet, or if another member's branch shows that equal branch numbers can be different histories.
+ */
+static const struct backup_name *find_window(const struct backup_helper_request *request,
+                                             const struct backup_dir *dir,
+                                             const struct backup_name *newest)
+{
+    const struct backup_name *oldest = NULL;
+    uint64_t count = 0;
+
+    for (size_t i = dir->count; i-- > 0;) {
+        const struct backup_name *file = &dir->files[i];
+
+        if (backup_name_branch(file) > request->branch) {
+            return NULL;
+        }
+        if (!file->is_segment && backup_name_same_series(file, newest) &&
+            ++count == request->config.backup_keep) {
+            oldest = file;
+        }
+    }
+    return oldest;
+}
+
+/* Deletes each series of a former member that ends before the window, both in the log and in time.
+ */
+static int prune_former_members(const struct backup_helper_request *request, struct backup_dir *dir,
+                                const struct backup_result *newest, struct ms_err *err)
+{
+    const uint64_t window_s =
+        request->config.backup_keep * request->config.backup_interval_ms / 1000;
+    const struct backup_name *oldest;
+    char cluster[BACKUP_NAME_BYTES];
+    int rc;
+
+    (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64 "-m", newest->file.cluster_id);
+    rc = backup_dir_list(dir, cluster, true, err);
+    oldest = rc == MS_OK ? find_window(request, dir, &newest->file) : NULL;
+    for (size_t first = 0, end = 0; oldest != NULL && first < dir->count; first = end) {
+        const struct backup_name *files = dir->files;
+        bool is_expired = is_of_former_member(&files[first], &newest->info) &&
+                          backup_name_branch(&files[first]) == request->branch;
+        struct ms_offline_response info;
+        struct ms_err unreadable;
+
+        for (; end < dir->count && backup_name_same_series(&files[end], &files[first]); end++) {
+            is_expired &= files[end].index <= oldest->index &&
+                          files[end].time_s + window_s < newest->file.time_s;
+        }
+        /* Only the content tells clusters with one id apart, so the file that is read goes last. */
+        is_expired = is_expired && has_space_to_read(request, dir, &files[end - 1]) &&
+                     read_file(request, dir, &files[end - 1], &info, &unreadable) == MS_OK &&
+                     info.origin_ms != 0 && info.origin_ms == newest->info.origin_ms;
+        for (size_t i = first; is_expired && i < end; i++) {
+            if (backup_dir_delete(dir, &files[i], err) != MS_OK) {
+                rc = MS_EIO;
+                break;
+            }
+        }
+    }
+    return rc;
+}
+
 static int take_backup(const struct backup_helper_request *request, struct backup_dir *dir,
                        struct backup_helper_report *report)
 {
@@ -246,12 +325,16 @@ static int take_backup(const struct backup_helper_request *request, struct backu
     report->has_backup = result.is_complete;
     report->file = result.file;
     report->end =
-        (struct backup_position){result.file.cluster_id, result.file.index, result.end_hash};
+        (struct backup_position){result.file.cluster_id, result.file.index, result.info.end_hash};
     report->has_diverged = result.has_diverged;
     report->has_leftover = result.has_leftover;
     report->deleted = result.deleted;
     (void)snprintf(report->path, sizeof(report->path), "%.*s", (int)sizeof(report->path) - 1,
                    result.path);
+    if (result.is_complete && options.keep > 0 &&
+        prune_former_members(request, dir, &result, &report->err) != MS_OK) {
+        return MS_EIO;
+    }
     return rc;
 }
 

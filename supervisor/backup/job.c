@@ -81,7 +81,6 @@ static void update_name(const struct backup_job *job)
     result->file.index = info->index;
     result->file.revision = info->revision;
     result->term = info->term;
-    result->end_hash = info->end_hash;
     if (job->options->dir != NULL && info->format != 0) {
         (void)backup_dir_path(&job->dir, &result->file, result->path);
     }
@@ -393,6 +392,7 @@ static int finish(struct backup_job *job, struct ms_err *err)
     }
     update_name(job);
     result->is_complete = true;
+    result->info = job->verifier.info;
     return options->dir != NULL && options->keep > 0
                ? backup_series_prune(&job->dir, &result->file, options->keep, &result->deleted, err)
                : MS_OK;

@@ -54,8 +54,8 @@ struct backup_result {
     char path[PATH_MAX];
     struct backup_name file; /* Without `dir`, the source and the sequence are not set. */
     uint64_t term;
-    uint64_t end_hash;
-    uint64_t deleted; /* Number of old backups that were deleted. */
+    struct ms_offline_response info; /* Set if is_complete. */
+    uint64_t deleted;                /* Number of old backups that were deleted. */
 };
 
 struct backup_job;

@@ -265,8 +265,8 @@ const struct backup_name *backup_series_follow(const struct backup_dir *dir,
     return last;
 }
 
-static int delete_file(const struct backup_dir *dir, const struct backup_name *name,
-                       struct ms_err *err)
+int backup_dir_delete(const struct backup_dir *dir, const struct backup_name *name,
+                      struct ms_err *err)
 {
     char path[PATH_MAX];
 
@@ -311,7 +311,7 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
         if (file->is_segment ? file->index > oldest_index
                              : !replaces(newest, file) || count-- <= keep) {
             oldest_index = file->index != 0 ? MIN(oldest_index, file->index) : oldest_index;
-        } else if (delete_file(dir, file, err) == MS_OK) {
+        } else if (backup_dir_delete(dir, file, err) == MS_OK) {
             *deleted += !file->is_segment;
         } else {
             rc = MS_EIO;

@@ -8,9 +8,9 @@
  * acknowledged before TIME is at or before the entry INDEX.
  *
  * A series is the set of files with one cluster id and one source. Each writer deletes only from
- * its own series, so members and clusters can share a directory. The sequence number orders a
- * series. The time does not, because the clock may jump. Only regular files with exactly such a
- * name count as backups.
+ * its own series and those of its former peers, so members and clusters can share a directory. The
+ * sequence number orders a series. The time does not, because the clock may jump. Only regular
+ * files with exactly such a name count as backups.
  *
  * A member's SOURCE is "mID.DATA_ID". If the member finds that its log does not continue its
  * series, the cluster was started from an older copy. It then begins the series
@@ -97,6 +97,10 @@ const char *backup_dir_path(const struct backup_dir *dir, const struct backup_na
  */
 int backup_dir_list(struct backup_dir *dir, const char *series, bool with_segments,
                     struct ms_err *err);
+
+/* Deletes a file, if it exists. Returns MS_EIO or an error of s3_delete(). */
+int backup_dir_delete(const struct backup_dir *dir, const struct backup_name *name,
+                      struct ms_err *err);
 
 /*
  * Finds the backup with the highest sequence number among those written by `source`, regardless of
