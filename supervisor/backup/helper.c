@@ -29,6 +29,11 @@
 /* A check downloads a file only if it takes at most this part of the node's free disk space. */
 #define FREE_SPACE_SHARE 4
 
+/* What the checks may list and read again in one archive interval. */
+#define LISTED_FILES_PER_TICK 500
+#define READ_FILES_PER_TICK   2
+#define READ_BYTES_PER_TICK   (128 << 10)
+
 static bool send_report(const struct backup_helper_report *report)
 {
     return send(MS_FD_CONTROL, report, sizeof(*report), MSG_NOSIGNAL) == (ssize_t)sizeof(*report);
@@ -98,6 +103,12 @@ static bool has_space_to_read(const struct backup_helper_request *request,
             file->size_bytes < (uint64_t)disk.f_bavail * disk.f_frsize / FREE_SPACE_SHARE);
 }
 
+static void count_file(struct backup_chain *chain, const struct backup_name *file)
+{
+    chain->size_bytes += file->size_bytes;
+    chain->read_ticks += 1.0 / READ_FILES_PER_TICK + (double)file->size_bytes / READ_BYTES_PER_TICK;
+}
+
 /* Checks the next file of a chain, and adds it. The chain's hash is 0 where it is not known. */
 static int extend_chain(const struct backup_helper_request *request, const struct backup_dir *dir,
                         const struct backup_name *file, struct backup_chain *chain,
@@ -110,8 +121,7 @@ static int extend_chain(const struct backup_helper_request *request, const struc
     int rc = MS_OK;
 
     (void)backup_dir_path(dir, file, path);
-    chain->size_bytes += file->size_bytes;
-    chain->files++;
+    count_file(chain, file);
     if (file->is_archived) {
         rc = ms_err_set(err, MS_EIO, 0, "%s was moved to a cold storage class", path);
     } else if (ends_known && chain->size_bytes != known->size_bytes) {
@@ -167,7 +177,7 @@ static int check_files(const struct backup_helper_request *request, struct backu
     const int rc =
         backup_dir_list(dir, backup_name_series(&request->newest, series), true, &report->err);
 
-    report->listed = dir->count;
+    report->list_ticks = dir->count / LISTED_FILES_PER_TICK;
     report->has_backup = rc == MS_OK && check_chain(request, dir, report) == MS_OK;
     return rc;
 }
@@ -326,6 +336,8 @@ static int take_backup(const struct backup_helper_request *request, struct backu
     report->file = result.file;
     report->end =
         (struct backup_position){result.file.cluster_id, result.file.index, result.info.end_hash};
+    report->verified.end = report->end;
+    count_file(&report->verified, &result.file);
     report->has_diverged = result.has_diverged;
     report->has_leftover = result.has_leftover;
     report->deleted = result.deleted;

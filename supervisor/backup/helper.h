@@ -28,7 +28,7 @@ enum backup_helper_work {
 struct backup_chain {
     struct backup_position end;
     uint64_t size_bytes;
-    uint64_t files;
+    double read_ticks; /* The cost of reading it all, in archive intervals. */
 };
 
 struct backup_helper_request {
@@ -54,7 +54,7 @@ struct backup_helper_report {
     uint32_t has_leftover;
     uint64_t deleted;
     struct backup_chain verified;
-    uint64_t listed;     /* The number of files in the series. */
+    uint64_t list_ticks; /* The cost of listing the series, in archive intervals. */
     uint64_t end_time_s; /* The time of the last usable file that was found, or 0. */
     char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;

@@ -1,17 +1,14 @@
 #include "supervisor/backup/schedule.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/node/event.h"
-#include "common/os/file.h"
-#include "supervisor/backup/cipher.h"
+#include "supervisor/backup/key_file.h"
 #include "supervisor/backup/task.h"
 
 /* The delay after a failure doubles between these limits, but never exceeds the interval. */
@@ -35,11 +32,8 @@
 #define CHECK_MS   100
 
 /* Checks are paced in ticks of one archive interval, so that their cost per tick is bounded. */
-#define DEFAULT_TICK_MS       10000
-#define CHECK_TICKS_MIN       5
-#define LISTED_FILES_PER_TICK 500
-#define REREAD_FILES_PER_TICK 2
-#define REREAD_BYTES_PER_TICK (128 << 10)
+#define DEFAULT_TICK_MS 10000
+#define CHECK_TICKS_MIN 5
 
 struct check {
     struct backup_task *task;
@@ -73,12 +67,10 @@ struct backup_schedule {
     uint64_t created_s;        /* When the data directory was created, or 0 if that is not known. */
     uint32_t branch;           /* See supervisor/backup/series.h. */
     struct backup_name newest; /* The newest backup, or zeros. */
-    /* dir, key_file and interval_ms are the options as of the last reload. */
+    /* dir and interval_ms are the options as of the last reload. */
     char dir[MS_CONFIG_PATH_BYTES];
-    char key_file[MS_CONFIG_PATH_BYTES];
     uint64_t interval_ms;
-    struct ms_cluster_keys keys;
-    struct ms_err key_err; /* Unless the status is MS_OK, every backup fails with this error. */
+    struct backup_key_file key;
 
     bool must_find; /* True if the next step is to find the newest existing backup. */
     bool is_serving;
@@ -104,7 +96,7 @@ static void start_helper(const struct backup_schedule *schedule, struct backup_t
         .newest = schedule->newest,
         .local_time_s = schedule->archive.is_flushing ? schedule->archive.time_s : 0,
         .verified = schedule->check.verified,
-        .keys = schedule->keys,
+        .keys = schedule->key.keys,
         .config = *schedule->node.config};
 
     backup_task_start(task, &request);
@@ -247,7 +239,7 @@ static void on_segment_due(void *ctx)
     const struct ms_status_page *page = schedule->node.status_page;
 
     if (schedule->is_stopped || archive->interval_ms == 0 || archive->end.index == 0 ||
-        schedule->key_err.status != MS_OK) {
+        schedule->key.err.status != MS_OK) {
         return;
     }
     if (is_starting(schedule)) {
@@ -322,7 +314,7 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
         set_newest(schedule, &report->file);
         begin_archive(schedule, report->end);
         schedule->archive.is_unchecked |=
-            report->end.index != 0 && schedule->key_err.status == MS_OK;
+            report->end.index != 0 && schedule->key.err.status == MS_OK;
         age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
         backup_task_schedule(schedule->check.task, 0);
     } else {
@@ -341,7 +333,7 @@ static void on_written(struct backup_schedule *schedule, const struct backup_hel
     schedule->retry_ms = 0;
     set_newest(schedule, &report->file);
     begin_archive(schedule, report->end);
-    schedule->check.verified = (struct backup_chain){report->end, report->file.size_bytes, 1};
+    schedule->check.verified = report->verified;
     schedule->check.has_loss = false;
     schedule->check.is_unreachable = false;
     backup_task_schedule(schedule->check.task, CHECK_TICKS_MIN * schedule->check.tick_ms);
@@ -388,8 +380,8 @@ static void on_backup_due(void *ctx)
         start_helper(schedule, schedule->task, BACKUP_HELPER_FIND);
     } else if (is_starting(schedule) || schedule->archive.is_unchecked) {
         backup_task_schedule(schedule->task, CHECK_MS);
-    } else if (schedule->key_err.status != MS_OK) {
-        retry_later(schedule, &schedule->key_err);
+    } else if (schedule->key.err.status != MS_OK) {
+        retry_later(schedule, &schedule->key.err);
     } else {
         backup_task_cancel(schedule->check.task); /* Its files may be pruned. */
         start_helper(schedule, schedule->task, BACKUP_HELPER_BACKUP);
@@ -417,9 +409,7 @@ static void on_check_done(void *ctx, const struct backup_helper_report *report,
     check->has_loss = !report->has_backup;
     if (!check->has_loss) {
         check->verified = report->verified;
-        backup_task_schedule(check->task,
-                             (CHECK_TICKS_MIN + report->listed / LISTED_FILES_PER_TICK) *
-                                 check->tick_ms);
+        backup_task_schedule(check->task, (CHECK_TICKS_MIN + report->list_ticks) * check->tick_ms);
         return;
     }
     set_archive_time(schedule, report->end_time_s);
@@ -434,21 +424,20 @@ static void on_check_due(void *ctx)
 {
     struct backup_schedule *schedule = ctx;
     struct check *check = &schedule->check;
-    const uint64_t reread_ticks = check->verified.files / REREAD_FILES_PER_TICK +
-                                  check->verified.size_bytes / REREAD_BYTES_PER_TICK;
 
     if (schedule->is_stopped) {
         schedule->resume_stop(schedule->stop_ctx); /* backup_schedule_flush() borrows this timer. */
         return;
     }
-    if (schedule->newest.index == 0 || schedule->key_err.status != MS_OK) {
+    if (schedule->newest.index == 0 || schedule->key.err.status != MS_OK) {
         return;
     }
     if (backup_task_is_running(schedule->task)) {
         backup_task_schedule(check->task, CHECK_MS);
         return;
     }
-    if (ms_clock_elapsed_ms(check->reread_at, ms_clock_now()) >= reread_ticks * check->tick_ms) {
+    if (ms_clock_elapsed_ms(check->reread_at, ms_clock_now()) >=
+        (uint64_t)check->verified.read_ticks * check->tick_ms) {
         check->verified = (struct backup_chain){0};
         check->reread_at = ms_clock_now();
     }
@@ -456,34 +445,6 @@ static void on_check_due(void *ctx)
 }
 
 /* ---- options --------------------------------------------------------------------------------- */
-
-/* Reads the backup key file. Sets *has_changed if the previous keys were replaced or dropped. */
-static int load_keys(struct backup_schedule *schedule, bool *has_changed, struct ms_err *err)
-{
-    const char *path = schedule->node.config->backup_key_file;
-    struct ms_cluster_keys keys = {0};
-    int rc = MS_OK;
-
-    if (ms_file_is_special(path)) {
-        /* Reading a FIFO could block the event loop. */
-        rc = ms_err_set(err, MS_EINVAL, 0, "backup key file %s is not a regular file", path);
-    } else if (path[0] != '\0') {
-        rc = backup_keys_load(path, true, &keys, err);
-    }
-    if (rc != MS_OK && schedule->keys.count > 0 && strcmp(path, schedule->key_file) == 0) {
-        *has_changed = false;
-        return rc;
-    }
-    *has_changed = rc != MS_OK || memcmp(&keys, &schedule->keys, sizeof(keys)) != 0;
-    schedule->key_err = (struct ms_err){.status = MS_OK};
-    if (rc != MS_OK) {
-        schedule->key_err = *err;
-    }
-    schedule->keys = keys;
-    explicit_bzero(&keys, sizeof(keys));
-    memcpy(schedule->key_file, path, sizeof(schedule->key_file));
-    return rc;
-}
 
 /* Returns true if archiving was turned on or off. */
 static bool configure_archive(struct backup_schedule *schedule, bool has_new_dir)
@@ -511,7 +472,7 @@ static int configure(struct backup_schedule *schedule, struct ms_err *err)
     const bool has_new_dir = strcmp(schedule->dir, config->backup_dir) != 0;
     const bool has_new_interval = schedule->interval_ms != config->backup_interval_ms;
     bool has_new_key = false;
-    const int rc = load_keys(schedule, &has_new_key, err);
+    const int rc = backup_key_file_load(&schedule->key, config->backup_key_file, &has_new_key, err);
 
     memcpy(schedule->dir, config->backup_dir, sizeof(schedule->dir));
     schedule->interval_ms = config->backup_interval_ms;
@@ -541,7 +502,6 @@ int backup_schedule_create(const struct backup_schedule_node *node, struct backu
                                                  on_segment_done, schedule};
     const struct backup_task_options checks = {node->loop, node->program_fd, on_check_due,
                                                on_check_done, schedule};
-    struct statx data;
 
     if (schedule != NULL) {
         schedule->task = backup_task_create(&backups);
@@ -554,10 +514,7 @@ int backup_schedule_create(const struct backup_schedule_node *node, struct backu
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the backup schedule");
     }
     schedule->node = *node;
-    if (statx(node->datadir->dir_fd, "", AT_EMPTY_PATH, STATX_BTIME, &data) == 0 &&
-        (data.stx_mask & STATX_BTIME) != 0) {
-        schedule->created_s = (uint64_t)data.stx_btime.tv_sec;
-    }
+    schedule->created_s = datadir_created_s(node->datadir);
     schedule->startup_ends_at = ms_clock_add_ms(ms_clock_now(), STARTUP_MS);
     *out = schedule;
     return configure(schedule, err);
@@ -577,8 +534,8 @@ int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err)
         return MS_OK;
     }
     return ms_err_set(err, rc, 0, "%s: %s",
-                      schedule->keys.count > 0 ? "the previous backup key stays in service"
-                                               : "scheduled backups fail until the next reload",
+                      schedule->key.keys.count > 0 ? "the previous backup key stays in service"
+                                                   : "scheduled backups fail until the next reload",
                       cause.text);
 }
 
@@ -611,7 +568,7 @@ bool backup_schedule_flush(struct backup_schedule *schedule)
     }
     if (!backup_task_is_running(archive->task) && !backup_task_is_running(schedule->task)) {
         if (archive->is_flushing || archive->interval_ms == 0 || archive->end.index == 0 ||
-            schedule->key_err.status != MS_OK ||
+            schedule->key.err.status != MS_OK ||
             ms_status_get(&page->storaged.applied) <= archive->end.index) {
             return true;
         }

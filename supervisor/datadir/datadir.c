@@ -430,6 +430,14 @@ int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *
     return rc == MS_OK ? interpret_identity(&found, node_dir, out, err) : rc;
 }
 
+uint64_t datadir_created_s(const struct datadir *datadir)
+{
+    struct statx st;
+    const int rc = statx(datadir->dir_fd, "", AT_EMPTY_PATH, STATX_BTIME, &st);
+
+    return rc == 0 && (st.stx_mask & STATX_BTIME) != 0 ? (uint64_t)st.stx_btime.tv_sec : 0;
+}
+
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,
                        struct ms_err *err)
 {

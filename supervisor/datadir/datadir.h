@@ -119,6 +119,9 @@ int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *
  */
 bool datadir_wait_for_lock(int fd);
 
+/* Returns the Unix time at which the directory was created, or 0 if that is not recorded. */
+uint64_t datadir_created_s(const struct datadir *datadir);
+
 /* Calls fsync on a directory to make its entries durable. Returns MS_EIO on failure. */
 int datadir_sync(const char *path, struct ms_err *err);
 
