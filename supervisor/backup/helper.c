@@ -26,6 +26,8 @@
 /* Nice value of the helper and its verifier. Client requests take precedence over a backup. */
 #define NICE 10
 
+#define LINEAGE_MAX 256
+
 /* A check downloads a file only if it takes at most this part of the node's free disk space. */
 #define FREE_SPACE_SHARE 4
 
@@ -244,6 +246,46 @@ static bool is_of_former_member(const struct backup_name *file,
 }
 
 /*
+ * Data ids that have belonged to this cluster. Two restores of one backup have the same cluster id
+ * and origin, but no data id in common.
+ */
+struct lineage {
+    uint64_t data_ids[LINEAGE_MAX];
+    size_t count;
+};
+
+static bool is_in_lineage(const struct lineage *lineage, uint64_t data_id)
+{
+    for (size_t i = 0; i < lineage->count; i++) {
+        if (lineage->data_ids[i] == data_id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_members(struct lineage *lineage, const struct ms_offline_response *file)
+{
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX && lineage->count < LINEAGE_MAX; i++) {
+        if (file->data_ids[i] != 0 && !is_in_lineage(lineage, file->data_ids[i])) {
+            lineage->data_ids[lineage->count++] = file->data_ids[i];
+        }
+    }
+}
+
+/* If one of the members in a file is in the lineage, adds the others and returns true. */
+static bool join_lineage(struct lineage *lineage, const struct ms_offline_response *file)
+{
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
+        if (is_in_lineage(lineage, file->data_ids[i])) {
+            add_members(lineage, file);
+            return true;
+        }
+    }
+    return false;
+}
+
+/*
  * Returns the backup at which this member's window begins. Returns NULL if the window is not full
  * yet, or if another member's branch shows that equal branch numbers can be different histories.
  */
@@ -268,8 +310,7 @@ static const struct backup_name *find_window(const struct backup_helper_request 
     return oldest;
 }
 
-/* Deletes each series of a former member that ends before the window, both in the log and in time.
- */
+/* Deletes each series of a former member that ends before the window, in the log and in time. */
 static int prune_former_members(const struct backup_helper_request *request, struct backup_dir *dir,
                                 const struct backup_result *newest, struct ms_err *err)
 {
@@ -277,8 +318,10 @@ static int prune_former_members(const struct backup_helper_request *request, str
         request->config.backup_keep * request->config.backup_interval_ms / 1000;
     const struct backup_name *oldest;
     char cluster[BACKUP_NAME_BYTES];
+    struct lineage lineage = {0};
     int rc;
 
+    add_members(&lineage, &newest->info);
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64 "-m", newest->file.cluster_id);
     rc = backup_dir_list(dir, cluster, true, err);
     oldest = rc == MS_OK ? find_window(request, dir, &newest->file) : NULL;
@@ -288,6 +331,7 @@ static int prune_former_members(const struct backup_helper_request *request, str
                           backup_name_branch(&files[first]) == request->branch;
         struct ms_offline_response info;
         struct ms_err unreadable;
+        const size_t known = lineage.count;
 
         for (; end < dir->count && backup_name_same_series(&files[end], &files[first]); end++) {
             is_expired &= files[end].index <= oldest->index &&
@@ -296,12 +340,15 @@ static int prune_former_members(const struct backup_helper_request *request, str
         /* Only the content tells clusters with one id apart, so the file that is read goes last. */
         is_expired = is_expired && has_space_to_read(request, dir, &files[end - 1]) &&
                      read_file(request, dir, &files[end - 1], &info, &unreadable) == MS_OK &&
-                     info.origin_ms != 0 && info.origin_ms == newest->info.origin_ms;
+                     join_lineage(&lineage, &info);
         for (size_t i = first; is_expired && i < end; i++) {
             if (backup_dir_delete(dir, &files[i], err) != MS_OK) {
                 rc = MS_EIO;
                 break;
             }
+        }
+        if (lineage.count > known) {
+            end = 0; /* The new data ids may identify a series that was passed over. */
         }
     }
     return rc;
