@@ -1,4 +1,4 @@
-"""Tests of scheduled backups with a bucket that refuses some requests or hangs."""
+"""Tests of scheduled backups with a bucket that rejects some requests or hangs."""
 import os
 
 from backup_fixture import FAILURES
