@@ -3,6 +3,7 @@ import os
 import pathlib
 import re
 import shutil
+import time
 
 from archive_fixture import LAG, ArchiveCase, Scenarios, iso, next_second
 from fixture import CTL, FAILED, USAGE, free_ports, until
@@ -46,6 +47,18 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual([window["to_revision"] for window in self.windows()], [before, after])
         self.rejects("missing or corrupt", f"--to-revision={before + 1}")
         self.assertEqual(self.plan()["revision"], after)
+
+    def test_a_stop_archives_the_last_writes_and_their_times_can_be_restored(self):
+        nodes = self.start("--backup-archive-interval=1h", size=2)
+        before, second, last = self.put("k"), next_second(), self.put("k")
+        self.kill(nodes[0])
+        self.assertEqual(self.node.stop(), 0)
+        self.assertEqual(self.plan()["revision"], last)
+        # The last segment has the time of the file before it, which can be of any age.
+        for name in self.stored():
+            (self.backups / name).rename(self.backups / re.sub(r"-\d{8}T", "-20200101T", name))
+        self.rejects("after the end of the archive", "--to-time", iso(time.time() + 1))
+        self.assertEqual(self.plan("--to-time", iso(second))["revision"], before)
 
     def test_one_member_makes_up_for_the_segments_of_another(self):
         nodes = self.start(size=3)

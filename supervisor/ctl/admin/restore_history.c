@@ -11,8 +11,6 @@
 #include "common/os/file.h"
 #include "supervisor/backup/verifier.h"
 
-#define LIST_HINT "\"metastorectl backup list\" shows what can be restored"
-
 struct series {
     struct backup_name *files;
     size_t count;
@@ -44,6 +42,18 @@ bool restore_history_may_skip(int status, const struct ms_err *err)
 {
     return status == MS_ECORRUPT || status == MS_EINVAL || status == MS_EPERM ||
            (status == MS_EIO && err->sys_errno != ENOSPC && err->sys_errno != EDQUOT);
+}
+
+bool restore_history_is_backdated(const struct backup_name *file, const struct backup_name *files,
+                                  size_t count)
+{
+    for (size_t i = 0; file->is_segment && i < count; i++) {
+        if (files[i].time_s == file->time_s && &files[i] != file &&
+            backup_name_same_series(&files[i], file)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* --series is the start of a name. Only the full name selects a member's later branch. */
@@ -82,9 +92,10 @@ static int find_series(struct survey *survey, const char *wanted, uint64_t ignor
         series->reaches_target |=
             file->time_s >= survey->target->time_s && file->revision >= survey->target->revision;
     }
-    return series != NULL ? MS_OK
-                          : ms_err_set(err, MS_EINVAL, 0, "%s has no such series; " LIST_HINT,
-                                       survey->dir->path);
+    return series != NULL
+               ? MS_OK
+               : ms_err_set(err, MS_EINVAL, 0, "%s has no such series; " RESTORE_HISTORY_HINT,
+                            survey->dir->path);
 }
 
 /* An unusable file leaves the origin unknown. The replay reports the file if it needs it. */
@@ -245,6 +256,9 @@ int restore_history_choose(struct restore_source_env *env, struct backup_dir *di
     for (size_t i = 0; rc == MS_OK && i < survey.count; i++) {
         struct series *series = &survey.series[i];
 
+        series->reaches_target |=
+            target->time_s != 0 && restore_history_is_backdated(&series->files[series->count - 1],
+                                                                series->files, series->count);
         rc = shares_id(&survey, i) ? read_origin(env, dir, series, series->count - 1, err) : MS_OK;
         if (series->is_unreadable && series->count > 1) {
             rc = read_origin(env, dir, series, 0, err);
@@ -252,12 +266,13 @@ int restore_history_choose(struct restore_source_env *env, struct backup_dir *di
     }
     if (rc == MS_OK) {
         complete = find_complete(&survey, &any_has_base);
-        rc = complete != NULL ? choose_series(&survey, complete, err)
-                              : ms_err_set(err, MS_ERANGE, 0,
-                                           "cannot restore %s: %s %s; " LIST_HINT, target_text,
-                                           any_has_base ? "that is after the end of the archive in"
-                                                        : "there is no earlier backup in",
-                                           dir->path);
+        rc = complete != NULL
+                 ? choose_series(&survey, complete, err)
+                 : ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; " RESTORE_HISTORY_HINT,
+                              target_text,
+                              any_has_base ? "that is after the end of the archive in"
+                                           : "there is no earlier backup in",
+                              dir->path);
     }
     *count = 0;
     for (size_t i = 0; i < survey.count; i++) {

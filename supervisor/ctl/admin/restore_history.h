@@ -11,6 +11,8 @@
 #include "supervisor/backup/series.h"
 #include "supervisor/ctl/admin/restore_source.h"
 
+#define RESTORE_HISTORY_HINT "\"metastorectl backup list\" shows what can be restored"
+
 /* Returns true if the name of a backup allows that the target is at or after its state. */
 bool restore_history_may_be_base(const struct ms_offline_target *target,
                                  const struct backup_name *file);
@@ -29,5 +31,12 @@ bool restore_history_may_skip(int status, const struct ms_err *err);
 int restore_history_choose(struct restore_source_env *env, struct backup_dir *dir,
                            const struct ms_offline_target *target, const char *target_text,
                            uint64_t ignored_id, size_t *count, struct ms_err *err);
+
+/*
+ * Returns true if `file`, one of `files`, may have writes from long after the time in its name. A
+ * stopping member has no leader to confirm a time, so its last segment repeats an earlier file's.
+ */
+bool restore_history_is_backdated(const struct backup_name *file, const struct backup_name *files,
+                                  size_t count);
 
 #endif

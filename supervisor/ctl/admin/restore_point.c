@@ -235,7 +235,8 @@ static int check_timestamps(const struct search *search, uint64_t base_revision,
 
         /* This segment cannot have been written before the entry that ended the replay. */
         if (file->is_segment && file->index > replay->index &&
-            file->time_s + CLOCK_SLACK_S < MAX(replay->next_time_s, search->target.time_s)) {
+            file->time_s + CLOCK_SLACK_S < MAX(replay->next_time_s, search->target.time_s) &&
+            !restore_history_is_backdated(file, search->dir.files, search->history_count)) {
             return ms_err_set(
                 err, MS_ERANGE, 0,
                 "cannot restore %s: after revision %" PRIu64
@@ -256,6 +257,12 @@ static int fail_short(const struct search *search, struct ms_err *err)
     if (replay->index == 0) {
         return ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s", search->target_text,
                           has_cause ? search->skipped.text : "there is no valid earlier backup");
+    }
+    if (search->target.time_s != 0 && search->sufficient_index == UINT64_MAX) {
+        return ms_err_set(
+            err, MS_ERANGE, 0,
+            "cannot restore %s: that is after the end of the archive in %s; " RESTORE_HISTORY_HINT,
+            search->target_text, search->dir.path);
     }
     (void)snprintf(gap, sizeof(gap),
                    "the archive segment with entry %" PRIu64 " is missing or corrupt",
