@@ -71,6 +71,15 @@ class Stop(ArchiveCase):
             for name in self.stored():
                 self.remove(name)
 
+    def test_a_segment_that_waits_for_a_leader_does_not_displace_the_last_one(self):
+        other, _ = self.start("--request-timeout=60s", size=2)
+        self.archived(self.put("k"), members=2)
+        revision = self.put("k")
+        self.kill(other)
+        until(lambda: self.metric(LAG) >= 2)
+        self.assertEqual(self.node.stop(), 0)
+        self.assertEqual(self.plan()["revision"], revision)
+
 
 class Retention(ArchiveCase):
     def copy_series(self, names, source, year="2001"):
@@ -97,7 +106,7 @@ class Retention(ArchiveCase):
         self.ctl("-e", self.node.url, "member", "remove", "1")
         until(lambda: not names & set(self.stored()))
 
-    def test_two_restores_of_one_backup_keep_the_files_of_each_other(self):
+    def test_two_restores_of_one_backup_are_two_histories(self):
         nodes = self.start(size=2)
         self.put("k")
         self.admin("backup", "saved")
@@ -113,3 +122,6 @@ class Retention(ArchiveCase):
             self.prune()
             nodes[1] = self.node
             self.assertLessEqual(theirs, set(self.stored()))
+        self.kill(nodes[0])
+        self.kill(self.node)
+        self.rejects("several clusters .* a full name", "--series", min(set(self.files()) - theirs).split("-")[1])

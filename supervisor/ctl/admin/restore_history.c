@@ -11,12 +11,15 @@
 #include "common/os/file.h"
 #include "supervisor/backup/verifier.h"
 
+/* An election raises the term by one. A restore sets it from the clock, in milliseconds. */
+#define ELECTIONS_MAX 1000
+
 struct series {
     struct backup_name *files;
     size_t count;
     uint64_t last_time_s;
     uint64_t last_revision;
-    uint64_t origin_ms; /* The cluster's first timestamp, or 0 if it is not known. */
+    struct ms_offline_response info; /* Describes one of the files. Zeros if none was read. */
     bool is_unreadable;
     bool has_base;
     bool reaches_target;
@@ -111,7 +114,7 @@ static int read_origin(struct restore_source_env *env, const struct backup_dir *
     rc = rc == MS_OK ? verifier_check_file(&verifier, fd, &env->keys, err) : rc;
     progress_end(&env->progress);
     ms_file_close(fd);
-    series->origin_ms = rc == MS_OK ? verifier.info.origin_ms : 0;
+    series->info = rc == MS_OK ? verifier.info : (struct ms_offline_response){0};
     if (!restore_history_may_skip(rc, err)) {
         return rc;
     }
@@ -129,17 +132,34 @@ static bool shares_id(const struct survey *survey, size_t i)
            (i + 1 < survey->count && survey->series[i + 1].files->cluster_id == id);
 }
 
-/* Without both origins, returns true if the writer of `next` appears to have replaced that of
- * `old`. */
+/* Without both origins, returns true if the writer of `next` seems to succeed that of `old`. */
 static bool continues(const struct series *next, const struct series *old)
 {
     const bool has_timestamps = old->last_revision > 1 && old->files->index != 0;
 
-    if (has_timestamps && next->origin_ms / 1000 > old->last_time_s) {
+    if (has_timestamps && next->info.origin_ms / 1000 > old->last_time_s) {
         return false;
     }
     return next->files->time_s >= old->last_time_s && next->files->revision >= old->last_revision &&
            (next->files->sequence == 1 || old->is_unreadable || next->is_unreadable);
+}
+
+/*
+ * Two restores of one backup can have the same ID and origin, but share no data directory. The
+ * terms tell them from one cluster whose members were all replaced.
+ */
+static bool are_separate_restores(const struct ms_offline_response *a,
+                                  const struct ms_offline_response *b)
+{
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
+        for (size_t j = 0; a->data_ids[i] != 0 && j < MS_STATUS_MEMBERS_MAX; j++) {
+            if (a->data_ids[i] == b->data_ids[j]) {
+                return false;
+            }
+        }
+    }
+    return a->term != 0 && b->term != 0 &&
+           MAX(a->term, b->term) - MIN(a->term, b->term) > ELECTIONS_MAX;
 }
 
 static bool same_history(const struct series *a, const struct series *b)
@@ -147,11 +167,12 @@ static bool same_history(const struct series *a, const struct series *b)
     const char *source = a->files->source;
 
     if (a->files->cluster_id != b->files->cluster_id ||
-        backup_name_branch(a->files) != backup_name_branch(b->files)) {
+        backup_name_branch(a->files) != backup_name_branch(b->files) ||
+        are_separate_restores(&a->info, &b->info)) {
         return false;
     }
-    if (a == b || (a->origin_ms != 0 && b->origin_ms != 0)) {
-        return a->origin_ms == b->origin_ms;
+    if (a == b || (a->info.origin_ms != 0 && b->info.origin_ms != 0)) {
+        return a->info.origin_ms == b->info.origin_ms;
     }
     /* A cluster that has lost its disks and started empty has members with two data directories. */
     return strncmp(source, b->files->source, strcspn(source, ".") + 1) != 0 || continues(a, b) ||
