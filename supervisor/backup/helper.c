@@ -230,9 +230,9 @@ static int find_newest(const struct backup_helper_request *request, struct backu
     return rc;
 }
 
-/* Returns true if a member wrote `file`, from a data directory that `current` does not list. */
-static bool is_of_former_member(const struct backup_name *file,
-                                const struct ms_offline_response *current)
+/* Returns the data id in the name of a member's file if `current` does not list it, or else 0. */
+static uint32_t former_data_id(const struct backup_name *file,
+                               const struct ms_offline_response *current)
 {
     node_id id;
     uint32_t data_id;
@@ -242,43 +242,50 @@ static bool is_of_former_member(const struct backup_name *file,
         is_former = current->member_ids[i] != id ||
                     (current->data_ids[i] != 0 && (uint32_t)current->data_ids[i] != data_id);
     }
-    return is_former;
+    return is_former ? data_id : 0;
 }
 
 /*
  * Data ids that have belonged to this cluster. Two restores of one backup have the same cluster id
- * and origin, but no data id in common.
+ * and origin, but no data id in common. Like file names, the list has only their low 32 bits.
  */
 struct lineage {
-    uint64_t data_ids[LINEAGE_MAX];
+    uint32_t data_ids[LINEAGE_MAX];
     size_t count;
 };
 
 static bool is_in_lineage(const struct lineage *lineage, uint64_t data_id)
 {
     for (size_t i = 0; i < lineage->count; i++) {
-        if (lineage->data_ids[i] == data_id) {
+        if (lineage->data_ids[i] == (uint32_t)data_id) {
             return true;
         }
     }
     return false;
 }
 
+static void add_data_id(struct lineage *lineage, uint32_t data_id)
+{
+    if (data_id != 0 && lineage->count < LINEAGE_MAX && !is_in_lineage(lineage, data_id)) {
+        lineage->data_ids[lineage->count++] = data_id;
+    }
+}
+
 static void add_members(struct lineage *lineage, const struct ms_offline_response *file)
 {
-    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX && lineage->count < LINEAGE_MAX; i++) {
-        if (file->data_ids[i] != 0 && !is_in_lineage(lineage, file->data_ids[i])) {
-            lineage->data_ids[lineage->count++] = file->data_ids[i];
-        }
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
+        add_data_id(lineage, (uint32_t)file->data_ids[i]);
     }
 }
 
 /* If one of the members in a file is in the lineage, adds the others and returns true. */
-static bool join_lineage(struct lineage *lineage, const struct ms_offline_response *file)
+static bool join_lineage(struct lineage *lineage, const struct ms_offline_response *file,
+                         uint32_t writer)
 {
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
         if (is_in_lineage(lineage, file->data_ids[i])) {
             add_members(lineage, file);
+            add_data_id(lineage, writer); /* Its last file can end after its removal. */
             return true;
         }
     }
@@ -327,8 +334,8 @@ static int prune_former_members(const struct backup_helper_request *request, str
     oldest = rc == MS_OK ? find_window(request, dir, &newest->file) : NULL;
     for (size_t first = 0, end = 0; oldest != NULL && first < dir->count; first = end) {
         const struct backup_name *files = dir->files;
-        bool is_expired = is_of_former_member(&files[first], &newest->info) &&
-                          backup_name_branch(&files[first]) == request->branch;
+        const uint32_t writer = former_data_id(&files[first], &newest->info);
+        bool is_expired = writer != 0 && backup_name_branch(&files[first]) == request->branch;
         struct ms_offline_response info;
         struct ms_err unreadable;
         const size_t known = lineage.count;
@@ -340,7 +347,7 @@ static int prune_former_members(const struct backup_helper_request *request, str
         /* Only the content tells clusters with one id apart, so the file that is read goes last. */
         is_expired = is_expired && has_space_to_read(request, dir, &files[end - 1]) &&
                      read_file(request, dir, &files[end - 1], &info, &unreadable) == MS_OK &&
-                     join_lineage(&lineage, &info);
+                     join_lineage(&lineage, &info, writer);
         for (size_t i = first; is_expired && i < end; i++) {
             if (backup_dir_delete(dir, &files[i], err) != MS_OK) {
                 rc = MS_EIO;

@@ -3,9 +3,9 @@ import os
 import re
 import shutil
 
-from archive_fixture import LAG, ArchiveCase
+from archive_fixture import LAG, ArchiveCase, iso, next_second
 from backup_fixture import FAILURES, LAST_SUCCESS
-from fixture import until
+from fixture import free_ports, until
 
 
 class Losses(ArchiveCase):
@@ -59,6 +59,17 @@ class Losses(ArchiveCase):
         self.assertEqual(self.plan(new)["revision"], revision)
 
 
+class Clocks(ArchiveCase):
+    def test_a_segment_that_is_dated_before_its_writes_rules_out_a_time(self):
+        self.start()
+        second, revision = next_second(), self.archived(self.put("k"))
+        self.archived(self.put("k"))
+        self.kill(self.node)
+        name = next(name for name in self.segments() if f"-r{revision}." in name)
+        (self.backups / name).rename(self.backups / re.sub(r"-\d{8}T", "-20200101T", name))
+        self.rejects("a clock jumped", "--to-time", iso(second))
+
+
 class Stop(ArchiveCase):
     def test_the_last_writes_are_archived(self):
         for size, is_at_once in ((1, True), (3, True), (3, False)):
@@ -105,6 +116,28 @@ class Retention(ArchiveCase):
         self.assertEqual(set(self.stored()) & (kept | expired), kept)
         self.ctl("-e", self.node.url, "member", "remove", "1")
         until(lambda: not names & set(self.stored()))
+
+    def test_a_cluster_is_one_history_after_all_members_were_replaced(self):
+        self.start()
+        cluster, = (each for each in self.node.args if each.startswith("--cluster="))
+        early = self.archived(self.put("k"))
+        for number in (2, 3):
+            port, peer = free_ports(2)
+            cluster += f",http://127.0.0.1:{peer}"
+            self.admin("member", "add", str(number), f"http://127.0.0.1:{peer}", "--learner")
+            old, self.node = self.node, self.start_node(
+                port, number, f"--id={number}", "--join", f"--node-dir={number}", cluster,
+                f"--backup-dir={self.store}", "--backup-archive-interval=1s")
+            until(lambda: self.metric(LAST_SUCCESS))
+            self.ctl("-S", old.socket, "member", "promote", str(number))
+            self.archived(self.put("k"), members=2)
+            self.ctl("-S", old.socket, "member", "remove", str(number - 1))
+            old.status()
+            until(lambda: self.local_status(self.node)["node"]["leader"] == number)
+        self.assertEqual(self.archived(self.put("k")), self.plan()["revision"])
+        self.assertEqual(self.plan(f"--to-revision={early}")["revision"], early)
+        self.prune()
+        until(lambda: all("-m3." in name for name in self.stored()), "the deletion of both old series")
 
     def test_two_restores_of_one_backup_are_two_histories(self):
         nodes = self.start(size=2)
