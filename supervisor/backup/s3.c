@@ -25,7 +25,7 @@
 #define PARTS_MAX    10000
 
 #define PART_BYTES          ((size_t)8 << 20)
-#define ETAG_BYTES_MAX      128
+#define ETAG_BYTES_MAX      256
 #define MANIFEST_LINE_BYTES (ETAG_BYTES_MAX + 64)
 #define PAGE_TOKEN_BYTES    2048
 #define PAGES_MAX           100000
@@ -34,15 +34,21 @@
 /* The settings are loaded again after this time, before temporary credentials can expire. */
 #define REFRESH_MS 120000
 
+/* How often a call is repeated with another region or other credentials. */
+#define CORRECTIONS_MAX 3
+
 /* Time limit for deleting the parts of an unfinished upload. */
 #define ABORT_S 2
 
 #define WRITER_HEADER "x-amz-meta-writer"
+#define SSE_HEADER    "x-amz-server-side-encryption"
+#define ARCHIVED_CODE "InvalidObjectState"
 
 struct s3 {
     struct s3_http http;
     struct s3_settings settings;
     struct ms_instant refresh_at;
+    char region[S3_REGION_BYTES]; /* The region that the server has named, or "". */
 };
 
 /* One call of the S3 API. Only the first three fields are required. */
@@ -51,11 +57,11 @@ struct call {
     const char *method;
     const char *url;
     bool is_for_bucket;
-    /* libcurl 7.88 signs the query as it is, so it must be sorted, with a "=" after every name. */
-    const char *query;
+    const char *query; /* Sorted, with a "=" after every name. */
     const char *range;
-    const char *writer;
-    bool is_exclusive; /* True to fail if the object exists. */
+    const int *object_fd;
+    const char *writer; /* Is set in the call that begins an object. */
+    bool is_exclusive;  /* True to fail if the object exists. */
     bool is_slow;
     const void *body;
     size_t body_bytes;
@@ -76,6 +82,7 @@ int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_e
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate an S3 client");
     }
     s3->http.monitor = monitor;
+    s3->http.ca_file = s3->settings.ca_file;
     rc = s3_http_init(&s3->http, err);
     if (rc == MS_OK && s3_xml_parse("", NULL, NULL, &cause) == MS_EUNAVAILABLE) {
         rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "S3 needs Expat: %s", cause.text);
@@ -111,68 +118,78 @@ static const char *split(const char *url, char bucket[static BUCKET_BYTES])
     return url + end + 1;
 }
 
-/* Returns the HTTP URL for a call, which the caller must free, or NULL if memory is exhausted. */
-static char *locate(const struct s3_settings *settings, const char *bucket, const char *key,
-                    const char *query)
+static const char *current_region(const struct s3 *s3)
 {
-    const size_t endpoint_bytes = strlen(settings->endpoint);
-    char base[sizeof(settings->endpoint) + BUCKET_BYTES];
-    char path[3 * KEY_BYTES];
-    char *url;
-
-    if (endpoint_bytes > 0) {
-        (void)snprintf(base, sizeof(base), "%s%s%s", settings->endpoint,
-                       settings->endpoint[endpoint_bytes - 1] == '/' ? "" : "/", bucket);
-    } else if (strchr(bucket, '.') != NULL) {
-        /* The wildcard in Amazon's certificate does not match a name with a dot. */
-        (void)snprintf(base, sizeof(base), "https://s3.%s.amazonaws.com/%s", settings->region,
-                       bucket);
-    } else {
-        (void)snprintf(base, sizeof(base), "https://%s.s3.%s.amazonaws.com", bucket,
-                       settings->region);
-    }
-    s3_http_escape(key, "/", path);
-    return asprintf(&url, "%s/%s%s%s", base, path, query != NULL ? "?" : "",
-                    query != NULL ? query : "") >= 0
-               ? url
-               : NULL;
+    return s3->region[0] != '\0' ? s3->region : s3->settings.region;
 }
 
-static int send_signed(struct s3 *s3, const struct call *call, const char *url, struct ms_err *err)
+static int send_signed(struct s3 *s3, const struct call *call, const char *bucket, const char *key,
+                       struct ms_err *err)
 {
+    const struct s3_settings *settings = &s3->settings;
+    const bool is_new = call->writer != NULL;
+    char url[sizeof(settings->endpoint) + (BUCKET_BYTES + 3 * KEY_BYTES + QUERY_BYTES)];
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned digest_bytes;
-    char sha256[2 * EVP_MAX_MD_SIZE + 1];
     char md5[MS_BASE64_ENCODED_BYTES(EVP_MAX_MD_SIZE) + 1] = "";
     const struct s3_http_request request = {
         .method = call->method,
         .url = url,
-        .headers = {{"Content-MD5", md5},
-                    {"Content-Type", call->body != NULL ? "application/octet-stream" : NULL},
-                    {"If-None-Match", call->is_exclusive ? "*" : NULL},
-                    {"Range", call->range},
-                    {"x-amz-content-sha256", sha256},
+        .headers = {{"content-md5", md5},
+                    {"content-type", call->body != NULL ? "application/octet-stream" : NULL},
+                    {"if-none-match", call->is_exclusive ? "*" : NULL},
+                    {"range", call->range},
                     {WRITER_HEADER, call->writer},
-                    {"x-amz-security-token", s3->settings.token}},
+                    {"x-amz-security-token", settings->token},
+                    {SSE_HEADER, is_new ? settings->encryption : NULL},
+                    {SSE_HEADER "-aws-kms-key-id", is_new ? settings->kms_key : NULL}},
         .body = call->body,
         .body_bytes = call->body_bytes,
-        .key_id = s3->settings.key_id,
-        .secret = s3->settings.secret,
-        .region = s3->settings.region,
+        .object_fd = call->object_fd,
+        .key_id = settings->key_id,
+        .secret = settings->secret,
+        .region = current_region(s3),
         .is_slow = call->is_slow,
     };
 
-    if (url == NULL ||
-        EVP_Digest(call->body, call->body_bytes, digest, &digest_bytes, EVP_sha256(), NULL) != 1) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    s3_settings_locate(settings, request.region, bucket, url, sizeof(url));
+    s3_http_escape(call->is_for_bucket ? "" : key, "/", stpcpy(url + strlen(url), "/"));
+    if (call->query != NULL) {
+        (void)stpcpy(stpcpy(url + strlen(url), "?"), call->query);
     }
-    (void)sodium_bin2hex(sha256, sizeof(sha256), digest, digest_bytes);
     /* Some servers check only the MD5. It is omitted if OpenSSL's configuration forbids it. */
     if (call->body_bytes > 0 &&
         EVP_Digest(call->body, call->body_bytes, digest, &digest_bytes, EVP_md5(), NULL) == 1) {
         md5[ms_base64_encode(digest, digest_bytes, md5)] = '\0';
     }
     return s3_http_send(&s3->http, &request, err);
+}
+
+/*
+ * Returns true if a failed call can be repeated with another region or with new credentials. Only
+ * the region is taken from a redirect, because its location could be any host.
+ */
+static bool correct(struct s3 *s3)
+{
+    const struct s3_http *http = &s3->http;
+    const char *region = s3_http_header(http, "x-amz-bucket-region");
+    char in_body[S3_REGION_BYTES];
+    struct ms_err ignored; /* The server's rejection is what the caller reports. */
+
+    if (http->status < 300 || http->status > 403 || strcmp(http->code, ARCHIVED_CODE) == 0) {
+        return false;
+    }
+    if (region[0] == '\0' && s3_xml_find(http->body, "Region", in_body, sizeof(in_body))) {
+        region = in_body;
+    }
+    if (strcmp(region, current_region(s3)) != 0 &&
+        s3_settings_allow_region(&s3->settings, region)) {
+        (void)stpcpy(s3->region, region);
+        return true;
+    }
+    /* Providers do not agree on the error code for expired credentials. */
+    return http->status >= 400 &&
+           s3_settings_refresh(&s3->settings, http->monitor, &ignored) == MS_OK;
 }
 
 static int invoke(struct s3 *s3, const struct call *call, struct ms_err *err)
@@ -183,20 +200,23 @@ static int invoke(struct s3 *s3, const struct call *call, struct ms_err *err)
     int rc = MS_OK;
 
     s3->http.status = 0;
+    s3->http.code[0] = '\0';
     if (key == NULL) {
         return ms_err_set(err, MS_EINVAL, 0, "%s is not a URL of the form s3://BUCKET/NAME",
                           call->url);
     }
-    if (ms_clock_now().ns >= s3->refresh_at.ns) {
-        rc = s3_settings_load(&s3->settings, &s3->http, &cause);
-        s3->refresh_at = ms_clock_add_ms(ms_clock_now(), rc == MS_OK ? REFRESH_MS : 0);
+    if (s3->settings.secret[0] == '\0' || ms_clock_now().ns >= s3->refresh_at.ns) {
+        rc = s3_settings_refresh(&s3->settings, s3->http.monitor, &cause);
+        s3->refresh_at = ms_clock_add_ms(ms_clock_now(), REFRESH_MS);
     }
-    if (rc == MS_OK) {
-        char *url = locate(&s3->settings, bucket, call->is_for_bucket ? "" : key, call->query);
-
-        rc = send_signed(s3, call, url, &cause);
-        free(url);
+    /* If the refresh has failed, the previous credentials may still be valid. */
+    for (int corrections = 0; s3->settings.secret[0] != '\0'; corrections++) {
+        rc = send_signed(s3, call, bucket, key, &cause);
+        if (rc != MS_EIO || corrections == CORRECTIONS_MAX || !correct(s3)) {
+            break;
+        }
     }
+    rc = rc == MS_ENOENT && call->is_for_bucket ? MS_EIO : rc;
     /* A listing's prefix ends in a part of a name, which means nothing to the user. */
     return rc == MS_OK
                ? MS_OK
@@ -222,103 +242,148 @@ static void set_activity(struct s3 *s3, const char *activity, uint64_t done_byte
 
 /* ---- reading and deleting ---- */
 
-struct listing {
+/* One page of a listing. */
+struct page {
     s3_visitor *visit;
     void *ctx;
-    char name[KEY_BYTES];
+    const char *prefix;
+    char key[KEY_BYTES];
     uint64_t size_bytes;
     bool is_archived;
-    bool is_complete;
+    bool is_listing; /* False for other XML, which must not pass for an empty bucket. */
+    bool is_truncated;
+    bool is_last; /* A server can leave both this and is_truncated open. */
 };
 
 static int on_element(void *ctx, const char *element, const char *text, struct ms_err *err)
 {
-    struct listing *listing = ctx;
+    struct page *page = ctx;
 
     if (strcmp(element, "Key") == 0) {
-        const char *slash = strrchr(text, '/');
-
-        (void)snprintf(listing->name, sizeof(listing->name), "%s",
-                       slash != NULL ? slash + 1 : text);
+        (void)snprintf(page->key, sizeof(page->key), "%s", text);
     } else if (strcmp(element, "Size") == 0) {
-        listing->size_bytes = strtoull(text, NULL, 10);
+        page->size_bytes = strtoull(text, NULL, 10);
     } else if (strcmp(element, "StorageClass") == 0) {
-        listing->is_archived = strcmp(text, "GLACIER") == 0 || strcmp(text, "DEEP_ARCHIVE") == 0;
+        page->is_archived = strcmp(text, "GLACIER") == 0 || strcmp(text, "DEEP_ARCHIVE") == 0;
     } else if (strcmp(element, "IsTruncated") == 0) {
-        listing->is_complete = strcmp(text, "false") == 0;
+        page->is_listing = true;
+        page->is_truncated = strcasestr(text, "true") != NULL || strcmp(text, "1") == 0;
+        page->is_last = strcasestr(text, "false") != NULL;
+    } else if (strcmp(element, "ListBucketResult") == 0) {
+        page->is_listing = true;
     } else if (strcmp(element, "Contents") == 0) {
-        const bool is_archived = listing->is_archived;
+        const char *slash = strrchr(page->key, '/');
+        const char *name = slash != NULL ? slash + 1 : page->key;
+        const bool is_archived = page->is_archived;
 
-        listing->is_archived = false;
-        return listing->visit(listing->ctx, listing->name, listing->size_bytes, is_archived, err);
+        page->is_archived = false;
+        /* Some servers ignore the delimiter. */
+        if ((size_t)(name - page->key) <= strlen(page->prefix)) {
+            return page->visit(page->ctx, name, page->size_bytes, is_archived, err);
+        }
     }
     return MS_OK;
 }
 
+/* Appends a parameter to a query, unless its value is empty. */
+static void add_parameter(char *query, const char *name, const char *value)
+{
+    if (value[0] != '\0') {
+        char *end = stpcpy(query + strlen(query), query[0] != '\0' ? "&" : "");
+
+        s3_http_escape(value, "", stpcpy(stpcpy(end, name), "="));
+    }
+}
+
 int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, struct ms_err *err)
 {
-    struct listing listing = {.visit = visit, .ctx = ctx};
-    char token[PAGE_TOKEN_BYTES];
-    char query[QUERY_BYTES] = "";
+    char position[PAGE_TOKEN_BYTES] = "";
     char bucket[BUCKET_BYTES];
     const char *key = split(prefix, bucket);
-    const struct call call = {"list", "GET", prefix, .is_for_bucket = true, .query = query};
-    char *end = query;
+    bool has_token = true;
 
     set_activity(s3, "listing", 0, 0);
-    for (unsigned page = 0; page < PAGES_MAX; page++) {
+    for (unsigned count = 0; count < PAGES_MAX; count++) {
+        struct page page = {.visit = visit, .ctx = ctx, .prefix = key != NULL ? key : ""};
+        char query[QUERY_BYTES] = "";
+        const struct call call = {"list", "GET", prefix, .is_for_bucket = true, .query = query};
+        char next[PAGE_TOKEN_BYTES];
         int rc;
 
-        s3_http_escape(key != NULL ? key : "", "",
-                       stpcpy(end, "delimiter=%2F&list-type=2&prefix="));
+        /* A server that returns no token has only the first version of this call. */
+        add_parameter(query, "continuation-token", has_token ? position : "");
+        add_parameter(query, "delimiter", "/");
+        add_parameter(query, has_token ? "list-type" : "marker", has_token ? "2" : position);
+        add_parameter(query, "prefix", page.prefix);
         rc = invoke(s3, &call, err);
-        rc = rc == MS_OK ? s3_xml_parse(s3->http.body, on_element, &listing, err) : rc;
-        if (rc != MS_OK || listing.is_complete) {
+        rc = rc == MS_OK ? s3_xml_parse(s3->http.body, on_element, &page, err) : rc;
+        if (rc != MS_OK || page.is_last) {
             return rc;
         }
-        if (!s3_xml_find(s3->http.body, "NextContinuationToken", token, sizeof(token))) {
+        has_token = s3_xml_find(s3->http.body, "NextContinuationToken", next, sizeof(next));
+        if (!has_token && !s3_xml_find(s3->http.body, "NextMarker", next, sizeof(next))) {
+            if (page.is_listing && !page.is_truncated) {
+                return MS_OK;
+            }
+            (void)stpcpy(next, page.key);
+        }
+        if (next[0] == '\0' || strcmp(next, position) == 0) {
             break;
         }
-        s3_http_escape(token, "", stpcpy(query, "continuation-token="));
-        end = stpcpy(query + strlen(query), "&");
+        (void)stpcpy(position, next);
     }
     return reject_response(prefix, err);
 }
 
-/* Reads up to len_bytes into s3->http.body, and sets *size_bytes to the size of the object. */
-static int read_range(struct s3 *s3, const char *url, uint64_t offset, size_t len_bytes,
+/* Returns true if the response is a range that starts at `offset`, and has the object's size. */
+static bool is_range(const struct s3_http *http, uint64_t offset, uint64_t *size_bytes)
+{
+    const char *range = s3_http_header(http, "Content-Range");
+    const char *total = strchr(range, '/');
+
+    return total != NULL && ms_decimal_parse(total + 1, strlen(total + 1), size_bytes) &&
+           strtoull(range + strcspn(range, "0123456789"), NULL, 10) == offset &&
+           http->body_bytes > 0 && offset + http->body_bytes <= *size_bytes;
+}
+
+/*
+ * Copies a part of an object to `fd`, unless that is -1, and advances *offset. The server may send
+ * more or less than len_bytes. Sets *size_bytes to the size of the object.
+ */
+static int read_range(struct s3 *s3, const char *url, int fd, uint64_t *offset, size_t len_bytes,
                       uint64_t *size_bytes, struct ms_err *err)
 {
+    const struct s3_http *http = &s3->http;
     char range[64];
-    const struct call call = {"read", "GET", url, .range = range};
-    const char *total;
+    struct call call = {"read", "GET", url, .range = range, .object_fd = &fd};
     int rc;
 
-    (void)snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64, offset,
-                   offset + len_bytes - 1);
+    (void)snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64, *offset,
+                   *offset + len_bytes - 1);
     rc = invoke(s3, &call, err);
-    /* Status 416 means that the object is empty, and 200 that the response has all of it. */
-    if (offset == 0 && (s3->http.status == 416 || (rc == MS_OK && s3->http.status == 200))) {
-        s3->http.body_bytes = rc == MS_OK ? s3->http.body_bytes : 0;
-        *size_bytes = s3->http.body_bytes;
+    if (rc == MS_OK && is_range(http, *offset, size_bytes)) {
+        if (fd >= 0 && !ms_file_write_at(fd, http->body, http->body_bytes, (off_t)*offset)) {
+            return ms_err_set(err, MS_EIO, errno, "cannot write a temporary copy of %s", url);
+        }
+        *offset += http->body_bytes;
         return MS_OK;
     }
-    if (rc != MS_OK) {
-        return rc;
+    /* The object is empty, or the server's ranges are unusable. */
+    if (http->status == 416 || (rc == MS_OK && !s3_http_is_whole(http))) {
+        call.range = NULL;
+        rc = invoke(s3, &call, err);
     }
-    total = strchr(s3_http_header(&s3->http, "Content-Range"), '/');
-    return total != NULL && ms_decimal_parse(total + 1, strlen(total + 1), size_bytes) &&
-                   s3->http.body_bytes == MIN(len_bytes, *size_bytes - offset)
-               ? MS_OK
-               : reject_response(url, err);
+    *offset = *size_bytes = http->object_bytes;
+    return rc != MS_OK || s3_http_is_whole(http) ? rc : reject_response(url, err);
 }
 
 /* This is not a HEAD request, because the response to that does not say why it has failed. */
 int s3_find(struct s3 *s3, const char *url, struct ms_err *err)
 {
     uint64_t size_bytes;
+    const int rc = read_range(s3, url, -1, &(uint64_t){0}, 1, &size_bytes, err);
 
-    return read_range(s3, url, 0, 1, &size_bytes, err);
+    return strcmp(s3->http.code, ARCHIVED_CODE) == 0 ? MS_OK : rc;
 }
 
 int s3_download(struct s3 *s3, const char *url, int fd, struct ms_err *err)
@@ -329,12 +394,7 @@ int s3_download(struct s3 *s3, const char *url, int fd, struct ms_err *err)
 
     do {
         set_activity(s3, "downloading", offset, size_bytes);
-        rc = read_range(s3, url, offset, PART_BYTES, &size_bytes, err);
-        if (rc == MS_OK &&
-            !ms_file_write_at(fd, s3->http.body, s3->http.body_bytes, (off_t)offset)) {
-            rc = ms_err_set(err, MS_EIO, errno, "cannot write a temporary copy of %s", url);
-        }
-        offset += s3->http.body_bytes;
+        rc = read_range(s3, url, fd, &offset, PART_BYTES, &size_bytes, err);
     } while (rc == MS_OK && offset < size_bytes);
     return rc;
 }
@@ -449,7 +509,8 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
     struct ms_err cause;
     int rc = invoke(s3, call, err);
 
-    if (s3->http.status == 501) {
+    if (s3->http.status == 501 || strcmp(s3->http.code, "NotImplemented") == 0 ||
+        strcmp(s3->http.code, "InvalidArgument") == 0) {
         call->is_exclusive = false; /* The server does not implement conditional writes. */
         rc = invoke(s3, call, err);
     }
@@ -458,7 +519,7 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
     if (rc != MS_OK && s3->http.status != 404 && s3->http.status != 412) {
         return rc;
     }
-    if (read_range(s3, upload->url, 0, 1, &size_bytes, &cause) != MS_OK) {
+    if (read_range(s3, upload->url, -1, &(uint64_t){0}, 1, &size_bytes, &cause) != MS_OK) {
         return rc != MS_OK
                    ? rc
                    : ms_err_set(err, cause.status, 0, "cannot verify the upload: %s", cause.text);

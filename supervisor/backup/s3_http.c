@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <curl/curl.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,8 @@
 
 #include "common/base/array.h"
 #include "common/os/dynlib.h"
+#include "common/os/file.h"
+#include "supervisor/backup/s3_signature.h"
 #include "supervisor/backup/s3_xml.h"
 
 /* The delay doubles after each attempt. A timeout counts as TIMEOUT_ATTEMPTS attempts. */
@@ -59,7 +62,23 @@ static const struct {
     {"RequestTimeTooSkewed", "set this machine's clock"},
     {"PermanentRedirect", "set AWS_REGION to the bucket's region"},
     {"AuthorizationHeaderMalformed", "set AWS_REGION to the bucket's region"},
+    {"ExpiredToken", "renew the credentials"},
+    {"InvalidObjectState", "the object is archived; restore it with `aws s3api restore-object`"},
 };
+
+/* The error codes after which another attempt may succeed, whatever the status is. */
+static const char *const transient_codes[] = {"RequestTimeout",
+                                              "BadDigest",
+                                              "XAmzContentSHA256Mismatch",
+                                              "IncompleteBody",
+                                              "SlowDown",
+                                              "Throttling",
+                                              "ThrottlingException",
+                                              "RequestThrottled",
+                                              "RequestLimitExceeded",
+                                              "OperationAborted",
+                                              "ConditionalRequestConflict",
+                                              "IDPCommunicationError"};
 
 int s3_http_init(struct s3_http *http, struct ms_err *err)
 {
@@ -85,12 +104,29 @@ void s3_http_fini(struct s3_http *http)
     free(http->body);
 }
 
+bool s3_http_is_whole(const struct s3_http *http)
+{
+    long status = 0;
+
+    (void)(library.curl_easy_getinfo)(http->curl, CURLINFO_RESPONSE_CODE, &status);
+    return status == 200 && s3_http_header(http, "Content-Range")[0] == '\0';
+}
+
 static size_t on_body(char *data, size_t one, size_t len_bytes, void *ctx)
 {
     struct s3_http *http = ctx;
     const size_t total_bytes = http->body_bytes + len_bytes;
 
     (void)one;
+    if (http->object_fd != NULL && s3_http_is_whole(http)) {
+        if (*http->object_fd >= 0 &&
+            !ms_file_write_at(*http->object_fd, data, len_bytes, (off_t)http->object_bytes)) {
+            http->write_errno = errno;
+            return 0;
+        }
+        http->object_bytes += len_bytes;
+        return len_bytes;
+    }
     if (total_bytes > S3_HTTP_BODY_BYTES_MAX ||
         MS_ARRAY_RESERVE(&http->body, &http->capacity, total_bytes + 1) != MS_OK) {
         return 0;
@@ -147,20 +183,17 @@ static bool configure_connection(struct s3_http *http, const struct s3_http_requ
 static bool configure_request(struct s3_http *http, const struct s3_http_request *request,
                               struct curl_slist **headers)
 {
-    char scope[128];
+    struct s3_http_request sent = *request;
+    struct s3_signature signature;
 
+    if (request->key_id != NULL && !s3_signature_add(&sent, time(NULL), &signature)) {
+        return false;
+    }
     for (size_t i = 0; i < S3_HTTP_HEADERS_MAX; i++) {
-        const char *value = request->headers[i].value;
+        const char *value = sent.headers[i].value;
 
         if (value != NULL && value[0] != '\0' &&
-            !add_header(headers, request->headers[i].name, value)) {
-            return false;
-        }
-    }
-    if (request->key_id != NULL) {
-        (void)snprintf(scope, sizeof(scope), "aws:amz:%s:s3", request->region);
-        if (!SET(AWS_SIGV4, scope) || !SET(USERNAME, request->key_id) ||
-            !SET(PASSWORD, request->secret)) {
+            !add_header(headers, sent.headers[i].name, value)) {
             return false;
         }
     }
@@ -171,29 +204,34 @@ static bool configure_request(struct s3_http *http, const struct s3_http_request
 }
 
 /* Returns the status for a complete response. MS_EBUSY means that another attempt may succeed. */
-static int check_response(const struct s3_http *http, const struct s3_http_request *request,
+static int check_response(struct s3_http *http, const struct s3_http_request *request,
                           struct ms_err *err)
 {
     const bool is_success = http->status / 100 == 2;
     const char *advice = "";
-    char message[192];
-    char code[64];
+    char message[256];
+    const char *code = http->code;
     int rc = MS_EIO;
 
-    /* A slow request gets its status at once, and reports a later failure in the body. */
-    if ((is_success && !request->is_slow) ||
-        (!s3_xml_find(http->body, "Code", code, sizeof(code)) && is_success)) {
+    /* S3 can send the status at once, and report a later failure in the body. */
+    if ((is_success && (request->key_id == NULL || request->object_fd != NULL ||
+                        strstr(http->body, "<Error") == NULL)) ||
+        (!s3_xml_find(http->body, "Code", http->code, sizeof(http->code)) && is_success)) {
         return MS_OK;
     }
     (void)s3_xml_find(http->body, "Message", message, sizeof(message));
     for (size_t i = 0; i < sizeof(remedies) / sizeof(remedies[0]); i++) {
         advice = strcmp(code, remedies[i].code) == 0 ? remedies[i].advice : advice;
     }
-    if (strcmp(code, "NoSuchKey") == 0) {
+    for (size_t i = 0; i < sizeof(transient_codes) / sizeof(transient_codes[0]); i++) {
+        rc = strcmp(code, transient_codes[i]) == 0 ? MS_EBUSY : rc;
+    }
+    if (request->key_id != NULL &&
+        (strcmp(code, "NoSuchKey") == 0 ||
+         (http->status == 404 && (code[0] == '\0' || strcmp(code, "NotFound") == 0)))) {
         rc = MS_ENOENT;
     } else if (is_success || (http->status >= 500 && http->status != 501 && http->status != 507) ||
-               http->status == 408 || http->status == 429 || strcmp(code, "RequestTimeout") == 0 ||
-               strcmp(code, "BadDigest") == 0 || strcmp(code, "XAmzContentSHA256Mismatch") == 0) {
+               http->status == 408 || http->status == 429) {
         rc = MS_EBUSY;
     }
     return code[0] == '\0' ? ms_err_set(err, rc, 0, "HTTP status %ld", http->status)
@@ -211,6 +249,10 @@ static int attempt(struct s3_http *http, const struct s3_http_request *request, 
 
     http->status = 0;
     http->body_bytes = 0;
+    http->object_bytes = 0;
+    http->code[0] = '\0';
+    http->object_fd = request->object_fd;
+    http->write_errno = 0;
     library.curl_easy_reset(http->curl);
     if (SET(ERRORBUFFER, detail) && configure_connection(http, request) &&
         configure_request(http, request, &headers)) {
@@ -223,6 +265,9 @@ static int attempt(struct s3_http *http, const struct s3_http_request *request, 
     if (code == CURLE_OK) {
         (void)(library.curl_easy_getinfo)(http->curl, CURLINFO_RESPONSE_CODE, &http->status);
         return check_response(http, request, err);
+    }
+    if (http->write_errno != 0) {
+        return ms_err_set(err, MS_EIO, http->write_errno, "cannot write a temporary copy");
     }
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
         return ms_err_set(err, MS_EIO, 0, "%s%s", text,

@@ -2,8 +2,8 @@
  * Sends blocking HTTP requests to S3 and to the services that issue its credentials. The mirror
  * also uses this module to query etcd.
  *
- * libcurl is loaded on first use, and signs the requests (AWS Signature Version 4). A request is
- * repeated with exponential backoff if it fails for a reason that may pass.
+ * libcurl is loaded on first use. A request is repeated with exponential backoff if it fails for a
+ * reason that may pass.
  */
 #ifndef METASTORE_SUPERVISOR_BACKUP_S3_HTTP_H
 #define METASTORE_SUPERVISOR_BACKUP_S3_HTTP_H
@@ -14,18 +14,23 @@
 #include "supervisor/backup/monitor.h"
 
 #define S3_HTTP_BODY_BYTES_MAX ((size_t)16 << 20)
-#define S3_HTTP_HEADERS_MAX    8
+#define S3_HTTP_HEADERS_MAX    12
+
+struct s3_http_header {
+    const char *name;
+    const char *value; /* NULL or "" to omit the header. */
+};
 
 /* All pointers are borrowed. */
 struct s3_http_request {
     const char *method;
     const char *url;
-    struct {
-        const char *name;
-        const char *value; /* NULL or "" to omit the header. */
-    } headers[S3_HTTP_HEADERS_MAX];
+    struct s3_http_header headers[S3_HTTP_HEADERS_MAX];
     const void *body; /* NULL for a request without a body. */
     size_t body_bytes;
+    /* Is set to read an object. If the server sends all of it, it goes to this file (-1 for none).
+     */
+    const int *object_fd;
     /* The request is signed unless key_id is NULL. */
     const char *key_id;
     const char *secret;
@@ -49,7 +54,11 @@ struct s3_http {
     long status;
     char *body;
     size_t body_bytes;
+    uint64_t object_bytes; /* Size of the body if it went to object_fd instead. */
+    char code[64];         /* The error code of S3, or "". */
     /* The remaining fields are private. */
+    const int *object_fd;
+    int write_errno;
     size_t capacity;
     void *curl;
 };
@@ -68,6 +77,9 @@ int s3_http_send(struct s3_http *http, const struct s3_http_request *request, st
 
 /* Returns a header of the last response, or "". It is valid until the next request. */
 const char *s3_http_header(const struct s3_http *http, const char *name);
+
+/* Returns true if the last response is a success that is not limited to a range. */
+bool s3_http_is_whole(const struct s3_http *http);
 
 /* Percent-encodes `text`, except for the characters in `kept`. dst needs three times its size. */
 void s3_http_escape(const char *text, const char *kept, char *dst);

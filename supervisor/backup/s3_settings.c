@@ -1,5 +1,6 @@
 #include "supervisor/backup/s3_settings.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ini.h>
@@ -8,35 +9,41 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/os/file.h"
 
-#define TOKEN_BYTES S3_XML_TEXT_BYTES
-#define URL_BYTES   2048
-#define ROLE_BYTES  2048
+#define TOKEN_BYTES      S3_XML_TEXT_BYTES
+#define URL_BYTES        2048
+#define NAME_BYTES       64
+#define LABEL_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
 
-#define FIELD(name) offsetof(struct s3_settings, name), sizeof(((struct s3_settings *)NULL)->name)
-
-/* The names of each setting in its sources. Only credentials have the last two. */
 static const struct setting {
     size_t offset;
     size_t size_bytes;
-    const char *variable;
-    const char *other_variable;
-    const char *in_file;
-    const char *in_xml;
-    const char *in_json;
+    const char *names;
+    const char *values;
 } table[] = {
-    {FIELD(endpoint), "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "endpoint_url", NULL, NULL},
-    {FIELD(region), "AWS_REGION", "AWS_DEFAULT_REGION", "region", NULL, NULL},
-    {FIELD(ca_file), "AWS_CA_BUNDLE", "", "ca_bundle", NULL, NULL},
-    {FIELD(key_id), "AWS_ACCESS_KEY_ID", "", "aws_access_key_id", "AccessKeyId", "AccessKeyId"},
-    {FIELD(secret), "AWS_SECRET_ACCESS_KEY", "", "aws_secret_access_key", "SecretAccessKey",
-     "SecretAccessKey"},
-    {FIELD(token), "AWS_SESSION_TOKEN", "", "aws_session_token", "SessionToken", "Token"},
+#define SETTING(field, ...) {offsetof(struct s3_settings, field), __VA_ARGS__},
+#include "supervisor/backup/s3_settings.def"
+#undef SETTING
 };
 
-#define SETTING_COUNT (sizeof(table) / sizeof(table[0]))
+/* The first prefix that matches a region decides its partition. */
+static const struct partition {
+    const char *prefix;
+    const char *domain;
+    const char *dualstack_domain; /* For services other than S3. */
+} partitions[] = {
+    {"cn-", "amazonaws.com.cn", "api.amazonwebservices.com.cn"},
+    {"eusc-", "amazonaws.eu", "api.amazonwebservices.eu"},
+    {"us-iso-", "c2s.ic.gov", "api.aws.ic.gov"},
+    {"us-isob-", "sc2s.sgov.gov", "api.aws.scloud"},
+    {"eu-isoe-", "cloud.adc-e.uk", "api.cloud-aws.adc-e.uk"},
+    {"us-isof-", "csp.hci.ic.gov", "api.aws.hci.ic.gov"},
+    {"us-gov-", "amazonaws.com", "api.aws"},
+    {"", "amazonaws.com", "api.aws"},
+};
 
 /* Returns an environment variable, or `fallback` if it is unset or empty. */
 static const char *variable(const char *name, const char *fallback)
@@ -46,32 +53,157 @@ static const char *variable(const char *name, const char *fallback)
     return value != NULL && value[0] != '\0' ? value : fallback;
 }
 
-/* Stores the first line of a value. Returns false if it is too long. */
-static bool store(struct s3_settings *settings, const struct setting *setting, const char *value)
+/* Stores the first line of a value, without final blanks. Returns false if it is too long. */
+static bool store(char *dst, size_t dst_bytes, const char *value)
 {
-    return (size_t)snprintf((char *)settings + setting->offset, setting->size_bytes, "%.*s",
-                            (int)strcspn(value, "\r\n"), value) < setting->size_bytes;
+    int len_bytes = (int)strcspn(value, "\r\n");
+
+    while (len_bytes > 0 && value[len_bytes - 1] == ' ') {
+        len_bytes--;
+    }
+    return (size_t)snprintf(dst, dst_bytes, "%.*s", len_bytes, value) < dst_bytes;
+}
+
+static bool starts_with(const char *text, const char *prefix)
+{
+    return strncasecmp(text, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_true(const char *value)
+{
+    return strcasecmp(value, "true") == 0;
+}
+
+/* ---- hosts ---- */
+
+static const struct partition *partition_of(const char *region)
+{
+    const struct partition *partition = partitions;
+
+    while (!starts_with(region, partition->prefix)) {
+        partition++;
+    }
+    return partition;
+}
+
+bool s3_settings_allow_region(const struct s3_settings *settings, const char *region)
+{
+    const size_t len_bytes = strspn(region, LABEL_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZ_");
+
+    return len_bytes > 0 && len_bytes < S3_REGION_BYTES && region[len_bytes] == '\0' &&
+           (settings->endpoint[0] != '\0' ||
+            partition_of(region) == partition_of(settings->region));
+}
+
+void s3_settings_locate(const struct s3_settings *settings, const char *region, const char *bucket,
+                        char *dst, size_t dst_bytes)
+{
+    bool is_virtual = strcmp(settings->addressing, "virtual") == 0;
+    const char *base = settings->endpoint;
+    char standard[sizeof(settings->endpoint)];
+    const char *host;
+
+    if (base[0] == '\0') {
+        (void)snprintf(standard, sizeof(standard), "https://s3%s%s.%s.%s",
+                       is_true(settings->fips) ? "-fips" : "",
+                       is_true(settings->dualstack) ? ".dualstack" : "", region,
+                       partition_of(region)->domain);
+        base = standard;
+        /* The wildcard in Amazon's certificate matches only one label. */
+        is_virtual = strcmp(settings->addressing, "path") != 0 &&
+                     bucket[strspn(bucket, LABEL_CHARACTERS)] == '\0';
+    }
+    host = strchrnul(base, ':') + strlen("://");
+    /* An IP address has no subdomains. */
+    if (is_virtual && host[0] != '[' && strspn(host, "0123456789.") < strcspn(host, ":/")) {
+        (void)snprintf(dst, dst_bytes, "%.*s%s.%s", (int)(host - base), base, bucket, host);
+    } else {
+        (void)snprintf(dst, dst_bytes, "%s/%s", base, bucket);
+    }
+}
+
+/* Removes a final slash, and a default port, which a proxy would drop from the signed host. */
+static int normalize_endpoint(char *url, struct ms_err *err)
+{
+    const bool is_secure = starts_with(url, "https://");
+    const char *standard = is_secure ? ":443" : ":80";
+    char *port = strstr(url, standard);
+
+    if (url[0] == '\0') {
+        return MS_OK;
+    }
+    if (url[strlen(url) - 1] == '/') {
+        url[strlen(url) - 1] = '\0';
+    }
+    if (port != NULL && strcspn(port, "/") == strlen(standard)) {
+        memmove(port, port + strlen(standard), strlen(port) - strlen(standard) + 1);
+    }
+    /* libcurl would guess plain HTTP. */
+    return starts_with(url, is_secure ? "https://" : "http://")
+               ? MS_OK
+               : ms_err_set(err, MS_EINVAL, 0,
+                            "the endpoint %s must start with https:// or http://", url);
 }
 
 /* ---- files and variables ---- */
 
-static int on_line(void *ctx, const char *section, const char *name, const char *value)
-{
-    static const char prefix[] = "profile ";
+/* In the order of precedence. */
+enum source {
+    VARIABLES,
+    CREDENTIALS_FILE,
+    CONFIG_FILE,
+    SOURCE_COUNT
+};
 
-    section += strncmp(section, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0;
-    for (size_t i = 0; i < SETTING_COUNT; i++) {
-        if (strcmp(name, table[i].in_file) == 0 &&
-            strcmp(section, variable("AWS_PROFILE", "default")) == 0) {
-            return store(ctx, &table[i], value);
-        }
+struct reader {
+    json_t *sections[SOURCE_COUNT]; /* For each file, an object for each section. */
+    enum source key_source;         /* Where the access key is from, or SOURCE_COUNT. */
+    /* The file that is being parsed. */
+    enum source source;
+    FILE *file;
+    size_t indent;
+    size_t parent_indent;
+    char parent[NAME_BYTES]; /* "s3" in the indented lines after "s3 =". */
+};
+
+/* inih does not report the indentation, which is what nests a setting. */
+static char *read_line(char *dst, int dst_bytes, void *ctx)
+{
+    struct reader *reader = ctx;
+    char *line = fgets(dst, dst_bytes, reader->file);
+
+    reader->indent = line != NULL ? strspn(line, " \t") : 0;
+    return line;
+}
+
+static int on_line(void *ctx, const char *title, const char *name, const char *value)
+{
+    struct reader *reader = ctx;
+    json_t *sections = reader->sections[reader->source];
+    char key[2 * NAME_BYTES];
+    bool is_first;
+
+    title += starts_with(title, "profile ") ? strlen("profile ") : 0;
+    title += strspn(title, " ");
+    is_first = json_object_get(sections, title) == NULL;
+    if (is_first || reader->indent <= reader->parent_indent || reader->parent[0] == '\0') {
+        (void)snprintf(reader->parent, sizeof(reader->parent), "%.60s",
+                       value[0] == '\0' ? name : "");
+        reader->parent_indent = reader->indent;
     }
-    return true;
+    (void)snprintf(key, sizeof(key), "%s%s%.60s", reader->parent,
+                   reader->parent[0] != '\0' ? "." : "", name);
+    for (char *c = key; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
+    return (!is_first || json_object_set_new_nocheck(sections, title, json_object()) == 0) &&
+           json_object_set_new_nocheck(json_object_get(sections, title), key,
+                                       json_string_nocheck(value)) == 0;
 }
 
 /* Reads the file that a variable names, or else the optional file `name` in ~/.aws. */
-static int read_file(struct s3_settings *settings, const char *variable_name, const char *name,
-                     struct ms_err *err)
+static int read_file(struct reader *reader, enum source source, const char *variable_name,
+                     const char *name, struct ms_err *err)
 {
     char standard[PATH_MAX];
     const char *path;
@@ -79,41 +211,138 @@ static int read_file(struct s3_settings *settings, const char *variable_name, co
 
     (void)snprintf(standard, sizeof(standard), "%s/.aws/%s", variable("HOME", ""), name);
     path = variable(variable_name, standard);
+    if (path == standard && access(path, F_OK) != 0) {
+        return MS_OK;
+    }
+    reader->source = source;
+    reader->sections[source] = json_object();
+    reader->file = fopen(path, "re");
+    if (reader->file == NULL) {
+        return ms_err_set(err, MS_EINVAL, errno, "cannot read %s (%s)", path, variable_name);
+    }
     ini_use_stack = false;
     ini_max_line = 2 * TOKEN_BYTES;
     ini_initial_alloc = ini_max_line;
     ini_allow_multiline = false;
-    bad_line = ini_parse(path, on_line, settings);
-    if (bad_line < 0 && path != standard) {
-        return ms_err_set(err, MS_EINVAL, errno, "cannot read %s, which %s names", path,
-                          variable_name);
-    }
-    return bad_line > 0 ? ms_err_set(err, MS_EINVAL, 0, "line %d of %s is invalid", bad_line, path)
-                        : MS_OK;
+    bad_line = ini_parse_stream(read_line, reader, on_line, reader);
+    (void)fclose(reader->file);
+    return bad_line != 0 ? ms_err_set(err, MS_EINVAL, 0, "line %d of %s is invalid", bad_line, path)
+                         : MS_OK;
 }
 
-static int read_variables(struct s3_settings *settings, bool has_key, struct ms_err *err)
+/* Returns the section of a file with the profile or with its services, or NULL. */
+static const json_t *find_section(const struct s3_settings *settings, const json_t *sections,
+                                  bool is_services)
 {
-    for (size_t i = 0; i < SETTING_COUNT; i++) {
-        const char *value = variable(table[i].variable, variable(table[i].other_variable, ""));
+    char title[sizeof(settings->services) + NAME_BYTES];
 
-        /* The parts of the credentials must all come from one source. */
-        if ((table[i].in_xml != NULL ? has_key : value[0] != '\0') &&
-            !store(settings, &table[i], value)) {
-            return ms_err_set(err, MS_EINVAL, 0, "%s is too long", table[i].variable);
+    (void)snprintf(title, sizeof(title), "services %s", settings->services);
+    return json_object_get(sections, is_services ? title : settings->profile);
+}
+
+/* Copies the next word of *list to dst. Returns false at the end of the list. */
+static bool next_word(const char **list, char dst[static NAME_BYTES])
+{
+    int len_bytes = 0;
+
+    (void)sscanf(*list, "%63s%n", dst, &len_bytes);
+    *list += len_bytes;
+    return len_bytes > 0;
+}
+
+static int accept_value(const struct setting *setting, const char *name, const char *value,
+                        char *dst, struct ms_err *err)
+{
+    const char *values = setting->values;
+    char word[NAME_BYTES];
+
+    if (values == NULL) {
+        return store(dst, setting->size_bytes, value)
+                   ? MS_OK
+                   : ms_err_set(err, MS_EINVAL, 0, "%s is too long", name);
+    }
+    while (next_word(&values, word)) {
+        if (strcasecmp(word, value) == 0 && store(dst, setting->size_bytes, word)) {
+            return MS_OK;
         }
     }
-    if (strspn(settings->region,
-               "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_") !=
-        strlen(settings->region)) {
-        return ms_err_set(err, MS_EINVAL, 0, "\"%s\" is not a valid region", settings->region);
+    return ms_err_set(err, MS_EINVAL, 0, "the AWS setting %s %s%s", name,
+                      setting->values[0] != '\0'
+                          ? "must be unset or one of: "
+                          : "is not supported; remove it, or use another profile",
+                      setting->values);
+}
+
+static int read_setting(struct s3_settings *settings, struct reader *reader,
+                        const struct setting *setting, struct ms_err *err)
+{
+    char *dst = (char *)settings + setting->offset;
+    char name[NAME_BYTES];
+
+    if (dst == settings->other_identity) {
+        if (reader->key_source == VARIABLES ||
+            variable("AWS_WEB_IDENTITY_TOKEN_FILE", NULL) != NULL) {
+            return MS_OK;
+        }
+        if (settings->role[0] != '\0' && settings->web_token_file[0] == '\0') {
+            return ms_err_set(
+                err, MS_EINVAL, 0,
+                "role_arn (AWS_ROLE_ARN) is supported only with web_identity_token_file, not with source_profile or credential_source");
+        }
     }
-    /* libcurl would guess plain HTTP. */
-    if (settings->endpoint[0] != '\0' && strstr(settings->endpoint, "://") == NULL) {
-        return ms_err_set(err, MS_EINVAL, 0, "the endpoint %s must start with https:// or http://",
-                          settings->endpoint);
+    for (enum source source = VARIABLES; source < SOURCE_COUNT; source++) {
+        /* The parts of the credentials must all come from one source. */
+        if ((dst == settings->secret || dst == settings->token) && source != reader->key_source) {
+            continue;
+        }
+        for (const char *names = setting->names; next_word(&names, name);) {
+            const size_t skipped = starts_with(name, "services.") ? strlen("services.") : 0;
+            const json_t *section = find_section(settings, reader->sections[source], skipped > 0);
+            const char *value = source == VARIABLES && isupper((unsigned char)name[0])
+                                    ? getenv(name)
+                                    : json_string_value(json_object_get(section, name + skipped));
+
+            if (value != NULL && value[0] != '\0') {
+                reader->key_source = dst == settings->key_id ? source : reader->key_source;
+                return accept_value(setting, name, value, dst, err);
+            }
+        }
     }
     return MS_OK;
+}
+
+/* Applies the rules that involve more than one setting. */
+static int reconcile(struct s3_settings *settings, const struct reader *reader, struct ms_err *err)
+{
+    const json_t *config = reader->sections[CONFIG_FILE];
+
+    if (strcmp(settings->profile, "default") != 0 &&
+        find_section(settings, config, false) == NULL &&
+        find_section(settings, reader->sections[CREDENTIALS_FILE], false) == NULL) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "cannot find the profile %s (AWS_PROFILE, AWS_DEFAULT_PROFILE)",
+                          settings->profile);
+    }
+    if (settings->services[0] != '\0' && find_section(settings, config, true) == NULL) {
+        return ms_err_set(err, MS_EINVAL, 0, "cannot find [services %s]", settings->services);
+    }
+    if (!s3_settings_allow_region(settings, settings->region)) {
+        return ms_err_set(err, MS_EINVAL, 0, "\"%s\" is not a valid region", settings->region);
+    }
+    if (is_true(settings->ignore_endpoints)) {
+        settings->endpoint[0] = settings->sts_endpoint[0] = '\0';
+    }
+    if (settings->endpoint[0] != '\0' &&
+        (is_true(settings->fips) || is_true(settings->dualstack))) {
+        return ms_err_set(err, MS_EINVAL, 0, "%s cannot be combined with an endpoint URL",
+                          is_true(settings->fips)
+                              ? "use_fips_endpoint (AWS_USE_FIPS_ENDPOINT)"
+                              : "use_dualstack_endpoint (AWS_USE_DUALSTACK_ENDPOINT)");
+    }
+    if (settings->kms_key[0] != '\0' && settings->encryption[0] == '\0') {
+        (void)stpcpy(settings->encryption, "aws:kms");
+    }
+    return normalize_endpoint(settings->endpoint, err);
 }
 
 static int read_token(const char *path, char dst[static TOKEN_BYTES], struct ms_err *err)
@@ -133,68 +362,77 @@ static int read_token(const char *path, char dst[static TOKEN_BYTES], struct ms_
 
 /* ---- temporary credentials ---- */
 
-/* Requests credentials. STS responds with XML, and the other services with JSON. */
+/* Copies a field of a response to dst. STS responds with XML, and the other services with JSON. */
+static bool find_field(const char *body, const char *name, char *dst, size_t dst_bytes)
+{
+    json_t *json = json_loads(body, 0, NULL);
+    const char *value = json_string_value(json_object_get(json, name));
+    char text[TOKEN_BYTES];
+    const bool is_found =
+        (value != NULL || s3_xml_find(body, name, text, sizeof(text))) &&
+        store(dst, dst_bytes, value != NULL ? value : text + strspn(text, " \t\r\n"));
+
+    json_decref(json);
+    return is_found;
+}
+
 static int fetch(struct s3_settings *settings, struct s3_http *http,
                  const struct s3_http_request *request, struct ms_err *err)
 {
-    int rc = s3_http_send(http, request, err);
-    json_t *json = json_loads(http->body, 0, NULL);
+    const char *token_name = request->is_link_local ? "Token" : "SessionToken";
+    const int rc = s3_http_send(http, request, err);
 
-    for (size_t i = 0; rc == MS_OK && i < SETTING_COUNT; i++) {
-        char text[TOKEN_BYTES];
-        const char *value;
-
-        if (table[i].in_xml == NULL) {
-            continue;
-        }
-        value = s3_xml_find(http->body, table[i].in_xml, text, sizeof(text))
-                    ? text
-                    : json_string_value(json_object_get(json, table[i].in_json));
-        if (value == NULL || !store(settings, &table[i], value)) {
-            rc = ms_err_set(err, MS_EIO, 0, "the response has no valid %s", table[i].in_xml);
-        }
+    if (rc == MS_OK &&
+        !(find_field(http->body, "AccessKeyId", settings->key_id, sizeof(settings->key_id)) &&
+          find_field(http->body, "SecretAccessKey", settings->secret, sizeof(settings->secret)) &&
+          find_field(http->body, token_name, settings->token, sizeof(settings->token)))) {
+        return ms_err_set(err, MS_EIO, 0, "the response has no valid credentials");
     }
-    json_decref(json);
     return rc;
 }
 
-static int from_web_identity(struct s3_settings *settings, struct s3_http *http, const char *path,
-                             struct ms_err *err)
+static int from_web_identity(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
-    const char *role = variable("AWS_ROLE_ARN", NULL);
-    char body[3 * (TOKEN_BYTES + ROLE_BYTES) + 128] =
-        "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleSessionName=metastore&RoleArn=";
+    const struct partition *partition = partition_of(settings->region);
+    const bool is_dualstack = is_true(settings->dualstack);
+    /* In GovCloud, the standard host is the one for FIPS. */
+    const bool is_fips =
+        is_true(settings->fips) && (is_dualstack || !starts_with(settings->region, "us-gov-"));
+    char body[3 * (TOKEN_BYTES + sizeof(settings->role) + sizeof(settings->role_session)) + 128] =
+        "Action=AssumeRoleWithWebIdentity&Version=2011-06-15";
     struct s3_http_request request = {.method = "POST", .body = body};
     char token[TOKEN_BYTES];
     char url[URL_BYTES];
 
-    if (role == NULL || strlen(role) >= ROLE_BYTES) {
-        return ms_err_set(err, MS_EINVAL, 0, "AWS_ROLE_ARN must name a role");
+    if (settings->role[0] == '\0') {
+        return ms_err_set(err, MS_EINVAL, 0, "AWS_ROLE_ARN or role_arn must name a role");
     }
-    if (read_token(path, token, err) != MS_OK) {
+    if (read_token(settings->web_token_file, token, err) != MS_OK ||
+        normalize_endpoint(settings->sts_endpoint, err) != MS_OK) {
         return MS_EINVAL;
     }
-    s3_http_escape(role, "", body + strlen(body));
+    s3_http_escape(settings->role_session, "", stpcpy(body + strlen(body), "&RoleSessionName="));
+    s3_http_escape(settings->role, "", stpcpy(body + strlen(body), "&RoleArn="));
     s3_http_escape(token, "", stpcpy(body + strlen(body), "&WebIdentityToken="));
-    (void)snprintf(url, sizeof(url), "https://sts.%s.amazonaws.com/", settings->region);
-    request.url = variable("AWS_ENDPOINT_URL_STS", variable("AWS_ENDPOINT_URL", url));
+    (void)snprintf(url, sizeof(url), "https://sts%s.%s.%s/", is_fips ? "-fips" : "",
+                   settings->region,
+                   is_dualstack ? partition->dualstack_domain : partition->domain);
+    request.url = settings->sts_endpoint[0] != '\0' ? settings->sts_endpoint : url;
     request.body_bytes = strlen(body);
     return fetch(settings, http, &request, err);
 }
 
-static int from_container(struct s3_settings *settings, struct s3_http *http, const char *uri,
-                          struct ms_err *err)
+static int from_container(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
-    const char *path = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", NULL);
-    char token[TOKEN_BYTES];
+    const char *path = settings->container_token_file;
+    const char *uri = settings->container;
     char url[URL_BYTES];
     const struct s3_http_request request = {
         .method = "GET",
         .url = url,
         .is_link_local = true,
-        .headers = {
-            {"Authorization", path != NULL ? token : getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN")}}};
-    const int rc = path != NULL ? read_token(path, token, err) : MS_OK;
+        .headers = {{"Authorization", settings->container_token}}};
+    const int rc = path[0] != '\0' ? read_token(path, settings->container_token, err) : MS_OK;
 
     (void)snprintf(url, sizeof(url), "%s%s", uri[0] == '/' ? "http://169.254.170.2" : "", uri);
     return rc == MS_OK ? fetch(settings, http, &request, err) : rc;
@@ -202,7 +440,9 @@ static int from_container(struct s3_settings *settings, struct s3_http *http, co
 
 static int from_instance(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
-    const char *service = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://169.254.169.254");
+    const char *standard = strcmp(settings->imds_mode, "IPv6") == 0 ? "http://[fd00:ec2::254]"
+                                                                    : "http://169.254.169.254";
+    const char *service = settings->imds_endpoint[0] != '\0' ? settings->imds_endpoint : standard;
     const char *slash = service[strlen(service) - 1] == '/' ? "" : "/";
     char token[TOKEN_BYTES];
     char url[URL_BYTES];
@@ -218,7 +458,7 @@ static int from_instance(struct s3_settings *settings, struct s3_http *http, str
                                             .headers = {{"X-aws-ec2-metadata-token", token}}};
     int rc;
 
-    if (strcasecmp(variable("AWS_EC2_METADATA_DISABLED", ""), "true") == 0) {
+    if (is_true(settings->imds_disabled)) {
         return ms_err_set(err, MS_EINVAL, 0, "AWS_EC2_METADATA_DISABLED is set");
     }
     (void)snprintf(url, sizeof(url), "%s%slatest/api/token", service, slash);
@@ -240,24 +480,18 @@ static int from_instance(struct s3_settings *settings, struct s3_http *http, str
 /* Finds credentials if the environment has none. */
 static int find_credentials(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
-    const char *token_file = variable("AWS_WEB_IDENTITY_TOKEN_FILE", NULL);
-    const char *profile = variable("AWS_PROFILE", NULL);
-    const char *container = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-                                     variable("AWS_CONTAINER_CREDENTIALS_FULL_URI", NULL));
     const char *problem;
     struct ms_err cause;
     int rc;
 
-    if (token_file != NULL) {
+    if (settings->web_token_file[0] != '\0') {
         problem = "cannot get credentials for the web identity token";
-        rc = from_web_identity(settings, http, token_file, &cause);
+        rc = from_web_identity(settings, http, &cause);
     } else if (settings->key_id[0] != '\0') {
         return MS_OK;
-    } else if (profile != NULL) {
-        return ms_err_set(err, MS_EINVAL, 0, "the profile %s has no aws_access_key_id", profile);
-    } else if (container != NULL) {
+    } else if (settings->container[0] != '\0') {
         problem = "cannot get the container's credentials";
-        rc = from_container(settings, http, container, &cause);
+        rc = from_container(settings, http, &cause);
     } else {
         problem =
             "no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE; there is no instance role";
@@ -266,19 +500,43 @@ static int find_credentials(struct s3_settings *settings, struct s3_http *http, 
     return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s: %s", problem, cause.text);
 }
 
-int s3_settings_load(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
+static int load(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
-    const bool has_key = variable("AWS_ACCESS_KEY_ID", NULL) != NULL;
+    struct reader reader = {.key_source = SOURCE_COUNT};
     int rc;
 
-    *settings = (struct s3_settings){.region = "us-east-1"};
-    http->ca_file = settings->ca_file;
-    rc = read_file(settings, "AWS_CONFIG_FILE", "config", err);
-    rc = rc == MS_OK ? read_file(settings, "AWS_SHARED_CREDENTIALS_FILE", "credentials", err) : rc;
-    rc = rc == MS_OK ? read_variables(settings, has_key, err) : rc;
-    rc = rc == MS_OK && !has_key ? find_credentials(settings, http, err) : rc;
+    rc = read_file(&reader, CONFIG_FILE, "AWS_CONFIG_FILE", "config", err);
+    if (rc == MS_OK) {
+        rc =
+            read_file(&reader, CREDENTIALS_FILE, "AWS_SHARED_CREDENTIALS_FILE", "credentials", err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < sizeof(table) / sizeof(table[0]); i++) {
+        rc = read_setting(settings, &reader, &table[i], err);
+    }
+    rc = rc == MS_OK ? reconcile(settings, &reader, err) : rc;
+    json_decref(reader.sections[CONFIG_FILE]);
+    json_decref(reader.sections[CREDENTIALS_FILE]);
+    rc = rc == MS_OK && reader.key_source != VARIABLES ? find_credentials(settings, http, err) : rc;
     return rc == MS_OK && settings->secret[0] == '\0'
                ? ms_err_set(err, MS_EINVAL, 0,
                             "the access key has no secret; set AWS_SECRET_ACCESS_KEY")
                : rc;
+}
+
+int s3_settings_refresh(struct s3_settings *settings, const struct backup_monitor *monitor,
+                        struct ms_err *err)
+{
+    struct s3_settings fresh = {
+        .profile = "default", .region = "us-east-1", .role_session = "metastore"};
+    struct s3_http http = {.monitor = monitor, .ca_file = fresh.ca_file};
+    int rc = s3_http_init(&http, err);
+
+    rc = rc == MS_OK ? load(&fresh, &http, err) : rc;
+    if (rc == MS_OK) {
+        rc = memcmp(&fresh, settings, sizeof(fresh)) == 0 ? MS_EEXIST : MS_OK;
+        *settings = fresh;
+    }
+    s3_http_fini(&http);
+    explicit_bzero(&fresh, sizeof(fresh));
+    return rc;
 }

@@ -10,21 +10,28 @@
 #include "supervisor/backup/s3_http.h"
 #include "supervisor/backup/s3_xml.h"
 
+#define S3_REGION_BYTES 64
+
 /* Every setting is "" if it is not set. The owner must wipe the struct after use. */
 struct s3_settings {
-    char endpoint[512];
-    char region[64];
-    char ca_file[1024];
-    char key_id[256];
-    char secret[256];
-    char token[S3_XML_TEXT_BYTES];
+#define SETTING(field, size_bytes, names, values) char field[size_bytes];
+#include "supervisor/backup/s3_settings.def"
+#undef SETTING
 };
 
 /*
- * Loads the settings, and makes `http` use their CA file. Temporary credentials are valid for at
- * least five more minutes. Returns MS_EINVAL if there are no credentials or a setting is invalid,
- * or the errors of s3_http_send().
+ * Replaces *settings, which must be zeroed at first, with the current settings. Returns MS_EEXIST
+ * if they are the same, MS_EINVAL if there are no credentials or a setting is invalid or
+ * unsupported, or the errors of s3_http_send(). An error leaves *settings unchanged.
  */
-int s3_settings_load(struct s3_settings *settings, struct s3_http *http, struct ms_err *err);
+int s3_settings_refresh(struct s3_settings *settings, const struct backup_monitor *monitor,
+                        struct ms_err *err);
+
+/* Returns true if `region` is a valid name, and in the partition of the configured region. */
+bool s3_settings_allow_region(const struct s3_settings *settings, const char *region);
+
+/* Writes the URL of a bucket in `region` to dst, without a final slash. */
+void s3_settings_locate(const struct s3_settings *settings, const char *region, const char *bucket,
+                        char *dst, size_t dst_bytes);
 
 #endif

@@ -54,11 +54,13 @@ static void on_text(void *ctx, const char *text, int len_bytes)
 static void on_end(void *ctx, const char *element)
 {
     struct parse *parse = ctx;
+    const char *colon = strchr(element, ':'); /* Ends the prefix of a namespace. */
 
     parse->text[parse->used_bytes] = '\0';
     parse->used_bytes = 0;
     if (parse->status == MS_OK) {
-        parse->status = parse->visit(parse->ctx, element, parse->text, parse->err);
+        parse->status =
+            parse->visit(parse->ctx, colon != NULL ? colon + 1 : element, parse->text, parse->err);
     }
 }
 
@@ -80,7 +82,7 @@ int s3_xml_parse(const char *document, s3_xml_visitor *visit, void *ctx, struct 
     expat.XML_SetElementHandler(parser, on_start, on_end);
     expat.XML_SetCharacterDataHandler(parser, on_text);
     /* A server can send blanks to keep the connection alive, even before the XML declaration. */
-    document += strspn(document, " \r\n");
+    document += strspn(document, " \t\r\n");
     if (expat.XML_Parse(parser, document, (int)strlen(document), 1) != XML_STATUS_OK &&
         parse.status == MS_OK) {
         parse.status = ms_err_set(err, MS_EPROTO, 0,
