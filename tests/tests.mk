@@ -236,12 +236,23 @@ test-slow: deps
 	@if unshare -m true 2>/dev/null; then set -- env MS_TEST_MOUNTS=1 unshare -m; fi && \
 	    "$$@" python3 -B -m unittest discover -v -s tests/ctl -p '*_slow.py' $(if $(T),-k '$(T)')
 
-# Runs backups, archiving and restores against MinIO. T selects tests by name.
+# Runs backups, archiving and restores against the servers in S3. T selects tests by name.
+S3 ?= minio seaweedfs rclone
 .PHONY: test-backup
-test-backup: deps
+test-backup:
+	@deploy/install-deps.sh build python3 openssl tzdata
 	@$(MAKE) $(BUILDING) all etcd
-	@minio=$$(tests/backup/minio.sh) && MINIO=$$minio PYTHONPATH=tests/ctl \
-	    python3 -B -m unittest discover -v -s tests/backup -p '*_test.py' $(if $(T),-k '$(T)')
+	@tests/backup/run.sh '$(or $(T),test)' $(S3)
+
+# The same on other platforms, against the first of the servers.
+BACKUP_PLATFORMS := $(addprefix test-backup-,trixie tarball image)
+.PHONY: $(BACKUP_PLATFORMS) backup-packages
+$(BACKUP_PLATFORMS): test-backup-%:
+	@tests/backup/platform.sh $* $(DIST) '$(or $(T),test)' $(firstword $(S3))
+test-backup-tarball test-backup-image: backup-packages
+backup-packages:
+	@deploy/install-deps.sh dist openssl skopeo
+	@$(MAKE) $(BUILDING) etcd dist-arch
 
 # Runs clusters across emulated data centers. T selects one scenario; T=latency prints tables.
 ZONES_SECONDS ?= 600

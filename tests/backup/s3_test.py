@@ -11,13 +11,13 @@ import signal
 import ssl
 import threading
 import time
+import unittest
 import urllib.parse
 
 from archive_fixture import LAG, SEED, Scenarios
 from fixture import CTL, FAILED, STORAGES, TIMEOUT_S, needs_etcd, until
-from s3_fixture import KEY_ID, SECRET, Exchange, S3Case
-
-TWO_PARTS = 120  # The argument of fill() for a backup that is uploaded in two parts.
+from s3_exchange import KEY_ID, SECRET, TWO_PARTS, Exchange
+from s3_fixture import SERVER, S3Case
 
 
 class Transfers(S3Case):
@@ -53,7 +53,8 @@ class Transfers(S3Case):
                  ("bucket", {"AWS_ACCESS_KEY_ID": ""}, "no credentials"),
                  ("missing", {}, "create the bucket"),
                  *(("bucket", {"AWS_ENDPOINT_URL": self.listen(fault)}, text) for fault, text in (
-                     (skew, "set this machine's clock"), (Exchange.hang, "does not respond"),
+                     (skew, "the server's time" if SERVER == "rclone" else "set this machine's clock"),
+                     (Exchange.hang, "does not respond"),
                      (Exchange.throttle, "SlowDown"), (Exchange.cut, "transfer closed|Empty reply|bytes missing")))]
         running = [(self.spawn(CTL, *command, f"s3://{bucket}/{number}", **env), text)
                    for number, (bucket, env, text) in enumerate(cases)
@@ -79,6 +80,17 @@ class Transfers(S3Case):
         uploads.append(self.s3("GET", "bucket?prefix=prod%2Fb&uploads="))
         self.assertEqual(([b"<Upload>" in each for each in uploads], self.stored()), ([True, False], []))
 
+    @unittest.skipUnless(SERVER == "minio", "only MinIO is set up with a KMS")
+    def test_server_side_encryption(self):
+        for keys in 1, TWO_PARTS:
+            self.fill(keys)
+            for name, env in ("AES256", {"AWS_SERVER_SIDE_ENCRYPTION": "AES256"}), ("kms", {"AWS_SSE_KMS_KEY_ID": "backups"}):
+                self.ctl("backup", f"{self.store}/{name}{keys}", **env)
+                self.assertIn(f" {keys} keys", self.ctl("check", f"{self.store}/{name}{keys}", **env))
+                self.load(f"{name}{keys}")
+                self.assertIn(name, self.s3_headers["x-amz-server-side-encryption"])
+
+    @unittest.skipUnless(SERVER == "minio", "only MinIO is set up to issue temporary credentials")
     def test_every_source_of_credentials(self):
         """MinIO issues and checks the temporary credentials. The services that hand them out are imitated."""
         issued = self.s3("POST", "", b"Action=AssumeRole&Version=2011-06-15", service="sts")
@@ -120,7 +132,8 @@ class Transfers(S3Case):
         self.archived(self.put("k"))
 
     def test_a_list_has_several_pages(self):
-        self.save("metastore-0000000000000007-cli-0000[1000-2099]-20270115T075959Z-i5-r5.backup", b"x")  # curl's range
+        for number in range(1, 1101):
+            self.save(f"metastore-0000000000000007-cli-{number:08}-20270115T075959Z-i5-r5.backup", b"x")
         self.assertEqual(len(self.json("backup", "list", self.store)[0]["backups"]), 1100)
 
     @needs_etcd

@@ -3,7 +3,8 @@ import os
 
 from backup_fixture import FAILURES
 from fixture import until
-from s3_fixture import Exchange, S3Case
+from s3_exchange import Exchange
+from s3_fixture import S3Case
 
 
 class Schedule(S3Case):

@@ -17,7 +17,7 @@ if [ "$(id -u)" -ne 0 ]; then
     exit 0
 fi
 KUBE_BIN=$("$here/../../kubernetes/programs.sh" kubernetes-helm docker-compose)
-MINIO=$("$here/../../backup/minio.sh")
+MINIO=$("$here/../../backup/server.sh" minio)
 export KUBE_BIN MINIO DIST="$build/dist" PYTHONPATH="$here/../../kubernetes:$here/../dist"
 
 status=0

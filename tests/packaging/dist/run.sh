@@ -20,7 +20,7 @@ run_tests files_test.py
 if unshare --mount --net true 2>/dev/null; then
     # The containers use the standard ports of a private network, and their mounts end with the test.
     run_tests image_test.py unshare --mount --net
-    MINIO=$("$here/../../backup/minio.sh")
+    MINIO=$("$here/../../backup/server.sh" minio)
     export MINIO
     roots=$(mktemp -d)
     trap 'rm -rf "$roots"' EXIT
