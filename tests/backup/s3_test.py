@@ -194,6 +194,8 @@ class Archive(Scenarios, S3Case):
             nodes = self.start(*storage, "--backup-archive-interval=10s", "--snapshot-count=500",
                                "--snapshot-catch-up-entries=50", size=3)
             with self.writing([node.url for node in nodes]) as acknowledged:
+                for count in range(100, 1001, 100):  # A slow machine writes little between the kills.
+                    until(lambda: len(acknowledged) > count, f"{count} writes")
                 for worker in self.random.sample([None, None, "raftd", "storaged"] * 2, 8):
                     leader = until(lambda: next((node for node in nodes
                                                  if self.local_status(node)["node"]["state"] == "leader"), None))
