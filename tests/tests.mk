@@ -331,11 +331,17 @@ test-upgrade: deps
 	@tests/crash/upgrade.sh $(BUILD) $(ROCKSDB) $(OLD)
 
 # Runs the random operator over new seeds for OPERATOR_SECONDS, or once with MS_SEED.
+# T=bucket takes the steps in the life of an S3 bucket.
 OPERATOR_SECONDS ?= 300
 .PHONY: test-operator
 test-operator:
 	@$(MAKE) $(BUILDING) all
+ifeq ($(T),bucket)
+	@minio=$$(tests/backup/server.sh minio) && S3_SERVER=minio S3_PROGRAM=$$minio PYTHONPATH=tests/backup \
+	    python3 -B tests/ctl/operator_bucket.py $(OPERATOR_SECONDS)
+else
 	@MS_LONG=1 python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
+endif
 
 crash: tests
 	@$(PLAIN)/crash-test --seconds 60

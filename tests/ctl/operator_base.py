@@ -35,6 +35,7 @@ class OperatorCase(Case):
     A step repeats an interrupted command until it has taken effect. The state after a step, and with
     it the choices of the next one, therefore depend on the seed and not on the timing.
     """
+    load_slowdown = 1
 
     def setUp(self):
         super().setUp()
@@ -142,7 +143,7 @@ class OperatorCase(Case):
 
     def serve(self, cluster):
         """Points the clients at a cluster."""
-        self.cluster, self.load = cluster, Load(cluster)
+        self.cluster, self.load = cluster, Load(cluster, self.load_slowdown)
 
     def end_cluster(self):
         """Kills what is left of the current cluster. Its machines may be booted again later."""
@@ -171,7 +172,7 @@ class OperatorCase(Case):
     def finish(self, process):
         """Waits for a command. Returns its last line of output if it succeeded, and otherwise None."""
         output, _ = process.communicate(timeout=TIMEOUT_S)
-        self.stderr = os.pread(process.log.fileno(), 1000, 0).decode(errors="replace").strip()
+        self.stderr = os.pread(process.log.fileno(), 4000, 0).decode(errors="replace").strip()
         process.log.close()
         if process.returncode or self.stderr:
             self.note(f"  status {process.returncode}: {self.stderr}")

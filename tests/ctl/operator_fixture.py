@@ -49,7 +49,8 @@ class Machine:
         self.storage = case.random.choice(["memory", "rocksdb"][:1 + WITH_ROCKSDB])
         self.raft_log = case.random.choice(["wal", "rocksdb"][:1 + WITH_ROCKSDB])
         self.snapshot_count = case.random.choice([20, 200, 10000])
-        self.backup_interval = case.random.choice(["5s", "1m"])
+        self.backup_options = {"DIR": case.backup_dir, "INTERVAL": case.random.choice(["5s", "1m"]),
+                               "ARCHIVE_INTERVAL": "1s"}
         self.environment = {"METASTORE_WAL_DIR": f"{self.home}/wal"} if case.chance(0.2) else {}
         self.id = self.process = None
         self.is_voter = self.is_forced = self.has_assigned_id = self.looks_up_id = False
@@ -95,8 +96,7 @@ class Machine:
             METASTORE_RAFT_LOG=self.raft_log, METASTORE_MEMORY_DIR=f"{self.home}/memory",
             METASTORE_MEMORY_LIMIT="256M", METASTORE_SNAPSHOT_CATCH_UP_ENTRIES="10",
             METASTORE_LIVENESS_DEADLINE=f"{2 * TIMEOUT_S}s", METASTORE_MAX_LEARNERS="5",
-            METASTORE_BACKUP_DIR=self.case.backup_dir, METASTORE_BACKUP_INTERVAL=self.backup_interval,
-            METASTORE_BACKUP_ARCHIVE_INTERVAL="1s",
+            **{f"METASTORE_BACKUP_{name}": str(value) for name, value in self.backup_options.items()},
             METASTORE_REQUEST_TIMEOUT="20s" if self.looks_up_id else "2s", **self.environment)
         self.logs.append(self.process.log)
 
@@ -219,8 +219,8 @@ class Cluster:
 class Load:
     """Threads that write to and read from random members of a cluster."""
 
-    def __init__(self, cluster):
-        self.stopping, self.errors = threading.Event(), []
+    def __init__(self, cluster, slowdown):
+        self.stopping, self.errors, self.slowdown = threading.Event(), [], slowdown
         jobs = [(WRITE_PAUSE_S, cluster.write)] * WRITERS
         jobs.append((READ_PAUSE_S, lambda machine: cluster.read(machine, serializable=random.random() < 0.5)))
         self.threads = [threading.Thread(target=self.run, args=(cluster, *job), daemon=True) for job in jobs]
@@ -229,7 +229,7 @@ class Load:
 
     def run(self, cluster, pause_s, request):
         try:
-            while not self.stopping.wait(pause_s):
+            while not self.stopping.wait(pause_s * self.slowdown):
                 request(random.choice(cluster.running() or list(cluster.members)))
         except Exception as error:  # check() raises it in the main thread
             self.errors.append(error)

@@ -3,10 +3,11 @@
 
 Usage: operator_run.py SECONDS
 
-Runs one seed after another until SECONDS have passed, or only the seed MS_SEED.
+Runs one seed after another until SECONDS have passed, or only the seed MS_SEED. The first takes all its steps.
 """
 import collections
 import itertools
+import math
 import os
 import random
 import sys
@@ -27,16 +28,18 @@ LOG_TAIL_LINES = 25
 
 
 class Operator(MemberSteps, ArchiveSteps):
-    def __init__(self, seed, totals, liveness):
+    steps = STEPS
+
+    def __init__(self, seed, totals, liveness, deadline):
         super().__init__("operate")
         self.seed, self.totals, self.random = seed, totals, random.Random(seed)
-        self.liveness, self.step = liveness, "bootstrap"
+        self.liveness, self.step, self.deadline = liveness, "bootstrap", deadline
 
     def operate(self):
         try:
             self.serve(self.bootstrap(self.random.choice([1, 3, 3])))
             self.audit()
-            for number, step in enumerate(self.random.sample(STEPS, len(STEPS)), 1):
+            for number, step in enumerate(self.random.sample(self.steps, len(self.steps)), 1):
                 self.journal.append(f"{number}. {step}, with the voters {self.cluster.voters()} and the running "
                                     f"nodes {self.cluster.running()}")
                 self.random.seed(f"{self.seed}/{number}")
@@ -44,6 +47,8 @@ class Operator(MemberSteps, ArchiveSteps):
                 getattr(self, "step_" + step)()
                 self.audit()
                 self.count(step)
+                if time.monotonic() >= self.deadline:
+                    break
             self.totals["(acknowledged writes)"] += len(self.history.writes)
         except BaseException:
             self.report()
@@ -58,24 +63,24 @@ class Operator(MemberSteps, ArchiveSteps):
         print(f"FAILED: repeat these steps with MS_SEED={self.seed}", flush=True)
 
 
-def main(seconds):
+def main(seconds, operator=Operator):
     given = os.environ.get("MS_SEED")
     deadline, totals, liveness = time.monotonic() + seconds, collections.Counter(), Liveness()
     for runs in itertools.count(1):
         seed = int(given, 0) if given else random.getrandbits(32)
         print(f"operator: MS_SEED={seed}", flush=True)
         result = unittest.TestResult()
-        Operator(seed, totals, liveness).run(result)
+        operator(seed, totals, liveness, deadline if runs > 1 else math.inf).run(result)
         for _, traceback in result.errors + result.failures:
             print(traceback)
         if not result.wasSuccessful():
             return 1
         if given or time.monotonic() >= deadline:
             break
-    for kind in sorted(totals, key=lambda kind: (kind not in STEPS, kind)):
+    for kind in sorted(totals, key=lambda kind: (kind not in operator.steps, kind)):
         print(f"{totals[kind]:8} {kind}")
     print(liveness)
-    print(f"operator: {runs} seeds and {runs * len(STEPS)} steps passed")
+    print(f"operator: {runs} seeds and {sum(totals[step] for step in set(operator.steps))} steps passed")
     return 0
 
 
