@@ -90,6 +90,6 @@ def listen(case, serve, tls=None, upstream=None):
     server.serve, server.upstream = serve, upstream
     if tls:
         server.socket = tls.wrap_socket(server.socket, server_side=True)
-    threading.Thread(target=server.serve_forever, args=[0.05]).start()
+    threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
     case.addCleanup(server.shutdown)
     return f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
