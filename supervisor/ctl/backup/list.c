@@ -131,6 +131,8 @@ static int print_text(struct backup_dir *dir)
                      backup_name_series(window.first, name), window.first->revision,
                      window.last->revision);
     }
+    (void)puts(
+        "\nThe ranges assume intact files and their keys. \"metastorectl check\" verifies that.");
     return ferror(stdout) ? -1 : 0;
 }
 
