@@ -16,6 +16,8 @@
 #define TOKEN_BYTES      S3_XML_TEXT_BYTES
 #define URL_BYTES        2048
 #define NAME_BYTES       64
+#define TITLE_PADDING    " \t\"'"
+#define BYTE_ORDER_MARK  "\xEF\xBB\xBF"
 #define LABEL_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
 
 static const struct setting {
@@ -161,34 +163,52 @@ struct reader {
     /* The file that is being parsed. */
     enum source source;
     FILE *file;
+    json_t *section; /* NULL if it could not be allocated, which makes on_line() fail. */
     size_t indent;
     size_t parent_indent;
     char parent[NAME_BYTES]; /* "s3" in the indented lines after "s3 =". */
 };
 
-/* inih does not report the indentation, which is what nests a setting. */
+/* Makes a section the current one. `title` is the text after the opening bracket. */
+static void begin_section(struct reader *reader, const char *title)
+{
+    json_t *sections = reader->sections[reader->source];
+    size_t len_bytes;
+
+    title += starts_with(title, "profile ") ? strlen("profile ") : 0;
+    title += strspn(title, TITLE_PADDING);
+    len_bytes = strcspn(title, "]");
+    while (len_bytes > 0 && strchr(TITLE_PADDING, title[len_bytes - 1]) != NULL) {
+        len_bytes--;
+    }
+    if (json_object_getn(sections, title, len_bytes) == NULL) {
+        (void)json_object_setn_new_nocheck(sections, title, len_bytes, json_object());
+    }
+    reader->section = json_object_getn(sections, title, len_bytes);
+    reader->parent[0] = '\0';
+}
+
+/* inih truncates titles, and reports neither empty sections nor the indentation that nests keys. */
 static char *read_line(char *dst, int dst_bytes, void *ctx)
 {
     struct reader *reader = ctx;
     char *line = fgets(dst, dst_bytes, reader->file);
 
-    reader->indent = line != NULL ? strspn(line, " \t") : 0;
+    reader->indent = line != NULL ? strspn(line, " \t\v\f\r" BYTE_ORDER_MARK) : 0;
+    if (line != NULL && line[reader->indent] == '[') {
+        begin_section(reader, line + reader->indent + strspn(line + reader->indent, "[ \t"));
+    }
     return line;
 }
 
 static int on_line(void *ctx, const char *title, const char *name, const char *value)
 {
     struct reader *reader = ctx;
-    json_t *sections = reader->sections[reader->source];
     char key[2 * NAME_BYTES];
-    bool is_first;
 
-    title += starts_with(title, "profile ") ? strlen("profile ") : 0;
-    title += strspn(title, " ");
-    is_first = json_object_get(sections, title) == NULL;
-    if (is_first || reader->indent <= reader->parent_indent || reader->parent[0] == '\0') {
+    if (reader->indent <= reader->parent_indent || reader->parent[0] == '\0') {
         (void)snprintf(reader->parent, sizeof(reader->parent), "%.60s",
-                       value[0] == '\0' ? name : "");
+                       value[0] == '\0' || value[0] == '#' ? name : "");
         reader->parent_indent = reader->indent;
     }
     (void)snprintf(key, sizeof(key), "%s%s%.60s", reader->parent,
@@ -196,9 +216,8 @@ static int on_line(void *ctx, const char *title, const char *name, const char *v
     for (char *c = key; *c != '\0'; c++) {
         *c = (char)tolower((unsigned char)*c);
     }
-    return (!is_first || json_object_set_new_nocheck(sections, title, json_object()) == 0) &&
-           json_object_set_new_nocheck(json_object_get(sections, title), key,
-                                       json_string_nocheck(value)) == 0;
+    return title[0] == '\0' ||
+           json_object_set_new_nocheck(reader->section, key, json_string_nocheck(value)) == 0;
 }
 
 /* Reads the file that a variable names, or else the optional file `name` in ~/.aws. */
@@ -273,22 +292,34 @@ static int accept_value(const struct setting *setting, const char *name, const c
                       setting->values);
 }
 
+/* Returns true if the settings that were read so far leave the one in `field` without effect. */
+static bool is_overridden(const struct s3_settings *settings, enum source keys, const char *field)
+{
+    const bool has_key = keys == VARIABLES;
+    const bool has_identity = has_key || variable("AWS_WEB_IDENTITY_TOKEN_FILE", NULL) != NULL;
+    const bool has_endpoint = settings->endpoint[0] != '\0' && !is_true(settings->ignore_endpoints);
+
+    return (field == settings->s3_scope &&
+            (has_endpoint || strcmp(settings->region, "us-east-1") != 0)) ||
+           (field == settings->sts_scope && (has_key || settings->web_token_file[0] == '\0')) ||
+           (field == settings->role_source && (has_key || settings->role[0] == '\0')) ||
+           (field == settings->process && (has_identity || keys == CREDENTIALS_FILE)) ||
+           (field == settings->other_identity && has_identity);
+}
+
 static int read_setting(struct s3_settings *settings, struct reader *reader,
                         const struct setting *setting, struct ms_err *err)
 {
     char *dst = (char *)settings + setting->offset;
     char name[NAME_BYTES];
 
-    if (dst == settings->other_identity) {
-        if (reader->key_source == VARIABLES ||
-            variable("AWS_WEB_IDENTITY_TOKEN_FILE", NULL) != NULL) {
-            return MS_OK;
-        }
-        if (settings->role[0] != '\0' && settings->web_token_file[0] == '\0') {
-            return ms_err_set(
-                err, MS_EINVAL, 0,
-                "role_arn (AWS_ROLE_ARN) is supported only with web_identity_token_file, not with source_profile or credential_source");
-        }
+    if (is_overridden(settings, reader->key_source, dst)) {
+        return MS_OK;
+    }
+    if (dst == settings->role_source && settings->web_token_file[0] == '\0') {
+        return ms_err_set(
+            err, MS_EINVAL, 0,
+            "role_arn (AWS_ROLE_ARN) is supported only with web_identity_token_file, not with source_profile or credential_source");
     }
     for (enum source source = VARIABLES; source < SOURCE_COUNT; source++) {
         /* The parts of the credentials must all come from one source. */
@@ -503,9 +534,8 @@ static int find_credentials(struct s3_settings *settings, struct s3_http *http, 
 static int load(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
     struct reader reader = {.key_source = SOURCE_COUNT};
-    int rc;
+    int rc = read_file(&reader, CONFIG_FILE, "AWS_CONFIG_FILE", "config", err);
 
-    rc = read_file(&reader, CONFIG_FILE, "AWS_CONFIG_FILE", "config", err);
     if (rc == MS_OK) {
         rc =
             read_file(&reader, CREDENTIALS_FILE, "AWS_SHARED_CREDENTIALS_FILE", "credentials", err);

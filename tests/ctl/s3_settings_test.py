@@ -67,7 +67,7 @@ class Settings(BackupCase):
     def test_every_name_in_the_table(self):
         container = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": self.url}
         rejected = {"accelerate": "true", "s3_scope": "legacy", "sts_scope": "legacy", "signature": "sigv4a",
-                    "other_identity": "x", "customer_key": "x"}
+                    "role_source": "x", "process": "x", "other_identity": "x", "customer_key": "x"}
         followed = {  # The other settings, the value, and its effect.
             "profile": (VARIABLES, "ops", "bucket.s3.ops-1.amazonaws.com"),
             "services": (KEYS, "other", "http://other.test/bucket/"),
@@ -100,12 +100,13 @@ class Settings(BackupCase):
         for field, names, values in rows:
             for name in names.split():
                 with self.subTest(name):
+                    identity = WEB if field in ("sts_scope", "role_source") else KEYS
                     if values or field in rejected:
-                        self.assertIn(name, self.observe(KEYS | {name: rejected.get(field, "unknown")}))
+                        self.assertIn(name, self.observe(identity | {name: rejected.get(field, "unknown")}))
                         self.assertEqual(self.seen, "")
                     if field in rejected:
                         for value in values.split():
-                            self.assertIn("Credential=id/", self.observe(KEYS | {name: value}))
+                            self.assertIn("Credential=", self.observe(identity | {name: value}))
                         continue
                     if field == "imds_mode" and not self.is_isolated:
                         self.skipTest("needs root, to stay away from a real metadata service")
@@ -134,12 +135,34 @@ class Settings(BackupCase):
                 (KEYS | {"services": "absent"}, "[services absent]"),
                 (VARIABLES | {"AWS_PROFILE": "absent"}, "profile absent"),
                 (VARIABLES | {"role_arn": "role", "sso_session": "x"}, "Credential=variable/"),
+                ({"AWS_WEB_IDENTITY_TOKEN_FILE": "token", "AWS_ROLE_ARN": "pod", "role_arn": "role", "source_profile": "ops"},
+                 "source_profile is not supported"),
+                (KEYS | {"source_profile": "default"}, "Credential=id/"),
+                (KEYS | {"sts_regional_endpoints": "legacy"}, "Credential=id/"),
+                (KEYS | {"s3.us_east_1_regional_endpoint": "legacy", "region": "eu-west-1"}, "Credential=id/"),
+                (KEYS | {"s3.us_east_1_regional_endpoint": "legacy", "endpoint_url": self.url}, "Credential=id/"),
+                (KEYS | {"s3.signature_version": "s3"}, "Credential=id/"),
+                ({"credential_process": "x", "AWS_SHARED_CREDENTIALS_FILE": "keys"}, "knows the secret"),
+                (KEYS | {"aws_session_token": "t\rInjected: stale"}, "x-amz-security-token: t\n"),
                 (WEB | {"use_fips_endpoint": "true", "use_dualstack_endpoint": "true"}, "sts-fips.us-east-1.api.aws"),
                 (KEYS | {"aws_session_token": "stale", "AWS_SHARED_CREDENTIALS_FILE": "keys"}, "knows the secret")):
             with self.subTest(settings):
                 self.assertIn(effect, self.observe(settings))
                 self.assertNotIn("stale", self.seen)
         self.assertIn("CONNECT s3.us-east-1", self.observe(KEYS, ["list", "s3://with.dot"]))
+
+    def test_the_syntax_of_sections(self):
+        right, wrong, long = "endpoint_url = http://right.test\n", "endpoint_url = http://wrong.test\n", "p" * 41
+        for profile, text, host in (
+                ("empty", f"[profile empty]\n[default]\n{wrong}", HOSTS[0]),
+                ("a b", f'[profile "a b"] # comment\r\n{right}', "right.test"),
+                ("default", f"\ufeff[ default ]\n{right}", "right.test"),
+                (long, f"[profile {long}]\n{right}[profile {long}-test]\n{wrong}", "right.test"),
+                ("default", f"[default]\n{right}dynamodb = # local\n  {wrong}", "right.test"),
+                ("default", f"[default]\noutput =\n[profile default]\n  {right}", "right.test")):
+            with self.subTest(text):
+                self.path("own").write_bytes(text.encode())
+                self.assertIn(host, self.observe(VARIABLES | {"AWS_CONFIG_FILE": "own", "AWS_PROFILE": profile}))
 
     def test_a_redirect_stays_in_the_partition(self):
         for region, hosts in ("eu-west-1", HOSTS[:2]), ("cn-north-1", HOSTS[:1]), ("evil.test#", HOSTS[:1]):
