@@ -27,7 +27,7 @@
 #define PART_BYTES          ((size_t)8 << 20)
 #define ETAG_BYTES_MAX      256
 #define MANIFEST_LINE_BYTES (ETAG_BYTES_MAX + 64)
-#define PAGE_TOKEN_BYTES    2048
+#define PAGE_TOKEN_BYTES    S3_XML_TEXT_BYTES
 #define PAGES_MAX           100000
 #define QUERY_BYTES         (3 * (KEY_BYTES + PAGE_TOKEN_BYTES) + 128)
 
@@ -298,6 +298,7 @@ static void add_parameter(char *query, const char *name, const char *value)
 int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, struct ms_err *err)
 {
     char position[PAGE_TOKEN_BYTES] = "";
+    char earlier[PAGE_TOKEN_BYTES] = ""; /* For Brent's cycle detection. */
     char bucket[BUCKET_BYTES];
     const char *key = split(prefix, bucket);
     bool has_token = true;
@@ -327,8 +328,11 @@ int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, str
             }
             (void)stpcpy(next, page.key);
         }
-        if (next[0] == '\0' || strcmp(next, position) == 0) {
+        if (next[0] == '\0' || strcmp(next, earlier) == 0) {
             break;
+        }
+        if (powerof2(count)) {
+            (void)stpcpy(earlier, next);
         }
         (void)stpcpy(position, next);
     }
@@ -380,8 +384,7 @@ static int read_range(struct s3 *s3, const char *url, int fd, uint64_t *offset, 
 /* This is not a HEAD request, because the response to that does not say why it has failed. */
 int s3_find(struct s3 *s3, const char *url, struct ms_err *err)
 {
-    uint64_t size_bytes;
-    const int rc = read_range(s3, url, -1, &(uint64_t){0}, 1, &size_bytes, err);
+    const int rc = read_range(s3, url, -1, &(uint64_t){0}, 1, &(uint64_t){0}, err);
 
     return strcmp(s3->http.code, ARCHIVED_CODE) == 0 ? MS_OK : rc;
 }

@@ -234,9 +234,13 @@ static int check_response(struct s3_http *http, const struct s3_http_request *re
                http->status == 408 || http->status == 429) {
         rc = MS_EBUSY;
     }
-    return code[0] == '\0' ? ms_err_set(err, rc, 0, "HTTP status %ld", http->status)
-                           : ms_err_set(err, rc, 0, "%s (%s)%s%s", code, message,
-                                        advice[0] != '\0' ? "; " : "", advice);
+    rc = code[0] == '\0' ? ms_err_set(err, rc, 0, "HTTP status %ld", http->status)
+                         : ms_err_set(err, rc, 0, "%s (%s)%s%s", code, message,
+                                      advice[0] != '\0' ? "; " : "", advice);
+    for (char *c = err->text; *c != '\0'; c++) {
+        *c = (char)(isprint((unsigned char)*c) ? *c : '?'); /* A server must not forge log lines. */
+    }
+    return rc;
 }
 
 /* Sends the request once. Returns MS_EBUSY or MS_ETIMEDOUT if another attempt may succeed. */

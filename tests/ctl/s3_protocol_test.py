@@ -121,6 +121,7 @@ class Protocol(BackupCase):
         self.quirk, one, two = serve, entry(1), entry(2)
         for pages in ({"": page(one, "true", "a+b/c =="), "a+b/c ==": page(two, "false")},
                       {"": page("", "True", "t"), "t": page(one + two, " False\n", "t")},
+                      {"": page(one, token="t" * 3000), "t" * 3000: page(two)},
                       {"": page(one, token="t"), "t": page(two, token="")},
                       {"": page(one + "<NextMarker>m</NextMarker>", "true"), "m": page(two)},
                       {"": page(one, "true"), re.search("<Key>(.*?)<", one)[1]: page(two)},
@@ -132,6 +133,19 @@ class Protocol(BackupCase):
             with self.subTest(pages):
                 self.ctl("backup", "list", "s3://bucket/prod", status=FAILED)
                 self.assertIn("is invalid", self.stderr)
+
+    def test_pages_that_form_a_cycle(self):
+        for length in 2, 3, 7:
+            self.requests.clear()
+            self.quirk = lambda _: len(self.requests) < 30 and (
+                200, page(entry(1), "true", len(self.requests) % length).encode())
+            self.ctl("backup", "list", "s3://bucket/prod", status=FAILED)
+            self.assertIn("is invalid", self.stderr)
+
+    def test_a_server_cannot_forge_a_line_of_output(self):
+        self.quirk = lambda _: error(403, "A\nB", "<Message>no&#13;\nrestored node 1\x9b2J</Message>")
+        self.ctl("backup", "list", "s3://bucket/prod", status=FAILED)
+        self.assertRegex(self.stderr, r"\Aerror: [ -~]*restored node 1[ -~]*\n?\Z")
 
     def test_a_redirect_changes_only_the_region(self):
         strays = []
