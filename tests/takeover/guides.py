@@ -179,7 +179,6 @@ def abort():
 
 
 def take_over():
-    first.shell(FOLLOW)
     wait_for("the standby follows again", lambda: run(*etcdctl("get " + written[-1], port=3379)))
     everywhere(PREPARE)
     assert "state promoted" in first.shell(TAKE_OVER)
