@@ -124,6 +124,8 @@ $(BUILD)/faults: $(FAULTS_OBJ) $(BUILD)/libmetastore.a
 	$(call step,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -rdynamic $(FAULTS_WRAP) -o $@ $^ $(LIBS_all)
 
+include tests/simulator/machine.mk
+
 # Environment of the tests. Sanitizer reports go to files, because a test can pass even though a
 # child process reported an error. Any report file fails the run. The sanitizers' signal handlers are
 # disabled, because tests send crash signals to workers and expect the default action.
