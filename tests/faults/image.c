@@ -4,17 +4,19 @@
 #include "tests/faults/image.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/faults/content.h"
 #include "tests/support/seed.h"
 
 #define SECTOR_BYTES     512u
-#define PAGE_BYTES       4096u
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
 /*
@@ -48,10 +50,8 @@ struct pending {
 
 struct file {
     bool is_dir;
-    uint8_t *data; /* Durable content of a file. */
-    size_t bytes;
-    size_t capacity;
-    struct names names; /* Durable entries of a directory. */
+    struct content content; /* Durable content of a file. */
+    struct names names;     /* Durable entries of a directory. */
     struct pending *pending;
     size_t pending_count;
     size_t pending_capacity;
@@ -68,6 +68,16 @@ struct image {
     size_t position;
     uint64_t tried;
     uint64_t acked;
+    uint32_t moves; /* Number of moves between directories so far. */
+    uint32_t durable_moves;
+};
+
+/* A power cut whose result is being written. */
+struct outcome {
+    enum cut cut;
+    uint64_t *random;
+    uint32_t moves; /* Number of moves that survive. */
+    char **paths; /* Where each file was first written, or NULL. Its other names are hard links. */
 };
 
 static void *checked_realloc(void *memory, size_t count, size_t bytes)
@@ -138,25 +148,6 @@ static void names_apply(struct names *names, const struct op *op)
 
 /* ---- content --------------------------------------------------------------------------------- */
 
-/* A growable buffer for a file's content. */
-struct content {
-    uint8_t *data;
-    size_t bytes;
-    size_t capacity;
-};
-
-static void content_resize(struct content *content, size_t bytes)
-{
-    if (bytes > content->capacity) {
-        content->capacity = bytes + PAGE_BYTES;
-        content->data = checked_realloc(content->data, content->capacity, 1);
-    }
-    if (bytes > content->bytes) {
-        memset(content->data + content->bytes, 0, bytes - content->bytes);
-    }
-    content->bytes = bytes;
-}
-
 /* Returns the length that a file of `bytes` bytes has after the operation `op`. */
 static size_t length_after(const struct op *op, size_t bytes)
 {
@@ -169,6 +160,7 @@ static void content_apply(struct content *content, const struct op *op, const ui
 {
     content_resize(content, length_after(op, content->bytes));
     if (op->kind == OP_WRITE) {
+        content_store(content, op->offset + op->len_bytes);
         memcpy(content->data + op->offset, data + op->data_at, op->len_bytes);
     }
 }
@@ -199,20 +191,16 @@ static void drop_failed(struct file *file)
 
 static void make_durable(struct image *image, struct file *file)
 {
-    struct content content = {.data = file->data, .bytes = file->bytes, .capacity = file->capacity};
-
     for (size_t i = 0; i < file->pending_count; i++) {
         const struct op *op = file->pending[i].op;
 
         if (file->is_dir) {
             names_apply(&file->names, op);
+            image->durable_moves = MAX(image->durable_moves, op->move);
         } else if (!file->pending[i].failed) {
-            content_apply(&content, op, image->journal->data);
+            content_apply(&file->content, op, image->journal->data);
         }
     }
-    file->data = content.data;
-    file->bytes = content.bytes;
-    file->capacity = content.capacity;
     file->pending_count = 0;
 }
 
@@ -269,6 +257,7 @@ static void begin(struct image *image, const struct op *op)
     case OP_CREATE:
     case OP_MKDIR:
         image->files[op->file].is_dir = op->kind == OP_MKDIR;
+        image->moves = MAX(image->moves, op->move);
         add_pending(&image->files[op->dir], op);
         break;
     case OP_RENAME:
@@ -356,6 +345,7 @@ static void apply_write_randomly(struct content *content, const struct pending *
     const struct op *op = pending->op;
     size_t end = op->offset + op->len_bytes;
 
+    content_store(content, end);
     for (size_t at = op->offset; at < end;) {
         size_t sector = at / SECTOR_BYTES;
         size_t next = (sector + 1) * SECTOR_BYTES;
@@ -379,26 +369,26 @@ static void random_content(const struct image *image, const struct file *file,
                            struct content *content, uint64_t *random)
 {
     size_t lengths_seen = test_random_below(random, file->pending_count + 1);
-    size_t longest = file->bytes;
-    size_t length = file->bytes;
+    size_t written_end = 0;
+    size_t length = file->content.bytes;
     size_t *seen;
 
     for (size_t i = 0; i < file->pending_count; i++) {
         const struct pending *pending = &file->pending[i];
 
-        longest = length_after(pending->op, longest) > longest ? length_after(pending->op, longest)
-                                                               : longest;
+        if (pending->op->kind == OP_WRITE) {
+            written_end = length_after(pending->op, written_end);
+        }
         if (pending->durable || i < lengths_seen) {
             length = length_after(pending->op, length);
         }
     }
-    seen = draw_sectors(file, longest / SECTOR_BYTES + 1, random);
-    content_resize(content, longest);
+    seen = draw_sectors(file, written_end / SECTOR_BYTES + 1, random);
     for (size_t i = 0; i < file->pending_count; i++) {
         const struct op *op = file->pending[i].op;
 
-        if (op->kind == OP_RESIZE && i < lengths_seen && op->offset < longest) {
-            memset(content->data + op->offset, 0, longest - op->offset);
+        if (op->kind == OP_RESIZE && i < lengths_seen) {
+            content_resize(content, op->offset);
         } else if (op->kind == OP_WRITE) {
             apply_write_randomly(content, &file->pending[i], i, seen, image, random);
         }
@@ -411,9 +401,10 @@ static void content_of(const struct image *image, const struct file *file, enum 
                        uint64_t *random, struct content *content)
 {
     *content = (struct content){0};
-    content_resize(content, file->bytes);
-    if (file->bytes > 0) {
-        memcpy(content->data, file->data, file->bytes);
+    content_resize(content, file->content.bytes);
+    if (file->content.stored_bytes > 0) {
+        content_store(content, file->content.stored_bytes);
+        memcpy(content->data, file->content.data, content->stored_bytes);
     }
     if (file->pending_count == 0) {
         return;
@@ -431,40 +422,67 @@ static void content_of(const struct image *image, const struct file *file, enum 
     }
 }
 
-static bool is_zero(const uint8_t *data, size_t len_bytes)
+/* Writes a directory entry that is not a directory itself. */
+static void put_entry(const struct image *image, uint32_t number, struct outcome *outcome,
+                      const char *path)
 {
-    return len_bytes == 0 || (data[0] == 0 && memcmp(data, data + 1, len_bytes - 1) == 0);
+    const mode_t mode = image->journal->files[number].mode;
+    struct content content;
+    bool good = true;
+
+    if (outcome->paths[number] != NULL) {
+        if (link(outcome->paths[number], path) != 0) {
+            abort();
+        }
+        return;
+    }
+    content_of(image, &image->files[number], outcome->cut, outcome->random, &content);
+    if (S_ISREG(mode)) {
+        content_save(path, O_CREAT | O_EXCL, mode & ALLPERMS, &content);
+    } else if (S_ISLNK(mode)) {
+        content_store(&content, content.bytes + 1); /* Terminates the string. */
+        good = symlink((const char *)content.data, path) == 0;
+    } else {
+        good = mknod(path, mode, 0) == 0;
+    }
+    free(content.data);
+    outcome->paths[number] = strdup(path);
+    if (!good || outcome->paths[number] == NULL) {
+        abort();
+    }
 }
 
-/* Writes a sparse file by skipping all-zero pages, which are common in Raft log files. */
-static void put_file(const char *path, const struct content *content)
+/* Chooses how many changes of a sequence survive, from `least` to `most`. */
+static size_t draw_kept(const struct outcome *outcome, size_t least, size_t most)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    bool good = fd >= 0 && ftruncate(fd, (off_t)content->bytes) == 0;
-
-    for (size_t at = 0; good && at < content->bytes; at += PAGE_BYTES) {
-        size_t left = content->bytes - at;
-        size_t len_bytes = left < PAGE_BYTES ? left : PAGE_BYTES;
-
-        good = is_zero(content->data + at, len_bytes) ||
-               pwrite(fd, content->data + at, len_bytes, (off_t)at) == (ssize_t)len_bytes;
+    if (outcome->cut == CUT_RANDOM) {
+        return least + test_random_below(outcome->random, most - least + 1);
     }
-    if (!good) {
-        abort(); /* The scratch directory is out of space. */
-    }
-    (void)close(fd);
+    return outcome->cut == CUT_LOSES_ALL ? least : most;
 }
 
-static void put_dir(const struct image *image, uint32_t number, enum cut cut, uint64_t *random,
+/* Chooses a prefix of the directory's changes that has exactly the moves that survive. */
+static size_t draw_dir_changes(const struct file *dir, const struct outcome *outcome)
+{
+    size_t least = 0;
+    size_t most = 0;
+
+    while (most < dir->pending_count && dir->pending[most].op->move <= outcome->moves) {
+        if (dir->pending[most++].op->move != 0) {
+            least = most;
+        }
+    }
+    return draw_kept(outcome, least, most);
+}
+
+static void put_dir(const struct image *image, uint32_t number, struct outcome *outcome,
                     const char *path)
 {
     const struct file *dir = &image->files[number];
-    size_t kept = cut == CUT_LOSES_ALL   ? 0
-                  : cut == CUT_KEEPS_ALL ? dir->pending_count
-                                         : test_random_below(random, dir->pending_count + 1);
+    size_t kept = draw_dir_changes(dir, outcome);
     struct names names = {0};
 
-    if (mkdir(path, 0700) != 0) {
+    if (mkdir(path, image->journal->files[number].mode & ALLPERMS) != 0 && errno != EEXIST) {
         abort();
     }
     for (size_t i = 0; i < dir->names.count; i++) {
@@ -476,15 +494,12 @@ static void put_dir(const struct image *image, uint32_t number, enum cut cut, ui
     for (size_t i = 0; i < names.count; i++) {
         const struct file *file = &image->files[names.list[i].file];
         char below[2 * JOURNAL_PATH_BYTES];
-        struct content content;
 
         (void)snprintf(below, sizeof(below), "%s/%s", path, names.list[i].name);
         if (file->is_dir) {
-            put_dir(image, names.list[i].file, cut, random, below);
+            put_dir(image, names.list[i].file, outcome, below);
         } else {
-            content_of(image, file, cut, random, &content);
-            put_file(below, &content);
-            free(content.data);
+            put_entry(image, names.list[i].file, outcome, below);
         }
     }
     free(names.list);
@@ -492,42 +507,33 @@ static void put_dir(const struct image *image, uint32_t number, enum cut cut, ui
 
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path)
 {
-    put_dir(image, 0, cut, random, path);
+    const size_t count = image->journal->file_count;
+    struct outcome outcome = {.cut = cut, .random = random, .paths = calloc(count, sizeof(char *))};
+
+    if (outcome.paths == NULL) {
+        abort();
+    }
+    outcome.moves = (uint32_t)draw_kept(&outcome, image->durable_moves, image->moves);
+    put_dir(image, 0, &outcome, path);
+    for (size_t i = 0; i < count; i++) {
+        free(outcome.paths[i]);
+    }
+    free(outcome.paths);
 }
 
 void image_reread(struct image *image, uint32_t file, const char *path)
 {
     struct content content;
-    int fd;
 
     while (image_advance(image)) {
         ;
     }
     content_of(image, &image->files[file], CUT_KEEPS_ALL, NULL, &content);
-    fd = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC);
-    if (fd < 0 || write(fd, content.data, content.bytes) != (ssize_t)content.bytes) {
-        abort();
-    }
-    (void)close(fd);
+    content_save(path, O_TRUNC, 0, &content);
     free(content.data);
 }
 
 /* ---- initial state ---- */
-
-static void load_file(struct file *file, int dir_fd, const char *name, size_t bytes)
-{
-    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
-    struct content content = {0};
-
-    content_resize(&content, bytes);
-    if (fd < 0 || read(fd, content.data, bytes) != (ssize_t)bytes) {
-        abort();
-    }
-    (void)close(fd);
-    file->data = content.data;
-    file->bytes = content.bytes;
-    file->capacity = content.capacity;
-}
 
 static void load_dir(struct image *image, uint32_t number, const char *path)
 {
@@ -549,13 +555,18 @@ static void load_dir(struct image *image, uint32_t number, const char *path)
         if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
             abort();
         }
-        file = journal_register_file(image->journal, st.st_dev, st.st_ino, S_ISDIR(st.st_mode));
+        if (!journal_find(image->journal, st.st_dev, st.st_ino, &file)) {
+            file = journal_register_file(image->journal, st.st_dev, st.st_ino, S_ISDIR(st.st_mode));
+        }
+        image->journal->files[file].mode = st.st_mode;
         names_put(&image->files[number].names, entry->d_name, file);
         (void)snprintf(below, sizeof(below), "%s/%s", path, entry->d_name);
         if (S_ISDIR(st.st_mode)) {
             load_dir(image, file, below);
-        } else {
-            load_file(&image->files[file], dirfd(dir), entry->d_name, (size_t)st.st_size);
+        } else if (S_ISREG(st.st_mode)) {
+            content_load(&image->files[file].content, below, (size_t)st.st_size);
+        } else if (S_ISLNK(st.st_mode)) {
+            content_load_link(&image->files[file].content, below, (size_t)st.st_size);
         }
     }
     (void)closedir(dir);
@@ -580,7 +591,7 @@ struct image *image_create(struct journal *journal, bool has_atomic_sectors)
 void image_destroy(struct image *image)
 {
     for (size_t i = 0; i < JOURNAL_FILES_MAX; i++) {
-        free(image->files[i].data);
+        free(image->files[i].content.data);
         free(image->files[i].names.list);
         free(image->files[i].pending);
     }

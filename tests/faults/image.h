@@ -13,6 +13,7 @@
  *   - Created, renamed and removed names are durable once an fsync of the directory has
  *     returned. Until then, any prefix of the directory's changes may survive, whether or not
  *     the named files are durable.
+ *   - A move between directories survives in both or in neither. Moves reach the disk in order.
  *   - The operation in progress may have taken effect fully, partially or not at all.
  */
 #ifndef METASTORE_TESTS_FAULTS_IMAGE_H
@@ -61,7 +62,7 @@ uint64_t image_acked(const struct image *image);
 
 /*
  * Simulates a power cut during the last replayed file operation, and writes the surviving files to
- * a new directory at `path`. The path must not exist yet. *random is the state of the random number
+ * the directory `path`, which must be empty or missing. *random is the state of the random number
  * generator.
  */
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path);

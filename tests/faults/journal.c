@@ -62,7 +62,10 @@ uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_
         give_up("too many files for the journal");
     }
     journal->files[journal->file_count] =
-        (struct journal_file){.device = device, .inode = inode, .is_dir = is_dir};
+        (struct journal_file){.device = device,
+                              .inode = inode,
+                              .is_dir = is_dir,
+                              .mode = is_dir ? S_IFDIR | 0700 : S_IFREG | 0600};
     return (uint32_t)journal->file_count++;
 }
 

@@ -26,8 +26,8 @@
 #define JOURNAL_TEXT_BYTES 400
 
 enum op_kind {
-    OP_CREATE, /* Creates an empty file called `name` in directory `dir`. */
-    OP_MKDIR,  /* Creates an empty directory called `name` in directory `dir`. */
+    OP_CREATE, /* Gives `file`, which may have other names, the name `name` in directory `dir`. */
+    OP_MKDIR,  /* The same for a directory. */
     /* Writes len_bytes to `file` at `offset`. The write is synchronous if `durable` is set. */
     OP_WRITE,
     OP_RESIZE,  /* Sets the length of `file` to `offset` bytes. */
@@ -53,6 +53,11 @@ struct op {
     bool failed;
     uint32_t file; /* Index into journal.files. */
     uint32_t dir;
+    /*
+     * A move between directories is an OP_CREATE or OP_MKDIR and an OP_REMOVE that have the same
+     * number here, counted from 1. Other operations have 0.
+     */
+    uint32_t move;
     uint64_t offset;
     size_t len_bytes;
     size_t data_at; /* Offset of the written bytes in journal.data. */
@@ -65,6 +70,7 @@ struct journal_file {
     uint64_t device;
     uint64_t inode;
     bool is_dir;
+    mode_t mode; /* As in stat(). The content of a symbolic link is its target. */
     /* True if an fsync of this file has failed, so the file's cached data might not be on disk. */
     bool failed;
 };
