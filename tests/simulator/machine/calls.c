@@ -1,572 +1,191 @@
 /*
- * What each system call does in the simulation. A handler either emulates the call (finish_call),
- * makes the thread wait (it is called again afterwards), or returns to let the kernel perform it.
+ * Decides what each system call does in the simulation.
  */
-#include "sim.h"
+#include "tests/simulator/machine/calls.h"
 
-#include <linux/filter.h>
-#include <linux/futex.h>
+#include <linux/audit.h>
 #include <linux/seccomp.h>
-#include <sys/file.h>
-#include <sys/prctl.h>
-#include <sys/ptrace.h>
-#include <sys/resource.h>
-#include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/statfs.h>
-#include <sys/sysinfo.h>
-#include <sys/time.h>
-#include <sys/uio.h>
-#include <sys/wait.h>
+#include <stddef.h>
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+#include "tests/simulator/machine/commands.h"
+#include "tests/simulator/machine/files.h"
+#include "tests/simulator/machine/io.h"
+#include "tests/simulator/machine/signals.h"
+#include "tests/simulator/machine/sockets.h"
+#include "tests/simulator/machine/system.h"
+#include "tests/simulator/machine/timers.h"
+#include "tests/simulator/machine/waits.h"
 
-/* These never block and depend on nothing outside the simulation, so they are not trapped. */
-static const int untrapped[] = {
-    SYS_epoll_ctl, SYS_mmap,   SYS_mprotect, SYS_munmap, SYS_brk,          SYS_madvise,
-    SYS_close,     SYS_gettid, SYS_getpid,   SYS_prctl,  SYS_rt_sigaction, SYS_rt_sigprocmask,
-    SYS_lseek,     SYS_pread64, SYS_rt_sigreturn,
+struct rule {
+    const char *name;
+    bool is_untrapped;
+    long (*handler)(struct thread *thread);
+    long result; /* If there is no handler. */
 };
 
-void install_filter(void)
-{
-    enum { n = COUNT(untrapped) };
-    struct sock_filter code[n + 5] = {
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[5])),
-        BPF_JUMP(BPF_JMP | BPF_JEQ, NO_TRAP, n + 2, 0),
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-    };
-    const struct sock_fprog program = {COUNT(code), code};
+/* clang-format off */
+/* The call never blocks, and depends on nothing outside the simulation. */
+#define KERNEL(call)          [SYS_##call] = {#call, .is_untrapped = true}
+#define FIXED(call, value)    [SYS_##call] = {#call, .result = (value)}
+#define SERVE(call, function) [SYS_##call] = {#call, .handler = (function)}
 
-    for (size_t i = 0; i < n; i++) {
-        code[i + 3] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, untrapped[i], n - i, 0);
-    }
-    code[n + 3] = (struct sock_filter)BPF_STMT(BPF_RET, SECCOMP_RET_TRACE);
-    code[n + 4] = (struct sock_filter)BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW);
-    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-    if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &program)) {
-        _exit(126);
-    }
-}
+static const struct rule rules[] = {
+    [SIM_CONTROL_CALL] = {"sim_control", .handler = commands_serve},
 
-static void reply(struct thread *t, uint64_t address, const void *data, size_t bytes, long result)
-{
-    poke(t, address, data, bytes);
-    finish_call(t, result);
-}
-
-/* Converts a timespec in the thread's memory to virtual time. */
-static uint64_t deadline_of(struct thread *t, uint64_t address, bool is_absolute, clockid_t id)
-{
-    struct timespec time;
-    uint64_t ns;
-
-    if (address == 0 || peek(t, address, &time, sizeof(time)) == 0 || time.tv_sec > 1LL << 33) {
-        return NEVER;
-    }
-    ns = time.tv_sec * SEC + time.tv_nsec;
-    return !is_absolute ? NOW + ns : ns > clock_origin(id) ? ns - clock_origin(id) : 0;
-}
-
-static uint64_t deadline_in_ms(int ms)
-{
-    return ms < 0 ? NEVER : NOW + ms * MS;
-}
-
-/* Returns true if the kernel can now perform the call without blocking. */
-static bool await_fds(struct thread *t, const struct pollfd *fds, size_t count, uint64_t deadline)
-{
-    if (t->wake == WAKE_NONE) {
-        t->deadline = deadline;
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (fds[i].fd >= 0) {
-            t->fds[t->fd_count++] = (struct pollfd){borrow(t, fds[i].fd), fds[i].events, 0};
-        }
-    }
-    if (poll(t->fds, t->fd_count, 0) > 0) {
-        wake(t, WAKE_READY);
-        return true;
-    }
-    if (t->wake == WAKE_SIGNAL || t->deadline <= NOW) {
-        finish_call(t, t->wake == WAKE_SIGNAL ? -EINTR : 0);
-        wake(t, WAKE_TIMEOUT);
-    } else {
-        t->wait = WAIT_FDS;
-    }
-    return false;
-}
-
-static void serve_poll(struct thread *t, uint64_t deadline)
-{
-    struct pollfd fds[WAIT_FDS_MAX];
-    const size_t count = t->regs.rsi;
-
-    if (count > WAIT_FDS_MAX) {
-        die("poll() of %zu descriptors", count);
-    }
-    peek(t, t->regs.rdi, fds, count * sizeof(fds[0]));
-    if (!await_fds(t, fds, count, deadline) && t->wait == RUNNABLE) {
-        for (size_t i = 0; i < count; i++) {
-            fds[i].revents = 0;
-        }
-        poke(t, t->regs.rdi, fds, count * sizeof(fds[0]));
-    }
-}
-
-/* For a read or write that may be on a blocking descriptor. Returns true if it can go ahead. */
-static bool await_transfer(struct thread *t, int flags, short event)
-{
-    struct timeval limit = {0};
-    uint64_t ns;
-
-    if (flags & O_NONBLOCK) {
-        return true;
-    }
-    if (t->wake == WAKE_NONE) {
-        const int fd = borrow(t, t->regs.rdi);
-
-        getsockopt(fd, SOL_SOCKET, event == POLLIN ? SO_RCVTIMEO : SO_SNDTIMEO, &limit,
-                   &(socklen_t){sizeof(limit)});
-        close(fd);
-    }
-    ns = limit.tv_sec * SEC + limit.tv_usec * US;
-    t->wake = t->wake == WAKE_SIGNAL ? WAKE_READY : t->wake; /* As with SA_RESTART. */
-    if (await_fds(t, &(struct pollfd){t->regs.rdi, event, 0}, 1, ns == 0 ? NEVER : NOW + ns)) {
-        return true;
-    }
-    if (t->wait == RUNNABLE) {
-        finish_call(t, -EAGAIN);
-    }
-    return false;
-}
-
-static void serve_read(struct thread *t, int message_flags)
-{
-    const int fd = borrow(t, t->regs.rdi);
-    const int flags = fcntl(fd, F_GETFL);
-
-    close(fd);
-    await_transfer(t, message_flags & MSG_DONTWAIT ? O_NONBLOCK : flags, POLLIN);
-}
-
-/* Makes the call take the time of a disk sync. Returns true once that time has passed. */
-static bool await_disk(struct thread *t)
-{
-    const bool is_slow = NOW < world.nodes[t->node].slow_disk_until;
-
-    if (t->wake == WAKE_NONE) {
-        t->wait = WAIT_TIME;
-        t->deadline = NOW + random_between(200 * US, is_slow ? 2 * SEC : 2 * MS);
-    }
-    return t->wait == RUNNABLE;
-}
-
-static void serve_sync(struct thread *t)
-{
-    if (await_disk(t)) {
-        const int fd = borrow(t, t->regs.rdi);
-
-        disk_synced(t->node, fd);
-        close(fd);
-    }
-}
-
-/* Adds written bytes to the hash, and follows the logs. */
-static void observe_output(struct thread *t, struct iovec part)
-{
-    static char data[65536];
-    const size_t bytes = peek(t, (uint64_t)part.iov_base, data,
-                              part.iov_len < sizeof(data) ? part.iov_len : sizeof(data) - 1);
-
-    hash_bytes(world.shared, data, bytes);
-    if ((t->regs.rdi == STDOUT_FILENO || t->regs.rdi == STDERR_FILENO) && bytes > 0) {
-        data[bytes - (data[bytes - 1] == '\n')] = '\0';
-        for (char *line = strtok(data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
-            log_line(t, line);
-        }
-    }
-}
-
-static void serve_write(struct thread *t, const struct iovec *parts, size_t count, int64_t offset,
-                        int message_flags)
-{
-    const int fd = borrow(t, t->regs.rdi);
-    const int flags = fcntl(fd, F_GETFL) | (message_flags & MSG_DONTWAIT ? O_NONBLOCK : 0);
-    size_t bytes = 0;
-
-    if (fd >= 0 && (flags & O_DSYNC ? await_disk(t) : await_transfer(t, flags, POLLOUT))) {
-        for (size_t i = 0; i < count; i++) {
-            observe_output(t, parts[i]);
-            bytes += parts[i].iov_len;
-        }
-        if (!(flags & O_DSYNC) || world.disk_lies) {
-            disk_before_write(t->node, fd, offset, bytes);
-        }
-    }
-    close(fd);
-}
-
-static void serve_vector(struct thread *t, uint64_t address, size_t count, int64_t offset,
-                         int flags)
-{
-    static struct iovec parts[1024];
-
-    count = count < COUNT(parts) ? count : COUNT(parts);
-    peek(t, address, parts, count * sizeof(parts[0]));
-    serve_write(t, parts, count, offset, flags);
-}
-
-static long wake_futex(struct thread *t, long limit)
-{
-    long woken = 0;
-
-    for (; woken < limit; woken++) {
-        struct thread *first = NULL;
-
-        FOR_THREADS (u) {
-            if (u->wait == WAIT_FUTEX && u->pid == t->pid && u->regs.rdi == t->regs.rdi &&
-                (first == NULL || u->futex_turn < first->futex_turn)) {
-                first = u;
-            }
-        }
-        if (first == NULL) {
-            break;
-        }
-        wake(first, WAKE_READY);
-    }
-    if (!(t->regs.rsi & FUTEX_PRIVATE_FLAG)) {
-        wake_changed_futexes();
-    }
-    return woken;
-}
-
-static void serve_futex(struct thread *t)
-{
-    const struct user_regs_struct *r = &t->regs;
-    const int op = r->rsi & FUTEX_CMD_MASK;
-    uint32_t value;
-
-    if (op == FUTEX_WAKE || op == FUTEX_WAKE_BITSET) {
-        finish_call(t, wake_futex(t, (int)r->rdx));
-    } else if (op != FUTEX_WAIT && op != FUTEX_WAIT_BITSET) {
-        die("futex operation %d is not simulated", op);
-    } else if (t->wake != WAKE_NONE) {
-        finish_call(t, t->wake == WAKE_TIMEOUT ? -ETIMEDOUT : t->wake == WAKE_SIGNAL ? -EINTR : 0);
-    } else if (peek(t, r->rdi, &value, 4) != 4 || value != (uint32_t)r->rdx) {
-        finish_call(t, -EAGAIN);
-    } else {
-        t->wait = WAIT_FUTEX;
-        t->futex_turn = world.traps;
-        t->deadline = deadline_of(t, r->r10, op == FUTEX_WAIT_BITSET,
-                                  r->rsi & FUTEX_CLOCK_REALTIME ? CLOCK_REALTIME : CLOCK_MONOTONIC);
-    }
-}
-
-static void serve_sleep(struct thread *t, uint64_t deadline)
-{
-    if (t->wake == WAKE_NONE) {
-        t->wait = WAIT_TIME;
-        t->deadline = deadline;
-    } else {
-        finish_call(t, 0);
-    }
-}
-
-static void serve_random(struct thread *t)
-{
-    uint8_t bytes[256];
-    const size_t count = t->regs.rsi < sizeof(bytes) ? t->regs.rsi : sizeof(bytes);
-
-    random_fill(bytes, count);
-    reply(t, t->regs.rdi, bytes, count, count);
-}
-
-/* Makes the thread open a new file with the given content instead. */
-static void open_substitute(struct thread *t, const void *content, size_t bytes)
-{
-    static const char path[] = ROOT "/substitute";
-    struct user_regs_struct changed = t->regs;
-    int fd;
-
-    unlink(path);
-    fd = open(path, O_WRONLY | O_CREAT, 0644);
-    (void)!write(fd, content, bytes);
-    close(fd);
-    changed.rsi = t->regs.rsp - 512; /* Below the red zone. */
-    poke(t, changed.rsi, path, sizeof(path));
-    run_call(t, &changed);
-}
-
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
-/* Hides what /proc and /sys tell about the real machine. A traced worker would look frozen. */
-static void serve_open(struct thread *t)
-{
-    char path[64] = "", text[4096];
-
-    peek(t, t->regs.rsi, path, sizeof(path) - 1);
-    if (strcmp(path, "/dev/urandom") == 0 || strcmp(path, "/dev/random") == 0) {
-        random_fill(text, sizeof(text));
-        open_substitute(t, text, sizeof(text));
-    } else if (starts_with(path, "/proc/sys/kernel/random/")) {
-        const uint64_t id = strstr(path, "boot_id") ? world.nodes[t->node].boots
-                                                    : random_between(0, 1ULL << 47);
-
-        open_substitute(t, text, sprintf(text, "%08x-0000-4000-8000-%012lx\n", t->node, id));
-    } else if (starts_with(path, "/sys/") ||
-               (starts_with(path, "/proc/") && !starts_with(path, "/proc/self/exe") &&
-                strstr(path, "/fd/") == NULL)) {
-        finish_call(t, -ENOENT);
-    }
-}
-
-/* Removes the real times, and renumbers devices and inodes in the order of their first use. */
-static void serve_stat(struct thread *t, uint64_t address)
-{
-    static struct { dev_t dev; ino_t ino; } seen[65536];
-    static size_t seen_count;
-    const struct timespec origin = {clock_origin(CLOCK_REALTIME) / SEC, 0};
-    size_t file = 0, device = 0;
-    struct stat st;
-
-    if (run_call(t, NULL) != 0) {
-        return;
-    }
-    peek(t, address, &st, sizeof(st));
-    while (file < seen_count && (seen[file].dev != st.st_dev || seen[file].ino != st.st_ino)) {
-        file++;
-    }
-    if (file == seen_count && seen_count++ == COUNT(seen)) {
-        die("too many files");
-    }
-    seen[file].dev = st.st_dev;
-    seen[file].ino = st.st_ino;
-    while (seen[device].dev != st.st_dev) {
-        device++;
-    }
-    st.st_dev = device + 1;
-    st.st_ino = file + 1;
-    st.st_atim = st.st_mtim = st.st_ctim = origin;
-    poke(t, address, &st, sizeof(st));
-}
-
-static void serve_signal(struct thread *t, pid_t pid, int signo)
-{
-    if (signo == SIGKILL && pid > 0) {
-        finish_call(t, 0);
-        kill_process(pid);
-    } else if (signo == SIGSTOP || signo == SIGCONT) {
-        FOR_THREADS (u) {
-            if (u->pid == pid) {
-                u->paused_until = signo == SIGSTOP ? NEVER : 0;
-            }
-        }
-        finish_call(t, 0);
-    } else if (pid <= 0) {
-        die("signal %d to %d is not simulated", signo, pid);
-    } else if (signo != 0 && pid != t->pid) {
-        FOR_THREADS (u) {
-            u->was_aborted |= u->tid == pid;
-        }
-        run_call(t, NULL);
-        interrupt_process(pid);
-    }
-}
-
-static pid_t pid_of_pidfd(struct thread *t)
-{
-    char line[128];
-    pid_t pid = -1;
-    FILE *info;
-
-    sprintf(line, "/proc/%d/fdinfo/%d", t->pid, (int)t->regs.rdi);
-    if ((info = fopen(line, "r")) != NULL) {
-        while (fgets(line, sizeof(line), info) != NULL && sscanf(line, "Pid: %d", &pid) != 1) {
-        }
-        fclose(info);
-    }
-    return pid;
-}
-
-static void set_alarm(struct thread *t, uint64_t ns)
-{
-    FOR_THREADS (u) {
-        if (u->tid == t->pid) {
-            u->alarm_at = ns == 0 ? NEVER : NOW + ns;
-        }
-    }
-    finish_call(t, 0);
-}
-
-/* Runs the non-blocking form of a call, and tries again later if the result is `busy`. */
-static void serve_by_polling(struct thread *t, const struct user_regs_struct *changed, long busy)
-{
-    if (run_call(t, changed) == busy) {
-        repeat_call(t, MS);
-    }
-}
-
-void serve_call(struct thread *t)
-{
-    struct user_regs_struct r = t->regs;
-    const struct iovec buffer = {(void *)r.rsi, r.rdx};
-    const uint64_t wall = clock_origin(CLOCK_REALTIME) + NOW;
-    struct itimerval timer;
-    struct msghdr message;
-    uint64_t ns;
-    pid_t pid;
-
-    switch (r.orig_rax) {
-    case SIM_CONTROL_CALL:
-        return serve_control(t);
-    /* Waiting */
-    case SYS_epoll_wait:
-    case SYS_epoll_pwait:
-        if ((int)r.r10 != 0) {
-            await_fds(t, &(struct pollfd){r.rdi, POLLIN, 0}, 1, deadline_in_ms(r.r10));
-        }
-        return;
-    case SYS_poll:
-        return serve_poll(t, deadline_in_ms(r.rdx));
-    case SYS_ppoll:
-        return serve_poll(t, deadline_of(t, r.rdx, false, 0));
-    case SYS_futex:
-        return serve_futex(t);
-    case SYS_nanosleep:
-        return serve_sleep(t, deadline_of(t, r.rdi, false, 0));
-    case SYS_clock_nanosleep:
-        return serve_sleep(t, deadline_of(t, r.rdx, r.rsi & TIMER_ABSTIME, r.rdi));
-    case SYS_sched_yield:
-        return serve_sleep(t, NOW + 10 * US);
-    case SYS_wait4:
-        r.rdx |= WNOHANG;
-        return serve_by_polling(t, &r, t->regs.rdx & WNOHANG ? INT64_MIN : 0);
-    case SYS_flock:
-        r.rsi |= LOCK_NB;
-        return serve_by_polling(t, &r, t->regs.rsi & LOCK_NB ? INT64_MIN : -EAGAIN);
-    case SYS_fcntl:
-        if (r.rsi == F_SETLKW || r.rsi == F_OFD_SETLKW) {
-            r.rsi = r.rsi == F_SETLKW ? F_SETLK : F_OFD_SETLK;
-            serve_by_polling(t, &r, -EAGAIN);
-        }
-        return;
-
-    /* Input and output */
-    case SYS_read:
-    case SYS_readv:
-    case SYS_accept:
-    case SYS_accept4:
-        return serve_read(t, 0);
-    case SYS_recvfrom:
-        return serve_read(t, r.r10);
-    case SYS_recvmsg:
-        return serve_read(t, r.rdx);
-    case SYS_write:
-        return serve_write(t, &buffer, 1, -1, 0);
-    case SYS_pwrite64:
-        return serve_write(t, &buffer, 1, r.r10, 0);
-    case SYS_sendto:
-        return serve_write(t, &buffer, 1, -1, r.r10);
-    case SYS_writev:
-        return serve_vector(t, r.rsi, r.rdx, -1, 0);
-    case SYS_pwritev:
-        return serve_vector(t, r.rsi, r.rdx, r.r10, 0);
-    case SYS_sendmsg:
-        peek(t, r.rsi, &message, sizeof(message));
-        return serve_vector(t, (uint64_t)message.msg_iov, message.msg_iovlen, -1, r.rdx);
-    case SYS_fsync:
-    case SYS_fdatasync:
-        return serve_sync(t);
-    case SYS_socket:
-    case SYS_bind:
-    case SYS_connect:
-    case SYS_getsockname:
-    case SYS_getpeername:
-    case SYS_getsockopt:
-    case SYS_setsockopt:
-    case SYS_ioctl:
-        return net_serve_call(t);
-
-    /* Time */
-    case SYS_clock_gettime:
-        ns = r.rdi == CLOCK_THREAD_CPUTIME_ID || r.rdi == CLOCK_PROCESS_CPUTIME_ID
-                 ? t->cpu_ns
-                 : clock_origin(r.rdi) + NOW;
-        return reply(t, r.rsi, &(struct timespec){ns / SEC, ns % SEC}, 16, 0);
-    case SYS_gettimeofday:
-        return reply(t, r.rdi, &(struct timeval){wall / SEC, wall % SEC / US}, 16, 0);
-    case SYS_time:
-        return reply(t, r.rdi, &(time_t){wall / SEC}, 8, wall / SEC);
-    case SYS_clock_getres:
-        return reply(t, r.rsi, &(struct timespec){0, 1}, 16, 0);
-    case SYS_alarm:
-        return set_alarm(t, r.rdi * SEC);
-    case SYS_setitimer:
-        peek(t, r.rsi, &timer, sizeof(timer));
-        return set_alarm(t, timer.it_value.tv_sec * SEC + timer.it_value.tv_usec * US);
-
-    /* The machine */
-    case SYS_getrandom:
-        return serve_random(t);
-    case SYS_openat:
-        return serve_open(t);
-    case SYS_fstat:
-    case SYS_stat:
-    case SYS_lstat:
-        return serve_stat(t, r.rsi);
-    case SYS_newfstatat:
-        return serve_stat(t, r.rdx);
-    case SYS_statfs:
-    case SYS_fstatfs:
-        if (run_call(t, NULL) == 0) {
-            poke(t, r.rsi + offsetof(struct statfs, f_fsid), &(uint64_t){0}, 8);
-        }
-        return;
-    case SYS_getrusage:
-        return reply(t, r.rsi, &(struct rusage){0}, sizeof(struct rusage), 0);
-    case SYS_sysinfo:
-        return reply(t, r.rdi, &(struct sysinfo){.totalram = 8, .freeram = 4, .mem_unit = 1 << 30},
-                     sizeof(struct sysinfo), 0);
-    case SYS_sched_getaffinity:
-        return reply(t, r.rdx, &(uint64_t){3}, 8, 8);
-    case SYS_getcpu:
-        poke(t, r.rsi, &(unsigned){0}, 4);
-        return reply(t, r.rdi, &(unsigned){0}, 4, 0);
-    case SYS_getpriority:
-        return finish_call(t, 20);
-    case SYS_setpriority:
-        return finish_call(t, 0);
-    case SYS_rseq: /* It would reveal the core. The callers of all four have a fallback. */
-    case SYS_statx:
-    case SYS_io_uring_setup:
-    case SYS_clone3:
-        return finish_call(t, -ENOSYS);
+    /* Memory */
+    KERNEL(brk), KERNEL(munmap), KERNEL(mremap), KERNEL(mprotect), KERNEL(madvise),
+    KERNEL(memfd_create), KERNEL(membarrier),
+    FIXED(mlock, 0), FIXED(mlock2, 0), FIXED(munlock, 0),
+    SERVE(mmap, files_map),
+    SERVE(msync, files_sync_mapping),
 
     /* Processes */
-    case SYS_vfork:
-        r.orig_rax = SYS_fork;
-        t->regs = r;
-        return (void)ptrace(PTRACE_SETREGS, t->tid, 0, &r);
-    case SYS_kill:
-        return serve_signal(t, r.rdi, r.rsi);
-    case SYS_tgkill:
-        return serve_signal(t, r.rdi, r.rdx);
-    case SYS_pidfd_send_signal:
-        return (pid = pid_of_pidfd(t)) > 0 ? serve_signal(t, pid, r.rsi) : (void)0;
+    KERNEL(getpid), KERNEL(gettid), KERNEL(getppid), KERNEL(getpgrp), KERNEL(getpgid),
+    KERNEL(setpgid), KERNEL(getsid), KERNEL(setsid), KERNEL(pidfd_open), KERNEL(prlimit64),
+    KERNEL(getuid), KERNEL(geteuid), KERNEL(getgid), KERNEL(getegid), KERNEL(capget),
+    KERNEL(capset), KERNEL(arch_prctl), KERNEL(set_tid_address), KERNEL(set_robust_list),
+    KERNEL(setfsuid), KERNEL(setfsgid), KERNEL(getresuid), KERNEL(getresgid),
+    FIXED(clone, CALL_PASS), FIXED(fork, CALL_PASS), FIXED(vfork, CALL_PASS),
+    FIXED(exit_group, CALL_PASS), FIXED(getgroups, 0),
+    SERVE(execve, system_execute), SERVE(execveat, system_execute),
+    SERVE(exit, system_exit_thread),
+    SERVE(prctl, system_prctl),
+    SERVE(wait4, waits_child), SERVE(waitid, waits_child),
 
-    case SYS_timerfd_settime:
-    case SYS_timer_settime:
-    case SYS_select:
-    case SYS_pselect6:
-    case SYS_epoll_pwait2:
-    case SYS_pause:
-    case SYS_waitid:
-    case SYS_rt_sigsuspend:
-    case SYS_rt_sigtimedwait:
-        die("system call %lld is not simulated", r.orig_rax);
+    /* Scheduling */
+    FIXED(getpriority, 20), FIXED(setpriority, 0), FIXED(ioprio_set, 0),
+    FIXED(sched_getscheduler, 0), FIXED(sched_setscheduler, 0), FIXED(sched_setaffinity, 0),
+    KERNEL(sched_getparam), KERNEL(sched_get_priority_min), KERNEL(sched_get_priority_max),
+    SERVE(sched_yield, waits_yield),
+    SERVE(futex, waits_futex),
+
+    /* Signals */
+    KERNEL(rt_sigaction), KERNEL(rt_sigprocmask), KERNEL(rt_sigreturn), KERNEL(rt_sigpending),
+    KERNEL(sigaltstack), KERNEL(signalfd4),
+    SERVE(kill, signals_kill),
+    SERVE(tgkill, signals_kill_thread),
+    SERVE(pidfd_send_signal, signals_kill_pidfd),
+    SERVE(pause, signals_suspend), SERVE(rt_sigsuspend, signals_suspend),
+    SERVE(rt_sigtimedwait, signals_wait),
+
+    /* Time */
+    SERVE(clock_gettime, timers_read_clock), SERVE(clock_getres, timers_read_clock),
+    SERVE(gettimeofday, timers_read_date), SERVE(time, timers_read_date),
+    SERVE(nanosleep, waits_sleep), SERVE(clock_nanosleep, waits_sleep),
+    SERVE(alarm, timers_set_alarm), SERVE(setitimer, timers_set_alarm),
+    SERVE(timerfd_create, timers_create_fd),
+    SERVE(timerfd_settime, timers_set_fd),
+
+    /* Descriptors */
+    KERNEL(close), KERNEL(close_range), KERNEL(dup), KERNEL(dup2), KERNEL(dup3), KERNEL(lseek),
+    KERNEL(pipe), KERNEL(pipe2), KERNEL(eventfd2),
+    KERNEL(epoll_create), KERNEL(epoll_create1), KERNEL(epoll_ctl),
+    SERVE(epoll_wait, waits_epoll), SERVE(epoll_pwait, waits_epoll),
+    SERVE(poll, waits_poll), SERVE(ppoll, waits_poll),
+    SERVE(select, waits_select), SERVE(pselect6, waits_select),
+    SERVE(fcntl, waits_fcntl),
+    SERVE(flock, waits_flock),
+    SERVE(ioctl, io_control),
+    SERVE(read, io_read), SERVE(readv, io_read), SERVE(pread64, io_read), SERVE(preadv, io_read),
+    SERVE(recvfrom, io_read), SERVE(recvmsg, io_read),
+    SERVE(write, io_write), SERVE(writev, io_write), SERVE(pwrite64, io_write),
+    SERVE(pwritev, io_write), SERVE(sendto, io_write), SERVE(sendmsg, io_write),
+    SERVE(sendfile, io_copy), SERVE(copy_file_range, io_copy),
+
+    /* Sockets */
+    KERNEL(socketpair), KERNEL(listen), KERNEL(shutdown),
+    SERVE(socket, sockets_create),
+    SERVE(bind, sockets_bind),
+    SERVE(connect, sockets_connect),
+    SERVE(accept, sockets_accept), SERVE(accept4, sockets_accept),
+    SERVE(getsockname, sockets_get_name), SERVE(getpeername, sockets_get_name),
+    SERVE(getsockopt, sockets_get_option),
+    SERVE(setsockopt, sockets_set_option),
+
+    /* Files */
+    KERNEL(getcwd), KERNEL(chdir), KERNEL(fchdir), KERNEL(umask), KERNEL(getdents64),
+    KERNEL(access), KERNEL(faccessat), KERNEL(faccessat2), KERNEL(readlink), KERNEL(readlinkat),
+    KERNEL(chmod), KERNEL(fchmod), KERNEL(fchmodat),
+    KERNEL(chown), KERNEL(lchown), KERNEL(fchown), KERNEL(fchownat), KERNEL(utimensat),
+    FIXED(readahead, 0), FIXED(sync_file_range, 0), /* This makes nothing durable. */
+    SERVE(openat, files_open),
+    SERVE(stat, files_stat), SERVE(lstat, files_stat), SERVE(fstat, files_stat),
+    SERVE(newfstatat, files_stat),
+    SERVE(statfs, files_statfs), SERVE(fstatfs, files_statfs),
+    SERVE(mkdir, files_add_name), SERVE(mkdirat, files_add_name),
+    SERVE(link, files_add_name), SERVE(linkat, files_add_name),
+    SERVE(symlink, files_add_name), SERVE(symlinkat, files_add_name),
+    SERVE(unlink, files_remove), SERVE(unlinkat, files_remove), SERVE(rmdir, files_remove),
+    SERVE(rename, files_rename), SERVE(renameat, files_rename), SERVE(renameat2, files_rename),
+    SERVE(truncate, files_resize), SERVE(ftruncate, files_resize), SERVE(fallocate, files_resize),
+    SERVE(fsync, files_sync), SERVE(fdatasync, files_sync), SERVE(syncfs, files_sync),
+    SERVE(fadvise64, files_advise),
+
+    /* The machine */
+    SERVE(getrandom, system_random),
+    SERVE(uname, system_describe), SERVE(sysinfo, system_describe), SERVE(getcpu, system_describe),
+    SERVE(sched_getaffinity, system_describe), SERVE(getrusage, system_describe),
+
+    /* The simulated kernel lacks these, and their callers do without them. */
+    FIXED(rseq, -ENOSYS), FIXED(clone3, -ENOSYS), FIXED(statx, -ENOSYS),
+    FIXED(io_uring_setup, -ENOSYS), FIXED(seccomp, -ENOSYS), FIXED(landlock_create_ruleset, -ENOSYS),
+    FIXED(getxattr, -ENOTSUP), FIXED(lgetxattr, -ENOTSUP), FIXED(fgetxattr, -ENOTSUP),
+    FIXED(listxattr, -ENOTSUP), FIXED(llistxattr, -ENOTSUP), FIXED(flistxattr, -ENOTSUP),
+    FIXED(setxattr, -ENOTSUP), FIXED(fsetxattr, -ENOTSUP), FIXED(removexattr, -ENOTSUP),
+};
+/* clang-format on */
+
+#define LOAD(field, offset) \
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field) + (offset))
+#define SKIP_UNLESS(value, count) BPF_JUMP(BPF_JMP | BPF_JEQ, (value), 0, (count))
+#define RETURN(action)            BPF_STMT(BPF_RET, SECCOMP_RET_##action)
+
+const struct sock_fprog *calls_filter(void)
+{
+    static const struct sock_filter start[] = {
+        LOAD(arch, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ, AUDIT_ARCH_X86_64, 1, 0),
+        RETURN(TRAP),
+        /* Allow the calls from the shim's gate. */
+        LOAD(instruction_pointer, sizeof(uint32_t)),
+        SKIP_UNLESS(0, 4),
+        LOAD(instruction_pointer, 0),
+        BPF_STMT(BPF_ALU | BPF_AND, ~(PAGE_BYTES - 1)),
+        SKIP_UNLESS(SHARED_ADDRESS, 1),
+        RETURN(ALLOW),
+        LOAD(nr, 0),
+    };
+    static struct sock_filter code[BPF_MAXINSNS];
+    static struct sock_fprog filter = {.filter = code};
+
+    memcpy(code, start, sizeof(start));
+    filter.len = COUNT(start);
+    for (unsigned number = 0; number < COUNT(rules); number++) {
+        if (rules[number].is_untrapped) {
+            code[filter.len++] = (struct sock_filter)SKIP_UNLESS(number, 1);
+            code[filter.len++] = (struct sock_filter)RETURN(ALLOW);
+        }
     }
+    code[filter.len++] = (struct sock_filter)RETURN(TRACE);
+    return &filter;
+}
+
+static bool is_known(long number)
+{
+    return (size_t)number < COUNT(rules) && rules[number].name != NULL;
+}
+
+const char *calls_name(long number)
+{
+    return is_known(number) ? rules[number].name : "unknown";
+}
+
+long calls_serve(struct thread *thread)
+{
+    const long number = thread->call.number;
+
+    if (!is_known(number)) {
+        thread_reject(thread, "system call", number);
+    }
+    return rules[number].handler != NULL ? rules[number].handler(thread) : rules[number].result;
 }

@@ -1,237 +1,278 @@
-/* Options, the private machine, and the faults. */
-#include "sim.h"
-
-#include <ftw.h>
+/*
+ * Parses the options, and sets up the namespaces. The simulation runs in a child, as process 1, so
+ * that all simulated processes end with it. The parent is the watchdog.
+ */
+#include <getopt.h>
 #include <libgen.h>
 #include <sched.h>
-#include <stdarg.h>
-#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 
-struct world world = {.client_status = -1};
+#include "tests/simulator/machine/calls.h"
+#include "tests/simulator/machine/debugger.h"
+#include "tests/simulator/machine/disk.h"
+#include "tests/simulator/machine/files.h"
+#include "tests/simulator/machine/scheduler.h"
+#include "tests/simulator/machine/tcp.h"
+#include "tests/simulator/machine/watchdog.h"
 
-static uint64_t seed = 1, random_state;
-static char *environment[5];
-static int log_fd;
+#define NAMESPACES (CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET)
 
-void die(const char *format, ...)
+enum {
+    INSTALLS_MAX = 64,
+    OPEN_FILES_MAX = 4096,
+    STACK_BYTES = 8 << 20,
+    EXIT_USAGE = 2
+};
+
+struct options {
+    uint64_t seed;
+    bool prints_log;
+    FILE *trace;
+    double watchdog_s;
+    int64_t gdb_ns;
+    int gdb_host;
+    char gdb_name[32];
+    struct install {
+        char source[PATH_BYTES];
+        char target[PATH_BYTES];
+    } installs[INSTALLS_MAX];
+    size_t install_count;
+    char **program;
+};
+
+static _Noreturn void usage(void)
 {
-    va_list arguments;
-
-    va_start(arguments, format);
-    printf("seed %lu: the simulator failed: ", seed);
-    vprintf(format, arguments);
-    printf(" (errno %d)\n", errno);
-    exit(SIM_EXIT_FAILED);
+    (void)fputs(
+        "usage: simulator --seed N [OPTION]... -- PROGRAM [ARGUMENT]...\n"
+        "  --log                    print the output of all processes\n"
+        "  --trace FILE             write each trapped system call to FILE\n"
+        "  --gdb SECONDS:HOST:NAME  stop at that time, and run gdb on a process (name or pid)\n"
+        "  --install NAME=PATH      provide a file as " SIM_BIN_DIR "/NAME\n"
+        "  --watchdog SECONDS       processor time allowed between two calls (default 30)\n",
+        stderr);
+    exit(EXIT_USAGE);
 }
 
-void note(int node, const char *format, ...)
+/* Notes a file that gets the same path in every run, wherever it really is. Returns that path. */
+static char *add_install(struct options *options, const char *source, const char *target)
 {
-    va_list arguments;
+    struct install *install = &options->installs[options->install_count++];
 
-    if (world.is_verbose || node == CLIENT || strncmp(format, "FAIL", 4) == 0) {
-        va_start(arguments, format);
-        printf(node == CLIENT ? "%10.6f client " : "%10.6f node %d ", (double)NOW / SEC, node);
-        vprintf(format, arguments);
-        putchar('\n');
-        va_end(arguments);
+    REQUIRE(options->install_count <= INSTALLS_MAX);
+    format_path(install->source, "%s", source);
+    return format_path(install->target, "%s", target);
+}
+
+/* Returns false if the option or its value is invalid. */
+static bool parse_option(struct options *options, int option, char *value)
+{
+    double seconds;
+    char *end;
+
+    switch (option) {
+    case 's':
+        options->seed = strtoull(value, &end, 0);
+        return end != value && *end == '\0';
+    case 'l':
+        options->prints_log = true;
+        return true;
+    case 't':
+        options->trace = fopen(value, "w");
+        if (options->trace == NULL) {
+            fail("cannot create %s: %s", value, strerror(errno));
+        }
+        return true;
+    case 'g':
+        if (sscanf(value, "%lf:%d:%31s", &seconds, &options->gdb_host, options->gdb_name) != 3) {
+            return false;
+        }
+        options->gdb_ns = (int64_t)(seconds * SEC);
+        return true;
+    case 'i':
+        end = strchr(value, '=');
+        if (end != NULL) {
+            add_install(options, end + 1, PATH(SIM_BIN_DIR "/%.*s", (int)(end - value), value));
+        }
+        return end != NULL;
+    case 'w':
+        options->watchdog_s = strtod(value, &end);
+        return options->watchdog_s > 0 && *end == '\0';
+    default:
+        return false;
     }
 }
 
-uint64_t random_between(uint64_t low, uint64_t high)
+static void parse_options(struct options *options, int argc, char **argv)
 {
-    return low + mix(random_state += 0x9e3779b97f4a7c15) % (high - low + 1);
-}
+    static const struct option known[] = {
+        {"seed", required_argument, NULL, 's'},
+        {"log", no_argument, NULL, 'l'},
+        {"trace", required_argument, NULL, 't'},
+        {"gdb", required_argument, NULL, 'g'},
+        {"install", required_argument, NULL, 'i'},
+        {"watchdog", required_argument, NULL, 'w'},
+        {0},
+    };
+    char self[PATH_MAX];
+    char *program;
 
-void random_fill(void *dst, size_t bytes)
-{
-    while (bytes > 0) {
-        ((uint8_t *)dst)[--bytes] = random_between(0, 255);
-    }
-}
-
-static char *text(const char *format, ...)
-{
-    va_list arguments;
-    char *result;
-
-    va_start(arguments, format);
-    if (vasprintf(&result, format, arguments) < 0) {
-        die("out of memory");
-    }
-    va_end(arguments);
-    return result;
-}
-
-static void mount_empty(const char *path)
-{
-    mkdir(path, 0755);
-    if (mount("sim", path, "tmpfs", 0, "size=2g,nr_inodes=64k,mode=755") != 0) {
-        die("cannot mount %s", path);
-    }
-}
-
-static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *place)
-{
-    (void)st;
-    (void)kind;
-    return place->level == 0 ? 0 : remove(path);
-}
-
-void log_line(const struct thread *t, const char *line)
-{
-    dprintf(log_fd, "%.6f %d %d %s\n", (double)NOW / SEC, t->node, t->pid, line);
-    if (world.is_verbose) {
-        printf("%.6f %d %d %s\n", (double)NOW / SEC, t->node, t->pid, line);
-    }
-}
-
-void serve_control(struct thread *t)
-{
-    const int command = t->regs.rdi, n = t->regs.rsi;
-    const int64_t a = t->regs.rdx, b = t->regs.r10;
-
-    finish_call(t, 0);
-    FOR_THREADS (u) {
-        if (u->node == n && (command == SIM_KILL_HOST || command == SIM_POWER_OFF)) {
-            kill_process(u->pid);
-        } else if (u->node == n && command == SIM_PAUSE_HOST) {
-            u->paused_until = a ? NEVER : 0;
+    for (int option; (option = getopt_long(argc, argv, "+", known, NULL)) != -1;) {
+        if (!parse_option(options, option, optarg)) {
+            usage();
         }
     }
-    if (command == SIM_ENTER_HOST) {
-        t->node = n;
-    } else if (command == SIM_POWER_OFF) {
-        nftw(text(ROOT "/memory%d", n), remove_entry, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-        world.nodes[n].boots++;
-        disk_power_cut(n);
-    } else if (command == SIM_LINK_LOSS) {
-        world.nodes[n].is_cut[a] = b == 100;
-    } else if (command == SIM_LINK_RESET) {
-        net_reset(n);
+    if (optind == argc) {
+        usage();
     }
+    options->program = argv + optind;
+    program = options->program[0];
+    if (strchr(program, '/') != NULL && !starts_with(program, SIM_BIN_DIR "/")) {
+        options->program[0] =
+            add_install(options, program, PATH(PRIVATE_DIR "/%s", basename(program)));
+    }
+    REQUIRE(realpath("/proc/self/exe", self) != NULL);
+    add_install(options, PATH("%s/simulator-shim.so", dirname(self)), SHIM_FILE);
 }
 
-/* A thread that blocks in the kernel, or spins without a system call, stops the simulation. */
-static void check_progress(int signo)
+static void write_id_file(const char *name, const char *text)
 {
-    static uint64_t traps;
+    const int fd = open(PATH("/proc/self/%s", name), O_WRONLY);
 
-    if (world.traps == traps) {
-        die("no system call for 10 real seconds (signal %d)", signo);
+    if (fd < 0 || write(fd, text, strlen(text)) < 0 || close(fd) != 0) {
+        fail_unsupported("become root in a user namespace");
     }
-    traps = world.traps;
-    alarm(60);
 }
 
-/* Continues as process 1 of new namespaces, on one core. When it exits, everything else ends. */
-static void enter_private_machine(void)
+static void enter_namespaces(void)
+{
+    const uid_t user = geteuid();
+    const gid_t group = getegid();
+
+    if (unshare(NAMESPACES) == 0) {
+        return;
+    }
+    if (unshare(CLONE_NEWUSER | NAMESPACES) != 0) {
+        fail_unsupported("create namespaces");
+    }
+    write_id_file("setgroups", "deny");
+    write_id_file("uid_map", PATH("0 %u 1", user));
+    write_id_file("gid_map", PATH("0 %u 1", group));
+}
+
+static void mount_root(const struct options *options)
+{
+    int fds[INSTALLS_MAX];
+
+    /* The new root could hide these files. */
+    for (size_t i = 0; i < options->install_count; i++) {
+        fds[i] = open(options->installs[i].source, O_PATH);
+        if (fds[i] < 0) {
+            fail("cannot open %s: %s", options->installs[i].source, strerror(errno));
+        }
+    }
+    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        mount("simulator", SIM_ROOT, "tmpfs", 0, "size=4g,nr_inodes=64k,mode=755") != 0) {
+        fail_unsupported("mount a file system on " SIM_ROOT);
+    }
+    umask(022);
+    REQUIRE(mkdir(PRIVATE_DIR, 0755) == 0 && mkdir(SIM_BIN_DIR, 0755) == 0 &&
+            mkdir(PRIVATE_DIR "/tmp", 0755) == 0);
+    for (size_t i = 0; i < options->install_count; i++) {
+        const char *target = options->installs[i].target;
+
+        if (mknod(target, S_IFREG, 0) != 0 ||
+            mount(PATH("/proc/self/fd/%d", fds[i]), target, NULL, MS_BIND, NULL) != 0) {
+            fail("cannot install %s: %s", target, strerror(errno));
+        }
+        REQUIRE(close(fds[i]) == 0);
+    }
+}
+
+/* Sets what all simulated processes inherit. */
+static void prepare_process(void)
 {
     cpu_set_t core;
-    int status, fd;
 
+    REQUIRE(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) != 0) {
+        fail_unsupported("mount /proc");
+    }
+    /* A core limit of 1 also stops dumps to a pipe. */
+    if (setrlimit(RLIMIT_NOFILE, &(struct rlimit){OPEN_FILES_MAX, OPEN_FILES_MAX}) != 0 ||
+        setrlimit(RLIMIT_STACK, &(struct rlimit){STACK_BYTES, STACK_BYTES}) != 0 ||
+        (setrlimit(RLIMIT_CORE, &(struct rlimit){1, 1}) != 0 && errno != EPERM)) {
+        fail_unsupported("set its resource limits");
+    }
+    /* If only the children had this setting, every context switch would be slower. */
+    if (prctl(PR_SET_TSC, PR_TSC_SIGSEGV) != 0) {
+        fail_unsupported("trap RDTSC");
+    }
+    /* Switching between threads is several times faster on one core. */
     CPU_ZERO(&core);
     CPU_SET(sched_getcpu(), &core);
-    sched_setaffinity(0, sizeof(core), &core);
-    if (unshare(CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWUTS) != 0) {
-        die("cannot create namespaces (run as root, or under `unshare -r`)");
-    }
-    if (fork() != 0) {
-        wait(&status);
-        exit(WIFEXITED(status) ? WEXITSTATUS(status) : 2);
-    }
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) ||
-        mount("proc", "/proc", "proc", 0, NULL) || sethostname("sim", 3) ||
-        setrlimit(RLIMIT_NOFILE, &(struct rlimit){4096, 4096}) ||
-        setrlimit(RLIMIT_STACK, &(struct rlimit){8 << 20, 8 << 20})) {
-        die("cannot prepare the namespaces");
-    }
-    /* Inherited by all. If only the children had it, every context switch would be slower. */
-    prctl(PR_SET_TSC, PR_TSC_SIGSEGV);
-    umask(022);
-    mount_empty(ROOT);
-    for (int n = 0; n <= NODES; n++) {
-        mount_empty(text(ROOT "/disk%d", n));
-        mount_empty(text(ROOT "/memory%d", n));
-    }
-    fd = open(SHARED_FILE, O_RDWR | O_CREAT, 0666);
-    if (ftruncate(fd, 4096) != 0 || chdir(ROOT) != 0) {
-        die("cannot create the shared page");
-    }
-    world.shared = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    signal(SIGALRM, check_progress);
-    alarm(60);
+    REQUIRE(sched_setaffinity(0, sizeof(core), &core) == 0);
 }
 
-/* Gives a file the same path in every simulation, wherever it really is. */
-static char *install(const char *path, const char *name)
+/* Reaps every process, so that its processor time is counted. */
+static void end_processes(void)
 {
-    char *link = text(SIM_BIN_DIR "/%s", name);
-
-    if (path == NULL || symlink(path, link) != 0) {
-        die("cannot find %s", name);
+    if (getpid() == 1 && kill(-1, SIGKILL) == 0) {
+        while (waitpid(-1, NULL, __WALL) > 0) {
+        }
     }
-    return link;
 }
 
-/* Ends all processes, and returns the processor time that they and the scheduler have used. */
-static double stop_all(void)
+static int exit_status_of(int status)
 {
-    struct rusage own, others;
+    if (WIFEXITED(status)) {
+        return WEXITSTATUS(status);
+    }
+    (void)printf("FAIL: simulator: the run was ended by signal %d\n", WTERMSIG(status));
+    return SIM_EXIT_FAILED;
+}
 
-    FOR_THREADS (t) {
-        kill_process(t->pid);
+static int simulate(const struct options *options)
+{
+    const struct process *program;
+
+    prepare_process();
+    REQUIRE(atexit(end_processes) == 0);
+    program = process_start(options->program, calls_filter());
+    disk_init();
+    files_init();
+    tcp_init();
+    if (scheduler_run(program, options->gdb_ns, options->trace)) {
+        return exit_status_of(program->status);
     }
-    while (waitpid(-1, NULL, __WALL | WNOHANG) > 0) {
-    }
-    getrusage(RUSAGE_SELF, &own);
-    getrusage(RUSAGE_CHILDREN, &others);
-    return own.ru_utime.tv_sec + own.ru_stime.tv_sec + others.ru_utime.tv_sec +
-           others.ru_stime.tv_sec +
-           (own.ru_utime.tv_usec + own.ru_stime.tv_usec + others.ru_utime.tv_usec +
-            others.ru_stime.tv_usec) / 1e6;
+    return exit_status_of(debugger_run(options->gdb_host, options->gdb_name));
 }
 
 int main(int argc, char **argv)
 {
-    const char *home = dirname(realpath("/proc/self/exe", NULL));
-    char *names[64], *paths[64];
-    int at = 1, count = 0;
+    static struct options options = {.gdb_ns = NEVER, .watchdog_s = 30};
+    struct rusage usage;
+    pid_t simulation;
+    int status;
 
-    for (; at + 1 < argc && strcmp(argv[at], "--") != 0; at++) {
-        if (strcmp(argv[at], "--seed") == 0) {
-            seed = strtoull(argv[++at], NULL, 0);
-        } else if (strcmp(argv[at], "--log") == 0) {
-            world.is_verbose = true;
-        } else if (strcmp(argv[at], "--trace") == 0) {
-            world.trace = fopen(argv[++at], "w");
-        } else if (strcmp(argv[at], "--install") == 0) {
-            names[count] = strsep(&argv[++at], "=");
-            paths[count++] = realpath(argv[at], NULL);
-        }
+    setlinebuf(stdout);
+    parse_options(&options, argc, argv);
+    enter_namespaces();
+    mount_root(&options);
+    world_init(options.seed, options.prints_log);
+    simulation = fork();
+    REQUIRE(simulation >= 0);
+    if (simulation == 0) {
+        return simulate(&options);
     }
-    argv += at + 1;
-    argv[0] = realpath(argv[0], NULL) ?: argv[0];
-    random_state = mix(seed);
-    enter_private_machine();
-    net_init();
-    mkdir(SIM_BIN_DIR, 0755);
-    log_fd = open(ROOT "/log", O_WRONLY | O_CREAT | O_APPEND, 0644);
-    for (int i = 0; i < count; i++) {
-        install(paths[i], names[i]);
+    status = exit_status_of(watchdog_wait(simulation, options.watchdog_s));
+    REQUIRE(getrusage(RUSAGE_CHILDREN, &usage) == 0);
+    if (status != SIM_EXIT_UNSUPPORTED) {
+        (void)printf("hash %016lx simulated %.3f cpu %.2f\n", shared->hash,
+                     (double)shared->now_ns / SEC,
+                     (double)(timeval_ns(usage.ru_utime) + timeval_ns(usage.ru_stime)) / SEC);
     }
-    environment[0] = "PATH=" SIM_BIN_DIR ":/usr/bin:/bin";
-    environment[1] = "TZ=UTC";
-    environment[2] = "OPENSSL_ia32cap=~0x4000000000000000:~0x40000"; /* No RDRAND or RDSEED. */
-    environment[3] = text("LD_PRELOAD=%s", install(text("%s/simulator-shim.so", home), "shim.so"));
-    world.client = spawn(CLIENT, argv, environment);
-    run_world(NEVER);
-    printf("hash %016lx simulated %.3f cpu %.2f\n", world.shared->hash, (double)NOW / SEC,
-           stop_all());
-    return world.crashes > 0 ? SIM_EXIT_FAILED : world.client_status;
+    return status;
 }

@@ -1,0 +1,113 @@
+/*
+ * Validates a command, and passes it to the modules that it affects.
+ */
+#include "tests/simulator/machine/commands.h"
+
+#include "tests/simulator/machine/disk.h"
+#include "tests/simulator/machine/process.h"
+#include "tests/simulator/machine/tcp.h"
+#include "tests/simulator/machine/timers.h"
+
+#define DAY_US      (86400 * SEC / US)
+#define STEP_MAX_US (20 * 365 * DAY_US)
+
+/* The valid arguments. Host 0 runs the scenario, so it cannot fail, and it keeps the true time. */
+static const struct limits {
+    int host_min;
+    int64_t a_min;
+    int64_t a_max;
+    int64_t b_max;
+} limits[] = {
+    [SIM_ENTER_HOST] = {0, 0, 0, 0},
+    [SIM_KILL_HOST] = {1, 0, 0, 0},
+    [SIM_PAUSE_HOST] = {1, 0, 1, 0},
+    [SIM_POWER_OFF] = {1, 0, 0, 0},
+    [SIM_POWER_ON] = {1, 0, 0, 0},
+    [SIM_LINK_LOSS] = {0, 0, SIM_HOSTS - 1, 100},
+    [SIM_LINK_DELAY] = {0, 0, SIM_HOSTS - 1, DAY_US},
+    [SIM_LINK_RESET] = {0, 0, SIM_HOSTS - 1, 0},
+    [SIM_DISK_DELAY] = {0, 0, DAY_US, 0},
+    [SIM_DISK_FULL] = {0, 0, 1, DISK_BYTES},
+    [SIM_DISK_READ_ERRORS] = {0, 0, 100, 0},
+    [SIM_DISK_WRITE_ERRORS] = {0, 0, 100, 0},
+    [SIM_CLOCK_DRIFT] = {1, 1 - MILLION, MILLION, 0},
+    [SIM_CLOCK_STEP] = {1, -STEP_MAX_US, STEP_MAX_US, 0},
+};
+
+static void perform(struct process *caller, enum sim_command command, int host, int64_t a,
+                    int64_t b)
+{
+    switch (command) {
+    case SIM_ENTER_HOST:
+        caller->host = host;
+        /* The power can fail between the fork and this command. */
+        if (hosts[host].is_off) {
+            process_signal(caller, SIGKILL);
+        }
+        break;
+    case SIM_KILL_HOST:
+        process_kill_host(host);
+        break;
+    case SIM_PAUSE_HOST:
+        hosts[host].is_paused = a != 0;
+        tcp_collect();
+        break;
+    case SIM_POWER_OFF:
+        if (!hosts[host].is_off) {
+            hosts[host].is_off = true;
+            process_kill_host(host);
+            tcp_power_off(host);
+            disk_power_off(disk_of_host(host));
+        }
+        break;
+    case SIM_POWER_ON:
+        if (hosts[host].is_off) {
+            host_boot(host);
+            disk_power_on(disk_of_host(host));
+        }
+        break;
+    case SIM_LINK_LOSS:
+        tcp_link(host, (int)a)->loss_percent = b;
+        break;
+    case SIM_LINK_DELAY:
+        tcp_link(host, (int)a)->delay_ns = b * US;
+        break;
+    case SIM_LINK_RESET:
+        tcp_reset(host, (int)a);
+        break;
+    case SIM_DISK_DELAY:
+        disk_faults(disk_of_host(host))->delay_ns = a * US;
+        break;
+    case SIM_DISK_FULL:
+        disk_set_free(disk_of_host(host), a != 0 ? b : DISK_BYTES);
+        break;
+    case SIM_DISK_READ_ERRORS:
+        disk_faults(disk_of_host(host))->read_error_percent = a;
+        break;
+    case SIM_DISK_WRITE_ERRORS:
+        disk_faults(disk_of_host(host))->write_error_percent = a;
+        break;
+    case SIM_CLOCK_DRIFT:
+        timers_adjust_clock(host, a, 0);
+        break;
+    case SIM_CLOCK_STEP:
+        timers_adjust_clock(host, hosts[host].clock.drift_ppm, a * US);
+        break;
+    }
+}
+
+long commands_serve(struct thread *thread)
+{
+    const size_t command = thread->call.args[0];
+    const long host = thread->call.args[1];
+    const int64_t a = thread->call.args[2];
+    const int64_t b = thread->call.args[3];
+
+    if (command >= COUNT(limits) || host < limits[command].host_min || host >= SIM_HOSTS ||
+        a < limits[command].a_min || a > limits[command].a_max || b < 0 ||
+        b > limits[command].b_max) {
+        fail("invalid command: sim_control(%zu, %ld, %ld, %ld)", command, host, a, b);
+    }
+    perform(thread->process, (enum sim_command)command, (int)host, a, b);
+    return 0;
+}

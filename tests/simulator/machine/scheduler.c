@@ -1,0 +1,149 @@
+/*
+ * The main loop.
+ */
+#include "tests/simulator/machine/scheduler.h"
+
+#include <stddef.h>
+
+#include "tests/simulator/machine/calls.h"
+#include "tests/simulator/machine/tcp.h"
+#include "tests/simulator/machine/timers.h"
+
+enum {
+    POLLED_FDS_MAX = 4096,
+    /* Most slices let a thread run until it waits, which is fast. The short ones find races. */
+    SHORT_SLICE_PERCENT = 20,
+    SHORT_SLICE_CALLS = 16,
+    LONG_SLICE_CALLS = 200,
+};
+
+static bool is_suspended(const struct thread *thread)
+{
+    return thread->process->is_stopped || hosts[thread->process->host].is_paused;
+}
+
+/* Asks the kernel, in one call, which waiting threads and which TCP sockets are ready. */
+static void poll_descriptors(void)
+{
+    static struct pollfd fds[POLLED_FDS_MAX];
+    static struct thread *owners[POLLED_FDS_MAX];
+    size_t count = 1;
+
+    fds[0] = (struct pollfd){.fd = tcp_event_fd(), .events = POLLIN};
+    FOR_EACH_THREAD(thread) {
+        for (size_t i = 0; thread->is_waiting && i < thread->call.fd_count; i++) {
+            REQUIRE(count < POLLED_FDS_MAX);
+            owners[count] = thread;
+            fds[count++] = thread->call.fds[i];
+        }
+    }
+    REQUIRE(poll(fds, count, 0) >= 0);
+    for (size_t i = 1; i < count; i++) {
+        owners[i]->is_waiting &= fds[i].revents == 0;
+    }
+    if (fds[0].revents != 0) {
+        tcp_collect();
+    }
+}
+
+/* Returns a thread that can run, or NULL. Lowers *next_ns to the first deadline of the others. */
+static struct thread *choose_thread(int64_t *next_ns)
+{
+    struct thread *chosen = NULL;
+    int candidates = 0;
+
+    FOR_EACH_THREAD(thread) {
+        if (is_suspended(thread)) {
+            continue;
+        }
+        if (thread->is_waiting && thread->call.deadline.due_ns > shared->now_ns) {
+            *next_ns = MIN(*next_ns, thread->call.deadline.due_ns);
+        } else if (random_between(0, candidates++) == 0) {
+            chosen = thread;
+        }
+    }
+    return chosen;
+}
+
+static void record_call(const struct thread *thread, FILE *trace)
+{
+    const long *args = thread->call.args;
+
+    /* Even unused registers count, so that a difference between two runs shows early. */
+    shared_hash(shared, &thread->regs, offsetof(struct user_regs_struct, cs));
+    shared_count_call(shared, thread->tid);
+    if (trace != NULL) {
+        REQUIRE(fprintf(trace, "%.9f %d %d %s %lx %lx %lx %lx %lx %lx at %llx hash %016lx\n",
+                        (double)shared->now_ns / SEC, thread->process->host, thread->tid,
+                        calls_name(thread->call.number), args[0], args[1], args[2], args[3],
+                        args[4], args[5], thread->regs.rip, shared->hash) > 0);
+    }
+}
+
+static void serve_call(struct thread *thread)
+{
+    const long result = calls_serve(thread);
+
+    if (result == CALL_WAIT) {
+        thread->is_waiting = thread->call.has_waited = true;
+    } else if (!thread->is_dead) {
+        thread_end_call(thread, result);
+    }
+}
+
+static bool can_continue(const struct thread *thread)
+{
+    return !thread->is_dead && !thread->is_waiting && !is_suspended(thread);
+}
+
+static void run_slice(struct thread *thread, FILE *trace)
+{
+    const int64_t calls = random_chance(SHORT_SLICE_PERCENT) ? random_between(1, SHORT_SLICE_CALLS)
+                                                             : LONG_SLICE_CALLS;
+
+    shared->slice_end_ns = shared->now_ns + calls * CALL_NS;
+    thread->is_waiting = false;
+    while (can_continue(thread) && shared->now_ns < shared->slice_end_ns) {
+        const int64_t start_ns = shared->now_ns;
+
+        if (thread->is_in_call) {
+            serve_call(thread);
+            continue;
+        }
+        shared->clock = hosts[thread->process->host].clock;
+        process_run_thread(thread);
+        if (thread->is_in_call) {
+            record_call(thread, trace);
+        }
+        thread->cpu_ns += shared->now_ns - start_ns;
+        thread->process->cpu_ns += shared->now_ns - start_ns;
+    }
+}
+
+bool scheduler_run(const struct process *program, int64_t end_ns, FILE *trace)
+{
+    bool has_run = true;
+
+    while (program->thread_count > 0 && shared->now_ns < end_ns) {
+        int64_t next_ns = end_ns;
+        const bool has_fired = timers_run(&next_ns);
+        struct thread *thread;
+
+        process_free_dead();
+        if (tcp_run() || has_fired || has_run) {
+            poll_descriptors();
+        }
+        thread = choose_thread(&next_ns);
+        has_run = thread != NULL;
+        if (has_run) {
+            run_slice(thread, trace);
+            continue;
+        }
+        next_ns = MIN(next_ns, tcp_next_ns());
+        if (next_ns == NEVER) {
+            fail("deadlock: every thread waits, and none has a timeout");
+        }
+        shared->now_ns = MAX(shared->now_ns, next_ns);
+    }
+    return program->thread_count == 0;
+}

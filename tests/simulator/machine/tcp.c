@@ -1,0 +1,685 @@
+/*
+ * A go-back-N protocol with the timers of Linux's TCP. It has no congestion control and no limit on
+ * the size of a packet. The end of a stream takes one sequence number, as a FIN does.
+ */
+#include "tests/simulator/machine/tcp.h"
+
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/queue.h>
+#include <sys/un.h>
+
+#define FIRST_ADDRESS 0x0a000064 /* 10.0.0.100 */
+#define RELAY_NAME    "tcp-relay"
+
+#define LOCAL_LATENCY_NS   (20 * US)
+#define LATENCY_MIN_NS     (100 * US)
+#define LATENCY_MAX_NS     (500 * US)
+#define SYN_RTO_NS         SEC
+#define RTO_MIN_NS         (200 * MS)
+#define RTO_MAX_NS         (120 * SEC)
+#define CONNECT_TIMEOUT_NS (127 * SEC) /* tcp_syn_retries = 6 */
+#define SEND_TIMEOUT_NS    (924 * SEC) /* tcp_retries2 = 15 */
+
+enum {
+    WINDOW_BYTES = 128 * 1024,
+    SOCKETS_MAX = 1 << 20, /* In a whole run. */
+    EVENTS_MAX = 4096,
+    EPHEMERAL_PORT_MIN = 32768,
+    EPHEMERAL_PORTS = 28232,
+    SEND_BUFFER_BYTES = 32 * 1024,
+    /* This much unread data keeps a socket from being writable while it connects. */
+    PLUG_BYTES = SEND_BUFFER_BYTES / 2,
+};
+
+enum packet_kind {
+    PACKET_SYN,
+    PACKET_DATA, /* Without data or FIN, this is a keep-alive probe. */
+    PACKET_ACK,
+    PACKET_RESEND, /* An ACK that asks for the rest again: there was a gap, or the window was full.
+                    */
+    PACKET_RESET,
+};
+
+struct packet {
+    TAILQ_ENTRY(packet) entry;
+    int64_t due_ns;
+    enum packet_kind kind;
+    struct endpoint *from;
+    int64_t sequence; /* Of the first byte. In an ACK, that of the next byte expected. */
+    bool has_fin;
+    size_t bytes;
+    char data[];
+};
+
+struct endpoint {
+    struct tcp_socket socket;
+    TAILQ_ENTRY(endpoint) entry; /* In `active`, while it is connecting or open. */
+    struct endpoint *peer;
+    int host;
+    int peer_host;
+    int fd;          /* The simulator's end of the Unix-domain connection. */
+    uint32_t events; /* From epoll, and not yet handled. */
+
+    char *unacked;
+    size_t unacked_bytes;
+    int64_t acked; /* The sequence number of unacked[0]. */
+    bool has_sent_fin;
+    bool is_fin_acked;
+    int64_t last_arrival_ns; /* Packets do not overtake each other. */
+    int64_t progress_ns;     /* Since when it has been waiting for an acknowledgment. */
+    int64_t rto_ns;
+    int64_t retransmit_ns; /* NEVER if everything is acknowledged. */
+
+    int64_t received;
+    bool has_received_fin;
+    bool has_reported_gap;
+    bool is_window_full;
+    int64_t heard_ns;
+    int probes; /* Keep-alive probes since then. */
+};
+
+static struct tcp_link links[SIM_HOSTS][SIM_HOSTS];
+static struct endpoint *endpoints[SOCKETS_MAX]; /* Indexed by ID, from 1. */
+static int last_id;
+static TAILQ_HEAD(, endpoint) active = TAILQ_HEAD_INITIALIZER(active);
+static TAILQ_HEAD(packets, packet) packets = TAILQ_HEAD_INITIALIZER(packets); /* By due_ns. */
+static int64_t next_timer_ns = NEVER; /* It may be too early, but never too late. */
+static bool has_touched_sockets;
+static int relay_fd;
+static int event_fd;
+
+/* ---- Unix-domain sockets ---- */
+
+/* Binds or connects to an abstract name. Returns 0 or a negative errno value. */
+static int use_name(typeof(bind) *call, int fd, const char *name)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+    memcpy(address.sun_path + 1, name, strnlen(name, sizeof(address.sun_path) - 2));
+    return call(fd, (struct sockaddr *)&address, sizeof(address)) == 0 ? 0 : -errno;
+}
+
+static int use_address(typeof(bind) *call, int fd, int host, struct sockaddr_in address)
+{
+    return use_name(call, fd,
+                    PATH("tcp-%d-%x-%x", host, address.sin_addr.s_addr, address.sin_port));
+}
+
+static int new_unix_socket(void)
+{
+    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
+
+    REQUIRE(fd >= 0);
+    return fd;
+}
+
+static void set_option(int fd, int option, int value)
+{
+    REQUIRE(setsockopt(fd, SOL_SOCKET, option, &value, sizeof(value)) == 0);
+}
+
+static void watch(struct endpoint *end, int operation)
+{
+    struct epoll_event event = {EPOLLET | EPOLLIN | (end->is_window_full ? EPOLLOUT : 0),
+                                {.ptr = end}};
+
+    REQUIRE(epoll_ctl(event_fd, operation, end->fd, &event) == 0);
+}
+
+/* ---- endpoints ---- */
+
+static struct endpoint *new_endpoint(int host)
+{
+    struct endpoint *end = reallocate(NULL, sizeof(*end));
+
+    last_id++;
+    REQUIRE(last_id < SOCKETS_MAX);
+    *end = (struct endpoint){.host = host, .fd = -1, .retransmit_ns = NEVER};
+    end->socket = (struct tcp_socket){
+        .id = last_id,
+        .local.sin_family = AF_INET,
+        .options = {.keepalive_idle_s = 7200, .keepalive_interval_s = 75, .keepalive_count = 9},
+    };
+    endpoints[last_id] = end;
+    return end;
+}
+
+static void set_unacked_bytes(struct endpoint *end, size_t bytes)
+{
+    end->unacked_bytes = bytes;
+    shared->send_queues[end->socket.id % SEND_QUEUE_SLOTS] =
+        (struct send_queue){end->socket.id, (int)bytes};
+}
+
+static void activate(struct endpoint *end, int fd, enum tcp_state state)
+{
+    end->fd = fd;
+    end->socket.state = state;
+    end->heard_ns = shared->now_ns;
+    end->unacked = reallocate(NULL, WINDOW_BYTES);
+    set_unacked_bytes(end, 0);
+    set_option(fd, SO_SNDBUF, WINDOW_BYTES);
+    watch(end, EPOLL_CTL_ADD);
+    TAILQ_INSERT_TAIL(&active, end, entry);
+    has_touched_sockets = true;
+}
+
+/* Ends the connection on this side, gracefully if `error` is 0. */
+static void deactivate(struct endpoint *end, int error)
+{
+    /* Unread data would make the kernel report an error of its own. */
+    while (read(end->fd, end->unacked, WINDOW_BYTES) > 0) {
+    }
+    REQUIRE(close(end->fd) == 0);
+    end->fd = -1;
+    end->socket.state = error == 0 ? SOCKET_CLOSED : SOCKET_ABORTED;
+    end->socket.error = end->has_received_fin ? 0 : error;
+    free(end->unacked);
+    end->unacked = NULL;
+    TAILQ_REMOVE(&active, end, entry);
+    has_touched_sockets = true;
+}
+
+/* Returns when the endpoint gives up waiting for an acknowledgment. */
+static int64_t give_up_ns(const struct endpoint *end)
+{
+    if (end->socket.options.user_timeout_ms > 0) {
+        return end->progress_ns + end->socket.options.user_timeout_ms * MS;
+    }
+    return MAX(end->progress_ns, end->heard_ns) +
+           (end->socket.state == SOCKET_CONNECTING ? CONNECT_TIMEOUT_NS : SEND_TIMEOUT_NS);
+}
+
+static int64_t timer_ns(const struct endpoint *end)
+{
+    const struct tcp_options *options = &end->socket.options;
+
+    if (end->fd < 0 || !host_is_running(end->host)) {
+        return NEVER;
+    }
+    if (end->retransmit_ns != NEVER) {
+        return MIN(end->retransmit_ns, give_up_ns(end));
+    }
+    if (!options->keeps_alive) {
+        return NEVER;
+    }
+    return end->probes == 0 ? end->heard_ns + options->keepalive_idle_s * SEC
+                            : end->progress_ns + options->keepalive_interval_s * SEC;
+}
+
+static void schedule_timer(const struct endpoint *end)
+{
+    const int64_t due_ns = timer_ns(end);
+
+    next_timer_ns = MIN(next_timer_ns, due_ns);
+}
+
+/* ---- sending ---- */
+
+/* Sends a packet. A data packet holds the last `bytes` bytes that are not acknowledged. */
+static void transmit(struct endpoint *from, enum packet_kind kind, size_t bytes)
+{
+    const struct tcp_link *link = &links[from->host][from->peer_host];
+    const int64_t latency_ns =
+        from->host == from->peer_host
+            ? LOCAL_LATENCY_NS
+            : random_between(LATENCY_MIN_NS, LATENCY_MAX_NS + link->delay_ns);
+    struct packet *before = TAILQ_LAST(&packets, packets);
+    struct packet *packet;
+
+    if (from->host != from->peer_host && random_chance(link->loss_percent)) {
+        return;
+    }
+    from->last_arrival_ns = MAX(from->last_arrival_ns, shared->now_ns + latency_ns);
+    packet = reallocate(NULL, sizeof(*packet) + bytes);
+    *packet = (struct packet){.due_ns = from->last_arrival_ns,
+                              .kind = kind,
+                              .from = from,
+                              .sequence = from->received,
+                              .bytes = bytes};
+    if (kind == PACKET_DATA) {
+        packet->sequence = from->acked + from->unacked_bytes - bytes;
+        packet->has_fin = from->has_sent_fin;
+        memcpy(packet->data, from->unacked + from->unacked_bytes - bytes, bytes);
+    }
+    while (before != NULL && before->due_ns > packet->due_ns) {
+        before = TAILQ_PREV(before, packets, entry);
+    }
+    if (before == NULL) {
+        TAILQ_INSERT_HEAD(&packets, packet, entry);
+    } else {
+        TAILQ_INSERT_AFTER(&packets, before, packet, entry);
+    }
+}
+
+static void abort_connection(struct endpoint *end, int error)
+{
+    transmit(end, PACKET_RESET, 0);
+    deactivate(end, error);
+}
+
+static void restart_retransmission(struct endpoint *end)
+{
+    const int64_t round_trip_ns =
+        links[end->host][end->peer_host].delay_ns + links[end->peer_host][end->host].delay_ns;
+    const bool is_connecting = end->socket.state == SOCKET_CONNECTING;
+    const bool awaits_ack =
+        is_connecting || end->unacked_bytes > 0 || end->has_sent_fin != end->is_fin_acked;
+
+    end->progress_ns = shared->now_ns;
+    end->rto_ns = is_connecting ? SYN_RTO_NS : RTO_MIN_NS + round_trip_ns;
+    end->retransmit_ns = awaits_ack ? shared->now_ns + end->rto_ns : NEVER;
+}
+
+/* Sends what the process has written, as far as the window allows. */
+static void take_output(struct endpoint *end)
+{
+    while (end->socket.state == SOCKET_OPEN && (end->events & EPOLLIN) != 0 && !end->has_sent_fin &&
+           end->unacked_bytes < WINDOW_BYTES) {
+        const ssize_t bytes =
+            read(end->fd, end->unacked + end->unacked_bytes, WINDOW_BYTES - end->unacked_bytes);
+
+        if (bytes < 0 && errno == EAGAIN) {
+            end->events &= ~EPOLLIN;
+            return;
+        }
+        /* The error means that the process has closed the socket without reading everything. */
+        REQUIRE(bytes >= 0 || errno == ECONNRESET);
+        if (bytes < 0 ||
+            (bytes == 0 && end->socket.options.resets_on_close && (end->events & EPOLLHUP) != 0)) {
+            abort_connection(end, ECONNRESET);
+            return;
+        }
+        has_touched_sockets = true;
+        end->has_sent_fin = bytes == 0;
+        set_unacked_bytes(end, end->unacked_bytes + bytes);
+        transmit(end, PACKET_DATA, bytes);
+        if (end->retransmit_ns == NEVER) {
+            restart_retransmission(end);
+        }
+    }
+}
+
+static void handle_events(struct endpoint *end)
+{
+    if (end->socket.state == SOCKET_CONNECTING && (end->events & EPOLLHUP) != 0) {
+        deactivate(end, ECONNABORTED);
+    }
+    if (end->is_window_full && (end->events & EPOLLOUT) != 0) {
+        end->is_window_full = false;
+        watch(end, EPOLL_CTL_MOD);
+        transmit(end, PACKET_RESEND, 0);
+    }
+    end->events &= ~EPOLLOUT;
+    take_output(end);
+    schedule_timer(end);
+}
+
+static void handle_timer(struct endpoint *end)
+{
+    const struct tcp_options *options = &end->socket.options;
+
+    if (end->retransmit_ns == NEVER) {
+        const bool is_overdue =
+            options->user_timeout_ms > 0
+                ? shared->now_ns >= end->heard_ns + options->user_timeout_ms * MS
+                : end->probes >= options->keepalive_count;
+
+        if (is_overdue && end->probes > 0) {
+            abort_connection(end, ETIMEDOUT);
+            return;
+        }
+        end->probes++;
+        end->progress_ns = shared->now_ns;
+        transmit(end, PACKET_DATA, 0);
+    } else if (shared->now_ns >= give_up_ns(end)) {
+        deactivate(end, ETIMEDOUT);
+    } else {
+        end->rto_ns = MIN(2 * end->rto_ns, RTO_MAX_NS);
+        end->retransmit_ns = shared->now_ns + end->rto_ns;
+        transmit(end, end->socket.state == SOCKET_CONNECTING ? PACKET_SYN : PACKET_DATA,
+                 end->unacked_bytes);
+    }
+}
+
+/* ---- receiving ---- */
+
+/* Creates the server's endpoint, which is aborted if nothing listens. A full backlog creates none.
+ */
+static void connect_to_listener(struct endpoint *client)
+{
+    struct sockaddr_in address = client->socket.remote;
+    const int fd = new_unix_socket();
+    struct endpoint *server;
+    int result;
+
+    /* The name tells tcp_accept() which client this is. */
+    REQUIRE(use_name(bind, fd, PATH("tcp-client-%d", client->socket.id)) == 0);
+    result = use_address(connect, fd, client->peer_host, address);
+    if (result == -ECONNREFUSED) {
+        address.sin_addr.s_addr = INADDR_ANY;
+        result = use_address(connect, fd, client->peer_host, address);
+    }
+    REQUIRE(result == 0 || close(fd) == 0);
+    if (result == -EAGAIN) {
+        return;
+    }
+    REQUIRE(result == 0 || result == -ECONNREFUSED);
+    server = client->peer = new_endpoint(client->peer_host);
+    server->peer = client;
+    server->peer_host = client->host;
+    server->socket.local = client->socket.remote;
+    server->socket.remote = client->socket.local;
+    server->socket.state = SOCKET_ABORTED;
+    if (result == 0) {
+        activate(server, fd, SOCKET_OPEN);
+    }
+}
+
+static void receive_data(struct endpoint *end, const struct packet *packet)
+{
+    const int64_t limit = packet->sequence + packet->bytes;
+
+    if (packet->sequence > end->received) {
+        transmit(end, end->has_reported_gap || end->is_window_full ? PACKET_ACK : PACKET_RESEND, 0);
+        end->has_reported_gap = true;
+        return;
+    }
+    if (end->received < limit) {
+        const ssize_t bytes = send(end->fd, packet->data + (end->received - packet->sequence),
+                                   limit - end->received, MSG_NOSIGNAL);
+
+        if (bytes < 0 && errno != EAGAIN) {
+            REQUIRE(errno == EPIPE || errno == ECONNRESET);
+            abort_connection(end, ECONNRESET);
+            return;
+        }
+        end->received += MAX(bytes, 0);
+        end->has_reported_gap = false;
+        if (end->received < limit) {
+            end->is_window_full = true;
+            watch(end, EPOLL_CTL_MOD);
+        }
+    }
+    if (packet->has_fin && end->received == limit) {
+        REQUIRE(shutdown(end->fd, SHUT_WR) == 0);
+        end->has_received_fin = true;
+        end->received++;
+    }
+    has_touched_sockets = true;
+    transmit(end, PACKET_ACK, 0);
+}
+
+static void receive_ack(struct endpoint *end, const struct packet *packet)
+{
+    if (packet->sequence > end->acked && !end->is_fin_acked) {
+        const size_t advance = packet->sequence - end->acked;
+        const size_t bytes = MIN(advance, end->unacked_bytes);
+
+        end->is_fin_acked = advance > bytes;
+        end->acked += bytes;
+        set_unacked_bytes(end, end->unacked_bytes - bytes);
+        memmove(end->unacked, end->unacked + bytes, end->unacked_bytes);
+        restart_retransmission(end);
+    }
+    if (packet->kind == PACKET_RESEND) {
+        transmit(end, PACKET_DATA, end->unacked_bytes);
+    }
+    take_output(end);
+}
+
+static void receive(struct endpoint *end, const struct packet *packet)
+{
+    if (end->fd < 0) {
+        if (end->socket.state == SOCKET_ABORTED && packet->kind != PACKET_RESET) {
+            transmit(end, PACKET_RESET, 0);
+        } else if (packet->kind == PACKET_DATA) {
+            transmit(end, PACKET_ACK, 0); /* As in TIME_WAIT. */
+        }
+        return;
+    }
+    end->heard_ns = shared->now_ns;
+    end->probes = 0;
+    if (end->socket.state == SOCKET_CONNECTING && packet->kind != PACKET_RESET) {
+        REQUIRE(read(end->fd, end->unacked, PLUG_BYTES) == PLUG_BYTES);
+        end->socket.state = SOCKET_OPEN;
+        restart_retransmission(end);
+        has_touched_sockets = true;
+    }
+    switch (packet->kind) {
+    case PACKET_SYN:
+        transmit(end, PACKET_ACK, 0);
+        break;
+    case PACKET_DATA:
+        receive_data(end, packet);
+        break;
+    case PACKET_ACK:
+    case PACKET_RESEND:
+        receive_ack(end, packet);
+        break;
+    case PACKET_RESET:
+        deactivate(end, end->socket.state == SOCKET_CONNECTING ? ECONNREFUSED : ECONNRESET);
+        break;
+    }
+    if (end->fd >= 0 && end->is_fin_acked && end->has_received_fin) {
+        deactivate(end, 0);
+    }
+    schedule_timer(end);
+}
+
+static void deliver(const struct packet *packet)
+{
+    struct endpoint *from = packet->from;
+
+    if (!host_is_running(from->peer_host)) {
+        return;
+    }
+    /* A server accepts nothing from a client that cannot receive its half of the handshake. */
+    if (from->peer == NULL && from->socket.state == SOCKET_CONNECTING &&
+        (from->host == from->peer_host || links[from->peer_host][from->host].loss_percent < 100)) {
+        connect_to_listener(from);
+    }
+    if (from->peer != NULL) {
+        receive(from->peer, packet);
+    }
+}
+
+/* ---- the network ---- */
+
+/* Iterates over the active endpoints. The body may deactivate the current one. */
+#define FOR_EACH_ENDPOINT(name)                               \
+    for (struct endpoint *name = TAILQ_FIRST(&active), *next; \
+         name != NULL && (next = TAILQ_NEXT(name, entry), true); name = next)
+
+void tcp_init(void)
+{
+    event_fd = epoll_create1(0);
+    relay_fd = new_unix_socket();
+    REQUIRE(event_fd >= 0 && use_name(bind, relay_fd, RELAY_NAME) == 0 && listen(relay_fd, 1) == 0);
+}
+
+int tcp_event_fd(void)
+{
+    return event_fd;
+}
+
+void tcp_collect(void)
+{
+    static struct epoll_event events[EVENTS_MAX];
+    const int count = epoll_wait(event_fd, events, EVENTS_MAX, 0);
+
+    REQUIRE(count >= 0 && count < EVENTS_MAX);
+    /* The order of the events is not repeatable. */
+    for (int i = 0; i < count; i++) {
+        ((struct endpoint *)events[i].data.ptr)->events |= events[i].events;
+    }
+    FOR_EACH_ENDPOINT(end) {
+        if (host_is_running(end->host)) {
+            handle_events(end);
+        }
+    }
+}
+
+bool tcp_run(void)
+{
+    struct packet *packet;
+    bool has_touched;
+
+    while ((packet = TAILQ_FIRST(&packets)) != NULL && packet->due_ns <= shared->now_ns) {
+        TAILQ_REMOVE(&packets, packet, entry);
+        deliver(packet);
+        free(packet);
+    }
+    if (next_timer_ns <= shared->now_ns) {
+        next_timer_ns = NEVER;
+        FOR_EACH_ENDPOINT(end) {
+            if (timer_ns(end) <= shared->now_ns) {
+                handle_timer(end);
+            }
+            schedule_timer(end);
+        }
+    }
+    has_touched = has_touched_sockets;
+    has_touched_sockets = false;
+    return has_touched;
+}
+
+int64_t tcp_next_ns(void)
+{
+    if (has_touched_sockets) {
+        return shared->now_ns;
+    }
+    return TAILQ_EMPTY(&packets) ? next_timer_ns
+                                 : MIN(next_timer_ns, TAILQ_FIRST(&packets)->due_ns);
+}
+
+struct tcp_link *tcp_link(int from_host, int to_host)
+{
+    return &links[from_host][to_host];
+}
+
+void tcp_reset(int host, int other_host)
+{
+    FOR_EACH_ENDPOINT(end) {
+        if ((end->host == host && end->peer_host == other_host) ||
+            (end->host == other_host && end->peer_host == host)) {
+            deactivate(end, ECONNRESET);
+        }
+    }
+}
+
+void tcp_power_off(int host)
+{
+    FOR_EACH_ENDPOINT(end) {
+        if (end->host == host) {
+            deactivate(end, ECONNRESET);
+        }
+    }
+}
+
+/* ---- sockets ---- */
+
+/* Returns the host that an address means on own_host, or -1. */
+static int host_of(struct sockaddr_in address, int own_host)
+{
+    const uint32_t ip = ntohl(address.sin_addr.s_addr);
+
+    if (ip == INADDR_ANY || ip >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET) {
+        return own_host;
+    }
+    return ip - FIRST_ADDRESS < SIM_HOSTS ? (int)(ip - FIRST_ADDRESS) : -1;
+}
+
+static in_port_t port_or_ephemeral(in_port_t port, int id)
+{
+    return port != 0 ? port : htons((uint16_t)(EPHEMERAL_PORT_MIN + id % EPHEMERAL_PORTS));
+}
+
+static void attach(int fd, const struct endpoint *end)
+{
+    set_option(fd, SO_MARK, end->socket.id);
+    set_option(fd, SO_SNDBUF, SEND_BUFFER_BYTES);
+}
+
+void tcp_create(int fd, int host)
+{
+    attach(fd, new_endpoint(host));
+}
+
+struct tcp_socket *tcp_find(int fd)
+{
+    int id = 0;
+
+    REQUIRE(getsockopt(fd, SOL_SOCKET, SO_MARK, &id, &(socklen_t){sizeof(id)}) == 0 ||
+            errno == ENOTSOCK || errno == EBADF);
+    return id == 0 ? NULL : &endpoints[id]->socket;
+}
+
+int tcp_bind(struct tcp_socket *socket, int fd, struct sockaddr_in address)
+{
+    const int host = endpoints[socket->id]->host;
+    int result;
+
+    if (host_of(address, host) != host) {
+        return -EADDRNOTAVAIL;
+    }
+    address.sin_port = port_or_ephemeral(address.sin_port, socket->id);
+    result = use_address(bind, fd, host, address);
+    if (result == 0) {
+        socket->local = address;
+    }
+    return result;
+}
+
+int tcp_connect(struct tcp_socket *socket, int fd, struct sockaddr_in address)
+{
+    static const char plug[PLUG_BYTES];
+    struct endpoint *end = endpoints[socket->id];
+
+    end->peer_host = host_of(address, end->host);
+    if (end->peer_host < 0) {
+        return -ENETUNREACH;
+    }
+    socket->remote = address;
+    socket->local.sin_port = port_or_ephemeral(socket->local.sin_port, socket->id);
+    socket->local.sin_addr.s_addr =
+        end->peer_host == end->host ? address.sin_addr.s_addr : htonl(FIRST_ADDRESS + end->host);
+    REQUIRE(use_name(connect, fd, RELAY_NAME) == 0);
+    REQUIRE(send(fd, plug, sizeof(plug), MSG_DONTWAIT) == sizeof(plug));
+    activate(end, accept4(relay_fd, NULL, NULL, SOCK_NONBLOCK), SOCKET_CONNECTING);
+    transmit(end, PACKET_SYN, 0);
+    restart_retransmission(end);
+    schedule_timer(end);
+    return 0;
+}
+
+struct tcp_socket *tcp_accept(const struct tcp_socket *listener, int fd)
+{
+    struct sockaddr_un name = {0};
+    struct endpoint *end;
+
+    REQUIRE(getpeername(fd, (struct sockaddr *)&name, &(socklen_t){sizeof(name)}) == 0);
+    end = endpoints[field_of(name.sun_path + 1, "tcp-client-", 10)]->peer;
+    end->socket.options = listener->options;
+    attach(fd, end);
+    schedule_timer(end);
+    return &end->socket;
+}
+
+int tcp_unacknowledged_bytes(const struct tcp_socket *socket)
+{
+    const struct endpoint *end = endpoints[socket->id];
+    int unsent_bytes = 0;
+
+    REQUIRE(socket->state != SOCKET_OPEN || ioctl(end->fd, FIONREAD, &unsent_bytes) == 0);
+    return unsent_bytes + (int)end->unacked_bytes;
+}
+
+int tcp_take_error(struct tcp_socket *socket)
+{
+    const int error = socket->error;
+
+    socket->error = 0;
+    return error;
+}
