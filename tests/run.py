@@ -262,6 +262,8 @@ def plan(quick):
     others = compatibility_jobs() + rocksdb_system_jobs()
     units = [Step("simulation", "tests/sim/run.sh", f"{BUILD}/sim", "--seeds", setting("SIM_SEEDS", 300), quick=True),
              Step("faults", f"{BUILD}/faults", "--effort", 20, verbose=True),
+             Step("simulator-machine", "tests/simulator/machine/machine_test.py", f"{BUILD}/simulator",
+                  f"{BUILD}/simulator-probes", quick=True),
              *sorted(unit_jobs(), key=lambda job: job.quick)]
     for job in others + units:
         job.skip_if(tsan, "does not run under ThreadSanitizer")

@@ -4,6 +4,7 @@
 #include "tests/simulator/machine/commands.h"
 
 #include "tests/simulator/machine/disk.h"
+#include "tests/simulator/machine/network.h"
 #include "tests/simulator/machine/process.h"
 #include "tests/simulator/machine/tcp.h"
 #include "tests/simulator/machine/timers.h"
@@ -50,7 +51,7 @@ static void perform(struct process *caller, enum sim_command command, int host, 
         break;
     case SIM_PAUSE_HOST:
         hosts[host].is_paused = a != 0;
-        tcp_collect();
+        tcp_refresh();
         break;
     case SIM_POWER_OFF:
         if (!hosts[host].is_off) {
@@ -67,10 +68,10 @@ static void perform(struct process *caller, enum sim_command command, int host, 
         }
         break;
     case SIM_LINK_LOSS:
-        tcp_link(host, (int)a)->loss_percent = b;
+        network_link(host, (int)a)->loss_percent = b;
         break;
     case SIM_LINK_DELAY:
-        tcp_link(host, (int)a)->delay_ns = b * US;
+        network_link(host, (int)a)->delay_ns = b * US;
         break;
     case SIM_LINK_RESET:
         tcp_reset(host, (int)a);

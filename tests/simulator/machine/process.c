@@ -173,7 +173,10 @@ static void reap(struct process *process)
         struct process *child = thread->process;
 
         if (child->parent == process->pid) {
-            child->parent = 1;
+            char text[PAGE_BYTES];
+
+            REQUIRE(read_text(PATH("/proc/%d/status", child->pid), text, sizeof(text)));
+            child->parent = (pid_t)field_of(text, "PPid:", 10);
             if (child->parent_death_signal != 0) {
                 process_signal(child, child->parent_death_signal);
             }

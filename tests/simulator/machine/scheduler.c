@@ -22,14 +22,13 @@ static bool is_suspended(const struct thread *thread)
     return thread->process->is_stopped || hosts[thread->process->host].is_paused;
 }
 
-/* Asks the kernel, in one call, which waiting threads and which TCP sockets are ready. */
+/* Asks the kernel, in one call, which waiting threads have a ready descriptor. */
 static void poll_descriptors(void)
 {
     static struct pollfd fds[POLLED_FDS_MAX];
     static struct thread *owners[POLLED_FDS_MAX];
-    size_t count = 1;
+    size_t count = 0;
 
-    fds[0] = (struct pollfd){.fd = tcp_event_fd(), .events = POLLIN};
     FOR_EACH_THREAD(thread) {
         for (size_t i = 0; thread->is_waiting && i < thread->call.fd_count; i++) {
             REQUIRE(count < POLLED_FDS_MAX);
@@ -38,11 +37,8 @@ static void poll_descriptors(void)
         }
     }
     REQUIRE(poll(fds, count, 0) >= 0);
-    for (size_t i = 1; i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         owners[i]->is_waiting &= fds[i].revents == 0;
-    }
-    if (fds[0].revents != 0) {
-        tcp_collect();
     }
 }
 
@@ -122,28 +118,21 @@ static void run_slice(struct thread *thread, FILE *trace)
 
 bool scheduler_run(const struct process *program, int64_t end_ns, FILE *trace)
 {
-    bool has_run = true;
-
     while (program->thread_count > 0 && shared->now_ns < end_ns) {
         int64_t next_ns = end_ns;
-        const bool has_fired = timers_run(&next_ns);
         struct thread *thread;
 
         process_free_dead();
-        if (tcp_run() || has_fired || has_run) {
-            poll_descriptors();
-        }
+        timers_run(&next_ns);
+        tcp_run();
+        poll_descriptors();
         thread = choose_thread(&next_ns);
-        has_run = thread != NULL;
-        if (has_run) {
+        if (thread != NULL) {
             run_slice(thread, trace);
-            continue;
-        }
-        next_ns = MIN(next_ns, tcp_next_ns());
-        if (next_ns == NEVER) {
+            tcp_collect();
+        } else if (!tcp_run_until(next_ns)) {
             fail("deadlock: every thread waits, and none has a timeout");
         }
-        shared->now_ns = MAX(shared->now_ns, next_ns);
     }
     return program->thread_count == 0;
 }

@@ -173,7 +173,7 @@ long sockets_get_option(struct thread *thread)
 static long store_option(const struct thread *thread, int *option)
 {
     thread_read(thread, thread->call.args[3], option, sizeof(*option));
-    tcp_collect();
+    tcp_refresh();
     return 0;
 }
 

@@ -111,6 +111,7 @@ long system_prctl(struct thread *thread)
     case PR_SET_TIMERSLACK:
     case PR_SET_THP_DISABLE:
         return 0;
+    case PR_SET_CHILD_SUBREAPER:
     case PR_SET_NAME:
     case PR_GET_NAME:
     case PR_SET_NO_NEW_PRIVS:

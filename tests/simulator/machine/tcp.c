@@ -6,15 +6,10 @@
 
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
-#include <sys/queue.h>
-#include <sys/un.h>
 
-#define FIRST_ADDRESS 0x0a000064 /* 10.0.0.100 */
-#define RELAY_NAME    "tcp-relay"
+#include "tests/simulator/machine/network.h"
+#include "tests/simulator/machine/relay.h"
 
-#define LOCAL_LATENCY_NS   (20 * US)
-#define LATENCY_MIN_NS     (100 * US)
-#define LATENCY_MAX_NS     (500 * US)
 #define SYN_RTO_NS         SEC
 #define RTO_MIN_NS         (200 * MS)
 #define RTO_MAX_NS         (120 * SEC)
@@ -27,29 +22,6 @@ enum {
     EVENTS_MAX = 4096,
     EPHEMERAL_PORT_MIN = 32768,
     EPHEMERAL_PORTS = 28232,
-    SEND_BUFFER_BYTES = 32 * 1024,
-    /* This much unread data keeps a socket from being writable while it connects. */
-    PLUG_BYTES = SEND_BUFFER_BYTES / 2,
-};
-
-enum packet_kind {
-    PACKET_SYN,
-    PACKET_DATA, /* Without data or FIN, this is a keep-alive probe. */
-    PACKET_ACK,
-    PACKET_RESEND, /* An ACK that asks for the rest again: there was a gap, or the window was full.
-                    */
-    PACKET_RESET,
-};
-
-struct packet {
-    TAILQ_ENTRY(packet) entry;
-    int64_t due_ns;
-    enum packet_kind kind;
-    struct endpoint *from;
-    int64_t sequence; /* Of the first byte. In an ACK, that of the next byte expected. */
-    bool has_fin;
-    size_t bytes;
-    char data[];
 };
 
 struct endpoint {
@@ -79,55 +51,22 @@ struct endpoint {
     int probes; /* Keep-alive probes since then. */
 };
 
-static struct tcp_link links[SIM_HOSTS][SIM_HOSTS];
 static struct endpoint *endpoints[SOCKETS_MAX]; /* Indexed by ID, from 1. */
 static int last_id;
 static TAILQ_HEAD(, endpoint) active = TAILQ_HEAD_INITIALIZER(active);
-static TAILQ_HEAD(packets, packet) packets = TAILQ_HEAD_INITIALIZER(packets); /* By due_ns. */
 static int64_t next_timer_ns = NEVER; /* It may be too early, but never too late. */
 static bool has_touched_sockets;
-static int relay_fd;
 static int event_fd;
 
-/* ---- Unix-domain sockets ---- */
-
-/* Binds or connects to an abstract name. Returns 0 or a negative errno value. */
-static int use_name(typeof(bind) *call, int fd, const char *name)
-{
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-
-    memcpy(address.sun_path + 1, name, strnlen(name, sizeof(address.sun_path) - 2));
-    return call(fd, (struct sockaddr *)&address, sizeof(address)) == 0 ? 0 : -errno;
-}
-
-static int use_address(typeof(bind) *call, int fd, int host, struct sockaddr_in address)
-{
-    return use_name(call, fd,
-                    PATH("tcp-%d-%x-%x", host, address.sin_addr.s_addr, address.sin_port));
-}
-
-static int new_unix_socket(void)
-{
-    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
-
-    REQUIRE(fd >= 0);
-    return fd;
-}
-
-static void set_option(int fd, int option, int value)
-{
-    REQUIRE(setsockopt(fd, SOL_SOCKET, option, &value, sizeof(value)) == 0);
-}
+/* ---- endpoints ---- */
 
 static void watch(struct endpoint *end, int operation)
 {
     struct epoll_event event = {EPOLLET | EPOLLIN | (end->is_window_full ? EPOLLOUT : 0),
-                                {.ptr = end}};
+                                {.u32 = end->socket.id}};
 
     REQUIRE(epoll_ctl(event_fd, operation, end->fd, &event) == 0);
 }
-
-/* ---- endpoints ---- */
 
 static struct endpoint *new_endpoint(int host)
 {
@@ -159,7 +98,6 @@ static void activate(struct endpoint *end, int fd, enum tcp_state state)
     end->heard_ns = shared->now_ns;
     end->unacked = reallocate(NULL, WINDOW_BYTES);
     set_unacked_bytes(end, 0);
-    set_option(fd, SO_SNDBUF, WINDOW_BYTES);
     watch(end, EPOLL_CTL_ADD);
     TAILQ_INSERT_TAIL(&active, end, entry);
     has_touched_sockets = true;
@@ -220,37 +158,16 @@ static void schedule_timer(const struct endpoint *end)
 /* Sends a packet. A data packet holds the last `bytes` bytes that are not acknowledged. */
 static void transmit(struct endpoint *from, enum packet_kind kind, size_t bytes)
 {
-    const struct tcp_link *link = &links[from->host][from->peer_host];
-    const int64_t latency_ns =
-        from->host == from->peer_host
-            ? LOCAL_LATENCY_NS
-            : random_between(LATENCY_MIN_NS, LATENCY_MAX_NS + link->delay_ns);
-    struct packet *before = TAILQ_LAST(&packets, packets);
-    struct packet *packet;
+    struct packet *packet = reallocate(NULL, sizeof(*packet) + bytes);
 
-    if (from->host != from->peer_host && random_chance(link->loss_percent)) {
-        return;
-    }
-    from->last_arrival_ns = MAX(from->last_arrival_ns, shared->now_ns + latency_ns);
-    packet = reallocate(NULL, sizeof(*packet) + bytes);
-    *packet = (struct packet){.due_ns = from->last_arrival_ns,
-                              .kind = kind,
-                              .from = from,
-                              .sequence = from->received,
-                              .bytes = bytes};
+    *packet =
+        (struct packet){.kind = kind, .from = from, .sequence = from->received, .bytes = bytes};
     if (kind == PACKET_DATA) {
         packet->sequence = from->acked + from->unacked_bytes - bytes;
         packet->has_fin = from->has_sent_fin;
         memcpy(packet->data, from->unacked + from->unacked_bytes - bytes, bytes);
     }
-    while (before != NULL && before->due_ns > packet->due_ns) {
-        before = TAILQ_PREV(before, packets, entry);
-    }
-    if (before == NULL) {
-        TAILQ_INSERT_HEAD(&packets, packet, entry);
-    } else {
-        TAILQ_INSERT_AFTER(&packets, before, packet, entry);
-    }
+    network_take_packet(packet, from->host, from->peer_host, &from->last_arrival_ns);
 }
 
 static void abort_connection(struct endpoint *end, int error)
@@ -261,8 +178,8 @@ static void abort_connection(struct endpoint *end, int error)
 
 static void restart_retransmission(struct endpoint *end)
 {
-    const int64_t round_trip_ns =
-        links[end->host][end->peer_host].delay_ns + links[end->peer_host][end->host].delay_ns;
+    const int64_t round_trip_ns = network_link(end->host, end->peer_host)->delay_ns +
+                                  network_link(end->peer_host, end->host)->delay_ns;
     const bool is_connecting = end->socket.state == SOCKET_CONNECTING;
     const bool awaits_ack =
         is_connecting || end->unacked_bytes > 0 || end->has_sent_fin != end->is_fin_acked;
@@ -303,6 +220,9 @@ static void take_output(struct endpoint *end)
 
 static void handle_events(struct endpoint *end)
 {
+    if (!host_is_running(end->host)) {
+        return;
+    }
     if (end->socket.state == SOCKET_CONNECTING && (end->events & EPOLLHUP) != 0) {
         deactivate(end, ECONNABORTED);
     }
@@ -349,30 +269,20 @@ static void handle_timer(struct endpoint *end)
  */
 static void connect_to_listener(struct endpoint *client)
 {
-    struct sockaddr_in address = client->socket.remote;
-    const int fd = new_unix_socket();
+    const int fd =
+        relay_connect_server(client->socket.id, client->peer_host, client->socket.remote);
     struct endpoint *server;
-    int result;
 
-    /* The name tells tcp_accept() which client this is. */
-    REQUIRE(use_name(bind, fd, PATH("tcp-client-%d", client->socket.id)) == 0);
-    result = use_address(connect, fd, client->peer_host, address);
-    if (result == -ECONNREFUSED) {
-        address.sin_addr.s_addr = INADDR_ANY;
-        result = use_address(connect, fd, client->peer_host, address);
-    }
-    REQUIRE(result == 0 || close(fd) == 0);
-    if (result == -EAGAIN) {
+    if (fd == -EAGAIN) {
         return;
     }
-    REQUIRE(result == 0 || result == -ECONNREFUSED);
     server = client->peer = new_endpoint(client->peer_host);
     server->peer = client;
     server->peer_host = client->host;
     server->socket.local = client->socket.remote;
     server->socket.remote = client->socket.local;
     server->socket.state = SOCKET_ABORTED;
-    if (result == 0) {
+    if (fd >= 0) {
         activate(server, fd, SOCKET_OPEN);
     }
 }
@@ -442,7 +352,7 @@ static void receive(struct endpoint *end, const struct packet *packet)
     end->heard_ns = shared->now_ns;
     end->probes = 0;
     if (end->socket.state == SOCKET_CONNECTING && packet->kind != PACKET_RESET) {
-        REQUIRE(read(end->fd, end->unacked, PLUG_BYTES) == PLUG_BYTES);
+        relay_release_client(end->fd);
         end->socket.state = SOCKET_OPEN;
         restart_retransmission(end);
         has_touched_sockets = true;
@@ -477,7 +387,7 @@ static void deliver(const struct packet *packet)
     }
     /* A server accepts nothing from a client that cannot receive its half of the handshake. */
     if (from->peer == NULL && from->socket.state == SOCKET_CONNECTING &&
-        (from->host == from->peer_host || links[from->peer_host][from->host].loss_percent < 100)) {
+        network_link(from->peer_host, from->host)->loss_percent < 100) {
         connect_to_listener(from);
     }
     if (from->peer != NULL) {
@@ -495,13 +405,14 @@ static void deliver(const struct packet *packet)
 void tcp_init(void)
 {
     event_fd = epoll_create1(0);
-    relay_fd = new_unix_socket();
-    REQUIRE(event_fd >= 0 && use_name(bind, relay_fd, RELAY_NAME) == 0 && listen(relay_fd, 1) == 0);
+    REQUIRE(event_fd >= 0);
+    relay_init();
 }
 
-int tcp_event_fd(void)
+static int compare_events(const void *a, const void *b)
 {
-    return event_fd;
+    return (int)(((const struct epoll_event *)a)->data.u32 -
+                 ((const struct epoll_event *)b)->data.u32);
 }
 
 void tcp_collect(void)
@@ -510,24 +421,23 @@ void tcp_collect(void)
     const int count = epoll_wait(event_fd, events, EVENTS_MAX, 0);
 
     REQUIRE(count >= 0 && count < EVENTS_MAX);
-    /* The order of the events is not repeatable. */
+    qsort(events, count, sizeof(events[0]), compare_events); /* Their order is not repeatable. */
     for (int i = 0; i < count; i++) {
-        ((struct endpoint *)events[i].data.ptr)->events |= events[i].events;
-    }
-    FOR_EACH_ENDPOINT(end) {
-        if (host_is_running(end->host)) {
-            handle_events(end);
-        }
+        endpoints[events[i].data.u32]->events |= events[i].events;
+        handle_events(endpoints[events[i].data.u32]);
     }
 }
 
-bool tcp_run(void)
+void tcp_refresh(void)
 {
-    struct packet *packet;
-    bool has_touched;
+    FOR_EACH_ENDPOINT(end) {
+        handle_events(end);
+    }
+}
 
-    while ((packet = TAILQ_FIRST(&packets)) != NULL && packet->due_ns <= shared->now_ns) {
-        TAILQ_REMOVE(&packets, packet, entry);
+void tcp_run(void)
+{
+    for (struct packet *packet; (packet = network_receive()) != NULL;) {
         deliver(packet);
         free(packet);
     }
@@ -540,23 +450,19 @@ bool tcp_run(void)
             schedule_timer(end);
         }
     }
-    has_touched = has_touched_sockets;
-    has_touched_sockets = false;
-    return has_touched;
 }
 
-int64_t tcp_next_ns(void)
+bool tcp_run_until(int64_t end_ns)
 {
-    if (has_touched_sockets) {
-        return shared->now_ns;
+    for (has_touched_sockets = false; !has_touched_sockets && shared->now_ns < end_ns; tcp_run()) {
+        const int64_t next_ns = MIN(MIN(end_ns, next_timer_ns), network_next_ns());
+
+        if (next_ns == NEVER) {
+            return false;
+        }
+        shared->now_ns = MAX(shared->now_ns, next_ns);
     }
-    return TAILQ_EMPTY(&packets) ? next_timer_ns
-                                 : MIN(next_timer_ns, TAILQ_FIRST(&packets)->due_ns);
-}
-
-struct tcp_link *tcp_link(int from_host, int to_host)
-{
-    return &links[from_host][to_host];
+    return true;
 }
 
 void tcp_reset(int host, int other_host)
@@ -580,39 +486,20 @@ void tcp_power_off(int host)
 
 /* ---- sockets ---- */
 
-/* Returns the host that an address means on own_host, or -1. */
-static int host_of(struct sockaddr_in address, int own_host)
-{
-    const uint32_t ip = ntohl(address.sin_addr.s_addr);
-
-    if (ip == INADDR_ANY || ip >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET) {
-        return own_host;
-    }
-    return ip - FIRST_ADDRESS < SIM_HOSTS ? (int)(ip - FIRST_ADDRESS) : -1;
-}
-
 static in_port_t port_or_ephemeral(in_port_t port, int id)
 {
     return port != 0 ? port : htons((uint16_t)(EPHEMERAL_PORT_MIN + id % EPHEMERAL_PORTS));
 }
 
-static void attach(int fd, const struct endpoint *end)
-{
-    set_option(fd, SO_MARK, end->socket.id);
-    set_option(fd, SO_SNDBUF, SEND_BUFFER_BYTES);
-}
-
 void tcp_create(int fd, int host)
 {
-    attach(fd, new_endpoint(host));
+    relay_set_id(fd, new_endpoint(host)->socket.id);
 }
 
 struct tcp_socket *tcp_find(int fd)
 {
-    int id = 0;
+    const int id = relay_id(fd);
 
-    REQUIRE(getsockopt(fd, SOL_SOCKET, SO_MARK, &id, &(socklen_t){sizeof(id)}) == 0 ||
-            errno == ENOTSOCK || errno == EBADF);
     return id == 0 ? NULL : &endpoints[id]->socket;
 }
 
@@ -621,11 +508,11 @@ int tcp_bind(struct tcp_socket *socket, int fd, struct sockaddr_in address)
     const int host = endpoints[socket->id]->host;
     int result;
 
-    if (host_of(address, host) != host) {
+    if (network_host(address.sin_addr, host) != host) {
         return -EADDRNOTAVAIL;
     }
     address.sin_port = port_or_ephemeral(address.sin_port, socket->id);
-    result = use_address(bind, fd, host, address);
+    result = relay_bind(fd, host, address);
     if (result == 0) {
         socket->local = address;
     }
@@ -634,20 +521,17 @@ int tcp_bind(struct tcp_socket *socket, int fd, struct sockaddr_in address)
 
 int tcp_connect(struct tcp_socket *socket, int fd, struct sockaddr_in address)
 {
-    static const char plug[PLUG_BYTES];
     struct endpoint *end = endpoints[socket->id];
 
-    end->peer_host = host_of(address, end->host);
+    end->peer_host = network_host(address.sin_addr, end->host);
     if (end->peer_host < 0) {
         return -ENETUNREACH;
     }
     socket->remote = address;
     socket->local.sin_port = port_or_ephemeral(socket->local.sin_port, socket->id);
-    socket->local.sin_addr.s_addr =
-        end->peer_host == end->host ? address.sin_addr.s_addr : htonl(FIRST_ADDRESS + end->host);
-    REQUIRE(use_name(connect, fd, RELAY_NAME) == 0);
-    REQUIRE(send(fd, plug, sizeof(plug), MSG_DONTWAIT) == sizeof(plug));
-    activate(end, accept4(relay_fd, NULL, NULL, SOCK_NONBLOCK), SOCKET_CONNECTING);
+    socket->local.sin_addr =
+        end->peer_host == end->host ? address.sin_addr : network_address(end->host);
+    activate(end, relay_connect_client(fd), SOCKET_CONNECTING);
     transmit(end, PACKET_SYN, 0);
     restart_retransmission(end);
     schedule_timer(end);
@@ -656,13 +540,10 @@ int tcp_connect(struct tcp_socket *socket, int fd, struct sockaddr_in address)
 
 struct tcp_socket *tcp_accept(const struct tcp_socket *listener, int fd)
 {
-    struct sockaddr_un name = {0};
-    struct endpoint *end;
+    struct endpoint *end = endpoints[relay_client_id(fd)]->peer;
 
-    REQUIRE(getpeername(fd, (struct sockaddr *)&name, &(socklen_t){sizeof(name)}) == 0);
-    end = endpoints[field_of(name.sun_path + 1, "tcp-client-", 10)]->peer;
     end->socket.options = listener->options;
-    attach(fd, end);
+    relay_set_id(fd, end->socket.id);
     schedule_timer(end);
     return &end->socket;
 }

@@ -9,12 +9,6 @@
 
 #include "tests/simulator/machine/world.h"
 
-/* The faults of one direction between two hosts. */
-struct tcp_link {
-    int64_t loss_percent;
-    int64_t delay_ns;
-};
-
 /* The socket options that have an effect. */
 struct tcp_options {
     int keeps_alive;
@@ -46,20 +40,20 @@ struct tcp_socket {
 /* Creates the network. */
 void tcp_init(void);
 
-/* Returns a descriptor that is readable when tcp_collect() has work. */
-int tcp_event_fd(void);
-
-/* Sends what the processes have written. Also call it after resuming a host or changing options. */
+/* Sends what the processes have written. */
 void tcp_collect(void);
 
-/* Handles the packets and timers that are due. Returns true if a socket may have become ready. */
-bool tcp_run(void);
+/* Takes into account that a host was resumed, or that the options of a socket were changed. */
+void tcp_refresh(void);
 
-/* Returns the true time before which tcp_run() has nothing to do. */
-int64_t tcp_next_ns(void);
+/* Handles the packets and timers that are due. */
+void tcp_run(void);
 
-/* Returns the faults of a link, for the caller to change. */
-struct tcp_link *tcp_link(int from_host, int to_host);
+/*
+ * Lets the time pass until end_ns, or until a socket may have become ready. Returns false if
+ * neither will ever happen.
+ */
+bool tcp_run_until(int64_t end_ns);
 
 /* Resets both ends of all connections between two hosts. */
 void tcp_reset(int host, int other_host);

@@ -89,18 +89,14 @@ static void fire(struct timer *timer)
     }
 }
 
-bool timers_run(int64_t *next_ns)
+void timers_run(int64_t *next_ns)
 {
-    bool has_fired = false;
-
     for (struct timer *timer = timers; timer < timers + timer_count; timer++) {
         if (timer->deadline.due_ns <= shared->now_ns) {
             fire(timer);
-            has_fired = true;
         }
         *next_ns = MIN(*next_ns, timer->deadline.due_ns);
     }
-    return has_fired;
 }
 
 void timers_adjust_clock(int host, int64_t drift_ppm, int64_t step_ns)

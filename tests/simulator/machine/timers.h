@@ -6,8 +6,8 @@
 
 #include "tests/simulator/machine/thread.h"
 
-/* Fires the timers that are due, and returns true if any was. Lowers *next_ns to the next one. */
-bool timers_run(int64_t *next_ns);
+/* Fires the timers that are due. Lowers *next_ns to the next one. */
+void timers_run(int64_t *next_ns);
 
 /* Sets the drift of a host's clocks, steps its wall clock, and moves all deadlines accordingly. */
 void timers_adjust_clock(int host, int64_t drift_ppm, int64_t step_ns);
