@@ -6,6 +6,7 @@
 #include <linux/audit.h>
 #include <linux/seccomp.h>
 #include <stddef.h>
+#include <sys/mman.h>
 
 #include "tests/simulator/machine/commands.h"
 #include "tests/simulator/machine/files.h"
@@ -128,7 +129,8 @@ static const struct rule rules[] = {
 
     /* The simulated kernel lacks these, and their callers do without them. */
     FIXED(rseq, -ENOSYS), FIXED(clone3, -ENOSYS), FIXED(statx, -ENOSYS),
-    FIXED(io_uring_setup, -ENOSYS), FIXED(seccomp, -ENOSYS), FIXED(landlock_create_ruleset, -ENOSYS),
+    FIXED(timer_create, -ENOSYS), FIXED(io_uring_setup, -ENOSYS),
+    FIXED(seccomp, -ENOSYS), FIXED(landlock_create_ruleset, -ENOSYS),
     FIXED(getxattr, -ENOTSUP), FIXED(lgetxattr, -ENOTSUP), FIXED(fgetxattr, -ENOTSUP),
     FIXED(listxattr, -ENOTSUP), FIXED(llistxattr, -ENOTSUP), FIXED(flistxattr, -ENOTSUP),
     FIXED(setxattr, -ENOTSUP), FIXED(fsetxattr, -ENOTSUP), FIXED(removexattr, -ENOTSUP),
@@ -153,7 +155,13 @@ const struct sock_fprog *calls_filter(void)
         BPF_STMT(BPF_ALU | BPF_AND, ~(PAGE_BYTES - 1)),
         SKIP_UNLESS(SHARED_ADDRESS, 1),
         RETURN(ALLOW),
+        /* Private mappings are frequent, and cannot change a file. */
         LOAD(nr, 0),
+        SKIP_UNLESS(SYS_mmap, 4),
+        LOAD(args[3], 0),
+        BPF_JUMP(BPF_JMP | BPF_JSET, MAP_SHARED, 0, 1),
+        RETURN(TRACE),
+        RETURN(ALLOW),
     };
     static struct sock_filter code[BPF_MAXINSNS];
     static struct sock_fprog filter = {.filter = code};
