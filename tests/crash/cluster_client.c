@@ -6,13 +6,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
+#include <unistd.h>
 
 #include "tests/support/check.h"
 #include "tests/support/seed.h"
 
 enum {
-    RETRY_PAUSE_NS = 5 * 1000 * 1000, /* Pause after a request that could not be sent. */
+    RETRY_PAUSE_US = 5000, /* Pause after a request that could not be sent. */
     SWITCH_NODE_PERCENT = 1,
     /*
      * The bits of a written value from VALUE_SHIFT upward hold the client's number, and the lower
@@ -35,6 +35,15 @@ struct session {
 void cluster_client_path(uint64_t key, char *dst, size_t dst_bytes)
 {
     (void)snprintf(dst, dst_bytes, "/lin/%" PRIu64, key);
+}
+
+void cluster_client_pause(const struct cluster_clients *shared, uint64_t *random, unsigned min_us)
+{
+    const uint64_t pause_us = check_random_between(random, min_us, min_us + shared->pause_max_us);
+
+    if (pause_us > 0) {
+        (void)usleep((useconds_t)pause_us);
+    }
 }
 
 static void connect_to(struct session *session, size_t position)
@@ -113,11 +122,6 @@ static void handle_response(struct session *session, const struct history_reques
         return;
     }
     atomic_fetch_add(&shared->failed_requests, 1);
-    if (reply->sent_ns == 0) {
-        const struct timespec pause = {.tv_nsec = RETRY_PAUSE_NS};
-
-        (void)nanosleep(&pause, NULL);
-    }
     switch_node(session);
 }
 
@@ -144,6 +148,7 @@ static void *run(void *ctx)
         cluster_client_path(request.key, path, sizeof(path));
         (void)history_send(&client->history, &session.connection, path, &request, &reply);
         handle_response(&session, &request, &reply);
+        cluster_client_pause(shared, &client->random, reply.sent_ns == 0 ? RETRY_PAUSE_US : 0);
         if (test_random_below(&client->random, 100) < SWITCH_NODE_PERCENT) {
             switch_node(&session);
         }

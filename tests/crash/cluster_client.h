@@ -26,6 +26,8 @@ enum {
 /* State shared between all clients and the test driver. */
 struct cluster_clients {
     const struct cluster *cluster;
+    unsigned pause_max_us;   /* Each client pauses for up to this long between its requests. */
+    unsigned clock_gain_ppm; /* The clock of a node may run this much faster than the clients'. */
     _Atomic bool stopping;
     /*
      * Number of the set of keys that the clients currently use. The test increments it to switch to
@@ -52,6 +54,9 @@ struct cluster_client {
  * keys, the new keys get numbers that were never used before.
  */
 void cluster_client_path(uint64_t key, char *dst, size_t dst_bytes);
+
+/* Sleeps for min_us, plus a random time of up to shared->pause_max_us. */
+void cluster_client_pause(const struct cluster_clients *shared, uint64_t *random, unsigned min_us);
 
 /*
  * Starts the client's thread. The `number` argument identifies the client in the history of

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "tests/support/check.h"
@@ -58,12 +57,13 @@ static void call(struct lease_holder *holder, const char *path)
         } else if (!is_query) {
             holder->renewals += holder->lease != 0;
             holder->lease = (uint64_t)field_of(&reply, "\"ID\":\"");
-            holder->promised =
-                ms_clock_add_ms((struct ms_instant){reply.sent_ns}, (uint64_t)ttl_s * 1000);
+            holder->promised = ms_clock_add_ms(
+                (struct ms_instant){reply.sent_ns},
+                (uint64_t)ttl_s * (1000000 - holder->shared->clock_gain_ppm) / 1000);
         }
     }
     connection_fini(&connection);
-    (void)usleep(PAUSE_US);
+    cluster_client_pause(holder->shared, &holder->random, PAUSE_US);
 }
 
 static void *run(void *ctx)

@@ -28,7 +28,7 @@ struct probe {
     struct connection requests;
     struct connection watch;
     struct reply reply;
-    char failure[320];
+    char *failure;
 };
 
 static uint64_t limit_ms(void)
@@ -46,7 +46,7 @@ static bool call(struct probe *probe, struct connection *connection, const char 
     if (reply->status / 100 == 2 && strstr(reply->body, expected) != NULL) {
         return true;
     }
-    (void)snprintf(probe->failure, sizeof(probe->failure), "%s %s: status %d: %.200s", method, path,
+    (void)snprintf(probe->failure, LIVENESS_FAILURE_BYTES, "%s %s: status %d: %.200s", method, path,
                    reply->status, reply->status != 0 ? reply->body : strerror(reply->error));
     return false;
 }
@@ -62,7 +62,7 @@ static bool serves_keys(struct probe *probe)
     }
     (void)snprintf(event, sizeof(event), "id: %" PRIu64 "\n", probe->reply.revision);
     if (!connection_await(&probe->watch, event)) {
-        (void)snprintf(probe->failure, sizeof(probe->failure), "a watch did not deliver a write");
+        (void)snprintf(probe->failure, LIVENESS_FAILURE_BYTES, "a watch did not deliver a write");
         return false;
     }
     return call(probe, &probe->requests, "GET", KEY, "", "alive");
@@ -80,15 +80,16 @@ static bool serves_leases(struct probe *probe)
     return call(probe, &probe->requests, "POST", "/v3/lease/keepalive", body, "\"TTL\":\"60\"");
 }
 
-static bool serves(struct probe *probe, const struct cluster_node *node)
+bool liveness_probe(const struct cluster_node *node, char failure[static LIVENESS_FAILURE_BYTES])
 {
+    struct probe probe = {.failure = failure};
     bool is_served;
 
-    connection_init_at(&probe->requests, &node->api, CLUSTER_CLIENT_DEADLINE_MS);
-    connection_init_at(&probe->watch, &node->api, CLUSTER_CLIENT_DEADLINE_MS);
-    is_served = serves_keys(probe) && serves_leases(probe);
-    connection_fini(&probe->watch);
-    connection_fini(&probe->requests);
+    connection_init_at(&probe.requests, &node->api, CLUSTER_CLIENT_DEADLINE_MS);
+    connection_init_at(&probe.watch, &node->api, CLUSTER_CLIENT_DEADLINE_MS);
+    is_served = serves_keys(&probe) && serves_leases(&probe);
+    connection_fini(&probe.watch);
+    connection_fini(&probe.requests);
     return is_served;
 }
 
@@ -99,16 +100,16 @@ void liveness_check(struct liveness *liveness, struct cluster *cluster,
     uint64_t elapsed_ms = 0;
 
     for (size_t i = 0; i < cluster->node_count; i++) {
-        struct probe probe = {.failure = "none"};
+        char failure[LIVENESS_FAILURE_BYTES] = "none";
 
         while (must_serve[i]) {
-            const bool is_served = serves(&probe, &cluster->nodes[i]);
+            const bool is_served = liveness_probe(&cluster->nodes[i], failure);
 
             elapsed_ms = (ms_clock_now().ns - began.ns) / MS_CLOCK_NS_PER_MS;
             if (elapsed_ms > limit_ms()) {
                 cluster_fini(cluster, false); /* Prints the logs. */
                 check_fail("node %zu did not serve within %" PRIu64 " ms (%s); last failure: %s",
-                           i + 1, limit_ms(), situation, probe.failure);
+                           i + 1, limit_ms(), situation, failure);
             }
             if (is_served) {
                 break;

@@ -11,6 +11,7 @@
 #include "tests/support/cluster.h"
 
 enum {
+    LIVENESS_FAILURE_BYTES = 320,
     LIVENESS_SITUATION_BYTES = 512
 };
 
@@ -20,6 +21,9 @@ struct liveness {
     uint64_t worst_ms;
     char worst_situation[LIVENESS_SITUATION_BYTES];
 };
+
+/* Sends every kind of request to a node once. If one fails, describes it and returns false. */
+bool liveness_probe(const struct cluster_node *node, char failure[static LIVENESS_FAILURE_BYTES]);
 
 /*
  * Waits until each node whose position is set in must_serve has served every kind of request. Fails

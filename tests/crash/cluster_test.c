@@ -284,7 +284,7 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
         cluster_client_start(&client_threads[i], &clients, i, seed + 1 + i);
     }
     lease_holders_start(holders, &clients, seed);
-    watchers_start(&watchers, &clients, seed);
+    watchers_start(&watchers, &clients, WATCHERS_MAX, seed);
     if (old_binary != NULL) {
         cluster_upgrade_run(&cluster, &clients, old_binary);
     } else {

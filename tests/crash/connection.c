@@ -5,10 +5,12 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -18,6 +20,7 @@
 
 enum {
     RESPONSE_DEADLINE_MS = 30000,
+    PRINTED_BYTES = 200,
     REQUEST_BYTES = 16384
 };
 
@@ -25,6 +28,17 @@ enum {
 
 static char user_credentials[sizeof(struct user_header) + 2];
 static char root_credentials[sizeof(struct user_header) + 2];
+static bool prints_requests;
+
+void connection_set_user(const char *header)
+{
+    (void)snprintf(user_credentials, sizeof(user_credentials), "%s\r\n", header);
+}
+
+void connection_print_requests(void)
+{
+    prints_requests = true;
+}
 
 void connection_enable_auth(const struct node *node, const char *kind)
 {
@@ -36,7 +50,7 @@ void connection_enable_auth(const struct node *node, const char *kind)
     users_enable(node, client);
     users_add(client, "tester", "READWRITE", "/");
     user = is_basic ? users_basic("tester", USERS_PASSWORD) : users_login(client, "tester");
-    (void)snprintf(user_credentials, sizeof(user_credentials), "%s\r\n", user.line);
+    connection_set_user(user.line);
     user = users_basic("root", USERS_PASSWORD);
     (void)snprintf(root_credentials, sizeof(root_credentials), "%s\r\n", user.line);
     http_client_destroy(client);
@@ -218,6 +232,15 @@ void connection_send(struct connection *connection, const char *method, const ch
         disconnect(connection);
         reply->status = 0;
         reply->error = failure;
+    }
+    if (prints_requests && reply->sent_ns != 0) {
+        const char *result = failure != 0 ? strerror(failure) : reply->body;
+
+        (void)printf("request: %s %s %s %s -> %d after %" PRIu64 " ms, revision %" PRIu64
+                     ": %.*s\n",
+                     inet_ntoa(connection->address.sin_addr), method, path, body, reply->status,
+                     (ms_clock_now().ns - reply->sent_ns) / MS_CLOCK_NS_PER_MS, reply->revision,
+                     (int)MIN(strcspn(result, "\r\n"), PRINTED_BYTES), result);
     }
 }
 

@@ -45,6 +45,12 @@ struct reply {
  */
 void connection_enable_auth(const struct node *node, const char *kind);
 
+/* Makes all later connections send this Authorization header, which has no line ending. */
+void connection_set_user(const char *header);
+
+/* Makes connection_send() print each request with its result. */
+void connection_print_requests(void);
+
 /* Returns the header line with the credentials of root or of the ordinary user, or "" for none. */
 const char *connection_credentials(bool is_root);
 

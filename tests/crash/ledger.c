@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/crash/connection.h"
 #include "tests/support/check.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "tests/crash/connection.h"
+struct connection;
 
 struct ledger_key {
     uint64_t value;    /* Last acknowledged value. */

@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -28,13 +27,10 @@ enum {
     TEXT_BYTES = 1 << 20,
     POLL_MS = 20,
     RETRY_MS = 50,
-    /*
-     * In each loop iteration, a watch is ended and replaced by a new watch with probability
-     * 1/LEAVE_ONE_IN.
-     */
-    LEAVE_ONE_IN = 4000,
+    /* On average, one watch is replaced by a new one in this number of loop iterations. */
+    LEAVE_ONE_IN = 20,
     VERIFY_MS = 60000,
-    WRITER_PAUSE_NS = 3 * 1000 * 1000
+    WRITER_PAUSE_US = 3000
 };
 
 static const char last_key[] = "/watched/last";
@@ -310,6 +306,7 @@ static size_t write_rest(const struct watcher *watcher, char *dst, size_t dst_by
 
 static void connect_to(struct watcher *watcher, const struct sockaddr_in *address)
 {
+    const struct timeval timeout = {.tv_sec = 1};
     char request[1024];
     const size_t len_bytes = watcher->is_v3 ? write_v3(watcher, request, sizeof(request))
                                             : write_rest(watcher, request, sizeof(request));
@@ -318,6 +315,7 @@ static void connect_to(struct watcher *watcher, const struct sockaddr_in *addres
     watcher->text_bytes = 0;
     watcher->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     check_that(watcher->fd >= 0, "socket: %s", strerror(errno));
+    (void)setsockopt(watcher->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
     if (connect(watcher->fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
         send(watcher->fd, request, len_bytes, MSG_NOSIGNAL) != (ssize_t)len_bytes) {
         disconnect(watcher);
@@ -337,7 +335,11 @@ static void replace_watch(struct watchers *watchers, struct watcher *watcher)
     event_history_add(&watchers->event_history, watcher);
     watcher->is_v3 = test_random_below(random, 3) == 0;
     watcher->is_prefix = test_random_below(random, 4) == 0;
-    if (watcher->is_prefix) {
+    if (watcher == &watchers->watchers[0]) {
+        /* The others can be verified only in the revisions that a watch of all keys has seen. */
+        watcher->is_prefix = true;
+        (void)snprintf(watcher->key, sizeof(watcher->key), "/");
+    } else if (watcher->is_prefix) {
         (void)snprintf(watcher->key, sizeof(watcher->key), "%s",
                        prefixes[test_random_below(random, 3)]);
     } else if (test_random_below(random, 3) == 0) {
@@ -376,7 +378,7 @@ static void connect_any(struct watchers *watchers, struct watcher *watcher)
 /* Reconnects disconnected watchers and processes incoming data. */
 static void serve(struct watchers *watchers, struct watcher *all, size_t count)
 {
-    struct pollfd polled[WATCHERS + 1];
+    struct pollfd polled[WATCHERS_MAX];
     const struct ms_instant now = ms_clock_now();
 
     for (size_t i = 0; i < count; i++) {
@@ -398,12 +400,12 @@ static void *run(void *ctx)
     struct watchers *watchers = ctx;
 
     while (!atomic_load(&watchers->stopping)) {
-        for (size_t i = 0; i < WATCHERS; i++) {
-            if (test_random_below(&watchers->random, LEAVE_ONE_IN) == 0) {
+        for (size_t i = 1; i < watchers->count; i++) {
+            if (test_random_below(&watchers->random, LEAVE_ONE_IN * watchers->count) == 0) {
                 replace_watch(watchers, &watchers->watchers[i]);
             }
         }
-        serve(watchers, watchers->watchers, WATCHERS);
+        serve(watchers, watchers->watchers, watchers->count);
     }
     return NULL;
 }
@@ -436,7 +438,6 @@ static void write_something(struct connection *connection, uint64_t *random)
 
 static void *run_writer(void *ctx)
 {
-    const struct timespec pause = {.tv_nsec = WRITER_PAUSE_NS};
     const struct watchers *watchers = ctx;
     const struct cluster_clients *clients = watchers->clients;
     uint64_t random = watchers->random ^ 1;
@@ -452,7 +453,7 @@ static void *run_writer(void *ctx)
                            CLUSTER_CLIENT_DEADLINE_MS);
         for (int i = 0; i < 50 && !atomic_load(&clients->stopping); i++) {
             write_something(&connection, &random);
-            (void)nanosleep(&pause, NULL);
+            cluster_client_pause(clients, &random, WRITER_PAUSE_US);
         }
         connection_fini(&connection);
     }
@@ -473,11 +474,13 @@ static void fini_watcher(struct watchers *watchers, struct watcher *watcher)
     free(watcher->text);
 }
 
-void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed)
+void watchers_start(struct watchers *watchers, struct cluster_clients *clients, size_t count,
+                    uint64_t seed)
 {
+    watchers->count = count;
     watchers->clients = clients;
     watchers->random = seed;
-    for (size_t i = 0; i < WATCHERS; i++) {
+    for (size_t i = 0; i < watchers->count; i++) {
         init_watcher(&watchers->watchers[i]);
         replace_watch(watchers, &watchers->watchers[i]);
     }
@@ -550,7 +553,7 @@ static size_t count_wrong(const struct watchers *watchers, const struct watcher 
 {
     size_t wrong = 0;
 
-    for (size_t i = 0; i < WATCHERS; i++) {
+    for (size_t i = 0; i < watchers->count; i++) {
         wrong += !verify_one(&watchers->watchers[i], all, verbose && wrong < 5);
     }
     return wrong;
@@ -587,7 +590,7 @@ bool watchers_verify(struct watchers *watchers, size_t position)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), VERIFY_MS);
     struct watcher all;
-    size_t wrong = WATCHERS;
+    size_t wrong = watchers->count;
 
     atomic_store(&watchers->stopping, true);
     (void)pthread_join(watchers->writer, NULL);
@@ -599,15 +602,15 @@ bool watchers_verify(struct watchers *watchers, size_t position)
     restart_from(&all, 1);
     while ((!has_last(&all) || wrong > 0) && ms_clock_now().ns < end.ns) {
         serve(watchers, &all, 1);
-        serve(watchers, watchers->watchers, WATCHERS);
+        serve(watchers, watchers->watchers, watchers->count);
         wrong = has_last(&all) ? count_wrong(watchers, &all, false) : wrong;
     }
     wrong = count_wrong(watchers, &all, true);
     (void)printf("%zu watches, %zu connections, %zu restarts after compaction: %zu of the last "
-                 "%d watches differ from the history of %zu changes\n",
-                 watchers->begun, watchers->resumed, watchers->compacted, wrong, WATCHERS,
+                 "%zu watches differ from the history of %zu changes\n",
+                 watchers->begun, watchers->resumed, watchers->compacted, wrong, watchers->count,
                  all.count);
-    for (size_t i = 0; i < WATCHERS; i++) {
+    for (size_t i = 0; i < watchers->count; i++) {
         fini_watcher(watchers, &watchers->watchers[i]);
     }
     if (!has_last(&all)) {

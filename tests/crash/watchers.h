@@ -22,7 +22,7 @@
 #include "tests/crash/event_history.h"
 
 enum {
-    WATCHERS = 200,
+    WATCHERS_MAX = 200,
     WATCHER_KEY_BYTES = 32
 };
 
@@ -56,7 +56,8 @@ struct watchers {
     pthread_t thread;
     pthread_t writer;
     _Atomic bool stopping;
-    struct watcher watchers[WATCHERS];
+    struct watcher watchers[WATCHERS_MAX];
+    size_t count;
     struct event_history event_history;
     uint64_t newest; /* Highest revision seen by any watcher. */
     size_t begun;    /* Total number of watches started. */
@@ -71,10 +72,11 @@ struct watchers {
 bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event);
 
 /*
- * Starts the watcher thread, and the extra writer thread that produces multi-key revisions and
- * lease expirations.
+ * Starts a thread with `count` watches, and the extra writer thread that produces multi-key
+ * revisions and lease expirations.
  */
-void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
+void watchers_start(struct watchers *watchers, struct cluster_clients *clients, size_t count,
+                    uint64_t seed);
 
 /*
  * Stops the watchers and compares their events with the store's history. Returns true if they
