@@ -372,6 +372,8 @@ test-console: deps
 	@$(MAKE) $(BUILDING) all
 	@tests/console/run.sh $(BUILD) $(T)
 
+include tests/simulator/scenario.mk
+
 # Runs the simulation with consecutive seeds on all cores.
 .PHONY: soak
 soak: $(BUILD)/sim

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -304,9 +305,21 @@ static size_t write_rest(const struct watcher *watcher, char *dst, size_t dst_by
                             connection_credentials(false), id);
 }
 
+/* A machine that has lost power neither rejects new connections nor closes its old ones. */
+static void detect_silence(int fd)
+{
+    const struct timeval connect_timeout = {.tv_sec = 1};
+    const int keepalive_s = 2;
+    const int on = 1;
+
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &connect_timeout, sizeof(connect_timeout));
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s, sizeof(keepalive_s));
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &keepalive_s, sizeof(keepalive_s));
+}
+
 static void connect_to(struct watcher *watcher, const struct sockaddr_in *address)
 {
-    const struct timeval timeout = {.tv_sec = 1};
     char request[1024];
     const size_t len_bytes = watcher->is_v3 ? write_v3(watcher, request, sizeof(request))
                                             : write_rest(watcher, request, sizeof(request));
@@ -315,7 +328,7 @@ static void connect_to(struct watcher *watcher, const struct sockaddr_in *addres
     watcher->text_bytes = 0;
     watcher->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     check_that(watcher->fd >= 0, "socket: %s", strerror(errno));
-    (void)setsockopt(watcher->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
+    detect_silence(watcher->fd);
     if (connect(watcher->fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
         send(watcher->fd, request, len_bytes, MSG_NOSIGNAL) != (ssize_t)len_bytes) {
         disconnect(watcher);

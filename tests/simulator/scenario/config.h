@@ -1,0 +1,59 @@
+/*
+ * The hosts of a run, and the configuration that its seed selects.
+ */
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_CONFIG_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_CONFIG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "tests/simulator/control.h"
+
+#define CONFIG_PROGRAM     SIM_BIN_DIR "/metastore"
+#define CONFIG_OLD_PROGRAM SIM_BIN_DIR "/metastore-old"
+#define CONFIG_KEY_FILE    SIM_ROOT "/cluster.key"
+#define CONFIG_BACKUP_DIR  SIM_ROOT "/backups"
+#define CONFIG_PASSWORD    "secret"
+
+/* The clients and the operator are on host 0, and the members on the hosts from 1. */
+enum {
+    HOST_LAST_MEMBER = 6,
+    HOST_CLONE,
+    HOST_STANDBY,
+    HOST_RESTORED,
+    HOSTS
+};
+
+/* A set of hosts is a bit mask. */
+#define HOST_BIT(host) (1u << (host))
+#define FOR_EACH_HOST(host, set)             \
+    for (int host = 0; host < HOSTS; host++) \
+        if (((set)&HOST_BIT(host)) != 0)
+
+enum {
+    CONFIG_CLIENT_PORT = 9121,
+    CONFIG_PEER_PORT = 9021,
+    CONFIG_DRIFT_MAX_PPM = 20000,
+    /* The time in which members without faults must serve, including the time to restart them. */
+    CONFIG_RECOVERY_MS = 15000
+};
+
+struct config {
+    int nodes; /* The number of initial members. */
+    bool has_auth;
+    bool has_scheduled_backups;
+    bool starts_old;        /* The initial members run CONFIG_OLD_PROGRAM. */
+    unsigned pause_max_ms;  /* The longest pause between two requests of a client. */
+    unsigned ballast_bytes; /* The largest value that a transaction writes to fill the log. */
+    unsigned history;       /* The value of --history. */
+    char options[512];      /* The options that all nodes share. */
+    char backends[HOSTS][48];
+};
+
+/* It does not change after config_draw(). */
+extern struct config config;
+
+/* Draws the configuration and prints it. */
+void config_draw(uint64_t random);
+
+#endif

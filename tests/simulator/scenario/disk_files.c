@@ -1,0 +1,156 @@
+#include "tests/simulator/scenario/disk_files.h"
+
+#include <fnmatch.h>
+#include <fts.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/rpc.h"
+#include "tests/simulator/scenario/task.h"
+#include "tests/support/files.h"
+
+enum {
+    FILES_MAX = 256,
+    SECTOR_BYTES = 512
+};
+
+struct listing {
+    char paths[FILES_MAX][FILES_PATH_BYTES];
+    unsigned count;
+};
+
+static unsigned corrupted_hosts;
+static unsigned unrepaired_hosts;
+
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+    return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+/* Lists the regular files that match and are not empty. */
+static void list_files(int host, const char *pattern, struct listing *out)
+{
+    FTS *walk = fts_open((char *[]){machines[host].dir, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+
+    check_that(walk != NULL, "cannot list %s", machines[host].dir);
+    out->count = 0;
+    for (const FTSENT *entry = fts_read(walk); entry != NULL; entry = fts_read(walk)) {
+        if (entry->fts_info == FTS_F && entry->fts_statp->st_size > 0 &&
+            fnmatch(pattern, entry->fts_path, FNM_EXTMATCH) == 0) {
+            check_that(out->count < FILES_MAX, "too many files: %s", machines[host].dir);
+            files_path(out->paths[out->count++], FILES_PATH_BYTES, "%s", entry->fts_path);
+        }
+    }
+    (void)fts_close(walk);
+}
+
+unsigned disk_files_count(int host, const char *pattern)
+{
+    struct listing listing;
+
+    list_files(host, pattern, &listing);
+    return listing.count;
+}
+
+static void corrupt_file(const char *path, uint64_t *random)
+{
+    size_t len_bytes;
+    char *data = files_read(path, &len_bytes);
+    size_t used_bytes = len_bytes;
+    size_t offset;
+
+    while (used_bytes > 1 && data[used_bytes - 1] == 0) {
+        used_bytes--;
+    }
+    offset = test_random_below(random, used_bytes);
+    switch (test_random_below(random, 4)) {
+    case 0:
+        task_note("deleting %s", path);
+        check_that(unlink(path) == 0, "cannot delete %s", path);
+        break;
+    case 1:
+        task_note("truncating %s to %zu of %zu bytes", path, offset, used_bytes);
+        files_write(path, data, offset);
+        break;
+    case 2:
+        task_note("zeroing %s at byte %zu of %zu", path, offset, used_bytes);
+        memset(data + offset, 0, MIN(SECTOR_BYTES, len_bytes - offset));
+        files_write(path, data, len_bytes);
+        break;
+    default:
+        task_note("flipping a bit of %s at byte %zu of %zu", path, offset, used_bytes);
+        data[offset] ^= 1;
+        files_write(path, data, len_bytes);
+    }
+    free(data);
+}
+
+/* Makes the log mark durable, without which corruption can look exactly like a torn write. */
+static void power_off_synced(int host)
+{
+    char path[FILES_PATH_BYTES];
+    size_t len_bytes;
+    char *mark;
+
+    files_path(path, sizeof(path), "%s/log-mark", machines[host].dir);
+    machine_hold(host, HOLD_KILLED);
+    mark = files_read(path, &len_bytes);
+    machine_hold(host, HOLD_OFF);
+    machine_release(host, HOLD_KILLED);
+    files_write(path, mark, len_bytes);
+    free(mark);
+}
+
+bool disk_files_corrupt(struct step *step)
+{
+    const int voters = __builtin_popcount(machine_hosts(ROLE_VOTER));
+    struct listing files;
+
+    if ((corrupted_hosts & step->hosts) != 0 ||
+        __builtin_popcount(corrupted_hosts) >= (voters - 1) / 2 || machines[step->host].pid == 0) {
+        return false;
+    }
+    corrupted_hosts |= step->hosts;
+    unrepaired_hosts |= step->hosts;
+    monitor_allow(step->hosts, SYMPTOM_CORRUPTION | SYMPTOM_DEATH);
+    power_off_synced(step->host);
+    list_files(step->host, task_one_in(&step->random, 3) ? "*" : "*.@(wal|snap|sst|log)", &files);
+    check_that(files.count > 0, "host %d has no data", step->host);
+    corrupt_file(files.paths[test_random_below(&step->random, files.count)], &step->random);
+    machine_release(step->host, HOLD_OFF);
+    rpc_await_serving(step->host);
+    unrepaired_hosts &= ~step->hosts;
+    return true;
+}
+
+unsigned disk_files_unrepaired(void)
+{
+    return unrepaired_hosts;
+}
+
+bool disk_files_clone(struct step *step)
+{
+    const unsigned symptoms = SYMPTOM_DEATH | SYMPTOM_EXIT | SYMPTOM_CORRUPTION;
+    const struct machine *original = &machines[step->host];
+
+    /* The copy of a sole voter is a working cluster. */
+    if (config.nodes == 1) {
+        return false;
+    }
+    machine_hold(step->host, HOLD_OFF);
+    machine_hold(HOST_CLONE, HOLD_OFF);
+    files_copy_tree(original->dir, machines[HOST_CLONE].dir);
+    machine_release(HOST_CLONE, HOLD_OFF);
+    machine_release(step->host, HOLD_OFF);
+
+    monitor_allow(HOST_BIT(HOST_CLONE), symptoms);
+    machines[HOST_CLONE].backends = original->backends;
+    machine_install(HOST_CLONE, ROLE_OUTSIDER, original->id, "%s", original->cluster_options);
+    task_sleep_ms(check_random_between(&step->random, 3000, 12000));
+    machine_erase(HOST_CLONE);
+    monitor_forbid(HOST_BIT(HOST_CLONE), symptoms);
+    return true;
+}

@@ -1,0 +1,24 @@
+/*
+ * Faults and checks that work on the files in a data directory.
+ */
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_DISK_FILES_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_DISK_FILES_H
+
+#include "tests/simulator/scenario/step.h"
+
+/*
+ * Corrupts one file of a member, and waits until the member serves again. A corruption can stay
+ * unnoticed for long, so a run corrupts only a minority of the members, and each only once.
+ */
+bool disk_files_corrupt(struct step *step);
+
+/* Returns the set of hosts that have not served since their corruption. */
+unsigned disk_files_unrepaired(void);
+
+/* Runs a copy of a member's data directory at another address, where clients also use it. */
+bool disk_files_clone(struct step *step);
+
+/* Returns the number of files in a host's data directory whose paths match a shell pattern. */
+unsigned disk_files_count(int host, const char *pattern);
+
+#endif

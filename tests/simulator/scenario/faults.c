@@ -1,0 +1,292 @@
+/*
+ * Faults of processes, networks, disks and clocks. Each function begins its fault, waits, and ends
+ * it.
+ */
+#include "tests/simulator/scenario/faults.h"
+
+#include <signal.h>
+#include <string.h>
+#include <sys/queue.h>
+
+#include "tests/simulator/scenario/disk_files.h"
+#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/procedures.h"
+#include "tests/simulator/scenario/task.h"
+
+/* All hosts except that of the clients. */
+#define SERVERS (HOST_BIT(HOSTS) - HOST_BIT(1))
+
+/* ---- settings that overlap ---- */
+
+/* A setting of the simulator that one fault wants. Where faults overlap, the strongest applies. */
+struct setting {
+    LIST_ENTRY(setting) link;
+    enum sim_command command;
+    unsigned hosts;
+    unsigned to;   /* For links, the peers to which the hosts' packets are affected, */
+    unsigned from; /* and the peers whose packets to the hosts are. */
+    int64_t value;
+};
+
+static LIST_HEAD(, setting) settings;
+static pthread_mutex_t settings_lock = PTHREAD_MUTEX_INITIALIZER;
+
+/* A setting that is not about links covers the pairs in which `host` and `peer` are the same. */
+static bool covers(const struct setting *setting, int host, int peer)
+{
+    const bool has_host = (setting->hosts & HOST_BIT(host)) != 0;
+    const bool has_peer = (setting->hosts & HOST_BIT(peer)) != 0;
+
+    if ((setting->to | setting->from) == 0) {
+        return has_host && host == peer;
+    }
+    return has_host != has_peer &&
+           (has_host ? setting->to & HOST_BIT(peer) : setting->from & HOST_BIT(host)) != 0;
+}
+
+static void apply_strongest(enum sim_command command, int host, int peer)
+{
+    int64_t value = 0;
+
+    for (const struct setting *at = LIST_FIRST(&settings); at != NULL; at = LIST_NEXT(at, link)) {
+        if (at->command == command && covers(at, host, peer) && llabs(at->value) > llabs(value)) {
+            value = at->value;
+        }
+    }
+    if (command == SIM_DISK_FULL) {
+        sim_control(command, host, value != 0, value);
+    } else if (host == peer) {
+        sim_control(command, host, value, 0);
+    } else {
+        sim_control(command, host, peer, value);
+    }
+}
+
+static void refresh(const struct setting *setting)
+{
+    (void)pthread_mutex_lock(&settings_lock);
+    for (int host = 0; host < HOSTS; host++) {
+        for (int peer = 0; peer < HOSTS; peer++) {
+            if (covers(setting, host, peer)) {
+                apply_strongest(setting->command, host, peer);
+            }
+        }
+    }
+    (void)pthread_mutex_unlock(&settings_lock);
+}
+
+static bool set_links(const struct step *step, enum sim_command command, unsigned to, unsigned from,
+                      int64_t value)
+{
+    struct setting setting = {
+        .command = command, .hosts = step->hosts, .to = to, .from = from, .value = value};
+
+    task_note("step %u sets the value %" PRId64, step->number, value);
+    LIST_INSERT_HEAD(&settings, &setting, link);
+    refresh(&setting);
+    step_wait(step);
+    LIST_REMOVE(&setting, link);
+    refresh(&setting);
+    return true;
+}
+
+static bool set(const struct step *step, enum sim_command command, int64_t value)
+{
+    return set_links(step, command, 0, 0, value);
+}
+
+/* ---- processes ---- */
+
+static bool hold_down(const struct step *step, enum hold hold)
+{
+    FOR_EACH_HOST(host, step->hosts) {
+        machine_hold(host, hold);
+    }
+    step_wait(step);
+    FOR_EACH_HOST(host, step->hosts) {
+        machine_release(host, hold);
+    }
+    return true;
+}
+
+static bool stop_node(struct step *step)
+{
+    return hold_down(step, HOLD_STOPPED);
+}
+
+static bool kill_node(struct step *step)
+{
+    return hold_down(step, HOLD_KILLED);
+}
+
+static bool pause_node(struct step *step)
+{
+    return hold_down(step, HOLD_PAUSED);
+}
+
+static bool cut_power(struct step *step)
+{
+    return hold_down(step, HOLD_OFF);
+}
+
+static bool signal_worker(struct step *step, int signal_number)
+{
+    const pid_t pid = monitor_any_worker(step->host, &step->random);
+
+    if (pid == 0 || kill(pid, signal_number) != 0) {
+        return false;
+    }
+    task_note("step %u sent SIG%s to pid %d", step->number, sigabbrev_np(signal_number), pid);
+    if (signal_number == SIGSTOP) {
+        step_wait(step);
+        (void)kill(pid, SIGCONT);
+    }
+    return true;
+}
+
+/* After SIGABRT, unlike SIGKILL, the node does not reuse the memory engine. */
+static bool kill_worker(struct step *step)
+{
+    return signal_worker(step, task_one_in(&step->random, 3) ? SIGABRT : SIGKILL);
+}
+
+static bool pause_worker(struct step *step)
+{
+    return signal_worker(step, SIGSTOP);
+}
+
+/* ---- the network ---- */
+
+static bool partition(struct step *step)
+{
+    return set_links(step, SIM_LINK_LOSS, SERVERS, SERVERS, 100);
+}
+
+static bool cut_outgoing(struct step *step)
+{
+    return set_links(step, SIM_LINK_LOSS, SERVERS, 0, 100);
+}
+
+static bool cut_incoming(struct step *step)
+{
+    return set_links(step, SIM_LINK_LOSS, 0, SERVERS, 100);
+}
+
+/* The other end is a member, or the host of the clients. */
+static bool cut_link(struct step *step)
+{
+    const int peer =
+        machine_any((machine_hosts(ROLES_MEMBER) | HOST_BIT(0)) & ~step->hosts, &step->random);
+
+    task_note("step %u cuts the link to host %d", step->number, peer);
+    return set_links(step, SIM_LINK_LOSS, HOST_BIT(peer), HOST_BIT(peer), 100);
+}
+
+static bool lose_packets(struct step *step)
+{
+    return set_links(step, SIM_LINK_LOSS, ~0u, ~0u, ONE_OF_NUMBERS(&step->random, 2, 10, 40));
+}
+
+static bool delay_packets(struct step *step)
+{
+    return set_links(step, SIM_LINK_DELAY, ~0u, ~0u,
+                     ONE_OF_NUMBERS(&step->random, 20000, 200000, 1500000));
+}
+
+static bool reset_connections(struct step *step)
+{
+    FOR_EACH_HOST(peer, ~step->hosts) {
+        sim_control(SIM_LINK_RESET, step->host, peer, 0);
+    }
+    return true;
+}
+
+/* ---- disks and clocks ---- */
+
+static bool slow_disk(struct step *step)
+{
+    return set(step, SIM_DISK_DELAY, ONE_OF_NUMBERS(&step->random, 20000, 100000));
+}
+
+static bool stall_disk(struct step *step)
+{
+    return set(step, SIM_DISK_DELAY, 5000000);
+}
+
+static bool fill_disk(struct step *step)
+{
+    return set(step, SIM_DISK_FULL, ONE_OF_NUMBERS(&step->random, 1, 100000, 10000000));
+}
+
+static bool fail_reads(struct step *step)
+{
+    return set(step, SIM_DISK_READ_ERRORS, ONE_OF_NUMBERS(&step->random, 5, 30, 100));
+}
+
+static bool fail_writes(struct step *step)
+{
+    return set(step, SIM_DISK_WRITE_ERRORS, ONE_OF_NUMBERS(&step->random, 2, 20, 100));
+}
+
+static bool drift_clock(struct step *step)
+{
+    return set(step, SIM_CLOCK_DRIFT,
+               task_one_in(&step->random, 2) ? CONFIG_DRIFT_MAX_PPM : -CONFIG_DRIFT_MAX_PPM);
+}
+
+static bool step_clock(struct step *step)
+{
+    const int64_t sign = task_one_in(&step->random, 2) ? 1 : -1;
+    const int64_t jump_s = sign * ONE_OF_NUMBERS(&step->random, 1, 60, 86400);
+
+    task_note("step %u moves the clock by %" PRId64 " s", step->number, jump_s);
+    sim_control(SIM_CLOCK_STEP, step->host, jump_s * 1000000, 0);
+    step_wait(step);
+    sim_control(SIM_CLOCK_STEP, step->host, -jump_s * 1000000, 0);
+    return true;
+}
+
+/* ---- the table ---- */
+
+enum {
+    OUTAGE = STEP_LASTS | STEP_SPREADS,
+    MAINTENANCE = STEP_PROCEDURE | STEP_EXCLUSIVE,
+    RESTARTS = SYMPTOM_ELECTION | SYMPTOM_DEATH,
+    EXITS = RESTARTS | SYMPTOM_EXIT
+};
+
+const struct step_kind fault_kinds[] = {
+    /* name, function, traits, symptoms */
+    {"kill-worker", kill_worker, 0, RESTARTS},
+    {"pause-worker", pause_worker, 0, RESTARTS},
+    {"stop", stop_node, OUTAGE, SYMPTOM_ELECTION},
+    {"kill", kill_node, OUTAGE, SYMPTOM_ELECTION},
+    {"pause", pause_node, OUTAGE, SYMPTOM_ELECTION},
+    {"power", cut_power, OUTAGE, SYMPTOM_ELECTION},
+    {"partition", partition, OUTAGE, SYMPTOM_ELECTION},
+    {"cut-outgoing", cut_outgoing, STEP_LASTS, SYMPTOM_ELECTION},
+    {"cut-incoming", cut_incoming, STEP_LASTS, SYMPTOM_ELECTION},
+    {"cut-link", cut_link, 0, SYMPTOM_ELECTION},
+    {"loss", lose_packets, 0, SYMPTOM_ELECTION},
+    {"delay", delay_packets, 0, SYMPTOM_ELECTION},
+    {"reset", reset_connections, 0, 0},
+    {"slow-disk", slow_disk, OUTAGE, 0},
+    {"stalled-disk", stall_disk, OUTAGE, RESTARTS},
+    {"full-disk", fill_disk, OUTAGE | STEP_NEW_ONLY, EXITS},
+    {"read-errors", fail_reads, OUTAGE | STEP_NEW_ONLY, EXITS | SYMPTOM_CORRUPTION},
+    {"write-errors", fail_writes, OUTAGE | STEP_NEW_ONLY, EXITS},
+    {"clock-drift", drift_clock, STEP_LASTS, 0},
+    {"clock-step", step_clock, STEP_LASTS, 0},
+    {"corrupt", disk_files_corrupt, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
+    {"clone", disk_files_clone, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
+    {"add", procedure_add, MAINTENANCE, 0},
+    {"remove", procedure_remove, MAINTENANCE, EXITS},
+    {"replace", procedure_replace, MAINTENANCE, EXITS},
+    {"transfer", procedure_transfer, STEP_PROCEDURE, SYMPTOM_ELECTION},
+    {"priority", procedure_set_priority, STEP_PROCEDURE, SYMPTOM_ELECTION},
+    {"restore", procedure_restore, STEP_PROCEDURE, 0},
+    {"standby", procedure_standby, STEP_PROCEDURE, 0},
+    {"upgrade", procedure_upgrade, MAINTENANCE, SYMPTOM_ELECTION},
+    {NULL, NULL, 0, 0},
+};

@@ -1,0 +1,192 @@
+#include "tests/simulator/scenario/machine.h"
+
+#include <signal.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/process.h"
+#include "tests/simulator/scenario/task.h"
+#include "tests/support/files.h"
+
+enum {
+    RESTART_DELAY_MS = 1000
+};
+
+struct machine machines[HOSTS];
+
+static struct service {
+    int holds[HOLDS];
+    bool was_stopped; /* The scenario has asked the present process to end. */
+} services[HOSTS];
+
+/* Keeps a machine from going down while a process is on its way there. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
+
+unsigned machine_hosts(unsigned roles)
+{
+    unsigned hosts = 0;
+
+    for (int host = 1; host < HOSTS; host++) {
+        hosts |= (machines[host].role & roles) != 0 ? HOST_BIT(host) : 0;
+    }
+    return hosts;
+}
+
+int machine_any(unsigned hosts, uint64_t *random)
+{
+    int host;
+
+    check_that(hosts != 0, "there is no host to choose");
+    do {
+        host = (int)test_random_below(random, HOSTS);
+    } while ((hosts & HOST_BIT(host)) == 0);
+    return host;
+}
+
+struct urls machine_urls(unsigned hosts, int port)
+{
+    struct urls urls = {""};
+
+    FOR_EACH_HOST(host, hosts) {
+        const size_t used = strlen(urls.text);
+
+        files_path(urls.text + used, sizeof(urls.text) - used, "%shttp://10.0.0.%d:%d",
+                   used > 0 ? "," : "", 100 + host, port);
+    }
+    return urls;
+}
+
+static bool may_start(int host)
+{
+    for (int hold = 0; hold < HOLDS; hold++) {
+        if (services[host].holds[hold] > 0) {
+            return false;
+        }
+    }
+    return machines[host].role != ROLE_UNUSED;
+}
+
+static void start_node(int host)
+{
+    struct machine *machine = &machines[host];
+    const bool has_backups = config.has_scheduled_backups && host <= HOST_LAST_MEMBER;
+
+    services[host].was_stopped = false;
+    machine->started_ms = task_now_ms();
+    machine->pid = process_start(
+        host,
+        "%s --id %u %s %s %s %s --config %s --node-dir %s --memory-dir " SIM_ROOT "/memory%d "
+        "--listen-client-urls %s --listen-peer-urls %s --sandbox off --request-timeout 2s "
+        "--password-hash bcrypt --bcrypt-cost 4",
+        machine->is_old ? CONFIG_OLD_PROGRAM : CONFIG_PROGRAM, machine->id,
+        machine->cluster_options, machine->backends, config.options,
+        has_backups ? "--backup-dir " CONFIG_BACKUP_DIR
+                      " --backup-interval 20s --backup-archive-interval 5s"
+                    : "",
+        machine->config_file, machine->dir, host,
+        machine_urls(HOST_BIT(host), CONFIG_CLIENT_PORT).text,
+        machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
+}
+
+static void *manage(void *ctx)
+{
+    struct machine *machine = ctx;
+    const int host = (int)(machine - machines);
+
+    for (;;) {
+        int status;
+
+        (void)pthread_mutex_lock(&lock);
+        while (!may_start(host)) {
+            (void)pthread_cond_wait(&changed, &lock);
+        }
+        start_node(host);
+        (void)pthread_mutex_unlock(&lock);
+        status = process_wait(machine->pid);
+        machine->pid = 0;
+        task_note("the node on host %d ended with status %d", host, status);
+        if (!services[host].was_stopped) {
+            monitor_report(host, SYMPTOM_EXIT, "the node ended by itself");
+            task_sleep_ms(RESTART_DELAY_MS);
+        }
+    }
+    return NULL;
+}
+
+void machine_install(int host, enum role role, unsigned id, const char *format, ...)
+{
+    struct machine *machine = &machines[host];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(machine->cluster_options, sizeof(machine->cluster_options), format, arguments);
+    va_end(arguments);
+    machine->id = id;
+    machine->role = role;
+    (void)pthread_cond_broadcast(&changed);
+}
+
+void machine_erase(int host)
+{
+    machines[host].role = ROLE_UNUSED;
+    machine_hold(host, HOLD_OFF);
+    machines[host].is_old = false;
+    check_that(files_remove_tree(machines[host].dir), "cannot remove %s", machines[host].dir);
+    machine_release(host, HOLD_OFF);
+}
+
+void machine_hold(int host, enum hold hold)
+{
+    struct service *service = &services[host];
+
+    (void)pthread_mutex_lock(&lock);
+    service->was_stopped |= hold != HOLD_PAUSED;
+    if (service->holds[hold]++ == 0) {
+        if (hold == HOLD_PAUSED) {
+            sim_control(SIM_PAUSE_HOST, host, 1, 0);
+        } else if (hold != HOLD_STOPPED) {
+            sim_control(hold == HOLD_OFF ? SIM_POWER_OFF : SIM_KILL_HOST, host, 0, 0);
+        } else if (machines[host].pid != 0) {
+            (void)kill(machines[host].pid, SIGTERM);
+        }
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+void machine_release(int host, enum hold hold)
+{
+    (void)pthread_mutex_lock(&lock);
+    if (--services[host].holds[hold] == 0 && (hold == HOLD_PAUSED || hold == HOLD_OFF)) {
+        sim_control(hold == HOLD_OFF ? SIM_POWER_ON : SIM_PAUSE_HOST, host, 0, 0);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    (void)pthread_cond_broadcast(&changed);
+}
+
+void machine_start_cluster(void)
+{
+    static const char key[] = "8f3b1c7d52e9a6403d7e1fb2c58a94e60b7d3f21a9c4e8570f6d2b3a1c9e7458\n";
+    const unsigned initial = HOST_BIT(config.nodes + 1) - HOST_BIT(1);
+
+    (void)umask(077);
+    files_write(CONFIG_KEY_FILE, key, strlen(key));
+    check_that(mkdir(CONFIG_BACKUP_DIR, 0700) == 0, "cannot create " CONFIG_BACKUP_DIR);
+    for (int host = 1; host < HOSTS; host++) {
+        struct machine *machine = &machines[host];
+
+        machine->role = ROLE_UNUSED;
+        machine->backends = config.backends[host];
+        files_path(machine->dir, sizeof(machine->dir), SIM_ROOT "/disk%d/node", host);
+        files_path(machine->config_file, sizeof(machine->config_file), SIM_ROOT "/%d.ini", host);
+        files_write(machine->config_file, "\n", 1);
+        (void)task_start(manage, machine);
+    }
+    FOR_EACH_HOST(host, initial) {
+        machines[host].is_old = config.starts_old;
+        machine_install(host, ROLE_VOTER, (unsigned)host, "--cluster %s",
+                        machine_urls(initial, CONFIG_PEER_PORT).text);
+    }
+}

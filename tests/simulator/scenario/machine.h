@@ -1,0 +1,73 @@
+/*
+ * The machines that run nodes. Each has a service manager, which starts the installed node whenever
+ * it is not running, unless a fault holds the machine down.
+ */
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_MACHINE_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_MACHINE_H
+
+#include <sys/types.h>
+
+#include "tests/simulator/scenario/config.h"
+
+/* A set of roles is a bit mask. */
+enum role {
+    ROLE_UNUSED = 1,
+    ROLE_VOTER = 2,
+    ROLE_CHANGING = 4, /* It is being added or removed, so it may or may not be a voter. */
+    ROLE_OUTSIDER = 8, /* A clone, a standby or a restored node. */
+    ROLES_MEMBER = ROLE_VOTER | ROLE_CHANGING
+};
+
+/* The ways to hold a machine down. */
+enum hold {
+    HOLD_STOPPED, /* with SIGTERM */
+    HOLD_KILLED,
+    HOLD_PAUSED,
+    HOLD_OFF,
+    HOLDS
+};
+
+struct machine {
+    enum role role;
+    unsigned id;
+    bool is_old; /* It runs CONFIG_OLD_PROGRAM. A change takes effect at the next start. */
+    pid_t pid;   /* The supervisor, or 0. */
+    uint64_t started_ms;
+    const char *backends; /* The options that select its engine and its log store. */
+    char dir[32];         /* The data directory. */
+    char config_file[32];
+    char cluster_options[320];
+};
+
+struct urls {
+    char text[256];
+};
+
+extern struct machine machines[HOSTS];
+
+/* Starts the service managers, and the initial members. */
+void machine_start_cluster(void);
+
+/* Returns the set of hosts that have one of the roles. */
+unsigned machine_hosts(unsigned roles);
+
+/* Returns a random element of a set of hosts, which must not be empty. */
+int machine_any(unsigned hosts, uint64_t *random);
+
+/* Returns the comma-separated URLs of a port on a set of hosts. */
+struct urls machine_urls(unsigned hosts, int port);
+
+/* Installs a node on an unused machine. The format gives the options that name its cluster. */
+__attribute__((format(printf, 4, 5))) void machine_install(int host, enum role role, unsigned id,
+                                                           const char *format, ...);
+
+/* Kills the node, and deletes its data. */
+void machine_erase(int host);
+
+/* Takes a machine down until machine_release(). Calls nest. */
+void machine_hold(int host, enum hold hold);
+
+/* Undoes one call of machine_hold(). */
+void machine_release(int host, enum hold hold);
+
+#endif

@@ -1,0 +1,80 @@
+/*
+ * The program that runs inside the simulator. From a seed, it draws a cluster, its faults and its
+ * clients, runs them, and checks the outcome. See tests/simulator/README.md.
+ */
+#include <getopt.h>
+#include <signal.h>
+
+#include "tests/simulator/scenario/checks.h"
+#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/plan.h"
+#include "tests/simulator/scenario/task.h"
+#include "tests/simulator/scenario/workload.h"
+
+__attribute__((noreturn)) static void fail(const char *text)
+{
+    task_note("FAILED: %s", text);
+    _exit(1);
+}
+
+static void run(const struct plan_options *options, uint64_t random)
+{
+    config_draw(test_random(&random));
+    plan_draw(options, test_random(&random));
+    monitor_start();
+
+    monitor_allow(HOST_BIT(1), SYMPTOM_ELECTION);
+    machine_start_cluster();
+    workload_start(test_random(&random));
+    monitor_forbid(HOST_BIT(1), SYMPTOM_ELECTION);
+
+    plan_run();
+    workload_check_liveness(machine_hosts(ROLE_VOTER));
+    /* The rest of the run shows whether the cluster is stable when no fault explains anything. */
+    task_sleep_ms(MONITOR_GRACE_MS);
+    workload_finish();
+    checks_at_rest();
+    monitor_finish();
+    task_note("passed");
+}
+
+int main(int argc, char **argv)
+{
+    static const struct option known[] = {{"seed", required_argument, NULL, 's'},
+                                          {"rounds", required_argument, NULL, 'r'},
+                                          {"kinds", required_argument, NULL, 'k'},
+                                          {"drop", required_argument, NULL, 'd'},
+                                          {NULL, 0, NULL, 0}};
+    struct plan_options options = {.rounds = 3, .dropped = ""};
+    uint64_t seed = 0;
+    int option;
+
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)setenv("TMPDIR", SIM_ROOT, 1);
+    check_set_handler(fail);
+    while ((option = getopt_long(argc, argv, "", known, NULL)) != -1) {
+        switch (option) {
+        case 's':
+            seed = strtoull(optarg, NULL, 10);
+            break;
+        case 'r':
+            options.rounds = (unsigned)strtoul(optarg, NULL, 10);
+            break;
+        case 'k':
+            options.kinds = optarg;
+            break;
+        case 'd':
+            options.dropped = optarg;
+            break;
+        default:
+            fail("usage: scenario --seed N [--rounds N] [--kinds LIST] [--drop LIST]");
+        }
+    }
+    check_that(options.rounds <= PLAN_ROUNDS_MAX, "--rounds is at most %d", PLAN_ROUNDS_MAX);
+    /* Elsewhere, the scenario would send real signals and leave files behind. */
+    check_that(access(CONFIG_PROGRAM, X_OK) == 0, "run this program with `make simulate`");
+    run(&options, seed);
+    return 0;
+}

@@ -1,0 +1,177 @@
+#include "tests/simulator/scenario/monitor.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "tests/simulator/scenario/config.h"
+#include "tests/simulator/scenario/task.h"
+#include "tests/support/files.h"
+
+enum {
+    SYMPTOMS = 5
+};
+
+static const char *const symptom_names[SYMPTOMS] = {"election", "death of a worker", "exit",
+                                                    "corruption", "divergence"};
+static const char *const worker_fields[] = {
+    "worker=apid pid=", "worker=raftd pid=", "worker=storaged pid="};
+
+/* A message without a symptom is only counted, to show which paths the runs reach. */
+static struct {
+    const char *text;
+    unsigned symptom;
+    unsigned count;
+} messages[] = {
+    {"became leader", SYMPTOM_ELECTION, 0},
+    {"worker died", SYMPTOM_DEATH, 0},
+    {"this member's state is corrupt", SYMPTOM_CORRUPTION, 0},
+    {"skipped a corrupt state or snapshot", SYMPTOM_CORRUPTION, 0},
+    {"the Raft log is corrupt", SYMPTOM_CORRUPTION, 0},
+    {"the Raft log has lost", SYMPTOM_CORRUPTION, 0},
+    {"found a corrupt file", SYMPTOM_CORRUPTION, 0},
+    {"this member's state has diverged", SYMPTOM_CORRUPTION, 0},
+    {"this member's state differs", SYMPTOM_DIVERGENCE, 0},
+    {"the members have different states", SYMPTOM_DIVERGENCE, 0},
+    {"snapshot written", 0, 0},
+    {"snapshot installed", 0, 0},
+    {"truncated a torn write", 0, 0},
+};
+
+static struct allowance {
+    int faults;
+    uint64_t until_ms;
+} allowances[HOSTS][SYMPTOMS];
+
+static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
+static int leader;
+static pthread_t thread;
+static bool is_stopping;
+
+static struct allowance *allowance_of(int host, unsigned symptom)
+{
+    const bool is_shared = symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER;
+
+    return &allowances[is_shared ? 0 : host][ffs((int)symptom) - 1];
+}
+
+static void count_fault(unsigned hosts, unsigned symptoms, int change)
+{
+    FOR_EACH_HOST(host, hosts) {
+        for (unsigned symptom = 1; symptom <= symptoms; symptom <<= 1) {
+            if ((symptoms & symptom) != 0) {
+                allowance_of(host, symptom)->until_ms = task_now_ms() + MONITOR_GRACE_MS;
+                allowance_of(host, symptom)->faults += change;
+            }
+        }
+    }
+}
+
+void monitor_allow(unsigned hosts, unsigned symptoms)
+{
+    count_fault(hosts, symptoms, 1);
+}
+
+void monitor_forbid(unsigned hosts, unsigned symptoms)
+{
+    count_fault(hosts, symptoms, -1);
+}
+
+void monitor_report(int host, enum symptom symptom, const char *evidence)
+{
+    const struct allowance *allowance = allowance_of(host, symptom);
+
+    check_that(allowance->faults > 0 || task_now_ms() < allowance->until_ms,
+               "unexplained %s: host %d: %s", symptom_names[ffs((int)symptom) - 1], host, evidence);
+}
+
+static void examine(int host, const char *message)
+{
+    for (size_t i = 0; i < COUNT_OF(worker_fields); i++) {
+        const char *field = strstr(message, worker_fields[i]);
+
+        if (field != NULL) {
+            workers[host][i] = (pid_t)strtol(field + strlen(worker_fields[i]), NULL, 10);
+        }
+    }
+    for (size_t i = 0; i < COUNT_OF(messages); i++) {
+        if (strncmp(message, messages[i].text, strlen(messages[i].text)) != 0) {
+            continue;
+        }
+        messages[i].count++;
+        if (messages[i].symptom != 0) {
+            monitor_report(host, messages[i].symptom, message);
+        }
+        if (messages[i].symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER) {
+            leader = host;
+        }
+    }
+}
+
+static void *follow(void *ctx)
+{
+    static const char field[] = " msg=\"";
+    FILE *log = ctx;
+    char *line = NULL;
+    size_t capacity = 0;
+
+    while (!is_stopping) {
+        task_sleep_ms(TASK_POLL_MS);
+        clearerr(log);
+        while (getline(&line, &capacity, log) > 0) {
+            const char *message = strstr(line, field);
+            char *after_time;
+            int host;
+
+            (void)strtod(line, &after_time);
+            host = (int)strtol(after_time, NULL, 10);
+            if (host != 0 && message != NULL) {
+                examine(host, message + strlen(field));
+            }
+        }
+    }
+    free(line);
+    (void)fclose(log);
+    return NULL;
+}
+
+/* Without this check, rewording a message would silently turn its symptom off. */
+static void check_messages_exist(void)
+{
+    size_t len_bytes;
+    char *program = files_read(CONFIG_PROGRAM, &len_bytes);
+
+    for (size_t i = 0; i < COUNT_OF(messages); i++) {
+        check_that(memmem(program, len_bytes, messages[i].text, strlen(messages[i].text)) != NULL,
+                   "metastore lacks the message \"%s\"; update " __FILE__, messages[i].text);
+    }
+    free(program);
+}
+
+void monitor_start(void)
+{
+    FILE *log = fopen(SIM_ROOT "/log", "re");
+
+    check_that(log != NULL, "cannot open the simulator's log");
+    check_messages_exist();
+    thread = task_start(follow, log);
+}
+
+int monitor_leader(void)
+{
+    return leader;
+}
+
+pid_t monitor_any_worker(int host, uint64_t *random)
+{
+    return workers[host][test_random_below(random, COUNT_OF(worker_fields))];
+}
+
+void monitor_finish(void)
+{
+    is_stopping = true;
+    (void)pthread_join(thread, NULL);
+    check_that(leader != 0 && workers[leader][0] != 0, "the logs name no leader or no worker");
+    for (size_t i = 0; i < COUNT_OF(messages); i++) {
+        task_note("count: %u log: %s", messages[i].count, messages[i].text);
+    }
+}

@@ -1,0 +1,44 @@
+/*
+ * Follows the logs of all nodes, and fails the run on a symptom that no fault explains.
+ */
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_MONITOR_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_MONITOR_H
+
+#include <stdint.h>
+#include <sys/types.h>
+
+/* A set of symptoms is a bit mask. */
+enum symptom {
+    SYMPTOM_ELECTION = 1,   /* A fault on one member explains the election of any member. */
+    SYMPTOM_DEATH = 2,      /* A worker ends although the supervisor did not ask it to. */
+    SYMPTOM_EXIT = 4,       /* A node ends although the scenario did not stop it. */
+    SYMPTOM_CORRUPTION = 8, /* A node finds its state or its log corrupt. */
+    SYMPTOM_DIVERGENCE = 16 /* The members have different states. */
+};
+
+enum {
+    MONITOR_GRACE_MS = 8000 /* A fault explains symptoms for this long after its end. */
+};
+
+/* Starts to follow the logs. */
+void monitor_start(void);
+
+/* Allows the symptoms on a set of hosts. Calls nest. */
+void monitor_allow(unsigned hosts, unsigned symptoms);
+
+/* Undoes one call of monitor_allow() after MONITOR_GRACE_MS. */
+void monitor_forbid(unsigned hosts, unsigned symptoms);
+
+/* Fails the run unless the symptom is allowed on the host. */
+void monitor_report(int host, enum symptom symptom, const char *evidence);
+
+/* Returns the host of the member that was elected last. */
+int monitor_leader(void);
+
+/* Returns the last known pid of a random worker of the host, or 0 if it has not started yet. */
+pid_t monitor_any_worker(int host, uint64_t *random);
+
+/* Reads the rest of the logs, and prints how often each message has appeared. */
+void monitor_finish(void);
+
+#endif

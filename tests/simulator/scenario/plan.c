@@ -1,0 +1,238 @@
+#include "tests/simulator/scenario/plan.h"
+
+#include <string.h>
+
+#include "tests/simulator/scenario/checks.h"
+#include "tests/simulator/scenario/disk_files.h"
+#include "tests/simulator/scenario/faults.h"
+#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/task.h"
+#include "tests/simulator/scenario/workload.h"
+#include "tests/support/files.h"
+
+enum {
+    ROUND_MS = 12000,
+    ROUND_STEPS_MAX = 10,
+    KINDS_MAX = 64,
+    PROCEDURE_LIMIT_MS = 60000, /* For one procedure to finish, once all faults have ended. */
+    FOR_GOOD_MS = 1000000
+};
+
+static struct step steps[PLAN_ROUNDS_MAX * ROUND_STEPS_MAX];
+static struct step *steps_end = steps;
+static unsigned rounds;
+static unsigned finished_steps;
+static pthread_mutex_t exclusive_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static bool has_trait(const struct step *step, enum step_trait trait)
+{
+    return (step->kind->traits & trait) != 0;
+}
+
+/* ---- drawing ---- */
+
+static bool is_listed(const char *list, const char *word)
+{
+    const size_t len = strlen(word);
+
+    for (const char *at = strstr(list, word); at != NULL; at = strstr(at + 1, word)) {
+        if ((at == list || at[-1] == ',') && (at[len] == ',' || at[len] == '\0')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A run with few kinds repeats their combinations, and no other fault hides their effects. */
+static size_t draw_kinds(const char *wanted, uint64_t *random, const struct step_kind **out)
+{
+    const unsigned rarity = ONE_OF_NUMBERS(random, 2, 4, 8);
+    size_t count = 0;
+
+    do {
+        for (const struct step_kind *kind = fault_kinds; kind->name != NULL; kind++) {
+            bool is_drawn = task_one_in(random, rarity);
+
+            if (strcmp(kind->name, "upgrade") == 0) {
+                is_drawn = config.starts_old;
+            } else if (config.starts_old && (kind->traits & STEP_NEW_ONLY) != 0) {
+                is_drawn = false;
+            }
+            if (wanted != NULL ? is_listed(wanted, kind->name) : is_drawn) {
+                out[count++] = kind;
+            }
+        }
+        check_that(count > 0 || wanted == NULL, "no such kind of step: %s", wanted);
+    } while (count == 0);
+    return count;
+}
+
+static void draw_times(struct step *step, uint64_t previous_ms, uint64_t *random)
+{
+    const uint64_t longest_ms = ONE_OF_NUMBERS(random, 300, 3000, 8000);
+
+    /* Many steps begin while the cluster is still reacting to the previous one. */
+    step->at_ms =
+        (previous_ms + test_random_below(random, ONE_OF_NUMBERS(random, 50, 1500, ROUND_MS))) %
+        ROUND_MS;
+    step->duration_ms = has_trait(step, STEP_LASTS) && task_one_in(random, 4)
+                            ? FOR_GOOD_MS
+                            : check_random_between(random, 1, longest_ms);
+}
+
+void plan_draw(const struct plan_options *options, uint64_t random)
+{
+    const struct step_kind *kinds[KINDS_MAX];
+    const size_t kind_count = draw_kinds(options->kinds, &random, kinds);
+    const unsigned round_steps = ONE_OF_NUMBERS(&random, 3, 6, ROUND_STEPS_MAX);
+    uint64_t previous_ms = test_random_below(&random, ROUND_MS);
+
+    rounds = options->rounds;
+    for (unsigned i = 0; i < rounds * round_steps; i++) {
+        struct step step = {
+            .number = i + 1, .round = i / round_steps + 1, .random = test_random(&random)};
+        char number[16];
+
+        step.kind = kinds[test_random_below(&random, kind_count)];
+        draw_times(&step, previous_ms, &random);
+        previous_ms = step.at_ms;
+        files_path(number, sizeof(number), "%u", step.number);
+        if (!is_listed(options->dropped, number) && !is_listed(options->dropped, step.kind->name)) {
+            *steps_end++ = step;
+            task_note("plan: %u %s in round %u at %" PRIu64 " ms for up to %" PRIu64 " ms",
+                      step.number, step.kind->name, step.round, step.at_ms, step.duration_ms);
+        }
+    }
+}
+
+/* ---- running ---- */
+
+static void note_hosts(const char *what, unsigned hosts)
+{
+    char list[2 * HOSTS + 1] = "";
+
+    FOR_EACH_HOST(host, hosts) {
+        files_path(list + strlen(list), sizeof(list) - strlen(list), " %d", host);
+    }
+    task_note("%s on hosts%s", what, list);
+}
+
+static void choose_hosts(struct step *step)
+{
+    const unsigned members = machine_hosts(ROLES_MEMBER);
+    const unsigned leader = HOST_BIT(monitor_leader()) & members;
+    const unsigned some = (unsigned)test_random(&step->random);
+    const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, 0, 0, some, members);
+
+    step->host =
+        machine_any(task_one_in(&step->random, 3) && leader != 0 ? leader : members, &step->random);
+    step->hosts = HOST_BIT(step->host) | (has_trait(step, STEP_SPREADS) ? others & members : 0);
+}
+
+static void *run_step(void *ctx)
+{
+    struct step *step = ctx;
+    char what[64];
+    bool has_applied;
+
+    task_sleep_ms(step->at_ms);
+    if (has_trait(step, STEP_EXCLUSIVE)) {
+        (void)pthread_mutex_lock(&exclusive_lock);
+        step_await_thaw();
+    }
+    choose_hosts(step);
+    files_path(what, sizeof(what), "step %u %s begins", step->number, step->kind->name);
+    note_hosts(what, step->hosts);
+    monitor_allow(step->hosts, step->kind->symptoms);
+    has_applied = step->kind->run(step);
+    monitor_forbid(step->hosts, step->kind->symptoms);
+    task_note("step %u %s %s", step->number, step->kind->name,
+              has_applied ? "ends" : "does not apply");
+    if (has_trait(step, STEP_EXCLUSIVE)) {
+        (void)pthread_mutex_unlock(&exclusive_lock);
+    }
+    step->is_active = false;
+    finished_steps++;
+    return NULL;
+}
+
+/*
+ * Returns hosts with lasting faults that the cluster must tolerate, whether or not a membership
+ * change in progress has taken effect.
+ */
+static unsigned choose_minority(void)
+{
+    const int tolerated = (__builtin_popcount(machine_hosts(ROLE_VOTER)) - 1) / 2;
+    unsigned minority = disk_files_unrepaired();
+
+    for (const struct step *step = steps; step < steps_end; step++) {
+        if (step->is_active && has_trait(step, STEP_LASTS) &&
+            __builtin_popcount(minority | step->hosts) <= tolerated) {
+            minority |= step->hosts;
+        }
+    }
+    return minority;
+}
+
+/* Ends all faults, except that the lasting ones within the minority are extended. */
+static void end_faults(unsigned minority)
+{
+    for (struct step *step = steps; step < steps_end; step++) {
+        if (step->is_active && !has_trait(step, STEP_PROCEDURE)) {
+            step->must_end = !has_trait(step, STEP_LASTS) || (step->hosts & ~minority) != 0;
+            step->duration_ms = FOR_GOOD_MS;
+        }
+    }
+    for (const struct step *step = steps; step < steps_end; step++) {
+        TASK_AWAIT(!step->must_end || !step->is_active, CONFIG_RECOVERY_MS,
+                   "a fault does not end: step %u", step->number);
+    }
+}
+
+static void check_majority(void)
+{
+    const unsigned minority = choose_minority();
+    const unsigned majority = machine_hosts(ROLE_VOTER) & ~minority;
+
+    end_faults(minority);
+    note_hosts("checking liveness", majority);
+    workload_check_liveness(majority);
+    if (minority != 0) {
+        checks_lease_expires(majority);
+        task_note("count: 1 liveness checks with a broken minority");
+    }
+}
+
+static void run_round(unsigned round)
+{
+    task_note("round %u begins", round);
+    for (struct step *step = steps; step < steps_end; step++) {
+        if (step->round == round) {
+            step->is_active = true;
+            (void)pthread_detach(task_start(run_step, step));
+        }
+    }
+    task_sleep_ms(ROUND_MS);
+    step_freeze(true);
+    task_sleep_ms(TASK_POLL_MS); /* A step that has just begun takes effect first. */
+    check_majority();
+    end_faults(0);
+    step_freeze(false);
+}
+
+void plan_run(void)
+{
+    for (unsigned round = 1; round <= rounds; round++) {
+        run_round(round);
+    }
+    for (const struct step *step = steps; step < steps_end; step++) {
+        while (step->is_active) {
+            const unsigned before = finished_steps;
+
+            TASK_AWAIT(finished_steps > before, PROCEDURE_LIMIT_MS,
+                       "a procedure does not finish: step %u %s, or one that it waits for",
+                       step->number, step->kind->name);
+        }
+    }
+}

@@ -1,0 +1,37 @@
+/*
+ * The procedures of the operator's guides, run with metastorectl. The operator repeats a command
+ * that a fault may have interrupted. The plan limits the time that this takes once all faults end.
+ */
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_PROCEDURES_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_PROCEDURES_H
+
+#include "tests/simulator/scenario/step.h"
+
+/* Enables authentication. The user "tester" may access all keys, and "guest" none. */
+void procedure_enable_auth(void);
+
+/* Adds a voter on an unused machine, directly or by way of a learner. */
+bool procedure_add(struct step *step);
+
+/* Removes a voter, and erases its machine. */
+bool procedure_remove(struct step *step);
+
+/* Removes a voter, and adds a new one. */
+bool procedure_replace(struct step *step);
+
+/* Tries once to transfer the leadership. */
+bool procedure_transfer(struct step *step);
+
+/* Changes a member's leader priority in its configuration file, and reloads that. */
+bool procedure_set_priority(struct step *step);
+
+/* Restores a new or a scheduled backup on a separate machine, and checks its data. */
+bool procedure_restore(struct step *step);
+
+/* Mirrors the cluster to a standby, kills and resumes the mirror, promotes, and checks the data. */
+bool procedure_standby(struct step *step);
+
+/* Restarts the members that run the old release with the new one, one at a time. */
+bool procedure_upgrade(struct step *step);
+
+#endif

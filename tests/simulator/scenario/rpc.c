@@ -1,0 +1,48 @@
+#include "tests/simulator/scenario/rpc.h"
+
+#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/task.h"
+
+enum {
+    TIMEOUT_MS = 3000
+};
+
+void rpc_init(struct client *client, unsigned hosts, const char *user)
+{
+    const struct urls urls = machine_urls(hosts, CONFIG_CLIENT_PORT);
+    const struct client_options options = {.endpoints = urls.text,
+                                           .user = config.has_auth ? user : NULL,
+                                           .password = CONFIG_PASSWORD,
+                                           .user_option = "a user",
+                                           .timeout_ms = TIMEOUT_MS};
+    struct ms_err err;
+
+    check_that(client_init(client, &options, &err) == MS_OK, "no client: %s", err.text);
+}
+
+bool rpc_note(const struct client *client, const char *what, int rc, const struct ms_err *err)
+{
+    task_note("request: %s %s -> %s", client->endpoints[client->current], what,
+              rc == MS_OK ? "ok" : err->text);
+    return rc == MS_OK;
+}
+
+const void *rpc_call(struct client *client, enum v3_call_id method, const void *request)
+{
+    struct ms_err err;
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, method, request, &err);
+
+    return rpc_note(client, v3_calls[method].grpc_path, rc, &err) ? client->response.fields : NULL;
+}
+
+void rpc_await_serving(int host)
+{
+    const struct v3_range_request request = {.key = v3_text("/")};
+    struct client client;
+
+    rpc_init(&client, HOST_BIT(host), "root");
+    while (rpc_call(&client, V3_CALL_RANGE, &request) == NULL) {
+        task_sleep_ms(TASK_POLL_MS);
+    }
+    client_fini(&client);
+}
