@@ -1,6 +1,21 @@
 """Tests of connecting to nodes: TLS, dead or hung nodes, loss of the leader, and lost responses."""
-from fixture import CONDITION, CTL, DEAD_URL, UNAVAILABLE, UNKNOWN, Case, until
+import contextlib
+
+from fixture import CONDITION, CTL, DEAD_URL, UNAVAILABLE, UNKNOWN, Case, free_ports, until
+from gate_client import Relay
 from proxy import grpc_error, proxy
+
+
+class RebootingRelay(Relay):
+    """After `boots` is incremented, the old connections stay open but deliver nothing."""
+    boots = 0
+
+    def copy(self, source, target):
+        boots = self.boots
+        with contextlib.suppress(OSError):  # The node or the client has ended.
+            while data := source.recv(1 << 16):
+                if boots == self.boots:
+                    target.sendall(data)
 
 
 class Endpoints(Case):
@@ -49,6 +64,17 @@ class Endpoints(Case):
         self.freeze(nodes[0])
         self.assertEqual(self.raw("put", "k", "2"), "3")
         self.assertEqual(watch.line(), "2")
+
+    def test_watch_reconnects_to_a_node_that_lost_its_connections_silently(self):
+        node, = self.start_cluster(1)
+        self.ctl("put", "k", "1")
+        port, = free_ports(1)
+        with RebootingRelay(port, int(node.url.rpartition(":")[2])) as relay:
+            watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw", "-e", f"{DEAD_URL},127.0.0.1:{port}")
+            self.assertEqual(watch.line(), "1")
+            relay.boots += 1
+            self.ctl("put", "k", "2")
+            self.assertEqual(watch.line(), "2")
 
     def test_server_and_client_certificates_are_verified(self):
         for name in ("node", "user"):

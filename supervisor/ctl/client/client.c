@@ -347,6 +347,7 @@ int client_check_cluster(const struct client *client, const struct v3_response_h
 void client_next_endpoint(struct client *client)
 {
     client->current = (client->current + 1) % client->endpoint_count;
+    client->failovers++;
     client->endpoint_verified = false;
 }
 

@@ -63,6 +63,7 @@ struct client {
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
     size_t endpoint_count;
     size_t current;
+    uint64_t failovers; /* The number of calls of client_next_endpoint(). */
     /*
      * True if the current endpoint has served a request that needs a leader, which shows that the
      * node is working.

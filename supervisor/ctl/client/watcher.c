@@ -87,7 +87,7 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
     int rc = MS_OK;
 
     close_watches(watcher, 0);
-    watcher->endpoint = watcher->client->current;
+    watcher->failovers = watcher->client->failovers;
     if (watcher->channel == NULL) {
         rc = grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err);
     }
@@ -155,9 +155,13 @@ static int read_message(struct client_watcher *watcher, struct ms_instant until,
     return rc == MS_OK ? grpc_receive(watcher->watches[0].call, &wait, out, err) : rc;
 }
 
+/*
+ * After a failover, even the same endpoint counts as another node. Its machine may have restarted
+ * without closing the watch's connection.
+ */
 static bool is_at_current_node(const struct client_watcher *watcher)
 {
-    return watcher->watch_count > 0 && watcher->endpoint == watcher->client->current;
+    return watcher->watch_count > 0 && watcher->failovers == watcher->client->failovers;
 }
 
 /*

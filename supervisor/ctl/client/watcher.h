@@ -43,7 +43,7 @@ struct client_watcher {
     } watches[CLIENT_WATCHER_CALLS_MAX];
     size_t watch_count;  /* 0 while no watch is open. */
     size_t wanted_count; /* How many watches the backlog calls for. */
-    size_t endpoint;     /* Index of the endpoint on which the watch is open. */
+    uint64_t failovers;  /* The value of client->failovers when the watch was opened. */
     struct ms_instant check_at;
     /* Number of watch failures since the server last confirmed the creation of a watch. */
     unsigned failures;
