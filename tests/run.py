@@ -272,6 +272,9 @@ def plan(quick):
     mutations = [name for name in mutations[::10] if WITH_ROCKSDB or "rocks" not in name]
     tooling = [
         Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
+        # Any change to the program reshuffles these runs, so they avoid the kinds of steps with known failures.
+        Step("simulate", "tests/simulator/run.py", f"{BUILD}/scenario", "1,20,25", "--rounds=1", "--jobs=1",
+             "--repeat=20", "--kinds=kill-worker,kill,pause,power,partition,replace,restore"),
         Step("setup", "tests/packaging/setup.sh", BUILD),
         Step("build-errors", "tests/packaging/build-errors.sh"),
         Step("check", *MAKE, "check"),

@@ -1,5 +1,6 @@
 #include "tests/simulator/scenario/checks.h"
 
+#include "storaged/snapshot/files.h"
 #include "supervisor/ctl/client/lease.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/machine.h"
@@ -8,7 +9,8 @@
 
 enum {
     PROBE_TTL_S = 60, /* The TTL of the leases that liveness_probe() leaves behind. */
-    SNAPSHOTS_MAX = 2
+    /* The recovery of a log saves one more, and only the next snapshot deletes older ones. */
+    SNAPSHOTS_MAX = SNAPSHOT_FILES_KEPT + 1
 };
 
 static bool has_expired(struct client *client, uint64_t lease)

@@ -93,6 +93,10 @@ static void examine(int host, const char *message)
             workers[host][i] = (pid_t)strtol(field + strlen(worker_fields[i]), NULL, 10);
         }
     }
+    /* A graceful stop waits only for a limited time for requests, which any fault can delay. */
+    if (strstr(message, "worker=apid") != NULL && strstr(message, "shutdown timed out") != NULL) {
+        return;
+    }
     for (size_t i = 0; i < COUNT_OF(messages); i++) {
         if (strncmp(message, messages[i].text, strlen(messages[i].text)) != 0) {
             continue;
