@@ -127,6 +127,13 @@ static bool pause_node(struct step *step)
 
 static bool cut_power(struct step *step)
 {
+    /* A fast disk is idle most of the time, and then has no write to tear. */
+    if (task_one_in(&step->random, 2)) {
+        struct step slowdown = *step;
+
+        slowdown.duration_ms = 500;
+        (void)set(&slowdown, SIM_DISK_DELAY, 500000);
+    }
     return hold_down(step, HOLD_OFF);
 }
 
@@ -281,8 +288,8 @@ const struct step_kind fault_kinds[] = {
     {"corrupt", disk_files_corrupt, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
     {"clone", disk_files_clone, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
     {"add", procedure_add, MAINTENANCE, 0},
-    {"remove", procedure_remove, MAINTENANCE, EXITS},
-    {"replace", procedure_replace, MAINTENANCE, EXITS},
+    {"remove", procedure_remove, MAINTENANCE, SYMPTOM_ELECTION},
+    {"replace", procedure_replace, MAINTENANCE, SYMPTOM_ELECTION},
     {"transfer", procedure_transfer, STEP_PROCEDURE, SYMPTOM_ELECTION},
     {"priority", procedure_set_priority, STEP_PROCEDURE, SYMPTOM_ELECTION},
     {"restore", procedure_restore, STEP_PROCEDURE, 0},

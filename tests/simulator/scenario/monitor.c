@@ -34,7 +34,7 @@ static struct {
     {"the members have different states", SYMPTOM_DIVERGENCE, 0},
     {"snapshot written", 0, 0},
     {"snapshot installed", 0, 0},
-    {"truncated a torn write", 0, 0},
+    {"the last write to the Raft log is invalid", 0, 0},
 };
 
 static struct allowance {

@@ -114,11 +114,13 @@ bool procedure_remove(struct step *step)
         return false;
     }
     machine->role = ROLE_CHANGING;
+    monitor_allow(step->hosts, SYMPTOM_EXIT | SYMPTOM_DEATH);
     do {
         (void)CLUSTER_CTL("member remove %u", machine->id);
         task_sleep_ms(RETRY_MS);
     } while (membership_of(machine->id) != ABSENT);
     machine_erase(step->host);
+    monitor_forbid(step->hosts, SYMPTOM_EXIT | SYMPTOM_DEATH);
     return true;
 }
 
