@@ -102,8 +102,9 @@ bool placeholder_read_summary(const struct ms_config *config, struct engine_snap
     return true;
 }
 
-bool placeholder_describe(const struct ms_config *config, struct log_store *log,
-                          const struct snapshot_files *snapshots, struct engine_snapshot_info *out)
+/* Returns false if neither the summary nor the newest snapshot fits the log. */
+static bool describe(const struct ms_config *config, struct log_store *log,
+                     const struct snapshot_files *snapshots, struct engine_snapshot_info *out)
 {
     struct snapshot_file file;
 
@@ -114,6 +115,24 @@ bool placeholder_describe(const struct ms_config *config, struct log_store *log,
     return snapshot_files_get(snapshots, 0, &file) == MS_OK &&
            quarantine_fits_log(log, file.index, file.term) &&
            snapshot_files_info(snapshots, &file, out, NULL) == MS_OK;
+}
+
+int placeholder_describe(const struct ms_config *config, struct log_store *log,
+                         struct snapshot_files *snapshots, struct engine_snapshot_info *out,
+                         struct ms_err *err)
+{
+    struct log_state state;
+    int rc;
+
+    log_store_state(log, &state);
+    rc = snapshot_files_reinstate(snapshots, state.first_index - 1, state.last_index, err);
+    if (rc != MS_OK || describe(config, log, snapshots, out)) {
+        return rc;
+    }
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "the state is corrupt, and so is %s/" MS_NODE_FILE_SUMMARY
+                      ", which its repair needs; replace this member or restore a backup",
+                      config->node_dir);
 }
 
 /* ---- the placeholder ---- */
@@ -158,7 +177,7 @@ static const char *find_obstacle(const struct ms_config *config, struct log_stor
     if (placeholder_is_unnecessary(config, log)) {
         return NULL;
     }
-    if (!placeholder_describe(config, log, snapshots, &info)) {
+    if (!describe(config, log, snapshots, &info)) {
         return "the file " MS_NODE_FILE_SUMMARY " is missing, corrupt or out of date";
     }
     if (!has_other_voter(&info, config->id)) {

@@ -47,10 +47,13 @@ bool placeholder_read_summary(const struct ms_config *config, struct engine_snap
 
 /*
  * Describes in *out a state from which the log continues, using the summary or else the header of a
- * snapshot. Returns false if neither is usable.
+ * snapshot. If no snapshot reaches the log, first takes back those that were set aside, because
+ * they may be readable again. Only for the startup. Returns MS_ECORRUPT if nothing is usable, or
+ * MS_EIO.
  */
-bool placeholder_describe(const struct ms_config *config, struct log_store *log,
-                          const struct snapshot_files *snapshots, struct engine_snapshot_info *out);
+int placeholder_describe(const struct ms_config *config, struct log_store *log,
+                         struct snapshot_files *snapshots, struct engine_snapshot_info *out,
+                         struct ms_err *err);
 
 /*
  * Turns a new engine into a placeholder for the state that `info` describes. Returns the engine's

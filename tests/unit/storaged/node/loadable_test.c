@@ -375,4 +375,23 @@ Test(node_loadable, snapshot_that_was_set_aside_is_used_if_there_is_no_other)
     fixture_fini(&f);
 }
 
+Test(node_loadable, snapshot_that_was_set_aside_ends_a_quarantine)
+{
+    const struct snapshot_file file = {.index = KEYS, .term = 1};
+    char summary[MS_CONFIG_PATH_BYTES];
+
+    for (int has_summary = 0; has_summary < 2; has_summary++) {
+        start_with_snapshot(2);
+        restart_with_unreadable_snapshot();
+        toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
+        cr_assert_eq(snapshot_files_quarantine(f.node->parts.files, &file, NULL), MS_OK);
+        cr_assert_eq(node_dirs_path(&f.config, MS_NODE_FILE_SUMMARY, summary, NULL), MS_OK);
+        cr_assert(has_summary || unlink(summary) == 0);
+        fixture_restart(&f, MS_END_CRASHED);
+        cr_assert(leaves_quarantine(ms_clock_now()));
+        cr_assert_eq(key_count(), KEYS);
+        fixture_fini(&f);
+    }
+}
+
 #endif
