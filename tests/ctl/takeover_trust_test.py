@@ -203,6 +203,13 @@ class Trust(TakeoverCase):
         self.start_server(*members[1].args)
         self.assertEqual(self.take_over("--dry-run"), "ready")
 
+    def test_large_members_are_compared_without_stopping_their_writes(self):
+        self.start_three_members()
+        for number in range(110):
+            self.execute("sh", "-c", f"head -c 1000000 /dev/zero | etcdctl --endpoints={self.source.url} put /{number}")
+        self.assertEqual(self.take_over("--dry-run"), "ready")
+        self.assertEqual(self.source_metric('grpc_server_started_total{grpc_method="HashKV"'), 0)
+
     def test_a_mirror_waits_neither_for_an_isolated_member_nor_for_many_roles(self):
         def pass_only_status(data):
             if getattr(connection, "has_status", False) and len(data) > 40:

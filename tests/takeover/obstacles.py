@@ -38,6 +38,13 @@ def diverge(part, site, client, rng):
     assert new in database.read_bytes(), "the member has not diverged"
 
 
+def diverge_in_large_database(site, client, rng):
+    """A database of this size is compared page by page, and the diverged key follows these."""
+    for number in range(110):
+        client.call("Put", key=b"/large/%d" % number, value=bytes(1_000_000))
+    diverge("value", site, client, rng)
+
+
 def kill(side, site, _client, rng):
     members = getattr(site, side)
     rng.choice(members[1:]).process.destroy()  # --from may name only the first
@@ -86,6 +93,7 @@ def filter_port(flag, site, _client, rng):
 OBSTACLES = {
     **{f"diverged {part}": Obstacle(functools.partial(diverge, part), {"voters": 3})
        for part in ("revision", "value", "history", "lease", "user")},
+    "diverged large etcd": Obstacle(diverge_in_large_database, {"voters": 3, "learners": 0, "mirror": "none"}),
     **{f"{alarm} alarm": Obstacle(functools.partial(raise_alarm, alarm)) for alarm in ("NOSPACE", "CORRUPT")},
     "dead source member": Obstacle(functools.partial(kill, "voters"), {"voters": 3}),
     "dead target member": Obstacle(functools.partial(kill, "targets"), {"targets": 3}),

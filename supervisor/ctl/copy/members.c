@@ -7,14 +7,20 @@
 #include "common/base/array.h"
 #include "common/base/clock.h"
 #include "supervisor/ctl/copy/auth_state.h"
+#include "supervisor/ctl/copy/verifier.h"
 
 /*
- * Limits for a mirror, which copies nothing while it compares. etcd hashes that many bytes in about
- * a tenth of a second, and writes to its log for each user or role that is read.
+ * Limits for a mirror, which copies nothing while it compares. etcd writes to its log for each user
+ * or role that is read.
  */
-#define QUICK_RESPONSE_MS    1000
-#define QUICK_NAMES_MAX      16
-#define QUICK_HASH_BYTES_MAX (UINT64_C(100) << 20)
+#define QUICK_RESPONSE_MS 1000
+#define QUICK_NAMES_MAX   16
+
+/*
+ * A member applies no writes while it hashes its database. This size takes about a tenth of a
+ * second from the page cache, and over a second from the disk.
+ */
+#define HASH_BYTES_MAX (UINT64_C(100) << 20)
 
 /* The members are read one after the other, so a concurrent change can look like a difference. */
 #define ATTEMPTS_MAX     4
@@ -312,7 +318,7 @@ static int compare_users(const struct copy_source pair[2], bool is_thorough, str
 static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, bool is_thorough,
                         struct ms_err *err)
 {
-    const bool hashes = is_thorough || size_bytes <= QUICK_HASH_BYTES_MAX;
+    const bool hashes = size_bytes <= HASH_BYTES_MAX;
 
     for (unsigned attempts = 1;; attempts++) {
         int rc = compare_revisions(pair, err);
@@ -320,6 +326,10 @@ static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, b
         rc = rc == MS_OK ? compare_leases(pair, err) : rc;
         rc = rc == MS_OK ? compare_users(pair, is_thorough, err) : rc;
         rc = rc == MS_OK && hashes ? compare_hashes(pair, err) : rc;
+        if (rc == MS_OK && !hashes && is_thorough) {
+            rc = copy_verifier_compare_members(pair, err);
+            return rc == MS_ECORRUPT ? ms_err_set(err, rc, 0, "keys") : rc;
+        }
         if ((rc != MS_ECORRUPT && rc != MS_ECOMPACTED) || attempts == ATTEMPTS_MAX) {
             return rc;
         }
@@ -330,7 +340,7 @@ static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, b
     }
 }
 
-int copy_members_compare(struct copy_members *members, bool is_thorough,
+int copy_members_compare(struct copy_members *members, bool is_thorough, uint64_t bytes_per_s,
                          struct copy_findings *findings, struct ms_err *err)
 {
     struct copy_member *first = NULL;
@@ -347,7 +357,8 @@ int copy_members_compare(struct copy_members *members, bool is_thorough,
             continue;
         }
         rc = compare_pair(
-            (struct copy_source[]){{.client = &first->client}, {.client = &other->client}},
+            (struct copy_source[]){{.client = &first->client, .bytes_per_s = bytes_per_s},
+                                   {.client = &other->client}},
             first->size_bytes, is_thorough, err);
         if (rc == MS_ECORRUPT) {
             copy_report(

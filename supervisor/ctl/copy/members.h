@@ -37,11 +37,11 @@ int copy_members_check_unchanged(const struct copy_members *members, struct clie
                                  struct ms_err *err);
 
 /*
- * Reports whether the voters differ in their revisions, keys, history, leases or users. Hashing
- * delays a member's writes, so a large database is hashed, and many users are read, only if
- * is_thorough. Returns MS_EINTR if it is interrupted.
+ * Reports whether the voters differ in their revisions, keys, history, leases or users. Of a large
+ * database, only the current keys are compared, at up to bytes_per_s (0 for no limit). That, and
+ * reading many users, happens only if is_thorough. Returns MS_EINTR if it is interrupted.
  */
-int copy_members_compare(struct copy_members *members, bool is_thorough,
+int copy_members_compare(struct copy_members *members, bool is_thorough, uint64_t bytes_per_s,
                          struct copy_findings *findings, struct ms_err *err);
 
 /* Closes the connections, and zeroes the struct. */

@@ -78,7 +78,9 @@ static int check_etcd(const struct copier *copier, struct copy_findings *finding
     }
     rc = rc == MS_OK ? shutdown_describe(&members, note, err) : rc;
     rc = rc == MS_OK ? shutdown_check_peers(&members, findings, err) : rc;
-    rc = rc == MS_OK ? copy_members_compare(&members, true, findings, err) : rc;
+    rc = rc == MS_OK
+             ? copy_members_compare(&members, true, copier->source.bytes_per_s, findings, err)
+             : rc;
     copy_members_fini(&members);
     return rc;
 }

@@ -24,33 +24,36 @@ static const struct bytes *find_difference(const struct records *a, const struct
     return i < b->count ? &b->at[i].key : NULL;
 }
 
-/* The standby's page bounds the range, because etcd counts all its keys despite a limit. */
-static int compare_page(struct scan *standby, const struct copier *copier, uint64_t *size_bytes,
-                        struct ms_err *err)
+/*
+ * Compares the scan's next page with the keys of `other`. The page bounds the range, because etcd
+ * counts all its keys despite a limit.
+ */
+static int compare_page(struct scan *scan, struct client *other, bool may_skip,
+                        uint64_t *size_bytes, struct ms_err *err)
 {
     struct query range = query_prefix(bytes_of(""));
     const struct bytes *difference;
     struct page page = {0};
     struct bytes first = {0};
-    int rc = bytes_copy(&first, query_first_key(&standby->query), err);
+    int rc = bytes_copy(&first, query_first_key(&scan->query), err);
 
-    rc = rc == MS_OK ? scan_next_page(standby, err) : rc;
+    rc = rc == MS_OK ? scan_next_page(scan, err) : rc;
     range.request = (struct v3_range_request){
         .key = bytes_to_span(first),
-        .range_end = bytes_to_span(standby->page.has_more ? standby->next_key : bytes_of("")),
-        .revision = (int64_t)standby->revision,
-        .limit = (int64_t)standby->page.records.count + 1};
-    rc = rc == MS_OK ? scan_page(copier->source.client, range, &page, err) : rc;
+        .range_end = bytes_to_span(scan->page.has_more ? scan->next_key : bytes_of("")),
+        .revision = (int64_t)scan->revision,
+        .limit = (int64_t)scan->page.records.count + 1};
+    rc = rc == MS_OK ? scan_page(other, range, &page, err) : rc;
     if (rc == MS_OK &&
-        (difference = find_difference(&standby->page.records, &page.records, size_bytes)) != NULL) {
-        rc = copy_sink_differs(*difference, standby->revision, err);
-    } else if (rc == MS_ECOMPACTED && copier->sink.trial != NULL) {
+        (difference = find_difference(&scan->page.records, &page.records, size_bytes)) != NULL) {
+        rc = copy_sink_differs(*difference, scan->revision, err);
+    } else if (rc == MS_ECOMPACTED && may_skip) {
         rc = MS_OK; /* The standby is too far behind. A seed will replace these keys. */
     } else if (rc == MS_ECOMPACTED) {
         /* The source has just compacted this revision. Repeat the page at a later one. */
-        rc = bytes_copy(&standby->next_key, first, err);
-        standby->query.request.key = bytes_to_span(standby->next_key);
-        standby->page.has_more = true;
+        rc = bytes_copy(&scan->next_key, first, err);
+        scan->query.request.key = bytes_to_span(scan->next_key);
+        scan->page.has_more = true;
     }
     records_fini(&page.records);
     bytes_free(&first);
@@ -73,7 +76,8 @@ int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bo
     }
     /* During a trial, another process may advance the standby. */
     verifier->standby.revision = sink->trial == NULL ? sink->position.revision : 0;
-    rc = compare_page(&verifier->standby, copier, &size_bytes, err);
+    rc = compare_page(&verifier->standby, copier->source.client, sink->trial != NULL, &size_bytes,
+                      err);
     verifier->keys += verifier->standby.page.records.count;
     pause_ms = is_urgent ? 0 : PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
     if (rc == MS_OK && !verifier->standby.page.has_more) {
@@ -86,6 +90,28 @@ int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bo
     *activity = (struct copy_activity){"verifying", verifier->keys, verifier->standby.total};
     verifier->due_at = ms_clock_add_ms(
         ms_clock_now(), MAX(pause_ms, copy_source_cost_ms(&copier->source, size_bytes)));
+    return rc;
+}
+
+int copy_verifier_compare_members(const struct copy_source pair[2], struct ms_err *err)
+{
+    struct scan scan;
+    int rc = MS_OK;
+
+    scan_init(&scan, pair[0].client, query_prefix(bytes_of("")));
+    while (rc == MS_OK && scan.page.has_more) {
+        const struct ms_instant began = ms_clock_now();
+        uint64_t size_bytes = 0;
+
+        scan.revision = 0;
+        rc = compare_page(&scan, pair[1].client, false, &size_bytes, err);
+        if (rc == MS_OK) {
+            rc = client_pause(scan.client,
+                              ms_clock_add_ms(began, copy_source_cost_ms(&pair[0], size_bytes)),
+                              err);
+        }
+    }
+    scan_fini(&scan);
     return rc;
 }
 
