@@ -256,7 +256,9 @@ static int compare_state(struct follower *follower, struct ms_err *err)
 
     if (rc == MS_OK && copier->source.is_etcd) {
         rc = copy_members_find(&members, copier->source.client, false, &findings, err);
-        rc = rc == MS_OK ? copy_members_compare(&members, false, 0, &findings, err) : rc;
+        rc = rc == MS_OK
+                 ? copy_members_compare(&members, false, 0, &follower->activity, &findings, err)
+                 : rc;
     }
     if (rc == MS_OK) {
         follower->findings = findings;

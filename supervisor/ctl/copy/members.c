@@ -316,7 +316,7 @@ static int compare_users(const struct copy_source pair[2], bool is_thorough, str
 }
 
 static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, bool is_thorough,
-                        struct ms_err *err)
+                        struct copy_activity *activity, struct ms_err *err)
 {
     const bool hashes = size_bytes <= HASH_BYTES_MAX;
 
@@ -327,7 +327,7 @@ static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, b
         rc = rc == MS_OK ? compare_users(pair, is_thorough, err) : rc;
         rc = rc == MS_OK && hashes ? compare_hashes(pair, err) : rc;
         if (rc == MS_OK && !hashes && is_thorough) {
-            rc = copy_verifier_compare_members(pair, err);
+            rc = copy_verifier_compare_members(pair, activity, err);
             return rc == MS_ECORRUPT ? ms_err_set(err, rc, 0, "keys") : rc;
         }
         if ((rc != MS_ECORRUPT && rc != MS_ECOMPACTED) || attempts == ATTEMPTS_MAX) {
@@ -341,7 +341,8 @@ static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, b
 }
 
 int copy_members_compare(struct copy_members *members, bool is_thorough, uint64_t bytes_per_s,
-                         struct copy_findings *findings, struct ms_err *err)
+                         struct copy_activity *activity, struct copy_findings *findings,
+                         struct ms_err *err)
 {
     struct copy_member *first = NULL;
     int rc = MS_OK;
@@ -359,7 +360,7 @@ int copy_members_compare(struct copy_members *members, bool is_thorough, uint64_
         rc = compare_pair(
             (struct copy_source[]){{.client = &first->client, .bytes_per_s = bytes_per_s},
                                    {.client = &other->client}},
-            first->size_bytes, is_thorough, err);
+            first->size_bytes, is_thorough, activity, err);
         if (rc == MS_ECORRUPT) {
             copy_report(
                 findings, COPY_BLOCKER,

@@ -38,11 +38,13 @@ int copy_members_check_unchanged(const struct copy_members *members, struct clie
 
 /*
  * Reports whether the voters differ in their revisions, keys, history, leases or users. Of a large
- * database, only the current keys are compared, at up to bytes_per_s (0 for no limit). That, and
- * reading many users, happens only if is_thorough. Returns MS_EINTR if it is interrupted.
+ * database, only the current keys are compared, at up to bytes_per_s (0 for no limit) and with
+ * progress in *activity. That, and reading many users, happens only if is_thorough. Returns
+ * MS_EINTR if it is interrupted.
  */
 int copy_members_compare(struct copy_members *members, bool is_thorough, uint64_t bytes_per_s,
-                         struct copy_findings *findings, struct ms_err *err);
+                         struct copy_activity *activity, struct copy_findings *findings,
+                         struct ms_err *err);
 
 /* Closes the connections, and zeroes the struct. */
 void copy_members_fini(struct copy_members *members);

@@ -66,8 +66,8 @@ int readiness_check_target(struct client *target, uint64_t added_bytes,
     return rc == MS_OK ? check_health(target, findings, err) : rc;
 }
 
-static int check_etcd(const struct copier *copier, struct copy_findings *findings,
-                      struct ms_err *err)
+static int check_etcd(const struct copier *copier, struct copy_activity *activity,
+                      struct copy_findings *findings, struct ms_err *err)
 {
     char note[MS_STANDBY_NOTE_BYTES_MAX + 1];
     struct copy_members members = {0};
@@ -78,9 +78,9 @@ static int check_etcd(const struct copier *copier, struct copy_findings *finding
     }
     rc = rc == MS_OK ? shutdown_describe(&members, note, err) : rc;
     rc = rc == MS_OK ? shutdown_check_peers(&members, findings, err) : rc;
-    rc = rc == MS_OK
-             ? copy_members_compare(&members, true, copier->source.bytes_per_s, findings, err)
-             : rc;
+    rc = rc == MS_OK ? copy_members_compare(&members, true, copier->source.bytes_per_s, activity,
+                                            findings, err)
+                     : rc;
     copy_members_fini(&members);
     return rc;
 }
@@ -145,7 +145,7 @@ int readiness_check(struct follower *follower, struct fence *fence, bool is_dry_
                         ? fence->obstacle
                         : "the source has a fence of an earlier takeover; lift it with --abort");
     }
-    rc = fence->is_etcd ? check_etcd(&follower->copier, findings, err) : MS_OK;
+    rc = fence->is_etcd ? check_etcd(&follower->copier, &follower->activity, findings, err) : MS_OK;
     sink->position = standby.state.position;
     if ((sink->position.flags & MS_STANDBY_SUPERSEDED) != 0) {
         sink->position.revision = standby.revision; /* As attaching would. */

@@ -93,24 +93,29 @@ int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bo
     return rc;
 }
 
-int copy_verifier_compare_members(const struct copy_source pair[2], struct ms_err *err)
+int copy_verifier_compare_members(const struct copy_source pair[2], struct copy_activity *activity,
+                                  struct ms_err *err)
 {
     struct scan scan;
     int rc = MS_OK;
 
     scan_init(&scan, pair[0].client, query_prefix(bytes_of("")));
+    *activity = (struct copy_activity){.what = "comparing"};
     while (rc == MS_OK && scan.page.has_more) {
         const struct ms_instant began = ms_clock_now();
         uint64_t size_bytes = 0;
 
         scan.revision = 0;
         rc = compare_page(&scan, pair[1].client, false, &size_bytes, err);
+        activity->done += scan.page.records.count;
+        activity->total = MAX(scan.total, activity->done);
         if (rc == MS_OK) {
             rc = client_pause(scan.client,
                               ms_clock_add_ms(began, copy_source_cost_ms(&pair[0], size_bytes)),
                               err);
         }
     }
+    *activity = (struct copy_activity){0};
     scan_fini(&scan);
     return rc;
 }

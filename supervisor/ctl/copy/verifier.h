@@ -33,7 +33,8 @@ int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bo
  * Makes one pass over the keys of two members of the source, at the rate limit of the first.
  * Returns the same errors as copy_verifier_step().
  */
-int copy_verifier_compare_members(const struct copy_source pair[2], struct ms_err *err);
+int copy_verifier_compare_members(const struct copy_source pair[2], struct copy_activity *activity,
+                                  struct ms_err *err);
 
 /* Reports if the source has history from before sink.compact_revision. */
 int copy_verifier_check_floor(const struct copier *copier, struct copy_findings *findings,
