@@ -509,7 +509,7 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
 {
     struct s3 *s3 = upload->s3;
     uint64_t size_bytes = 0;
-    struct ms_err cause;
+    struct ms_err cause = {.status = MS_EIO};
     int rc = invoke(s3, call, err);
 
     if (s3->http.status == 501 || strcmp(s3->http.code, "NotImplemented") == 0 ||

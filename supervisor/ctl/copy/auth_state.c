@@ -149,6 +149,7 @@ static const struct ms_auth_change *find(const struct ms_auth *auth,
         if (row->action == MS_AUTH_ADD_USER ||
             (ms_auth_bytes_compare(found->argument, row->argument) == 0 &&
              ms_auth_bytes_compare(found->range_end, row->range_end) == 0)) {
+            /* cppcheck-suppress returnDanglingLifetime ; the row belongs to `auth` */
             return found;
         }
     }
