@@ -16,10 +16,7 @@
 #define QUICK_RESPONSE_MS 1000
 #define QUICK_NAMES_MAX   16
 
-/*
- * A member applies no writes while it hashes its database. This size takes about a tenth of a
- * second from the page cache, and over a second from the disk.
- */
+/* A member applies no writes while it hashes its database, which has taken 26 s for 2 GB. */
 #define HASH_BYTES_MAX (UINT64_C(100) << 20)
 
 /* The members are read one after the other, so a concurrent change can look like a difference. */

@@ -182,8 +182,8 @@ static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
     int rc;
 
     follower_set_state(follower, "verified");
-    takeover_set_word(takeover, TAKEOVER_LOST,
-                      true); /* This process may not live to see the response. */
+    /* This process may not live to see the response. */
+    takeover_set_word(takeover, TAKEOVER_LOST, true);
     rc = takeover_store_step(takeover, MS_STANDBY_FENCING, err);
     if (rc != MS_OK) {
         return takeover_advise(rc, "run the command again, or with --abort", err);
