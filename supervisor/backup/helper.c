@@ -69,8 +69,8 @@ static const char *format_source(const struct backup_helper_request *request, ui
 
 /* Verifies a stored file, and describes it in *info. */
 static int read_file(const struct backup_helper_request *request, const struct backup_dir *dir,
-                     const struct backup_name *file, struct ms_offline_response *info,
-                     struct ms_err *err)
+                     const struct backup_name *file, uint64_t previous_hash,
+                     struct ms_offline_response *info, struct ms_err *err)
 {
     char path[PATH_MAX];
     struct verifier verifier = {.name = backup_dir_path(dir, file, path),
@@ -88,11 +88,7 @@ static int read_file(const struct backup_helper_request *request, const struct b
     }
     ms_file_close(fd);
     *info = verifier.info;
-    if (rc == MS_OK && (info->cluster_id != file->cluster_id || info->index != file->index ||
-                        info->is_segment != file->is_segment)) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "%s was replaced by another file", path);
-    }
-    return rc;
+    return rc == MS_OK ? backup_name_check_content(file, path, info, previous_hash, err) : rc;
 }
 
 static bool has_space_to_read(const struct backup_helper_request *request,
@@ -129,11 +125,9 @@ static int extend_chain(const struct backup_helper_request *request, const struc
     } else if (ends_known && chain->size_bytes != known->size_bytes) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "%s or a file before it has changed", path);
     } else if (file->index > known->end.index && has_space_to_read(request, dir, file)) {
-        rc = read_file(request, dir, file, &info, err);
-        if (rc == MS_OK && chain->end.hash != 0 && file->sequence == chain->end.index + 1 &&
-            info.start_hash != chain->end.hash) {
-            rc = ms_err_set(err, MS_ECORRUPT, 0, "%s does not continue the file before it", path);
-        }
+        const bool is_adjacent = file->sequence == chain->end.index + 1;
+
+        rc = read_file(request, dir, file, is_adjacent ? chain->end.hash : 0, &info, err);
     } else if (dir->s3 != NULL) {
         rc = file->is_segment ? MS_OK : s3_find(dir->s3, path, err);
     } else if (access(path, R_OK) != 0) {
@@ -191,7 +185,7 @@ static void read_end(const struct backup_helper_request *request, const struct b
     const struct backup_name *last = backup_series_follow(dir, &report->file);
     struct ms_offline_response info;
 
-    report->has_backup = read_file(request, dir, last, &info, &report->end_err) == MS_OK;
+    report->has_backup = read_file(request, dir, last, 0, &info, &report->end_err) == MS_OK;
     if (report->has_backup) {
         report->end = (struct backup_position){info.cluster_id, info.index, info.end_hash};
         report->end_time_s = last->time_s;
@@ -346,7 +340,7 @@ static int prune_former_members(const struct backup_helper_request *request, str
         }
         /* Only the content tells clusters with one id apart, so the file that is read goes last. */
         is_expired = is_expired && has_space_to_read(request, dir, &files[end - 1]) &&
-                     read_file(request, dir, &files[end - 1], &info, &unreadable) == MS_OK &&
+                     read_file(request, dir, &files[end - 1], 0, &info, &unreadable) == MS_OK &&
                      join_lineage(&lineage, &info, writer);
         for (size_t i = first; is_expired && i < end; i++) {
             if (backup_dir_delete(dir, &files[i], err) != MS_OK) {

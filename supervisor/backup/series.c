@@ -85,6 +85,20 @@ bool backup_name_continues(const struct backup_name *file, const struct backup_n
            backup_name_same_series(file, last);
 }
 
+int backup_name_check_content(const struct backup_name *name, const char *path,
+                              const struct ms_offline_response *info, uint64_t previous_hash,
+                              struct ms_err *err)
+{
+    if (info->cluster_id != name->cluster_id || info->is_segment != name->is_segment ||
+        (name->index != 0 && info->index != name->index)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s was replaced by another file", path);
+    }
+    if (previous_hash != 0 && info->start_hash != previous_hash) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s does not continue the file before it", path);
+    }
+    return MS_OK;
+}
+
 uint32_t backup_name_branch(const struct backup_name *name)
 {
     uint32_t branch;

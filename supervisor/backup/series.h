@@ -26,6 +26,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/ipc/offline.h"
 #include "supervisor/backup/s3.h"
 
 #define BACKUP_SOURCE_BYTES 40
@@ -62,6 +63,14 @@ bool backup_name_same_series(const struct backup_name *a, const struct backup_na
 
 /* Returns true if `file` is a segment that extends the series of `last` without a gap. */
 bool backup_name_continues(const struct backup_name *file, const struct backup_name *last);
+
+/*
+ * Returns MS_ECORRUPT unless `info`, which describes the verified file at `path`, matches its name.
+ * previous_hash is the hash of the entry that must precede a segment, or 0 if it is not known.
+ */
+int backup_name_check_content(const struct backup_name *name, const char *path,
+                              const struct ms_offline_response *info, uint64_t previous_hash,
+                              struct ms_err *err);
 
 /* Returns the BRANCH in the source of a file, or 0 if there is none. */
 uint32_t backup_name_branch(const struct backup_name *name);

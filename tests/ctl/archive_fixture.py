@@ -57,8 +57,8 @@ class ArchiveCase(BackupCase):
     def put(self, key, value="v", **fields):
         return int(self.call("kv/put", key=b64(key), value=b64(value), **fields)["header"]["revision"])
 
-    def windows(self):
-        return self.json("backup", "list", self.store)[0]["restorable"]
+    def windows(self, *options):
+        return self.json("backup", "list", self.store, *options)[0]["restorable"]
 
     def archived(self, revision, members=1):
         until(lambda: sum(window["from_revision"] <= revision <= window["to_revision"]
@@ -158,6 +158,7 @@ class Scenarios:
             for bad in (b"", data[:-1], self.load(names[0]), *flipped):
                 self.save(name, bad)
                 self.rejects(f"missing or corrupt; --to-revision {revisions[victim - 1]} ")
+                self.assertEqual(self.windows()[0]["to_revision"], revisions[victim - 1])
             self.remove(name)
             self.rejects("missing or corrupt|after the end", f"--to-revision={revisions[-1]}")
             self.assertEqual(self.plan(f"--to-revision={revisions[0]}")["revision"], revisions[0])

@@ -26,7 +26,6 @@ CHECK_INTERVALS = 5  # See "When files are lost" in deploy/docs/backup.md.
 SLACK_S = 15  # for a busy machine
 RECOVERY_S = 180
 POLL_S = 0.5
-UNLISTED_FAULTS = ("denied", "corrupt", "retired key")
 
 
 class BucketOperator(Operator):
@@ -137,25 +136,20 @@ class BucketOperator(Operator):
             require(time.monotonic() < deadline, "the lag did not recover", f"{lag_s} s on {member}")
             time.sleep(POLL_S)
 
-    def check_window(self, window, files):
+    def check_window(self, window):
         """Restores the end of a range in `backup list`, and either its start or a write in it."""
         series, first, last = window["series"], window["from_revision"], window["to_revision"]
         inside = [each for each in self.clusters[series[:16]].contents.revisions.values() if first < each < last]
         for wanted in {last, self.targets.choice(inside) if inside and self.targets.random() < 0.7 else first}:
-            def is_reached(*tolerated):
-                return any(low <= wanted <= high for low, high in ranges(files, series, tolerated))
             restored = self.restore_and_compare(series, f"--to-revision={wanted}")
-            if restored < 0 and not is_reached() and is_reached(*UNLISTED_FAULTS):
-                self.count("(listed, but rejected because of an unreadable file)")
-            else:
-                require(restored == wanted, "a false claim of backup list",
-                        f"{window} restores revision {restored} instead of {wanted}: {self.stderr}")
-                self.count("(claims of backup list)")
+            require(restored == wanted, "a false claim of backup list",
+                    f"{window} restores revision {restored} instead of {wanted}: {self.stderr}")
+            self.count("(claims of backup list)")
 
     def check_list(self):
         with self.bucket.frozen() as files:
-            listing = self.run_frozen("backup", "list", self.backup_dir)
-            require(listing, "backup list failed", self.stderr)
+            listing = self.run_frozen("backup", "list", *self.source)
+            require(listing and all(each["verified"] for each in listing["restorable"]), "backup list failed", self.stderr)
             for series in sorted({file.series for file in files} | {each["series"] for each in listing["restorable"]}):
                 windows = [window for window in listing["restorable"] if window["series"] == series]
                 for first, last in ranges(files, series):
@@ -165,7 +159,7 @@ class BucketOperator(Operator):
                 if state not in self.checked:
                     self.checked.add(state)
                     for window in windows:
-                        self.check_window(window, files)
+                        self.check_window(window)
 
     def audit(self):
         """Cannot pass without a true claim of each running member's lag, and a range for it in `backup list`."""

@@ -19,9 +19,9 @@ def parse(path):
                           match[6] == "backup")
 
 
-def ranges(files, series, tolerated=()):
+def ranges(files, series):
     """Yields the first and the last revision that each backup of a series leads to, if spoiled files are left out."""
-    usable = sorted((file for file, fault in files.items() if file.series == series and fault in (None, *tolerated)),
+    usable = sorted((file for file, fault in files.items() if file.series == series and not fault),
                     key=lambda file: file.sequence)
     for backup in (file for file in usable if file.is_backup):
         last = backup

@@ -104,6 +104,8 @@ class RestorePoint(ArchiveCase):
         bucket.cold = {name for name in bucket.files if f"-r{revision}." in name}
         self.rejects(f"error: .*InvalidObjectState.*--to-revision {early} ")
         self.assertEqual([window["to_revision"] for window in self.windows()], [early, early])
+        self.env["TMPDIR"] = f"{self.dir}/missing"
+        self.assertEqual([(each["to_revision"], each["verified"]) for each in self.windows()], [(early, False)] * 2)
 
     def test_a_retired_key_blocks_only_what_needs_it(self):
         old_key, new_key = self.create_key("old"), self.create_key("new")
@@ -168,13 +170,24 @@ class RestorePoint(ArchiveCase):
         self.assertIn("target time: ", resolve("15m", zone="EST5"))
         self.assertRegex(resolve("15m", self.cluster, "--id=1", status=USAGE), r"pass --to-time \S+Z on all")
 
-    def test_the_list_claims_nothing_that_needs_an_unreadable_file(self):
-        (self.backups / "archive").mkdir()
-        stem = "metastore-0000000000000007-m1.00000001"
-        names = [f"{stem}-00000001-20200101T000000Z-i5-r5.backup",
-                 *(f"archive/{stem}-0000000{index}-20200101T00000{index}Z-i{index}-r{index}.log" for index in (6, 7))]
-        for victim, expected in zip([*names, None], ([], [(5, False)], [(6, True)], [(7, True)])):
-            for name in names:
-                self.save(name, b"" if name == victim else b"x")
-            self.assertEqual([(each["to_revision"], each["from_seconds"] <= each["to_seconds"])
-                              for each in self.windows()], expected)
+    def test_the_list_claims_what_a_restore_reaches(self):
+        key = self.create_key("key")
+        self.start(key)
+        revisions = [self.archived(self.put("k")) for _ in range(2)]
+        self.kill(self.node)
+        for name in self.stored():
+            data = self.load(name)
+            for bad in b"", data[:-1], data[:-1] + bytes([data[-1] ^ 1]):
+                self.save(name, bad)
+                ends = [window["to_revision"] for window in self.windows(key)]
+                self.assertIn(name, self.stderr)
+                self.assertEqual(len(ends), name.endswith(".log"))
+                for revision in revisions:
+                    self.ctl("restore", self.store, key, "--dry-run", f"--to-revision={revision}",
+                             status=0 if ends and revision <= ends[0] else FAILED)
+            self.save(name, data)
+        self.assertEqual([(each["to_revision"], each["verified"]) for each in self.windows(key) + self.windows()],
+                         [(revisions[-1], True), (revisions[-1], False)])
+        self.assertIn("(not verified)", self.ctl("backup", "list", self.store))
+        self.assertIn("pass --backup-key-file", self.stderr)
+        self.assertEqual(self.windows(self.create_key("wrong")), [])

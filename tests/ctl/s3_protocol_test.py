@@ -115,6 +115,8 @@ class Protocol(BackupCase):
     def test_odd_listings(self):
         """Each case maps a token or a marker to its page. A usable listing has two backups."""
         def serve(exchange):
+            if "prefix" not in exchange.query:
+                return error(404, "NoSuchKey")
             position = exchange.query.get("continuation-token", exchange.query.get("marker", ""))
             return 200, (page("") if "archive" in exchange.query["prefix"] else pages[position]).encode()
 

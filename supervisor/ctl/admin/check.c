@@ -21,8 +21,6 @@
 #include "common/base/exit_codes.h"
 #include "common/node/identity_file.h"
 #include "common/os/file.h"
-#include "supervisor/backup/cipher.h"
-#include "supervisor/backup/verifier.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_point.h"
@@ -109,8 +107,7 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
     show(ctx, event->state, event->part, event->name, event->text);
 }
 
-static int run_request(struct check *check, enum ms_offline_work work, int file_fd,
-                       struct ms_err *err)
+static int run_request(struct check *check, enum ms_offline_work work, struct ms_err *err)
 {
     const struct offline_events events = {.progress = on_progress,
                                           .finding = on_finding,
@@ -120,7 +117,7 @@ static int run_request(struct check *check, enum ms_offline_work work, int file_
 
     check->request.work = (uint32_t)work;
     progress_begin(&check->env.progress);
-    rc = offline_run(&check->env.offline, &check->request, file_fd, &events, &check->event, err);
+    rc = offline_run(&check->env.offline, &check->request, -1, &events, &check->event, err);
     progress_end(&check->env.progress);
     return rc;
 }
@@ -186,21 +183,9 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     check->request.data_was_used = info.was_used;
     rc = log_owner_check(path, err);
     if (rc == MS_OK) {
-        rc = run_request(check, MS_OFFLINE_CHECK_NODE, -1, err);
+        rc = run_request(check, MS_OFFLINE_CHECK_NODE, err);
     }
     ms_file_close(info.lock_fd);
-    return rc;
-}
-
-static int check_encrypted(struct check *check, int fd, struct ms_err *err)
-{
-    struct verifier verifier = {.name = check->request.file, .monitor = &check->env.monitor};
-    int rc;
-
-    progress_begin(&check->env.progress);
-    rc = verifier_check_file(&verifier, fd, &check->env.keys, err);
-    progress_end(&check->env.progress);
-    check->event = verifier.info;
     return rc;
 }
 
@@ -212,12 +197,8 @@ static int check_backup(struct check *check, const char *path, const char *row, 
     struct ms_err fault = {0};
     char log[64] = "";
     char text[320];
-    int rc;
+    const int rc = restore_source_check(&check->env, path, fd, &check->event, &fault);
 
-    (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
-    rc = check->env.keys.count > 0 || backup_is_encrypted(fd)
-             ? check_encrypted(check, fd, &fault)
-             : run_request(check, MS_OFFLINE_CHECK_FILE, fd, &fault);
     if (rc != MS_OK && rc != MS_ECORRUPT) {
         return ms_err_set(err, rc, 0, "%s", fault.text);
     }
@@ -258,12 +239,12 @@ static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 
     (void)snprintf(check->request.scratch_dir, sizeof(check->request.scratch_dir), "%s",
                    ms_file_temporary_dir());
-    rc = run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, -1, err);
+    rc = run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, err);
     if (rc != MS_OK) {
         return rc;
     }
     begin_rows(check, path);
-    rc = run_request(check, MS_OFFLINE_READ_ETCD, -1, err);
+    rc = run_request(check, MS_OFFLINE_READ_ETCD, err);
     if (rc == MS_ECORRUPT) {
         show(check, MS_OFFLINE_CORRUPT, MS_OFFLINE_PART_ETCD, ".", err->text);
         return MS_OK;

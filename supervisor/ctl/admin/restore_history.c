@@ -9,7 +9,6 @@
 
 #include "common/base/array.h"
 #include "common/os/file.h"
-#include "supervisor/backup/verifier.h"
 
 /* An election raises the term by one. A restore sets it from the clock, in milliseconds. */
 #define ELECTIONS_MAX 1000
@@ -106,15 +105,14 @@ static int read_origin(struct restore_source_env *env, const struct backup_dir *
                        struct series *series, size_t position, struct ms_err *err)
 {
     char path[PATH_MAX];
-    struct verifier verifier = {.name = backup_dir_path(dir, &series->files[position], path),
-                                .monitor = &env->monitor};
+    struct ms_offline_response info;
     int fd = -1;
-    int rc = restore_source_fetch(env, path, &fd, err);
+    int rc =
+        restore_source_fetch(env, backup_dir_path(dir, &series->files[position], path), &fd, err);
 
-    rc = rc == MS_OK ? verifier_check_file(&verifier, fd, &env->keys, err) : rc;
-    progress_end(&env->progress);
+    rc = rc == MS_OK ? restore_source_check(env, path, fd, &info, err) : rc;
     ms_file_close(fd);
-    series->info = rc == MS_OK ? verifier.info : (struct ms_offline_response){0};
+    series->info = rc == MS_OK ? info : (struct ms_offline_response){0};
     if (!restore_history_may_skip(rc, err)) {
         return rc;
     }

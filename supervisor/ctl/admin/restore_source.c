@@ -13,6 +13,7 @@
 #include "common/node/files.h"
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
+#include "supervisor/backup/verifier.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
@@ -249,6 +250,26 @@ int restore_source_fetch(struct restore_source_env *env, const char *name, int *
                ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
                : ms_err_set(err, errno == ENOENT || errno == EACCES ? MS_EINVAL : MS_EIO, errno,
                             "cannot open %s", name);
+}
+
+int restore_source_check(struct restore_source_env *env, const char *name, int fd,
+                         struct ms_offline_response *info, struct ms_err *err)
+{
+    struct verifier verifier = {.name = name, .monitor = &env->monitor};
+    int rc;
+
+    /* The running helper saves a process for each of thousands of segments. */
+    if (env->keys.count == 0 && !backup_is_encrypted(fd)) {
+        struct ms_offline_request request = {.work = MS_OFFLINE_CHECK_FILE};
+
+        (void)snprintf(request.file, sizeof(request.file), "%s", name);
+        return restore_source_run(env, &request, fd, info, err);
+    }
+    progress_begin(&env->progress);
+    rc = verifier_check_file(&verifier, fd, &env->keys, err);
+    progress_end(&env->progress);
+    *info = verifier.info;
+    return rc;
 }
 
 void restore_source_name_descriptor(struct ms_offline_request *request, int fd)

@@ -69,6 +69,13 @@ int restore_source_fetch(struct restore_source_env *env, const char *name, int *
 int restore_source_decrypt(struct restore_source_env *env, const char *name, int *fd,
                            struct ms_err *err);
 
+/*
+ * Verifies the backup or segment in `fd`, and describes it in *info. It needs no temporary file.
+ * Returns MS_ECORRUPT, or the errors of backup_decode().
+ */
+int restore_source_check(struct restore_source_env *env, const char *name, int fd,
+                         struct ms_offline_response *info, struct ms_err *err);
+
 /* Sets request->file to a path under which the helper can open the caller's descriptor. */
 void restore_source_name_descriptor(struct ms_offline_request *request, int fd);
 
