@@ -124,6 +124,8 @@ size_t ms_token_page_export(const struct ms_token_page *page, uint64_t now_ms, s
             ms_le_put_u16(dst + at, (uint16_t)(slot / MS_TOKEN_BUCKET_SLOTS));
             ms_le_put_u64(dst + at + sizeof(uint16_t), word);
             at += MS_TOKEN_RECORD_BYTES;
+        } else if (word == 0) {
+            slot |= MS_TOKEN_BUCKET_SLOTS - 1; /* A bucket fills from its start. */
         }
     }
     *cursor = slot;
