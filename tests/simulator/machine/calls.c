@@ -79,8 +79,8 @@ static const struct rule rules[] = {
 
     /* Descriptors */
     KERNEL(close), KERNEL(close_range), KERNEL(dup), KERNEL(dup2), KERNEL(dup3), KERNEL(lseek),
-    KERNEL(pipe), KERNEL(pipe2), KERNEL(eventfd2),
-    KERNEL(epoll_create), KERNEL(epoll_create1), KERNEL(epoll_ctl),
+    KERNEL(pipe), KERNEL(pipe2), KERNEL(eventfd2), KERNEL(epoll_ctl),
+    SERVE(epoll_create, waits_create_epoll), SERVE(epoll_create1, waits_create_epoll),
     SERVE(epoll_wait, waits_epoll), SERVE(epoll_pwait, waits_epoll),
     SERVE(poll, waits_poll), SERVE(ppoll, waits_poll),
     SERVE(select, waits_select), SERVE(pselect6, waits_select),
@@ -160,6 +160,12 @@ const struct sock_fprog *calls_filter(void)
         SKIP_UNLESS(SYS_mmap, 4),
         LOAD(args[3], 0),
         BPF_JUMP(BPF_JMP | BPF_JSET, MAP_SHARED, 0, 1),
+        RETURN(TRACE),
+        RETURN(ALLOW),
+        /* So are the commands of fcntl() before F_SETLKW, which cannot block. */
+        SKIP_UNLESS(SYS_fcntl, 4),
+        LOAD(args[1], 0),
+        BPF_JUMP(BPF_JMP | BPF_JGE, F_SETLKW, 0, 1),
         RETURN(TRACE),
         RETURN(ALLOW),
     };

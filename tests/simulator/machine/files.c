@@ -161,6 +161,7 @@ long files_open(struct thread *thread)
     static const char *const links[] = {"/proc/*/cwd/*", "/proc/*/fd/*", "/proc/*/exe", NULL};
     static const char *const harmless[] = {"/proc/*/comm", "/proc/*/cmdline", "/proc/*/children",
                                            NULL};
+    static const char *const plain[] = {"/lib/*", "/usr/*", SIM_ROOT "/*", NULL};
     const int flags = (int)thread->call.args[2];
     struct disk_file file;
     char path[PATH_BYTES];
@@ -173,6 +174,9 @@ long files_open(struct thread *thread)
             return CALL_PASS;
         }
         return system_file_text(thread, path, text) ? open_substitute(thread, text) : -ENOENT;
+    }
+    if ((flags & (O_CREAT | O_TRUNC)) == 0 && matches_any(path, plain)) {
+        return CALL_PASS;
     }
     result = thread_perform(thread);
     if (result < 0) {
@@ -193,18 +197,35 @@ long files_open(struct thread *thread)
 
 /* ---- attributes ---- */
 
+/* Performs a call of the stat() family. For a descriptor, that needs no second stop. */
+static long perform_stat(struct thread *thread, long address, struct stat *out)
+{
+    const struct syscall *call = &thread->call;
+    char initial = '/';
+    long result;
+
+    if (call->number == SYS_newfstatat && (call->args[3] & AT_EMPTY_PATH) != 0) {
+        thread_read(thread, call->args[1], &initial, 1);
+    }
+    if ((call->number == SYS_fstat || initial == '\0') && fstat(thread_call_fd(thread), out) == 0) {
+        return 0;
+    }
+    result = thread_perform(thread);
+    thread_read(thread, address, out, result == 0 ? sizeof(*out) : 0);
+    return result;
+}
+
 long files_stat(struct thread *thread)
 {
     const long address = thread->call.args[thread->call.number == SYS_newfstatat ? 2 : 1];
-    const long result = thread_perform(thread);
     const struct identity *device;
     const struct identity *inode;
     struct stat st;
+    const long result = perform_stat(thread, address, &st);
 
     if (result != 0) {
         return result;
     }
-    thread_read(thread, address, &st, sizeof(st));
     device = identity_of(st.st_dev, 0);
     /* A file of /proc gets a new inode whenever the kernel has evicted the old one. */
     inode = identity_of(st.st_dev, st.st_dev == proc.st_dev ? 0 : st.st_ino);

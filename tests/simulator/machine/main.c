@@ -14,8 +14,8 @@
 #include "tests/simulator/machine/debugger.h"
 #include "tests/simulator/machine/disk.h"
 #include "tests/simulator/machine/files.h"
+#include "tests/simulator/machine/relay.h"
 #include "tests/simulator/machine/scheduler.h"
-#include "tests/simulator/machine/tcp.h"
 #include "tests/simulator/machine/watchdog.h"
 
 #define NAMESPACES (CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET)
@@ -243,7 +243,8 @@ static int simulate(const struct options *options)
     program = process_start(options->program, calls_filter());
     disk_init();
     files_init();
-    tcp_init();
+    events_init();
+    relay_init();
     if (scheduler_run(program, options->gdb_ns, options->trace)) {
         return exit_status_of(program->status);
     }

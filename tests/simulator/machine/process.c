@@ -32,14 +32,9 @@ static const char *environment[] = {
 static struct thread *threads;
 static bool has_dead_threads;
 
-struct thread *thread_after(const struct thread *thread)
+struct thread *thread_first(void)
 {
-    struct thread *next = thread == NULL ? threads : thread->next;
-
-    while (next != NULL && next->is_dead) {
-        next = next->next;
-    }
-    return next;
+    return threads;
 }
 
 static struct thread *find_thread(pid_t tid)
@@ -81,6 +76,7 @@ static void add_thread(struct process *process, pid_t tid)
                             .tid = tid,
                             .is_first = tid == process->pid,
                             .may_have_signal = true,
+                            .loop.fd = -1,
                             .call = {.deadline = NO_DEADLINE, .fd = -1}};
     process->thread_count++;
 }
@@ -222,6 +218,7 @@ void process_free_dead(void)
             continue;
         }
         *at = thread->next;
+        thread_forget_epoll(thread);
         if (thread->is_first) {
             free(thread->process);
         }

@@ -11,11 +11,12 @@
 #define SHIM_FILE PRIVATE_DIR "/shim.so"
 
 /* Iterates over the live threads, oldest first. The body may kill any of them. */
-#define FOR_EACH_THREAD(name) \
-    for (struct thread *name = thread_after(NULL); name != NULL; name = thread_after(name))
+#define FOR_EACH_THREAD(name)                                                   \
+    for (struct thread *name = thread_first(); name != NULL; name = name->next) \
+        if (!name->is_dead)
 
-/* Returns the next live thread, or the first one if `thread` is NULL. */
-struct thread *thread_after(const struct thread *thread);
+/* Returns the oldest thread, which may be dead, or NULL. */
+struct thread *thread_first(void);
 
 /* Returns the live process with this pid, or NULL. */
 struct process *process_find(pid_t pid);

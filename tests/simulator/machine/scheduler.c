@@ -10,7 +10,6 @@
 #include "tests/simulator/machine/timers.h"
 
 enum {
-    POLLED_FDS_MAX = 4096,
     /* Most slices let a thread run until it waits, which is fast. The short ones find races. */
     SHORT_SLICE_PERCENT = 20,
     SHORT_SLICE_CALLS = 16,
@@ -22,26 +21,6 @@ static bool is_suspended(const struct thread *thread)
     return thread->process->is_stopped || hosts[thread->process->host].is_paused;
 }
 
-/* Asks the kernel, in one call, which waiting threads have a ready descriptor. */
-static void poll_descriptors(void)
-{
-    static struct pollfd fds[POLLED_FDS_MAX];
-    static struct thread *owners[POLLED_FDS_MAX];
-    size_t count = 0;
-
-    FOR_EACH_THREAD(thread) {
-        for (size_t i = 0; thread->is_waiting && i < thread->call.fd_count; i++) {
-            REQUIRE(count < POLLED_FDS_MAX);
-            owners[count] = thread;
-            fds[count++] = thread->call.fds[i];
-        }
-    }
-    REQUIRE(poll(fds, count, 0) >= 0);
-    for (size_t i = 0; i < count; i++) {
-        owners[i]->is_waiting &= fds[i].revents == 0;
-    }
-}
-
 /* Returns a thread that can run, or NULL. Lowers *next_ns to the first deadline of the others. */
 static struct thread *choose_thread(int64_t *next_ns)
 {
@@ -49,11 +28,13 @@ static struct thread *choose_thread(int64_t *next_ns)
     int candidates = 0;
 
     FOR_EACH_THREAD(thread) {
-        if (is_suspended(thread)) {
+        const int64_t due_ns = thread->is_waiting ? thread->call.deadline.due_ns : 0;
+
+        if (due_ns > *next_ns || is_suspended(thread)) {
             continue;
         }
-        if (thread->is_waiting && thread->call.deadline.due_ns > shared->now_ns) {
-            *next_ns = MIN(*next_ns, thread->call.deadline.due_ns);
+        if (due_ns > shared->now_ns) {
+            *next_ns = due_ns;
         } else if (random_between(0, candidates++) == 0) {
             chosen = thread;
         }
@@ -81,7 +62,7 @@ static void serve_call(struct thread *thread)
     const long result = calls_serve(thread);
 
     if (result == CALL_WAIT) {
-        thread->is_waiting = thread->call.has_waited = true;
+        thread_wait(thread);
     } else if (!thread->is_dead) {
         thread_end_call(thread, result);
     }
@@ -124,12 +105,11 @@ bool scheduler_run(const struct process *program, int64_t end_ns, FILE *trace)
 
         process_free_dead();
         timers_run(&next_ns);
+        events_dispatch();
         tcp_run();
-        poll_descriptors();
         thread = choose_thread(&next_ns);
         if (thread != NULL) {
             run_slice(thread, trace);
-            tcp_collect();
         } else if (!tcp_run_until(next_ns)) {
             fail("deadlock: every thread waits, and none has a timeout");
         }

@@ -4,9 +4,9 @@
  */
 #include "tests/simulator/machine/tcp.h"
 
-#include <sys/epoll.h>
 #include <sys/ioctl.h>
 
+#include "tests/simulator/machine/events.h"
 #include "tests/simulator/machine/network.h"
 #include "tests/simulator/machine/relay.h"
 
@@ -19,7 +19,6 @@
 enum {
     WINDOW_BYTES = 128 * 1024,
     SOCKETS_MAX = 1 << 20, /* In a whole run. */
-    EVENTS_MAX = 4096,
     EPHEMERAL_PORT_MIN = 32768,
     EPHEMERAL_PORTS = 28232,
 };
@@ -32,6 +31,7 @@ struct endpoint {
     int peer_host;
     int fd;          /* The simulator's end of the Unix-domain connection. */
     uint32_t events; /* From epoll, and not yet handled. */
+    struct event_handler handler;
 
     char *unacked;
     size_t unacked_bytes;
@@ -55,17 +55,16 @@ static struct endpoint *endpoints[SOCKETS_MAX]; /* Indexed by ID, from 1. */
 static int last_id;
 static TAILQ_HEAD(, endpoint) active = TAILQ_HEAD_INITIALIZER(active);
 static int64_t next_timer_ns = NEVER; /* It may be too early, but never too late. */
-static bool has_touched_sockets;
-static int event_fd;
+
+static void on_events(void *ctx, uint32_t events);
 
 /* ---- endpoints ---- */
 
 static void watch(struct endpoint *end, int operation)
 {
-    struct epoll_event event = {EPOLLET | EPOLLIN | (end->is_window_full ? EPOLLOUT : 0),
-                                {.u32 = end->socket.id}};
-
-    REQUIRE(epoll_ctl(event_fd, operation, end->fd, &event) == 0);
+    events_control(operation, end->fd,
+                   EPOLLET | EPOLLIN | EPOLLRDHUP | (end->is_window_full ? EPOLLOUT : 0),
+                   &end->handler);
 }
 
 static struct endpoint *new_endpoint(int host)
@@ -74,7 +73,8 @@ static struct endpoint *new_endpoint(int host)
 
     last_id++;
     REQUIRE(last_id < SOCKETS_MAX);
-    *end = (struct endpoint){.host = host, .fd = -1, .retransmit_ns = NEVER};
+    *end = (struct endpoint){
+        .host = host, .fd = -1, .handler = {on_events, end, last_id}, .retransmit_ns = NEVER};
     end->socket = (struct tcp_socket){
         .id = last_id,
         .local.sin_family = AF_INET,
@@ -100,7 +100,7 @@ static void activate(struct endpoint *end, int fd, enum tcp_state state)
     set_unacked_bytes(end, 0);
     watch(end, EPOLL_CTL_ADD);
     TAILQ_INSERT_TAIL(&active, end, entry);
-    has_touched_sockets = true;
+    events_expect();
 }
 
 /* Ends the connection on this side, gracefully if `error` is 0. */
@@ -116,7 +116,7 @@ static void deactivate(struct endpoint *end, int error)
     free(end->unacked);
     end->unacked = NULL;
     TAILQ_REMOVE(&active, end, entry);
-    has_touched_sockets = true;
+    events_expect();
 }
 
 /* Returns when the endpoint gives up waiting for an acknowledgment. */
@@ -208,12 +208,15 @@ static void take_output(struct endpoint *end)
             abort_connection(end, ECONNRESET);
             return;
         }
-        has_touched_sockets = true;
+        events_expect();
         end->has_sent_fin = bytes == 0;
         set_unacked_bytes(end, end->unacked_bytes + bytes);
         transmit(end, PACKET_DATA, bytes);
         if (end->retransmit_ns == NEVER) {
             restart_retransmission(end);
+        }
+        if (end->unacked_bytes < WINDOW_BYTES && (end->events & EPOLLRDHUP) == 0) {
+            end->events &= ~EPOLLIN; /* A short read has taken everything. */
         }
     }
 }
@@ -317,7 +320,7 @@ static void receive_data(struct endpoint *end, const struct packet *packet)
         end->has_received_fin = true;
         end->received++;
     }
-    has_touched_sockets = true;
+    events_expect();
     transmit(end, PACKET_ACK, 0);
 }
 
@@ -355,7 +358,7 @@ static void receive(struct endpoint *end, const struct packet *packet)
         relay_release_client(end->fd);
         end->socket.state = SOCKET_OPEN;
         restart_retransmission(end);
-        has_touched_sockets = true;
+        events_expect();
     }
     switch (packet->kind) {
     case PACKET_SYN:
@@ -402,30 +405,12 @@ static void deliver(const struct packet *packet)
     for (struct endpoint *name = TAILQ_FIRST(&active), *next; \
          name != NULL && (next = TAILQ_NEXT(name, entry), true); name = next)
 
-void tcp_init(void)
+static void on_events(void *ctx, uint32_t events)
 {
-    event_fd = epoll_create1(0);
-    REQUIRE(event_fd >= 0);
-    relay_init();
-}
+    struct endpoint *end = ctx;
 
-static int compare_events(const void *a, const void *b)
-{
-    return (int)(((const struct epoll_event *)a)->data.u32 -
-                 ((const struct epoll_event *)b)->data.u32);
-}
-
-void tcp_collect(void)
-{
-    static struct epoll_event events[EVENTS_MAX];
-    const int count = epoll_wait(event_fd, events, EVENTS_MAX, 0);
-
-    REQUIRE(count >= 0 && count < EVENTS_MAX);
-    qsort(events, count, sizeof(events[0]), compare_events); /* Their order is not repeatable. */
-    for (int i = 0; i < count; i++) {
-        endpoints[events[i].data.u32]->events |= events[i].events;
-        handle_events(endpoints[events[i].data.u32]);
-    }
+    end->events |= events;
+    handle_events(end);
 }
 
 void tcp_refresh(void)
@@ -454,7 +439,7 @@ void tcp_run(void)
 
 bool tcp_run_until(int64_t end_ns)
 {
-    for (has_touched_sockets = false; !has_touched_sockets && shared->now_ns < end_ns; tcp_run()) {
+    for (; !events_are_expected() && shared->now_ns < end_ns; tcp_run()) {
         const int64_t next_ns = MIN(MIN(end_ns, next_timer_ns), network_next_ns());
 
         if (next_ns == NEVER) {

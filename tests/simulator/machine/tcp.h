@@ -37,12 +37,6 @@ struct tcp_socket {
     struct tcp_options options;
 };
 
-/* Creates the network. */
-void tcp_init(void);
-
-/* Sends what the processes have written. */
-void tcp_collect(void);
-
 /* Takes into account that a host was resumed, or that the options of a socket were changed. */
 void tcp_refresh(void);
 

@@ -126,6 +126,9 @@ void thread_end_call(struct thread *thread, long result)
     struct syscall *call = &thread->call;
 
     for (size_t i = 0; i < call->fd_count; i++) {
+        if (call->are_fds_watched) {
+            events_control(EPOLL_CTL_DEL, call->fds[i].fd, 0, NULL);
+        }
         REQUIRE(call->fds[i].fd < 0 || close(call->fds[i].fd) == 0);
     }
     REQUIRE(call->fd < 0 || close(call->fd) == 0);
@@ -187,6 +190,58 @@ int thread_poll(struct thread *thread, struct pollfd *fds, size_t count)
         ready += fds[i].revents != 0;
     }
     return ready;
+}
+
+static void on_epoll_ready(void *ctx, uint32_t events)
+{
+    struct thread *thread = ctx;
+
+    (void)events;
+    thread->loop.ready_round = events_round();
+    thread->is_waiting &= !thread->call.awaits_epoll;
+}
+
+bool thread_poll_epoll(struct thread *thread)
+{
+    struct event_loop *loop = &thread->loop;
+    const int number = (int)thread->call.args[0];
+
+    if (loop->fd < 0 || loop->number != number) {
+        thread_forget_epoll(thread);
+        *loop = (struct event_loop){number, process_copy_fd(thread->process, number),
+                                    .handler = {on_epoll_ready, thread, 0}};
+        events_control(EPOLL_CTL_ADD, loop->fd, EPOLLIN, &loop->handler);
+    }
+    thread->call.awaits_epoll = true;
+    /* No thread has run between the last dispatch and the end of a wait. */
+    return loop->fd < 0 || (thread->call.has_waited && loop->ready_round == events_round());
+}
+
+void thread_forget_epoll(struct thread *thread)
+{
+    events_control(EPOLL_CTL_DEL, thread->loop.fd, 0, NULL);
+    REQUIRE(thread->loop.fd < 0 || close(thread->loop.fd) == 0);
+    thread->loop.fd = -1;
+}
+
+static void on_fd_ready(void *ctx, uint32_t events)
+{
+    struct thread *thread = ctx;
+
+    (void)events;
+    thread->is_waiting = false;
+}
+
+void thread_wait(struct thread *thread)
+{
+    struct syscall *call = &thread->call;
+
+    thread->fds_handler = (struct event_handler){on_fd_ready, thread, 0};
+    for (size_t i = 0; !call->are_fds_watched && i < call->fd_count; i++) {
+        events_control(EPOLL_CTL_ADD, call->fds[i].fd, call->fds[i].events, &thread->fds_handler);
+    }
+    call->are_fds_watched = call->fd_count > 0;
+    thread->is_waiting = call->has_waited = true;
 }
 
 /* ---- signals ---- */

@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 #include <sys/user.h>
 
+#include "tests/simulator/machine/events.h"
 #include "tests/simulator/machine/world.h"
 
 #define SIGNAL_BIT(signo) (UINT64_C(1) << ((signo)-1))
@@ -40,18 +41,28 @@ struct process {
 };
 
 struct syscall {
+    /* A waiting thread wakes at the deadline, when a descriptor is ready, or for no reason. */
+    struct deadline deadline;
     long number;
     long args[CALL_ARGUMENTS];
     bool has_waited;
     bool was_performed; /* By thread_perform(). */
     bool is_futex_woken;
-    size_t done_bytes; /* Of a write that waits. */
-    uint64_t write_id; /* Of a synchronous write in progress. */
-    /* A waiting thread wakes at the deadline, when a descriptor is ready, or for no reason. */
-    struct deadline deadline;
+    size_t done_bytes;  /* Of a write that waits. */
+    uint64_t write_id;  /* Of a synchronous write in progress. */
     struct pollfd *fds; /* The simulator's copies. */
     size_t fd_count;
+    bool are_fds_watched;
+    bool awaits_epoll;
     int fd; /* The result of thread_call_fd(), or -1. */
+};
+
+/* The epoll instance on which a thread has waited last. Most waits are on the same one. */
+struct event_loop {
+    int number; /* The process's descriptor. */
+    int fd;     /* The simulator's copy, or -1. */
+    uint64_t ready_round;
+    struct event_handler handler;
 };
 
 struct thread {
@@ -64,6 +75,8 @@ struct thread {
     bool is_in_call;
     bool may_have_signal;
     struct syscall call;
+    struct event_handler fds_handler;
+    struct event_loop loop;
     int64_t cpu_ns;
     struct user_regs_struct regs;
 };
@@ -110,6 +123,18 @@ bool thread_has_timed_out(const struct thread *thread);
 
 /* Like poll() without waiting, on the thread's descriptors. A later wait ends if one is ready. */
 int thread_poll(struct thread *thread, struct pollfd *fds, size_t count);
+
+/*
+ * Returns true if the epoll instance in the first argument is invalid, or has ended the wait of
+ * this call. A later wait ends if it is ready.
+ */
+bool thread_poll_epoll(struct thread *thread);
+
+/* Drops the copy of the epoll instance, whose number may be reused. */
+void thread_forget_epoll(struct thread *thread);
+
+/* Leaves the thread waiting in its call. */
+void thread_wait(struct thread *thread);
 
 /* Returns the pending signals of the thread and its process. */
 uint64_t thread_pending_signals(struct thread *thread);

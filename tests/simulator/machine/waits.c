@@ -92,12 +92,22 @@ long waits_until_ready(struct thread *thread, short event)
     return thread_has_timed_out(thread) ? -EAGAIN : CALL_WAIT;
 }
 
+long waits_create_epoll(struct thread *creator)
+{
+    FOR_EACH_THREAD(thread) {
+        if (thread->process == creator->process && !thread->call.awaits_epoll) {
+            thread_forget_epoll(thread);
+        }
+    }
+    return CALL_PASS;
+}
+
 long waits_epoll(struct thread *thread)
 {
     const long *args = thread->call.args;
 
     thread_set_timeout(thread, milliseconds_ns(args[3]));
-    if (is_ready(thread, POLLIN) ||
+    if ((int)args[3] == 0 || thread_poll_epoll(thread) ||
         thread_is_interrupted(thread, thread->call.number == SYS_epoll_pwait ? args[4] : 0)) {
         return CALL_PASS;
     }

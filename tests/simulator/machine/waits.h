@@ -16,6 +16,9 @@ long waits_until_ready(struct thread *thread, short event);
 /* Serves epoll_wait() and epoll_pwait(). */
 long waits_epoll(struct thread *thread);
 
+/* Serves epoll_create() and epoll_create1(). */
+long waits_create_epoll(struct thread *creator);
+
 /* Serves poll() and ppoll(). */
 long waits_poll(struct thread *thread);
 
