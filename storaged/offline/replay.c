@@ -102,7 +102,9 @@ int replay_begin(struct replay *replay, const struct ms_offline_request *request
     rc = rc == MS_OK ? apply_create(replay->engine, &replay->apply, err) : rc;
     if (rc == MS_OK) {
         update_position(replay);
-        if (!is_too_late(replay, replay->position.time_s)) {
+        if (!is_too_late(replay, replay->position.time_s) &&
+            (replay->target.revision == 0 ||
+             replay->position.revision <= replay->target.revision)) {
             return MS_OK;
         }
         rc = ms_err_set(err, MS_ERANGE, 0, "%s has writes after the target", pass.name);

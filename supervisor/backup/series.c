@@ -90,7 +90,8 @@ int backup_name_check_content(const struct backup_name *name, const char *path,
                               struct ms_err *err)
 {
     if (info->cluster_id != name->cluster_id || info->is_segment != name->is_segment ||
-        (name->index != 0 && info->index != name->index)) {
+        info->revision != name->revision || (name->index != 0 && info->index != name->index) ||
+        (name->is_segment && name->sequence + info->entries != name->index + 1)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "%s was replaced by another file", path);
     }
     if (previous_hash != 0 && info->start_hash != previous_hash) {

@@ -18,7 +18,7 @@ static int send_request(struct verifier *verifier, struct ms_offline_request *re
     int rc;
 
     if (pipe2(ends, O_CLOEXEC) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create a pipe");
+        return ms_err_set(err, MS_EPEER, errno, "cannot create a pipe");
     }
     verifier->pipe_fd = ends[1];
     request->work = MS_OFFLINE_CHECK_STREAM;
@@ -72,7 +72,7 @@ static int wait_for_helper(struct verifier *verifier, bool *is_done, struct ms_e
     }
     rc = ms_offline_receive_response(verifier->helper.fd, &verifier->info, err);
     if (rc == MS_EPEER) {
-        return ms_err_set(err, MS_EIO, 0, "the subprocess that verifies %s died", verifier->name);
+        return ms_err_set(err, MS_EPEER, 0, "the subprocess that verifies %s died", verifier->name);
     }
     *is_done = rc == MS_OK && info->kind == MS_OFFLINE_DONE;
     return *is_done && info->status != MS_OK ? ms_err_set(err, info->status, 0, "%s", info->text)

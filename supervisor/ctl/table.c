@@ -256,7 +256,8 @@ const struct ctl_command ctl_commands[] = {
      .run_data = ctl_events_remote},
     {{"backup", "list", 1, 1, "backup list DIR", .options = OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "show the backups, and what can be restored",
-     "Reads and verifies the files that each range needs. Ctrl+C skips that.\n",
+     "The list verifies every file first, which Ctrl+C skips. Its only options are\n"
+     "--backup-key-file and --json.\n",
      .run = ctl_backup_list},
     {{"backup", NULL, 0, 1, "backup FILE|-|--backup-dir DIR",
       .options = OPTIONS_NODE_OR_DATA | OPTION(LOCAL) | OPTION(BACKUP_DIR) | OPTION(BACKUP_KEEP) |

@@ -191,3 +191,21 @@ class RestorePoint(ArchiveCase):
         self.assertIn("(not verified)", self.ctl("backup", "list", self.store))
         self.assertIn("pass --backup-key-file", self.stderr)
         self.assertEqual(self.windows(self.create_key("wrong")), [])
+
+    def test_the_list_does_not_trust_names(self):
+        self.start()
+        revisions = [self.archived(self.put("k")) for _ in range(3)]
+        self.kill(self.node)
+        (backup,), (gap, last) = self.files(), self.segments()[-2:]
+        data = self.load(last)
+        self.remove(last)
+        for name in (re.sub(r"-r\d+", "-r99", last), re.sub(r"-\d{8}-", re.search(r"-\d{8}-", gap)[0], last)):
+            self.save(name, data)
+            self.assertEqual([window["to_revision"] for window in self.windows()], [revisions[1]])
+            self.remove(name)
+        self.save(backup.replace("-00000001-", "-00000002-"), b"x")
+        self.assertEqual([each["unusable"] for each in self.json("backup", "list", self.store)[0]["backups"]],
+                         [False, True])
+        self.save(re.sub(r"-r\d+", "-r0", backup.replace("-00000001-", "-00000003-")), b"x")
+        self.assertIn("No time or revision", self.ctl("backup", "list", self.store))
+        self.rejects("lower revision")

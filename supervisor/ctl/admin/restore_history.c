@@ -192,14 +192,13 @@ static const struct series *find_complete(const struct survey *survey, bool *any
     return NULL;
 }
 
-/* Without an archive, a writer does not notice that it backs up an older copy of the cluster. */
-static int check_order(const struct series *series, struct ms_err *err)
+int restore_history_check_order(const struct backup_name *files, size_t count, struct ms_err *err)
 {
     char name[BACKUP_NAME_BYTES];
 
-    for (size_t i = 1; i < series->count && !series->files[i].is_segment; i++) {
-        if (series->files[i].revision < series->files[i - 1].revision) {
-            backup_name_format(&series->files[i], name);
+    for (size_t i = 1; i < count && !files[i].is_segment; i++) {
+        if (files[i].revision < files[i - 1].revision) {
+            backup_name_format(&files[i], name);
             return ms_err_set(
                 err, MS_EINVAL, 0,
                 "%s has a lower revision than the backup before it; restore one file, or choose another --series",
@@ -258,7 +257,8 @@ static int choose_series(struct survey *survey, const struct series *complete, s
                         : "its ID, the first 16 digits");
             }
         }
-        rc = series->is_chosen ? check_order(series, err) : MS_OK;
+        rc = series->is_chosen ? restore_history_check_order(series->files, series->count, err)
+                               : MS_OK;
     }
     return rc;
 }

@@ -39,4 +39,10 @@ int restore_history_choose(struct restore_source_env *env, struct backup_dir *di
 bool restore_history_is_backdated(const struct backup_name *file, const struct backup_name *files,
                                   size_t count);
 
+/*
+ * Returns MS_EINVAL if the revisions of the backups in one series fall. Without an archive, a
+ * writer does not notice that it backs up an older copy of the cluster.
+ */
+int restore_history_check_order(const struct backup_name *files, size_t count, struct ms_err *err);
+
 #endif

@@ -1,11 +1,14 @@
 /*
- * The command `metastorectl backup list`. The names of the files suggest the restorable ranges, and
- * the command verifies the files on which each range depends: its first backup, and the segments.
+ * The command `metastorectl backup list`. It verifies the files, and derives the restorable ranges
+ * from those that a restore could use.
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "common/base/array.h"
 #include "common/base/decimal.h"
 #include "common/base/exit_codes.h"
 #include "common/os/file.h"
@@ -14,34 +17,41 @@
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_history.h"
 #include "supervisor/ctl/backup/commands.h"
-
-struct listing {
-    struct restore_source_env env;
-    struct backup_dir dir;
-    struct progress progress;
-    uint64_t read_files;
-    /* Why this machine cannot verify any more files. This says nothing about the files. */
-    struct ms_err obstacle;
-};
+#include "supervisor/ctl/cli/signals.h"
 
 /* A range of one series in which every second and every revision can be restored. */
 struct window {
     const struct backup_name *first; /* A backup. */
     const struct backup_name *last;
-    uint64_t end_hash; /* Of the log entry at last->index. */
+    uint64_t end_hash; /* Of the timeline at last->index. */
+    bool is_verified;  /* If not, its further files are judged only by the listing. */
 };
 
-static bool is_verifying(const struct listing *listing)
+struct listing {
+    struct restore_source_env env;
+    struct backup_dir dir;
+    bool *is_unusable; /* For each file in `dir`. */
+    struct window *windows;
+    size_t window_count;
+    size_t window_capacity;
+    struct progress progress;
+    uint64_t read_files;
+    struct ms_err obstacle; /* Why this machine could not verify a file, which may be intact. */
+};
+
+static void warn(struct listing *listing, const struct ms_err *err)
 {
-    return listing->obstacle.status == MS_OK;
+    progress_end(&listing->progress);
+    (void)fprintf(stderr, "warning: %s\n", err->text);
 }
 
-/* Returns an error if the file is unusable. An error that is not the file's becomes the obstacle.
- */
-static int read_file(struct listing *listing, const char *path, struct ms_offline_response *info,
-                     struct ms_err *err)
+/* Returns an error if the file is unusable. If it cannot tell, the window is no longer verified. */
+static int verify_file(struct listing *listing, struct window *window,
+                       const struct backup_name *file, const char *path, struct ms_err *err)
 {
     struct restore_source_env *env = &listing->env;
+    const bool is_adjacent = file->is_segment && file->sequence == window->last->index + 1;
+    struct ms_offline_response info = {0};
     int fd = -1;
     int rc = restore_source_fetch(env, path, &fd, err);
     const bool lacks_scratch = listing->dir.s3 != NULL && fd < 0;
@@ -49,23 +59,28 @@ static int read_file(struct listing *listing, const char *path, struct ms_offlin
     if (rc == MS_OK && env->keys.count == 0 && backup_is_encrypted(fd)) {
         rc = ms_err_set(err, MS_EUSAGE, 0, "they are encrypted; pass --backup-key-file");
     } else if (rc == MS_OK) {
-        rc = restore_source_check(env, path, fd, info, err);
+        rc = restore_source_check(env, path, fd, &info, err);
     }
     ms_file_close(fd);
     progress_show_count(&listing->progress, "verifying (Ctrl+C skips this)", ++listing->read_files,
-                        0, "files");
-    if (rc != MS_OK && (lacks_scratch || !restore_history_may_skip(rc, err))) {
+                        listing->dir.count, "files");
+    if (rc == MS_OK) {
+        rc = backup_name_check_content(file, path, &info, is_adjacent ? window->end_hash : 0, err);
+    }
+    if (rc == MS_OK) {
+        window->end_hash = info.end_hash;
+    } else if (lacks_scratch || !restore_history_may_skip(rc, err)) {
         listing->obstacle = *err;
+        window->is_verified = false;
         return MS_OK;
     }
     return rc;
 }
 
-/* Adds a file to the end of a window, which may be empty. Warns instead if the file is unusable. */
-static void extend_window(struct listing *listing, struct window *window,
-                          const struct backup_name *file)
+/* Returns true if a file of the window is usable, and warns otherwise. */
+static bool check_file(struct listing *listing, struct window *window, size_t position)
 {
-    struct ms_offline_response info = {0};
+    const struct backup_name *file = &listing->dir.files[position];
     struct ms_err err;
     char path[PATH_MAX];
     int rc = MS_OK;
@@ -74,56 +89,90 @@ static void extend_window(struct listing *listing, struct window *window,
     if (file->is_archived || file->size_bytes == 0) {
         rc = ms_err_set(&err, MS_EIO, 0, "%s is %s", path,
                         file->is_archived ? "in cold storage" : "empty");
-    } else if (is_verifying(listing)) {
-        rc = read_file(listing, path, &info, &err);
+    } else if (window->is_verified) {
+        rc = verify_file(listing, window, file, path, &err);
     }
-    if (rc == MS_OK && is_verifying(listing)) {
-        const bool is_adjacent = window->last != NULL && file->sequence == window->last->index + 1;
-
-        rc = backup_name_check_content(file, path, &info, is_adjacent ? window->end_hash : 0, &err);
+    if (rc != MS_OK) {
+        listing->is_unusable[position] = true;
+        warn(listing, &err);
     }
-    if (rc == MS_OK) {
-        *window = (struct window){file->is_segment ? window->first : file, file, info.end_hash};
-    } else {
-        progress_end(&listing->progress);
-        (void)fprintf(stderr, "warning: %s\n", err.text);
-    }
+    return rc == MS_OK;
 }
 
-/* Starts a window at the backup at `position`, if it is usable, and follows its segments. */
-static void begin_window(struct listing *listing, size_t position, struct window *window)
+/* Follows the usable backup at *position through its series, and advances to its last backup. */
+static void extend_window(struct listing *listing, struct window *window, size_t *position,
+                          size_t end)
 {
-    const struct backup_dir *dir = &listing->dir;
+    const struct backup_name *files = listing->dir.files;
 
-    extend_window(listing, window, &dir->files[position]);
-    for (size_t i = position; window->last != NULL && i < dir->count; i++) {
-        if (backup_name_continues(&dir->files[i], window->last)) {
-            extend_window(listing, window, &dir->files[i]);
+    for (size_t i = *position; i < end; i++) {
+        if (backup_name_continues(&files[i], window->last) && check_file(listing, window, i)) {
+            window->last = &files[i];
         }
     }
-    progress_end(&listing->progress);
+    for (size_t i = *position + 1; i < end && !files[i].is_segment && files[i].index != 0 &&
+                                   files[i].index <= window->last->index;
+         i++) {
+        if (check_file(listing, window, i) && files[i].index == window->last->index &&
+            files[i].time_s > window->last->time_s) {
+            window->last = &files[i]; /* Nothing was written in between. */
+        }
+        *position = i;
+    }
 }
 
-/* Finds the window that starts with the next backup at or after *position, and advances past it. */
-static bool next_window(struct listing *listing, size_t *position, struct window *out)
+/* Adds the windows of the series whose files are at the positions from `first` to before `end`. */
+static int find_windows(struct listing *listing, size_t first, size_t end, struct ms_err *err)
 {
-    *out = (struct window){0};
-    for (; *position < listing->dir.count; ++*position) {
-        const struct backup_name *file = &listing->dir.files[*position];
+    const struct backup_name *files = listing->dir.files;
 
-        if (file->is_segment) {
+    if (restore_history_check_order(files + first, end - first, err) != MS_OK) {
+        warn(listing, err);
+        return MS_OK;
+    }
+    for (size_t i = first; i < end && !files[i].is_segment; i++) {
+        struct window window = {&files[i], &files[i],
+                                .is_verified = listing->obstacle.status != MS_EAGAIN};
+
+        if (!check_file(listing, &window, i)) {
             continue;
         }
-        if (out->first == NULL) {
-            begin_window(listing, *position, out);
-        } else if (!backup_name_same_series(file, out->first) || file->index == 0 ||
-                   file->index > out->last->index) {
-            break;
-        } else if (file->index == out->last->index && file->time_s > out->last->time_s) {
-            out->last = file; /* Nothing was written in between, so a restore can do without it. */
+        extend_window(listing, &window, &i, end);
+        if (MS_ARRAY_RESERVE(&listing->windows, &listing->window_capacity,
+                             listing->window_count + 1) != MS_OK) {
+            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
         }
+        listing->windows[listing->window_count++] = window;
     }
-    return out->first != NULL;
+    return MS_OK;
+}
+
+static int survey(struct listing *listing, const char *path, struct ms_err *err)
+{
+    struct backup_dir *dir = &listing->dir;
+    int rc = backup_dir_open(dir, path, &listing->env.monitor, err);
+    int signal_number;
+
+    if (rc == MS_OK) {
+        rc = backup_dir_list(dir, "", true, err);
+    }
+    progress_end(&listing->env.progress);
+    listing->is_unusable = calloc(dir->count + 1, sizeof(bool));
+    if (listing->is_unusable == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    progress_begin(&listing->progress);
+    for (size_t first = 0, end = 0; rc == MS_OK && first < dir->count; first = end) {
+        while (end < dir->count && backup_name_same_series(&dir->files[end], &dir->files[first])) {
+            end++;
+        }
+        rc = find_windows(listing, first, end, err);
+    }
+    progress_end(&listing->progress);
+    signal_number = ctl_signals_read(listing->env.monitor.cancel_fd);
+    return signal_number == 0 || signal_number == SIGINT
+               ? rc
+               : ms_err_set(err, MS_EAGAIN, 0, "interrupted");
 }
 
 /* A backup can have writes of the second in which it began, so a window may contain no time. */
@@ -132,29 +181,30 @@ static uint64_t first_time_s(const struct window *window)
     return window->first->time_s + 1;
 }
 
-static int print_json(struct listing *listing)
+static int print_json(const struct listing *listing)
 {
     const struct backup_dir *dir = &listing->dir;
     json_t *result = json_pack("{s:[], s:[]}", "backups", "restorable");
     char series[BACKUP_NAME_BYTES];
     char path[PATH_MAX];
-    struct window window;
     int done = 0;
 
     for (size_t i = 0; i < dir->count; i++) {
         const struct backup_name *file = &dir->files[i];
 
         if (!file->is_segment) {
-            done |= json_array_append_new(json_object_get(result, "backups"),
-                                          json_pack("{s:o, s:s, s:I, s:I, s:I}", "file",
-                                                    ctl_json_name(backup_dir_path(dir, file, path)),
-                                                    "series", backup_name_series(file, series),
-                                                    "time_seconds", (json_int_t)file->time_s,
-                                                    "revision", (json_int_t)file->revision, "bytes",
-                                                    (json_int_t)file->size_bytes));
+            done |= json_array_append_new(
+                json_object_get(result, "backups"),
+                json_pack("{s:o, s:s, s:I, s:I, s:I, s:b}", "file",
+                          ctl_json_name(backup_dir_path(dir, file, path)), "series",
+                          backup_name_series(file, series), "time_seconds",
+                          (json_int_t)file->time_s, "revision", (json_int_t)file->revision, "bytes",
+                          (json_int_t)file->size_bytes, "unusable", listing->is_unusable[i]));
         }
     }
-    for (size_t position = 0; next_window(listing, &position, &window);) {
+    for (size_t i = 0; i < listing->window_count; i++) {
+        const struct window window = listing->windows[i];
+
         done |= json_array_append_new(json_object_get(result, "restorable"),
                                       json_pack("{s:s, s:I, s:I, s:I, s:I, s:b}", "series",
                                                 backup_name_series(window.first, series),
@@ -162,20 +212,19 @@ static int print_json(struct listing *listing)
                                                 "to_seconds", (json_int_t)window.last->time_s,
                                                 "from_revision", (json_int_t)window.first->revision,
                                                 "to_revision", (json_int_t)window.last->revision,
-                                                "verified", is_verifying(listing)));
+                                                "verified", window.is_verified));
     }
     done = done == 0 ? ctl_json_print(result) : done;
     json_decref(result);
     return done;
 }
 
-static int print_text(struct listing *listing)
+static int print_text(const struct listing *listing)
 {
     const struct backup_dir *dir = &listing->dir;
     char times[2][MS_CLOCK_TIME_BYTES];
     char size[MS_DECIMAL_SIZE_BYTES];
     char name[BACKUP_NAME_BYTES];
-    struct window window;
 
     if (dir->count == 0) {
         return printf("%s has no backups\n", dir->path);
@@ -186,43 +235,26 @@ static int print_text(struct listing *listing)
 
         if (!file->is_segment) {
             backup_name_format(file, name);
-            (void)printf("%s  %9s  %s\n", ms_clock_format_time(file->time_s, times[0]),
-                         ms_decimal_format_size(file->size_bytes, size), name);
+            (void)printf("%s  %9s  %s%s\n", ms_clock_format_time(file->time_s, times[0]),
+                         ms_decimal_format_size(file->size_bytes, size), name,
+                         listing->is_unusable[i] ? " (unusable)" : "");
         }
     }
+    if (listing->window_count == 0) {
+        return puts("\nNo time or revision can be restored.");
+    }
     (void)printf("\n%-20s  %-20s  %-28s  %s\n", "RESTORABLE FROM", "TO", "SERIES", "REVISIONS");
-    for (size_t position = 0; next_window(listing, &position, &window);) {
+    for (size_t i = 0; i < listing->window_count; i++) {
+        const struct window window = listing->windows[i];
         const bool has_times = first_time_s(&window) <= window.last->time_s;
 
         (void)printf("%-20s  %-20s  %-28s  %" PRIu64 " to %" PRIu64 "%s\n",
                      has_times ? ms_clock_format_time(first_time_s(&window), times[0]) : "-",
                      has_times ? ms_clock_format_time(window.last->time_s, times[1]) : "-",
                      backup_name_series(window.first, name), window.first->revision,
-                     window.last->revision, is_verifying(listing) ? "" : " (not verified)");
+                     window.last->revision, window.is_verified ? "" : " (not verified)");
     }
     return ferror(stdout) ? -1 : 0;
-}
-
-static int list(struct listing *listing, const struct arguments *arguments, struct ms_err *err)
-{
-    int rc = backup_dir_open(&listing->dir, arguments->operands[0], &listing->env.monitor, err);
-
-    if (rc == MS_OK) {
-        rc = backup_dir_list(&listing->dir, "", true, err);
-    }
-    progress_end(&listing->env.progress);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    progress_begin(&listing->progress);
-    if ((arguments_has(arguments, OPTION_JSON) ? print_json(listing) : print_text(listing)) < 0 ||
-        fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot write the output");
-    }
-    if (!is_verifying(listing)) {
-        (void)fprintf(stderr, "warning: files were not verified: %s\n", listing->obstacle.text);
-    }
-    return MS_OK;
 }
 
 int ctl_backup_list(const struct arguments *arguments)
@@ -232,9 +264,20 @@ int ctl_backup_list(const struct arguments *arguments)
     int rc = restore_source_init(&listing.env, arguments, ms_file_temporary_dir(), &err);
 
     if (rc == MS_OK) {
-        rc = list(&listing, arguments, &err);
+        rc = survey(&listing, arguments->operands[0], &err);
     }
-    backup_dir_close(&listing.dir);
     restore_source_fini(&listing.env);
+    ctl_signals_unblock();
+    if (rc == MS_OK && listing.obstacle.status != MS_OK) {
+        (void)fprintf(stderr, "warning: files were not verified: %s\n", listing.obstacle.text);
+    }
+    if (rc == MS_OK && ((arguments_has(arguments, OPTION_JSON) ? print_json(&listing)
+                                                               : print_text(&listing)) < 0 ||
+                        fflush(stdout) != 0)) {
+        rc = ms_err_set(&err, MS_EIO, errno, "cannot write the output");
+    }
+    free(listing.windows);
+    free(listing.is_unusable);
+    backup_dir_close(&listing.dir);
     return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }

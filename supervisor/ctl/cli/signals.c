@@ -77,6 +77,13 @@ int ctl_signals_extend(int fd, bool with_child, struct ms_err *err)
                                    : ms_err_set(err, MS_EIO, errno, "cannot update the signalfd");
 }
 
+void ctl_signals_unblock(void)
+{
+    const sigset_t set = stop_signals();
+
+    (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
+}
+
 int ctl_signals_read(int fd)
 {
     struct signalfd_siginfo info;

@@ -22,6 +22,9 @@ int ctl_signals_open(int *out_fd, struct ms_err *err);
  */
 int ctl_signals_extend(int fd, bool with_child, struct ms_err *err);
 
+/* Lets the signals of ctl_signals_open() end the process again, including a pending one. */
+void ctl_signals_unblock(void);
+
 /* Returns true if a signal is pending on fd, without consuming it. */
 bool ctl_signals_pending(int fd);
 
