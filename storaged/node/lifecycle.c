@@ -110,6 +110,7 @@ static int create_parts(struct store_node *node, struct ms_err *err)
                                            .ctx = node->parts.received,
                                            .node_dir = node->options.config->node_dir};
     const struct installer_options installer = {.state_dir = node->parts.state_dir,
+                                                .config = node->options.config,
                                                 .files = node->parts.files,
                                                 .received = node->parts.received,
                                                 .quarantine = &node->parts.quarantine};

@@ -12,7 +12,6 @@
 #include "storaged/node/engine_info.h"
 #include "storaged/node/events.h"
 #include "storaged/node/private.h"
-#include "storaged/repair/placeholder.h"
 
 /* Maximum number of epoll events handled per iteration. */
 #define NODE_EVENTS 16
@@ -76,7 +75,6 @@ static int switch_state(struct store_node *node, struct installer_outcome *built
     }
     node->parts.engine = built->engine;
     node->parts.apply = built->apply;
-    placeholder_save_summary(node->options.config, built->engine);
     install_switched(&node->install);
     node->compacting = false;
     epoch = state_dir_switch(node->parts.state_dir, &built->location);

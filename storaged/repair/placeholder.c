@@ -35,17 +35,16 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
     if (rc != MS_OK) {
         return rc;
     }
-    /* Overwriting needs no free space. The log's next sync also flushes the disk's cache. */
+    /* Overwriting needs no free space. */
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
-    if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, 0) ||
-        sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE) != 0) {
+    if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, 0)) {
         rc = DISK_IO_ERROR(err, "cannot write %s", path);
     }
     ms_file_close(fd);
     return rc;
 }
 
-void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
+void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
 {
     uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
     struct ms_store_meta meta;
@@ -70,6 +69,12 @@ void placeholder_save_summary(const struct ms_config *config, struct engine *eng
     if (write_summary(config, data, HEADER_BYTES + conf_bytes, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
     }
+}
+
+void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
+{
+    placeholder_write_summary(config, engine);
+    node_dirs_sync_summary(config->node_dir);
 }
 
 bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out)

@@ -36,10 +36,13 @@
 #include "storaged/repair/quarantine.h"
 
 /*
- * Writes the summary of the engine's current state. Call this function before the log is compacted.
- * It does not wait for the disk, and only logs a failure, because a summary that is torn or out of
- * date is recognized and ignored.
+ * Writes the summary of the engine's current state without waiting for the disk. Call this function
+ * before asking the log thread to compact the log. That thread syncs the summary first. A failure
+ * is only logged, because a summary that is torn or out of date is recognized and ignored.
  */
+void placeholder_write_summary(const struct ms_config *config, struct engine *engine);
+
+/* Like placeholder_write_summary(), but waits until the summary is durable. */
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine);
 
 /* Reads the summary into *out. Returns false if it is missing or corrupt. */

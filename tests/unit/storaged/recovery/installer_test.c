@@ -20,6 +20,7 @@ struct world {
     struct state_dir *state_dir;
     struct received_files *received;
     struct snapshot_files *files;
+    struct ms_config config;
     struct installer *installer;
     struct snapshot_file file;
 };
@@ -83,8 +84,11 @@ static void world_init(struct world *world)
     MUST(received_files_open(world->snap, 0, 0, &world->received, err));
     MUST(snapshot_files_open(world->snap, &world->files, err));
     receive_snapshot(world);
-    options = (struct installer_options){
-        .state_dir = world->state_dir, .files = world->files, .received = world->received};
+    (void)snprintf(world->config.node_dir, sizeof(world->config.node_dir), "%s", world->dir);
+    options = (struct installer_options){.config = &world->config,
+                                         .state_dir = world->state_dir,
+                                         .files = world->files,
+                                         .received = world->received};
     MUST(installer_create(&options, &world->installer, err));
 }
 
