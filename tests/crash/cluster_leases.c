@@ -26,12 +26,11 @@ static int64_t field_of(const struct reply *reply, const char *prefix)
 }
 
 /* Sends a lease request to a random node, and handles the response. Ignores a failure. */
-static void call(struct lease_holder *holder, const char *path)
+static void call(struct lease_holder *holder, struct connection *connections, const char *path)
 {
     const struct cluster *cluster = holder->shared->cluster;
     const size_t position = test_random_below(&holder->random, cluster->node_count);
     const bool is_query = strstr(path, "timetolive") != NULL;
-    struct connection connection;
     struct reply reply;
     char body[64];
 
@@ -43,8 +42,11 @@ static void call(struct lease_holder *holder, const char *path)
     } else {
         (void)snprintf(body, sizeof(body), "{\"ID\":\"%" PRIu64 "\"}", holder->lease);
     }
-    connection_init_at(&connection, &cluster->nodes[position].api, TIMEOUT_MS);
-    connection_send(&connection, "POST", path, "", body, &reply);
+    if (connections[position].buffer == NULL) {
+        connection_init_at(&connections[position], &cluster->nodes[position].api, TIMEOUT_MS);
+    }
+    connections[position].address = cluster->nodes[position].api;
+    connection_send(&connections[position], "POST", path, "", body, &reply);
     if (reply.status == 200 && field_of(&reply, "\"ID\":\"") != 0) {
         const int64_t ttl_s = field_of(&reply, "\"TTL\":\"");
 
@@ -62,27 +64,32 @@ static void call(struct lease_holder *holder, const char *path)
                 (uint64_t)ttl_s * (1000000 - holder->shared->clock_gain_ppm) / 1000);
         }
     }
-    connection_fini(&connection);
     cluster_client_pause(holder->shared, &holder->random, PAUSE_US);
 }
 
 static void *run(void *ctx)
 {
     struct lease_holder *holder = ctx;
+    struct connection connections[CLUSTER_NODES_MAX] = {0};
     bool is_abandoned = false;
 
     while (!atomic_load(&holder->shared->stopping)) {
         if (holder->lease == 0) {
             is_abandoned = false;
-            call(holder, "/v3/lease/grant");
+            call(holder, connections, "/v3/lease/grant");
         } else if (is_abandoned) {
-            call(holder, "/v3/lease/timetolive");
+            call(holder, connections, "/v3/lease/timetolive");
         } else {
             const uint64_t before = holder->renewals;
 
-            call(holder, "/v3/lease/keepalive");
+            call(holder, connections, "/v3/lease/keepalive");
             is_abandoned =
                 holder->renewals > before && test_random_below(&holder->random, RENEWALS_MEAN) == 0;
+        }
+    }
+    for (size_t i = 0; i < CLUSTER_NODES_MAX; i++) {
+        if (connections[i].buffer != NULL) {
+            connection_fini(&connections[i]);
         }
     }
     return NULL;

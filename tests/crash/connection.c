@@ -236,7 +236,7 @@ void connection_send(struct connection *connection, const char *method, const ch
     if (prints_requests && reply->sent_ns != 0) {
         const char *result = failure != 0 ? strerror(failure) : reply->body;
 
-        (void)printf("request: %s %s %s %s -> %d after %" PRIu64 " ms, revision %" PRIu64
+        (void)printf("request: %s %s %s %.200s -> %d after %" PRIu64 " ms, revision %" PRIu64
                      ": %.*s\n",
                      inet_ntoa(connection->address.sin_addr), method, path, body, reply->status,
                      (ms_clock_now().ns - reply->sent_ns) / MS_CLOCK_NS_PER_MS, reply->revision,

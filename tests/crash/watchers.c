@@ -400,7 +400,7 @@ static void serve(struct watchers *watchers, struct watcher *all, size_t count)
         }
         polled[i] = (struct pollfd){.fd = all[i].fd, .events = POLLIN};
     }
-    (void)poll(polled, count, POLL_MS);
+    (void)poll(polled, count, POLL_MS + (int)(watchers->clients->pause_max_us / 4000));
     for (size_t i = 0; i < count; i++) {
         if (polled[i].fd >= 0 && polled[i].revents != 0) {
             receive(watchers, &all[i]);

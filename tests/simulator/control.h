@@ -15,9 +15,10 @@
  * A child runs on the host of its parent. Each line that a process writes to its original standard
  * output or error is appended to SIM_ROOT/log as "SECONDS HOST PID TEXT", and printed with --log.
  * A process that aborts, or dies of a signal that no process has sent, fails the run, as does an
- * unknown system call. The last line of the output is "hash HASH simulated SECONDS cpu SECONDS".
- * The exit status is that of PROGRAM, SIM_EXIT_FAILED, or SIM_EXIT_UNSUPPORTED if this machine
- * cannot simulate. Every program must inherit LD_PRELOAD and OPENSSL_ia32cap.
+ * unknown system call. An abort after an injected write error is left to PROGRAM to judge. The last
+ * line of the output is "hash HASH simulated SECONDS cpu SECONDS". The exit status is that of
+ * PROGRAM, SIM_EXIT_FAILED, or SIM_EXIT_UNSUPPORTED if this machine cannot simulate. Every program
+ * must inherit LD_PRELOAD and OPENSSL_ia32cap.
  */
 #ifndef METASTORE_TESTS_SIMULATOR_CONTROL_H
 #define METASTORE_TESTS_SIMULATOR_CONTROL_H
@@ -55,15 +56,21 @@ enum sim_command {
 
     SIM_CLOCK_DRIFT, /* All clocks of the host gain `a` parts per million, which can be negative. */
     SIM_CLOCK_STEP,  /* The wall clock jumps by `a` microseconds, once. */
+
+    /*
+     * Waits for up to b microseconds until a host in the bit mask `a` begins to sync a directory,
+     * which marks a step in a change of several files. Returns that host, or 0. `host` must be 0.
+     */
+    SIM_AWAIT_DIRECTORY_SYNC,
 };
 
 /*
  * Performs a command. An invalid one fails the run. The processes of host 0 see no disk faults, and
  * what they write to another host's disk while it is off is durable, so they can corrupt its files.
  */
-static inline void sim_control(enum sim_command command, int host, int64_t a, int64_t b)
+static inline int sim_control(enum sim_command command, int host, int64_t a, int64_t b)
 {
-    (void)syscall(SIM_CONTROL_CALL, (long)command, (long)host, a, b, 0L, 0L);
+    return (int)syscall(SIM_CONTROL_CALL, (long)command, (long)host, a, b, 0L, 0L);
 }
 
 #endif

@@ -87,7 +87,10 @@ def explore(options):
     """Runs all seeds, and returns true if they pass."""
     counts = collections.Counter()
     failed = simulated_s = cpu_s = 0
-    pool = concurrent.futures.ThreadPoolExecutor(options.jobs)
+    cores = sorted(os.sched_getaffinity(0))
+    # A simulation stays on the core where it starts, so two of them must not start on the same one.
+    pin = (lambda: os.sched_setaffinity(0, [cores.pop()])) if options.jobs == len(cores) else None
+    pool = concurrent.futures.ThreadPoolExecutor(options.jobs, initializer=pin)
     try:
         for done, run in enumerate(pool.map(lambda seed: run_seed(options, seed), options.seeds), 1):
             counts.update(run.counts)
@@ -96,6 +99,9 @@ def explore(options):
             if run.failure:
                 failed += 1
                 run.report()
+                if options.first:
+                    print(f"invariant={run.failed_check().replace(' ', '-')} seed={run.seed}")
+                    return False
             if sys.stdout.isatty() or done % 50 == 0:
                 print(f"{done} of {len(options.seeds)} seeds, {failed} failed",
                       end="\r" if sys.stdout.isatty() else "\n", flush=True)
@@ -153,6 +159,7 @@ def parse_options():
     parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)), help="seeds to run at once")
     parser.add_argument("--repeat", type=int, default=20, metavar="N",
                         help="run the seeds that N divides twice, and compare their hashes (default 20; 0 for none)")
+    parser.add_argument("--first", action="store_true", help="stop at the first failure")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--replay", action="store_true", help="print the time line of one seed")
     mode.add_argument("--minimize", action="store_true", help="drop the steps that a failure does not need")
@@ -165,7 +172,7 @@ def parse_options():
     build = os.path.dirname(options.scenario)
     options.simulator = os.path.join(build, "simulator")
     options.program = options.program or os.path.join(build, "metastore")
-    options.logs = os.path.join(build, "failed-seeds")
+    options.logs = os.path.join(os.path.dirname(options.program), "failed-seeds")
     return options
 
 

@@ -14,3 +14,33 @@ simulate:
 	@deploy/install-deps.sh test
 	@$(MAKE) $(BUILDING) all $(BUILD)/scenario
 	@tests/simulator/run.py $(BUILD)/scenario $(SEEDS) $(ARGS)
+
+# Plants one bug at a time in metastore. M="NAME..." selects mutations.
+.PHONY: simulate-mutations
+simulate-mutations: all $(BUILD)/scenario
+	@tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) $(CFLAGS) -w" --link "$(CC) $(LDFLAGS)" --libs "$(LIBS_all)" \
+	    --from tests/simulator/mutations --only "$(M)" --args "$(ARGS)" --seeds $(or $(LIMIT),500) --timeout 0 \
+	    --scenario $(BUILD)/scenario $(OBJ)
+
+# Clang can keep the counters in a file that all processes map, so a killed worker loses none.
+COVERAGE := $(BUILD)/coverage
+COVERAGE_OBJ := $(patsubst $(BUILD)/%,$(COVERAGE)/%,$(OBJ_raftd) $(OBJ_storaged))
+COVERAGE_FLAGS := -fprofile-instr-generate=$(abspath $(COVERAGE))/%c%m.profraw
+
+$(COVERAGE)/obj/%.o: %.c $(VARIANT)
+	@mkdir -p $(@D)
+	$(call step,CC,$<)
+	$(Q)clang $(CPPFLAGS) -std=gnu17 -O1 -fPIE -fno-strict-aliasing -w $(COVERAGE_FLAGS) -fcoverage-mapping \
+	    -mllvm -runtime-counter-relocation -MMD -MP -c -o $@ $<
+
+$(COVERAGE)/metastore: $(COVERAGE_OBJ) $(filter-out $(OBJ_raftd) $(OBJ_storaged),$(OBJ))
+	$(call step,LD,$@)
+	$(Q)rm -f $(COVERAGE)/*.profraw && clang $(LDFLAGS) $(COVERAGE_FLAGS) -o $@ $^ $(LIBS_all)
+
+# The counts add up until the program changes. The shared file keeps the runs from repeating.
+.PHONY: simulate-coverage
+simulate-coverage:
+	@deploy/install-deps.sh test fuzz llvm
+	@$(MAKE) $(BUILDING) all $(BUILD)/scenario $(COVERAGE)/metastore
+	@tests/simulator/run.py $(BUILD)/scenario $(SEEDS) --program $(COVERAGE)/metastore --repeat 0 $(ARGS); \
+	    status=$$?; tests/simulator/coverage.sh $(COVERAGE) && exit $$status

@@ -2,7 +2,7 @@
 # Mutation testing: injects one bug at a time, and checks that a seeded test program detects it.
 #
 #   run.sh --cc "COMPILE" --link "LINK" [--libs "LIBS"] [--from DIR] [--args "ARGS"] [--seeds N]
-#          [--timeout S] [--only "NAME..."] [--unit DIR] OBJECT...
+#          [--timeout S] [--only "NAME..."] [--unit DIR] [--scenario PROGRAM] OBJECT...
 #   run.sh --check MUTATION-FILE...
 #
 # With --check, the script only verifies that each mutation still applies. It builds nothing.
@@ -20,6 +20,8 @@
 # With --unit, each mutation names the unit test that must detect it, as "@@ FILE SUITE/TEST". FILE is
 # relative to tests/unit/ and lacks "_test.c". TEST may contain wildcards. DIR holds the objects of
 # the unit tests, which are linked before the OBJECTs.
+#
+# With --scenario, the OBJECTs make up metastore itself, which runs in the cluster simulator.
 #
 # The script prints a table. It exits with status 1 if a mutation is not detected, does not apply or
 # does not compile. A failing seed counts as a detection only if the unchanged code passes it.
@@ -62,7 +64,7 @@ if [ "${1:-}" = --check ]; then
     exit $status
 fi
 
-cc="" link="" libs="" from=$here args="" seeds=2000 timeout=120 only="" unit=""
+cc="" link="" libs="" from=$here args="" seeds=2000 timeout=120 only="" unit="" scenario=""
 while [ $# -gt 0 ]; do
     case $1 in
     --cc) cc=$2; shift 2 ;;
@@ -74,18 +76,30 @@ while [ $# -gt 0 ]; do
     --timeout) timeout=$2; shift 2 ;;
     --only) only=$2; shift 2 ;;
     --unit) unit=$2; shift 2 ;;
+    --scenario) scenario=$2; shift 2 ;;
     *) break ;;
     esac
 done
 objects=("$@")
 if [ -z "$cc" ] || [ -z "$link" ] || [ ${#objects[@]} -eq 0 ]; then
-    echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only NAMES] [--unit DIR] OBJECT..." >&2
+    echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only NAMES] [--unit DIR] [--scenario PROGRAM] OBJECT..." >&2
     exit 2
 fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$root" || exit 2
 first=${MS_SEED:-1} # Use the same seeds in every run, unless MS_SEED is set.
+
+# Prints the command with which program $1 runs $2 seeds from `first`, or only seed $3.
+seed_command() {
+    if [ -n "$scenario" ]; then
+        echo "tests/simulator/run.py $scenario ${3:-$first-$((first + $2 - 1))} --program $1 --first --jobs 1 --repeat 0"
+    elif [ $# -eq 3 ]; then
+        echo "$1 --seed $3"
+    else
+        echo "$1 --seeds $2"
+    fi
+}
 
 # Succeeds if the unchanged code passes seed $2 with the arguments $1. A success is cached.
 passes_unchanged() {
@@ -94,7 +108,7 @@ passes_unchanged() {
     (
         flock 9
         # shellcheck disable=SC2086
-        [ -f "$key" ] || { "$work/unchanged" $1 --seed "$2" >/dev/null 2>&1 && touch "$key"; }
+        [ -f "$key" ] || { $(seed_command "$work/unchanged" 1 "$2") $1 >/dev/null 2>&1 && touch "$key"; }
     ) 9>"$key.lock"
 }
 
@@ -156,7 +170,7 @@ run_mutation() {
     fi
     started=$(date +%s%N)
     # shellcheck disable=SC2086
-    TMPDIR=$dir MS_SEED=$first timeout -k 5 "$timeout" "$dir/sim" $test_args --seeds "$seeds" >"$dir/output" 2>&1
+    TMPDIR=$dir MS_SEED=$first timeout -k 5 "$timeout" $(seed_command "$dir/sim" "$seeds") $test_args >"$dir/output" 2>&1
     status=$?
     last=$(grep -a '^invariant=' "$dir/output" | tail -n 1)
     elapsed=$((($(date +%s%N) - started) / 100000000)) # in tenths of a second

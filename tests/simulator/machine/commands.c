@@ -33,17 +33,30 @@ static const struct limits {
     [SIM_DISK_WRITE_ERRORS] = {0, 0, 100, 0},
     [SIM_CLOCK_DRIFT] = {1, 1 - MILLION, MILLION, 0},
     [SIM_CLOCK_STEP] = {1, -STEP_MAX_US, STEP_MAX_US, 0},
+    [SIM_AWAIT_DIRECTORY_SYNC] = {0, 0, (1 << SIM_HOSTS) - 1, DAY_US},
 };
 
-static void perform(struct process *caller, enum sim_command command, int host, int64_t a,
-                    int64_t b)
+void commands_report_directory_sync(int host)
+{
+    FOR_EACH_THREAD(thread) {
+        struct syscall *call = &thread->call;
+
+        if (thread->is_waiting && call->number == SIM_CONTROL_CALL &&
+            (call->args[2] >> host & 1) != 0) {
+            call->args[1] = host;
+            thread->is_waiting = false;
+        }
+    }
+}
+
+static long perform(struct thread *thread, enum sim_command command, int host, int64_t a, int64_t b)
 {
     switch (command) {
     case SIM_ENTER_HOST:
-        caller->host = host;
+        thread->process->host = host;
         /* The power can fail between the fork and this command. */
         if (hosts[host].is_off) {
-            process_signal(caller, SIGKILL);
+            process_signal(thread->process, SIGKILL);
         }
         break;
     case SIM_KILL_HOST:
@@ -94,7 +107,11 @@ static void perform(struct process *caller, enum sim_command command, int host, 
     case SIM_CLOCK_STEP:
         timers_adjust_clock(host, hosts[host].clock.drift_ppm, a * US);
         break;
+    case SIM_AWAIT_DIRECTORY_SYNC:
+        thread_set_timeout(thread, b * US);
+        return host != 0 || thread_has_timed_out(thread) ? host : CALL_WAIT;
     }
+    return 0;
 }
 
 long commands_serve(struct thread *thread)
@@ -109,6 +126,5 @@ long commands_serve(struct thread *thread)
         b > limits[command].b_max) {
         fail("invalid command: sim_control(%zu, %ld, %ld, %ld)", command, host, a, b);
     }
-    perform(thread->process, (enum sim_command)command, (int)host, a, b);
-    return 0;
+    return perform(thread, (enum sim_command)command, (int)host, a, b);
 }

@@ -9,4 +9,7 @@
 /* Serves sim_control(). */
 long commands_serve(struct thread *thread);
 
+/* Wakes the threads that await this event. */
+void commands_report_directory_sync(int host);
+
 #endif

@@ -38,6 +38,9 @@ struct disk_faults *disk_faults(struct disk *disk);
 /* Returns the faults that the thread sees on a disk, which may be NULL. */
 struct disk_faults disk_faults_for(const struct disk *disk, const struct thread *thread);
 
+/* Draws whether a write or a sync of the thread fails. If so, its process may abort. */
+bool disk_fails_write(const struct disk *disk, const struct thread *thread);
+
 /* Makes the thread's call take as long as a sync. Returns true once that time has passed. */
 bool disk_await_sync(const struct disk *disk, struct thread *thread);
 

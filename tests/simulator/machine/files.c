@@ -11,6 +11,7 @@
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
 
+#include "tests/simulator/machine/commands.h"
 #include "tests/simulator/machine/disk.h"
 #include "tests/simulator/machine/system.h"
 
@@ -376,10 +377,13 @@ static long sync_file(struct thread *thread, const struct disk_file *file)
     if (file->disk == NULL) {
         return CALL_PASS;
     }
+    if (S_ISDIR(file->stat.st_mode) && !thread->call.has_waited) {
+        commands_report_directory_sync(thread->process->host);
+    }
     if (!disk_await_sync(file->disk, thread)) {
         return CALL_WAIT;
     }
-    has_failed = random_chance(disk_faults_for(file->disk, thread).write_error_percent);
+    has_failed = disk_fails_write(file->disk, thread);
     disk_record_sync(file, has_failed);
     if (thread->call.number == SYS_syncfs && !has_failed) {
         disk_write_back(file->disk);

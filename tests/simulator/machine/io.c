@@ -125,7 +125,7 @@ static long write_to_cache(struct thread *thread, const struct disk_file *file, 
     if ((flags & O_DIRECT) != 0 && (!output.is_aligned || offset % SECTOR_BYTES != 0)) {
         return -EINVAL;
     }
-    if (random_chance(disk_faults_for(file->disk, thread).write_error_percent)) {
+    if (disk_fails_write(file->disk, thread)) {
         return -EIO;
     }
     disk_suspend_limit(exempt, true);
@@ -245,7 +245,7 @@ static long copy_between(struct thread *thread, int from_fd, int to_fd, long off
         return -EINVAL;
     }
     if (random_chance(disk_faults_for(from.disk, thread).read_error_percent) ||
-        random_chance(disk_faults_for(to.disk, thread).write_error_percent)) {
+        disk_fails_write(to.disk, thread)) {
         return -EIO;
     }
     if (offset_address != 0) {

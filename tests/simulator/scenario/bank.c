@@ -36,7 +36,6 @@ static struct teller {
 } tellers[BANK_TELLERS];
 
 static struct ledger ledgers[BANK_TELLERS];
-static uint64_t newest_revision;
 static unsigned transfers;
 static bool is_stopping;
 
@@ -56,7 +55,7 @@ static struct v3_request_op put_balance(struct put *put, size_t account, int64_t
 /* Lists the accounts in pages, and checks the result. Returns false if a request fails. */
 static bool list_accounts(struct client *client, uint64_t first_page_keys, struct accounts *out)
 {
-    const uint64_t known_revision = newest_revision;
+    const uint64_t known_revision = machine_newest_revision;
     const struct record *record;
     struct scan scan;
     struct ms_err err;
@@ -105,7 +104,7 @@ static void commit(struct teller *teller, struct v3_txn_request *request)
 
         *entry = (struct ledger_key){
             .value = 1, .version = 1, .revision = message_header_revision(response->header)};
-        newest_revision = MAX(newest_revision, entry->revision);
+        machine_newest_revision = MAX(machine_newest_revision, entry->revision);
         transfers += response->succeeded && request->compare.count > 0;
     } else if (rc == MS_ETIMEDOUT) {
         entry->unknown = 1;
@@ -147,7 +146,7 @@ static void *run_teller(void *ctx)
             &teller->client, check_random_between(&teller->random, 1, ACCOUNTS + 4), &accounts);
 
         if (has_list) {
-            newest_revision = MAX(newest_revision, accounts.revision);
+            machine_newest_revision = MAX(machine_newest_revision, accounts.revision);
         }
         /* A pause at this point makes the tellers conflict. */
         task_sleep_ms(test_random_below(&teller->random, config.pause_max_ms));
@@ -163,14 +162,17 @@ static void *run_teller(void *ctx)
 
 static void open_accounts(struct teller *teller)
 {
-    struct v3_request_op operations[ACCOUNTS + 1];
+    struct v3_put_request canary = {.key = v3_text(CONFIG_CANARY_KEY),
+                                    .value = v3_text(CONFIG_CANARY_VALUE)};
+    struct v3_request_op operations[ACCOUNTS + 2] = {
+        [ACCOUNTS] = {.which = V3_REQUEST_PUT, .request_put = &canary}};
     struct put balances[ACCOUNTS];
 
     for (size_t i = 0; i < ACCOUNTS; i++) {
         operations[i] = put_balance(&balances[i], i, OPENING_BALANCE);
     }
     commit(teller, &(struct v3_txn_request){.success = {operations, COUNT_OF(operations)}});
-    check_that(newest_revision > 0, "cannot create the accounts");
+    check_that(machine_newest_revision > 0, "cannot create the accounts");
 }
 
 void bank_start(uint64_t random)
@@ -206,13 +208,8 @@ struct ledger *bank_stop(void)
     return ledgers;
 }
 
-uint64_t bank_revision(void)
-{
-    return newest_revision;
-}
-
 static void check_receipts(const struct ledger *ledger, const struct records *copies,
-                           uint64_t revision)
+                           uint64_t revision, bool may_renumber)
 {
     for (size_t i = 0; i < ledger->count; i++) {
         const struct ledger_key *entry = &ledger->keys[i];
@@ -221,7 +218,7 @@ static void check_receipts(const struct ledger *ledger, const struct records *co
 
         ledger_path(ledger, i, key, sizeof(key));
         for (size_t j = 0; is_missing && j < copies->count; j++) {
-            is_missing = copies->at[j].mod_revision != entry->revision ||
+            is_missing = (copies->at[j].mod_revision != entry->revision && !may_renumber) ||
                          bytes_compare(copies->at[j].key, bytes_of(key)) != 0;
         }
         check_that(!is_missing, "incomplete copy: it lacks %s at revision %" PRIu64, key,
@@ -229,7 +226,7 @@ static void check_receipts(const struct ledger *ledger, const struct records *co
     }
 }
 
-void bank_check_copy(int host, uint64_t revision)
+void bank_check_copy(int host, uint64_t revision, bool may_renumber)
 {
     struct accounts accounts;
     struct page page = {0};
@@ -242,7 +239,7 @@ void bank_check_copy(int host, uint64_t revision)
                    scan_page(&client, query_prefix(bytes_of("/")), &page, &err) == MS_OK,
                "the copy does not serve: host %d", host);
     for (size_t i = 0; i < BANK_TELLERS; i++) {
-        check_receipts(&ledgers[i], &page.records, revision);
+        check_receipts(&ledgers[i], &page.records, revision, may_renumber);
     }
     records_fini(&page.records);
     client_fini(&client);

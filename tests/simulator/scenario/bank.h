@@ -20,11 +20,10 @@ void bank_start(uint64_t random);
 /* Stops the tellers, and returns their BANK_TELLERS ledgers of receipts. */
 struct ledger *bank_stop(void);
 
-/* Returns the highest revision that a teller has seen. */
-uint64_t bank_revision(void);
-
-/* Checks that a restored or promoted node has all writes up to `revision`, and reuses no revision.
+/*
+ * Checks that a restored or promoted node has all writes up to `revision`, and reuses no revision.
+ * A restore from a log may renumber the writes that it does not know to be committed.
  */
-void bank_check_copy(int host, uint64_t revision);
+void bank_check_copy(int host, uint64_t revision, bool may_renumber);
 
 #endif

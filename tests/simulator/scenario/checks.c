@@ -8,7 +8,6 @@
 #include "tests/simulator/scenario/task.h"
 
 enum {
-    PROBE_TTL_S = 60, /* The TTL of the leases that liveness_probe() leaves behind. */
     /* The recovery of a log saves one more, and only the next snapshot deletes older ones. */
     SNAPSHOTS_MAX = SNAPSHOT_FILES_KEPT + 1
 };
@@ -19,7 +18,7 @@ static bool has_expired(struct client *client, uint64_t lease)
     uint64_t ttl_s;
 
     return client_lease_get_ttl(client, lease, &ttl_s, &err) == MS_OK &&
-           (ttl_s == 0 || ttl_s == PROBE_TTL_S);
+           (ttl_s == 0 || ttl_s == CONFIG_LONG_TTL_S);
 }
 
 static void await_expiry(struct client *client, uint64_t lease)
@@ -115,5 +114,7 @@ void checks_at_rest(void)
                    "a member does not catch up: host %d or %d", host, first);
         TASK_AWAIT(disk_files_count(host, "*/node/snap/*.@(snap|tmp|part)") <= SNAPSHOTS_MAX,
                    CONFIG_RECOVERY_MS, "old snapshots are not deleted: host %d", host);
+        TASK_AWAIT(disk_files_count(host, "*/@(memory?/*/data.mdb|node/state-*/CURRENT)") == 1,
+                   CONFIG_RECOVERY_MS, "old states are not deleted: host %d", host);
     }
 }

@@ -16,8 +16,8 @@ static void draw_backends(uint64_t *random)
 
     for (int host = 1; host < HOSTS; host++) {
         if (MS_ROCKSDB && (host == 1 || is_mixed)) {
-            choice =
-                ONE_OF_NUMBERS(random, 0, 0, 0, ROCKS_ENGINE, ROCKS_LOG, ROCKS_ENGINE | ROCKS_LOG);
+            choice = ONE_OF_NUMBERS(random, 0, 0, 0, 0, 0, ROCKS_ENGINE, ROCKS_LOG,
+                                    ROCKS_ENGINE | ROCKS_LOG);
         }
         files_path(config.backends[host], sizeof(config.backends[host]),
                    "--storage %s --raft-log %s",
@@ -31,15 +31,16 @@ static void draw_options(uint64_t *random)
     FILE *out = fmemopen(config.options, sizeof(config.options), "w");
 
     check_that(out != NULL, "no memory for the options");
-    (void)fputs(task_one_in(random, 4) ? "--cluster-key-file " CONFIG_KEY_FILE
+    (void)fputs(task_one_in(random, 6) ? "--cluster-key-file " CONFIG_KEY_FILE
                                        : "--peer-allow-plaintext",
                 out);
+    (void)fprintf(out, " --heartbeat-interval %u", ONE_OF_NUMBERS(random, 100, 200, 200, 200));
     (void)fprintf(out, " --read-mode %s", task_one_in(random, 3) ? "lease" : "safe");
-    (void)fprintf(out, " --api-workers %u", ONE_OF_NUMBERS(random, 1, 1, 1, 2, 3));
-    (void)fprintf(out, " --snapshot-count %u", ONE_OF_NUMBERS(random, 20, 100, 300, 10000));
+    (void)fprintf(out, " --api-workers %u", ONE_OF_NUMBERS(random, 1, 1, 1, 1, 1, 1, 2, 3));
+    (void)fprintf(out, " --snapshot-count %u", ONE_OF_NUMBERS(random, 20, 50, 100, 10000));
     (void)fprintf(out, " --snapshot-catch-up-entries %u", ONE_OF_NUMBERS(random, 0, 10, 200));
     (void)fprintf(out, " --history %u --history-retention 0", config.history);
-    (void)fprintf(out, " --state-check-interval %us", ONE_OF_NUMBERS(random, 2, 10, 300));
+    (void)fprintf(out, " --state-check-interval %us", config.checks_state_often ? 5 : 300);
     (void)fprintf(out, " --auth-token-ttl %us", ONE_OF_NUMBERS(random, 3, 3600));
     (void)fprintf(out, " --rocksdb-write-buffer %uM", ONE_OF_NUMBERS(random, 1, 16));
     (void)fclose(out);
@@ -47,12 +48,15 @@ static void draw_options(uint64_t *random)
 
 void config_draw(uint64_t random)
 {
-    config.nodes = (int)ONE_OF_NUMBERS(&random, 1, 3, 3, 3, 3, 5);
-    config.has_auth = task_one_in(&random, 2);
+    config.nodes = (int)ONE_OF_NUMBERS(&random, 1, 3, 3, 3, 3, 3, 3, 5);
+    config.has_auth = task_one_in(&random, 3);
+    config.has_zones = task_one_in(&random, 4);
+    config.is_automatic = task_one_in(&random, 6);
+    config.checks_state_often = task_one_in(&random, 3);
     config.has_scheduled_backups = task_one_in(&random, 6);
     config.starts_old = task_one_in(&random, 6) && files_exist(CONFIG_OLD_PROGRAM);
-    config.pause_max_ms = ONE_OF_NUMBERS(&random, 300, 1000, 2000);
-    config.ballast_bytes = ONE_OF_NUMBERS(&random, 10, 10, 5000, 100000);
+    config.pause_max_ms = ONE_OF_NUMBERS(&random, 500, 2000, 2000, 2000, 4000, 4000);
+    config.ballast_bytes = ONE_OF_NUMBERS(&random, 10, 1000, 5000, 50000);
     config.history = ONE_OF_NUMBERS(&random, 10, 100, 100000);
     draw_options(&random);
     draw_backends(&random);

@@ -15,6 +15,10 @@
 #define CONFIG_BACKUP_DIR  SIM_ROOT "/backups"
 #define CONFIG_PASSWORD    "secret"
 
+/* A key that no workload reads. */
+#define CONFIG_CANARY_KEY   "canary"
+#define CONFIG_CANARY_VALUE "the value that faulty memory changes"
+
 /* The clients and the operator are on host 0, and the members on the hosts from 1. */
 enum {
     HOST_LAST_MEMBER = 6,
@@ -34,6 +38,7 @@ enum {
     CONFIG_CLIENT_PORT = 9121,
     CONFIG_PEER_PORT = 9021,
     CONFIG_DRIFT_MAX_PPM = 20000,
+    CONFIG_LONG_TTL_S = 60, /* Of leases that may outlast the run, as in liveness_probe(). */
     /* The time in which members without faults must serve, including the time to restart them. */
     CONFIG_RECOVERY_MS = 15000
 };
@@ -42,6 +47,9 @@ struct config {
     int nodes; /* The number of initial members. */
     bool has_auth;
     bool has_scheduled_backups;
+    bool has_zones;
+    bool is_automatic; /* The members use --auto-membership. */
+    bool checks_state_often;
     bool starts_old;        /* The initial members run CONFIG_OLD_PROGRAM. */
     unsigned pause_max_ms;  /* The longest pause between two requests of a client. */
     unsigned ballast_bytes; /* The largest value that a transaction writes to fill the log. */

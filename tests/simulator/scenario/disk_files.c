@@ -1,8 +1,10 @@
 #include "tests/simulator/scenario/disk_files.h"
 
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <fts.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -33,7 +35,8 @@ static int by_name(const FTSENT **a, const FTSENT **b)
 /* Lists the regular files that match and are not empty. */
 static void list_files(int host, const char *pattern, struct listing *out)
 {
-    FTS *walk = fts_open((char *[]){machines[host].dir, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+    FTS *walk = fts_open((char *[]){machines[host].dir, machines[host].memory_dir, NULL},
+                         FTS_PHYSICAL | FTS_NOCHDIR, by_name);
 
     check_that(walk != NULL, "cannot list %s", machines[host].dir);
     out->count = 0;
@@ -104,24 +107,87 @@ static void power_off_synced(int host)
     free(mark);
 }
 
-bool disk_files_corrupt(struct step *step)
+bool disk_files_may_lose(int host)
 {
     const int voters = __builtin_popcount(machine_hosts(ROLE_VOTER));
-    struct listing files;
 
-    if ((corrupted_hosts & step->hosts) != 0 ||
-        __builtin_popcount(corrupted_hosts) >= (voters - 1) / 2 || machines[step->host].pid == 0) {
-        return false;
-    }
+    return (corrupted_hosts & HOST_BIT(host)) == 0 &&
+           __builtin_popcount(corrupted_hosts) < (voters - 1) / 2;
+}
+
+static void begin_corruption(const struct step *step)
+{
     corrupted_hosts |= step->hosts;
     unrepaired_hosts |= step->hosts;
     monitor_allow(step->hosts, SYMPTOM_CORRUPTION | SYMPTOM_DEATH);
+}
+
+bool disk_files_corrupt(struct step *step)
+{
+    struct listing files;
+
+    if (!disk_files_may_lose(step->host) || machines[step->host].pid == 0) {
+        return false;
+    }
+    begin_corruption(step);
     power_off_synced(step->host);
     list_files(step->host, task_one_in(&step->random, 3) ? "*" : "*.@(wal|snap|sst|log)", &files);
     check_that(files.count > 0, "host %d has no data", step->host);
     corrupt_file(files.paths[test_random_below(&step->random, files.count)], &step->random);
     machine_release(step->host, HOLD_OFF);
     rpc_await_serving(step->host);
+    unrepaired_hosts &= ~step->hosts;
+    return true;
+}
+
+/* Flips a bit in each copy of the canary in a memory engine. Returns false if there is none. */
+static bool change_canary(const char *path)
+{
+    const int fd = open(path, O_RDWR | O_CLOEXEC);
+    const off_t bytes = lseek(fd, 0, SEEK_HOLE);
+    char *data = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    bool is_changed = false;
+
+    if (data != MAP_FAILED) {
+        for (char *at = data; (at = memmem(at, data + bytes - at, CONFIG_CANARY_VALUE,
+                                           strlen(CONFIG_CANARY_VALUE))) != NULL;) {
+            *at ^= 1;
+            is_changed = true;
+        }
+        (void)munmap(data, bytes);
+    }
+    (void)close(fd);
+    return is_changed;
+}
+
+static bool serves_canary(struct client *client)
+{
+    const struct v3_range_response *range = rpc_call(
+        client, V3_CALL_RANGE, &(struct v3_range_request){.key = v3_text(CONFIG_CANARY_KEY)});
+
+    return range != NULL && range->kvs.count == 1 &&
+           range->kvs.items->value.data[0] == CONFIG_CANARY_VALUE[0];
+}
+
+bool disk_files_diverge(struct step *step)
+{
+    struct listing files;
+    struct client client;
+
+    list_files(step->host, "*/data.mdb", &files);
+    /* A leader could send its state to others. Without a clear majority, an operator must choose.
+     */
+    if (!config.checks_state_often || !disk_files_may_lose(step->host) ||
+        step->host == monitor_leader() || files.count != 1 || !change_canary(files.paths[0])) {
+        return false;
+    }
+    begin_corruption(step);
+    monitor_allow(RPC_ANY_MEMBER, SYMPTOM_DIVERGENCE);
+    rpc_init(&client, step->hosts, "tester");
+    while (!serves_canary(&client)) {
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+    client_fini(&client);
     unrepaired_hosts &= ~step->hosts;
     return true;
 }
@@ -148,7 +214,7 @@ bool disk_files_clone(struct step *step)
 
     monitor_allow(HOST_BIT(HOST_CLONE), symptoms);
     machines[HOST_CLONE].backends = original->backends;
-    machine_install(HOST_CLONE, ROLE_OUTSIDER, original->id, "%s", original->cluster_options);
+    machine_install(HOST_CLONE, ROLE_OUTSIDER, "%s", original->cluster_options);
     task_sleep_ms(check_random_between(&step->random, 3000, 12000));
     machine_erase(HOST_CLONE);
     monitor_forbid(HOST_BIT(HOST_CLONE), symptoms);

@@ -12,13 +12,20 @@
  */
 bool disk_files_corrupt(struct step *step);
 
+/* Returns true if the cluster can afford to lose the data of this voter, after earlier corruption.
+ */
+bool disk_files_may_lose(int host);
+
+/* Changes a value in the memory of a follower, and waits until the follower has repaired itself. */
+bool disk_files_diverge(struct step *step);
+
 /* Returns the set of hosts that have not served since their corruption. */
 unsigned disk_files_unrepaired(void);
 
 /* Runs a copy of a member's data directory at another address, where clients also use it. */
 bool disk_files_clone(struct step *step);
 
-/* Returns the number of files in a host's data directory whose paths match a shell pattern. */
+/* Returns the number of files of a host's node whose paths match a shell pattern. */
 unsigned disk_files_count(int host, const char *pattern);
 
 #endif

@@ -8,10 +8,13 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "tests/simulator/scenario/copies.h"
 #include "tests/simulator/scenario/disk_files.h"
+#include "tests/simulator/scenario/load.h"
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/procedures.h"
+#include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/task.h"
 
 /* All hosts except that of the clients. */
@@ -98,10 +101,21 @@ static bool set(const struct step *step, enum sim_command command, int64_t value
 
 /* ---- processes ---- */
 
-static bool hold_down(const struct step *step, enum hold hold)
+static bool hold_down(struct step *step, enum hold hold)
 {
+    const unsigned others = step->hosts & ~HOST_BIT(step->host);
+
     FOR_EACH_HOST(host, step->hosts) {
         machine_hold(host, hold);
+    }
+    /* After a common outage, one machine often does not come back. */
+    if (others != 0 && task_one_in(&step->random, 2)) {
+        task_sleep_ms(test_random_below(&step->random, 1000));
+        FOR_EACH_HOST(host, others) {
+            machine_release(host, hold);
+        }
+        step->hosts &= ~others;
+        step->duration_ms = STEP_FOR_GOOD_MS;
     }
     step_wait(step);
     FOR_EACH_HOST(host, step->hosts) {
@@ -131,8 +145,9 @@ static bool cut_power(struct step *step)
     if (task_one_in(&step->random, 2)) {
         struct step slowdown = *step;
 
-        slowdown.duration_ms = 500;
-        (void)set(&slowdown, SIM_DISK_DELAY, 500000);
+        slowdown.duration_ms = 10;
+        rest_send_write(monitor_leader());
+        (void)set(&slowdown, SIM_DISK_DELAY, 50000);
     }
     return hold_down(step, HOLD_OFF);
 }
@@ -257,7 +272,7 @@ static bool step_clock(struct step *step)
 /* ---- the table ---- */
 
 enum {
-    OUTAGE = STEP_LASTS | STEP_SPREADS,
+    OUTAGE = STEP_LASTS | STEP_SPREADS | STEP_AIMS,
     MAINTENANCE = STEP_PROCEDURE | STEP_EXCLUSIVE,
     RESTARTS = SYMPTOM_ELECTION | SYMPTOM_DEATH,
     EXITS = RESTARTS | SYMPTOM_EXIT
@@ -265,8 +280,8 @@ enum {
 
 const struct step_kind fault_kinds[] = {
     /* name, function, traits, symptoms */
-    {"kill-worker", kill_worker, 0, RESTARTS},
-    {"pause-worker", pause_worker, 0, RESTARTS},
+    {"kill-worker", kill_worker, STEP_AIMS, RESTARTS},
+    {"pause-worker", pause_worker, STEP_AIMS, RESTARTS},
     {"stop", stop_node, OUTAGE, SYMPTOM_ELECTION},
     {"kill", kill_node, OUTAGE, SYMPTOM_ELECTION},
     {"pause", pause_node, OUTAGE, SYMPTOM_ELECTION},
@@ -277,7 +292,7 @@ const struct step_kind fault_kinds[] = {
     {"cut-link", cut_link, 0, SYMPTOM_ELECTION},
     {"loss", lose_packets, 0, SYMPTOM_ELECTION},
     {"delay", delay_packets, 0, SYMPTOM_ELECTION},
-    {"reset", reset_connections, 0, 0},
+    {"reset", reset_connections, STEP_AIMS, 0},
     {"slow-disk", slow_disk, OUTAGE, 0},
     {"stalled-disk", stall_disk, OUTAGE, RESTARTS},
     {"full-disk", fill_disk, OUTAGE | STEP_NEW_ONLY, EXITS},
@@ -286,14 +301,21 @@ const struct step_kind fault_kinds[] = {
     {"clock-drift", drift_clock, STEP_LASTS, 0},
     {"clock-step", step_clock, STEP_LASTS, 0},
     {"corrupt", disk_files_corrupt, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
+    {"diverge", disk_files_diverge, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
     {"clone", disk_files_clone, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
     {"add", procedure_add, MAINTENANCE, 0},
     {"remove", procedure_remove, MAINTENANCE, SYMPTOM_ELECTION},
     {"replace", procedure_replace, MAINTENANCE, SYMPTOM_ELECTION},
     {"transfer", procedure_transfer, STEP_PROCEDURE, SYMPTOM_ELECTION},
     {"priority", procedure_set_priority, STEP_PROCEDURE, SYMPTOM_ELECTION},
-    {"restore", procedure_restore, STEP_PROCEDURE, 0},
-    {"standby", procedure_standby, STEP_PROCEDURE, 0},
+    {"inspect", procedure_inspect, STEP_PROCEDURE, 0},
+    {"revoke", procedure_revoke, STEP_PROCEDURE, 0},
+    {"large-values", load_large_values, STEP_PROCEDURE, 0},
+    {"many-keys", load_many_keys, STEP_PROCEDURE, 0},
+    {"restore", copies_restore_backup, STEP_PROCEDURE, 0},
+    {"restore-etcd", copies_restore_etcd_snapshot, STEP_PROCEDURE, 0},
+    {"restore-member", copies_restore_member, MAINTENANCE, SYMPTOM_ELECTION},
+    {"standby", copies_promote_standby, STEP_PROCEDURE, 0},
     {"upgrade", procedure_upgrade, MAINTENANCE, SYMPTOM_ELECTION},
     {NULL, NULL, 0, 0},
 };

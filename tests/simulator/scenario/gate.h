@@ -1,14 +1,14 @@
 /*
- * Clients without permission. They try every member and clone at all times, and most often just
- * after it has started. No read or write of theirs may succeed.
+ * Tries what a node must not serve, on every member and clone, and most often just after a start. A
+ * client without permission gets nothing, and a new watch begins after all that preceded the start.
  */
-#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_INTRUDER_H
-#define METASTORE_TESTS_SIMULATOR_SCENARIO_INTRUDER_H
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_GATE_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_GATE_H
 
-/* Starts the intruders. Every member must have enabled authentication. */
-void intruder_start(void);
+/* Starts the clients. If authentication is configured, every member must have enabled it. */
+void gate_start(void);
 
-/* Checks that every voter has denied a request, and stops the intruders. */
-void intruder_stop(void);
+/* Checks that every voter has denied a request, and stops the clients. */
+void gate_stop(void);
 
 #endif

@@ -15,15 +15,17 @@ enum {
 };
 
 struct machine machines[HOSTS];
+uint64_t machine_newest_revision;
 
 static struct service {
     int holds[HOLDS];
     bool was_stopped; /* The scenario has asked the present process to end. */
+    pthread_cond_t started;
+    pthread_cond_t changed;
 } services[HOSTS];
 
 /* Keeps a machine from going down while a process is on its way there. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 
 unsigned machine_hosts(unsigned roles)
 {
@@ -59,6 +61,19 @@ struct urls machine_urls(unsigned hosts, int port)
     return urls;
 }
 
+struct urls machine_named_urls(unsigned hosts)
+{
+    struct urls urls = {""};
+
+    FOR_EACH_HOST(host, hosts) {
+        const size_t used = strlen(urls.text);
+
+        files_path(urls.text + used, sizeof(urls.text) - used, "%shost%d=%s", used > 0 ? "," : "",
+                   host, machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
+    }
+    return urls;
+}
+
 static bool may_start(int host)
 {
     for (int hold = 0; hold < HOLDS; hold++) {
@@ -75,18 +90,23 @@ static void start_node(int host)
     const bool has_backups = config.has_scheduled_backups && host <= HOST_LAST_MEMBER;
 
     services[host].was_stopped = false;
-    machine->started_ms = task_now_ms();
+    machine->starts++;
+    machine->start_revision = machine_newest_revision;
+    (void)pthread_cond_broadcast(&services[host].started);
     machine->pid = process_start(
         host,
-        "%s --id %u %s %s %s %s --config %s --node-dir %s --memory-dir " SIM_ROOT "/memory%d "
+        "%s %s %s %s %s %s --config %s --node-dir %s --memory-dir %s "
         "--listen-client-urls %s --listen-peer-urls %s --sandbox off --request-timeout 2s "
-        "--password-hash bcrypt --bcrypt-cost 4",
-        machine->is_old ? CONFIG_OLD_PROGRAM : CONFIG_PROGRAM, machine->id,
+        "--password-hash bcrypt --bcrypt-cost 4 --max-request-bytes 1M",
+        machine->is_old ? CONFIG_OLD_PROGRAM : CONFIG_PROGRAM,
+        !config.has_zones ? ""
+        : host % 2 == 0   ? "--zone east"
+                          : "--zone west",
         machine->cluster_options, machine->backends, config.options,
         has_backups ? "--backup-dir " CONFIG_BACKUP_DIR
                       " --backup-interval 20s --backup-archive-interval 5s"
                     : "",
-        machine->config_file, machine->dir, host,
+        machine->config_file, machine->dir, machine->memory_dir,
         machine_urls(HOST_BIT(host), CONFIG_CLIENT_PORT).text,
         machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
 }
@@ -101,7 +121,7 @@ static void *manage(void *ctx)
 
         (void)pthread_mutex_lock(&lock);
         while (!may_start(host)) {
-            (void)pthread_cond_wait(&changed, &lock);
+            (void)pthread_cond_wait(&services[host].changed, &lock);
         }
         start_node(host);
         (void)pthread_mutex_unlock(&lock);
@@ -116,7 +136,7 @@ static void *manage(void *ctx)
     return NULL;
 }
 
-void machine_install(int host, enum role role, unsigned id, const char *format, ...)
+void machine_install(int host, enum role role, const char *format, ...)
 {
     struct machine *machine = &machines[host];
     va_list arguments;
@@ -124,9 +144,20 @@ void machine_install(int host, enum role role, unsigned id, const char *format, 
     va_start(arguments, format);
     (void)vsnprintf(machine->cluster_options, sizeof(machine->cluster_options), format, arguments);
     va_end(arguments);
-    machine->id = id;
     machine->role = role;
-    (void)pthread_cond_broadcast(&changed);
+    (void)pthread_cond_broadcast(&services[host].changed);
+}
+
+void machine_await_start(int host, unsigned starts, uint64_t limit_ms)
+{
+    const uint64_t end_ms = task_now_ms() + limit_ms;
+    const struct timespec end = {(time_t)(end_ms / 1000), (long)(end_ms % 1000 * 1000000)};
+
+    (void)pthread_mutex_lock(&lock);
+    while (machines[host].starts == starts &&
+           pthread_cond_clockwait(&services[host].started, &lock, CLOCK_MONOTONIC, &end) == 0) {
+    }
+    (void)pthread_mutex_unlock(&lock);
 }
 
 void machine_erase(int host)
@@ -163,7 +194,7 @@ void machine_release(int host, enum hold hold)
         sim_control(hold == HOLD_OFF ? SIM_POWER_ON : SIM_PAUSE_HOST, host, 0, 0);
     }
     (void)pthread_mutex_unlock(&lock);
-    (void)pthread_cond_broadcast(&changed);
+    (void)pthread_cond_broadcast(&services[host].changed);
 }
 
 void machine_start_cluster(void)
@@ -180,13 +211,20 @@ void machine_start_cluster(void)
         machine->role = ROLE_UNUSED;
         machine->backends = config.backends[host];
         files_path(machine->dir, sizeof(machine->dir), SIM_ROOT "/disk%d/node", host);
+        files_path(machine->memory_dir, sizeof(machine->memory_dir), SIM_ROOT "/memory%d", host);
         files_path(machine->config_file, sizeof(machine->config_file), SIM_ROOT "/%d.ini", host);
         files_write(machine->config_file, "\n", 1);
         (void)task_start(manage, machine);
     }
     FOR_EACH_HOST(host, initial) {
         machines[host].is_old = config.starts_old;
-        machine_install(host, ROLE_VOTER, (unsigned)host, "--cluster %s",
-                        machine_urls(initial, CONFIG_PEER_PORT).text);
+        if (config.is_automatic) {
+            machine_install(host, ROLE_VOTER,
+                            "--auto-membership --name host%d --initial-cluster %s", host,
+                            machine_named_urls(initial).text);
+        } else {
+            machine_install(host, ROLE_VOTER, "--id %d --cluster %s", host,
+                            machine_urls(initial, CONFIG_PEER_PORT).text);
+        }
     }
 }

@@ -29,12 +29,13 @@ enum hold {
 
 struct machine {
     enum role role;
-    unsigned id;
     bool is_old; /* It runs CONFIG_OLD_PROGRAM. A change takes effect at the next start. */
     pid_t pid;   /* The supervisor, or 0. */
-    uint64_t started_ms;
-    const char *backends; /* The options that select its engine and its log store. */
-    char dir[32];         /* The data directory. */
+    unsigned starts;
+    uint64_t start_revision; /* The value of machine_newest_revision at the last start. */
+    const char *backends;    /* The options that select its engine and its log store. */
+    char dir[32];            /* The data directory. */
+    char memory_dir[32];
     char config_file[32];
     char cluster_options[320];
 };
@@ -44,6 +45,9 @@ struct urls {
 };
 
 extern struct machine machines[HOSTS];
+
+/* The highest revision that a teller of the bank has seen. */
+extern uint64_t machine_newest_revision;
 
 /* Starts the service managers, and the initial members. */
 void machine_start_cluster(void);
@@ -57,9 +61,16 @@ int machine_any(unsigned hosts, uint64_t *random);
 /* Returns the comma-separated URLs of a port on a set of hosts. */
 struct urls machine_urls(unsigned hosts, int port);
 
-/* Installs a node on an unused machine. The format gives the options that name its cluster. */
-__attribute__((format(printf, 4, 5))) void machine_install(int host, enum role role, unsigned id,
+/* Installs a node on an unused machine. The format gives the options that name it and its cluster.
+ */
+__attribute__((format(printf, 3, 4))) void machine_install(int host, enum role role,
                                                            const char *format, ...);
+
+/* Returns a set of hosts as the value of --initial-cluster. */
+struct urls machine_named_urls(unsigned hosts);
+
+/* Waits for up to limit_ms until machines[host].starts differs from `starts`. */
+void machine_await_start(int host, unsigned starts, uint64_t limit_ms);
 
 /* Kills the node, and deletes its data. */
 void machine_erase(int host);

@@ -76,12 +76,17 @@ void monitor_forbid(unsigned hosts, unsigned symptoms)
     count_fault(hosts, symptoms, -1);
 }
 
-void monitor_report(int host, enum symptom symptom, const char *evidence)
+bool monitor_is_allowed(int host, enum symptom symptom)
 {
     const struct allowance *allowance = allowance_of(host, symptom);
 
-    check_that(allowance->faults > 0 || task_now_ms() < allowance->until_ms,
-               "unexplained %s: host %d: %s", symptom_names[ffs((int)symptom) - 1], host, evidence);
+    return allowance->faults > 0 || task_now_ms() < allowance->until_ms;
+}
+
+void monitor_report(int host, enum symptom symptom, const char *evidence)
+{
+    check_that(monitor_is_allowed(host, symptom), "unexplained %s: host %d: %s",
+               symptom_names[ffs((int)symptom) - 1], host, evidence);
 }
 
 static void examine(int host, const char *message)
@@ -131,6 +136,11 @@ static void *follow(void *ctx)
             if (host != 0 && message != NULL) {
                 examine(host, message + strlen(field));
             }
+            /* Debian's RocksDB has assertions, of which one fails after an error in its info log.
+             */
+            check_that(strstr(line, ": Assertion `") == NULL ||
+                           strstr(line, "`sync_without_flush_called_'") != NULL,
+                       "an assertion failed: %s", line);
         }
     }
     free(line);

@@ -4,6 +4,7 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_MONITOR_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_MONITOR_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -28,6 +29,9 @@ void monitor_allow(unsigned hosts, unsigned symptoms);
 
 /* Undoes one call of monitor_allow() after MONITOR_GRACE_MS. */
 void monitor_forbid(unsigned hosts, unsigned symptoms);
+
+/* Returns true if a fault would now explain the symptom on the host. */
+bool monitor_is_allowed(int host, enum symptom symptom);
 
 /* Fails the run unless the symptom is allowed on the host. */
 void monitor_report(int host, enum symptom symptom, const char *evidence);

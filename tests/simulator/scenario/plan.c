@@ -1,6 +1,7 @@
 #include "tests/simulator/scenario/plan.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/simulator/scenario/checks.h"
 #include "tests/simulator/scenario/disk_files.h"
@@ -14,9 +15,9 @@
 enum {
     ROUND_MS = 12000,
     ROUND_STEPS_MAX = 10,
+    AIM_MS = 4000,
     KINDS_MAX = 64,
     PROCEDURE_LIMIT_MS = 60000, /* For one procedure to finish, once all faults have ended. */
-    FOR_GOOD_MS = 1000000
 };
 
 static struct step steps[PLAN_ROUNDS_MAX * ROUND_STEPS_MAX];
@@ -77,7 +78,7 @@ static void draw_times(struct step *step, uint64_t previous_ms, uint64_t *random
         (previous_ms + test_random_below(random, ONE_OF_NUMBERS(random, 50, 1500, ROUND_MS))) %
         ROUND_MS;
     step->duration_ms = has_trait(step, STEP_LASTS) && task_one_in(random, 4)
-                            ? FOR_GOOD_MS
+                            ? STEP_FOR_GOOD_MS
                             : check_random_between(random, 1, longest_ms);
 }
 
@@ -85,7 +86,7 @@ void plan_draw(const struct plan_options *options, uint64_t random)
 {
     const struct step_kind *kinds[KINDS_MAX];
     const size_t kind_count = draw_kinds(options->kinds, &random, kinds);
-    const unsigned round_steps = ONE_OF_NUMBERS(&random, 3, 6, ROUND_STEPS_MAX);
+    const unsigned round_steps = ONE_OF_NUMBERS(&random, 4, 7, ROUND_STEPS_MAX);
     uint64_t previous_ms = test_random_below(&random, ROUND_MS);
 
     rounds = options->rounds;
@@ -118,15 +119,35 @@ static void note_hosts(const char *what, unsigned hosts)
     task_note("%s on hosts%s", what, list);
 }
 
+/*
+ * Snapshots, installations and recoveries take milliseconds, so a fault at a random time would miss
+ * them. Waits until a member is in the middle of one, and returns its host, or 0.
+ */
+static int await_disk_work(struct step *step)
+{
+    const int64_t limit_us = (int64_t)MIN(AIM_MS, ROUND_MS - step->at_ms) * 1000;
+    const int host =
+        sim_control(SIM_AWAIT_DIRECTORY_SYNC, 0, machine_hosts(ROLES_MEMBER), limit_us);
+
+    (void)usleep((useconds_t)test_random_below(&step->random,
+                                               ONE_OF_NUMBERS(&step->random, 100, 5000, 40000)));
+    return host;
+}
+
 static void choose_hosts(struct step *step)
 {
+    static int previous;
+    const bool aims = has_trait(step, STEP_AIMS) && task_one_in(&step->random, 2);
+    const int busy = aims ? await_disk_work(step) : 0;
     const unsigned members = machine_hosts(ROLES_MEMBER);
-    const unsigned leader = HOST_BIT(monitor_leader()) & members;
     const unsigned some = (unsigned)test_random(&step->random);
-    const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, 0, 0, some, members);
+    const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, 0, some, members);
+    const unsigned preferred =
+        members & (busy != 0 ? HOST_BIT(busy)
+                             : ONE_OF_NUMBERS(&step->random, HOST_BIT(monitor_leader()),
+                                              HOST_BIT(previous), 0, 0));
 
-    step->host =
-        machine_any(task_one_in(&step->random, 3) && leader != 0 ? leader : members, &step->random);
+    step->host = previous = machine_any(preferred != 0 ? preferred : members, &step->random);
     step->hosts = HOST_BIT(step->host) | (has_trait(step, STEP_SPREADS) ? others & members : 0);
 }
 
@@ -134,6 +155,7 @@ static void *run_step(void *ctx)
 {
     struct step *step = ctx;
     char what[64];
+    unsigned hosts;
     bool has_applied;
 
     task_sleep_ms(step->at_ms);
@@ -144,9 +166,10 @@ static void *run_step(void *ctx)
     choose_hosts(step);
     files_path(what, sizeof(what), "step %u %s begins", step->number, step->kind->name);
     note_hosts(what, step->hosts);
-    monitor_allow(step->hosts, step->kind->symptoms);
+    hosts = step->hosts;
+    monitor_allow(hosts, step->kind->symptoms);
     has_applied = step->kind->run(step);
-    monitor_forbid(step->hosts, step->kind->symptoms);
+    monitor_forbid(hosts, step->kind->symptoms);
     task_note("step %u %s %s", step->number, step->kind->name,
               has_applied ? "ends" : "does not apply");
     if (has_trait(step, STEP_EXCLUSIVE)) {
@@ -181,7 +204,7 @@ static void end_faults(unsigned minority)
     for (struct step *step = steps; step < steps_end; step++) {
         if (step->is_active && !has_trait(step, STEP_PROCEDURE)) {
             step->must_end = !has_trait(step, STEP_LASTS) || (step->hosts & ~minority) != 0;
-            step->duration_ms = FOR_GOOD_MS;
+            step->duration_ms = STEP_FOR_GOOD_MS;
         }
     }
     for (const struct step *step = steps; step < steps_end; step++) {

@@ -1,44 +1,26 @@
 #include "tests/simulator/scenario/procedures.h"
 
-#include <signal.h>
 #include <string.h>
 
-#include "tests/simulator/scenario/bank.h"
-#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/monitor.h"
-#include "tests/simulator/scenario/process.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
-#define ROOT_LOGIN "root:" CONFIG_PASSWORD
-
-/* Runs a metastorectl command against the members. */
-#define CLUSTER_CTL(format, ...)                                    \
-    process_ctl("-e %s %s --timeout 4 " format, member_urls().text, \
-                config.has_auth ? "--user " ROOT_LOGIN : "", __VA_ARGS__)
-
 enum {
-    RETRY_MS = 1000,
     FIRST_ADDED_ID = 100
 };
 
-enum membership {
-    UNKNOWN,
-    ABSENT,
-    LEARNER,
-    VOTER
+struct member {
+    uint64_t id; /* 0 if there is no such member. */
+    bool is_voter;
 };
-
-static struct urls member_urls(void)
-{
-    return machine_urls(machine_hosts(ROLES_MEMBER), CONFIG_CLIENT_PORT);
-}
 
 void procedure_enable_auth(void)
 {
     static const char *const commands[] = {
-        ("user add " ROOT_LOGIN),
+        ("user add " RPC_ROOT_LOGIN),
         ("user add tester:" CONFIG_PASSWORD),
         ("user add guest:" CONFIG_PASSWORD),
         "role add tester",
@@ -49,49 +31,67 @@ void procedure_enable_auth(void)
     };
 
     for (size_t i = 0; i < COUNT_OF(commands); i++) {
-        check_that(CLUSTER_CTL("%s", commands[i]), "a command failed: %s", commands[i]);
+        check_that(RPC_CLUSTER_CTL("%s", commands[i]), "a command failed: %s", commands[i]);
     }
 }
 
 /* ---- membership and leadership ---- */
 
-static enum membership membership_of(unsigned id)
+/* Waits until the cluster tells which member has the host's peer URL. */
+static struct member member_at(int host)
 {
     const struct v3_member_list_request request = {.linearizable = true};
+    const struct urls url = machine_urls(HOST_BIT(host), CONFIG_PEER_PORT);
     const struct v3_member_list_response *list;
-    enum membership membership;
+    struct member found = {0};
     struct client client;
 
-    rpc_init(&client, machine_hosts(ROLE_VOTER), "root");
-    list = rpc_call(&client, V3_CALL_MEMBER_LIST, &request);
-    membership = list != NULL ? ABSENT : UNKNOWN;
-    for (size_t i = 0; list != NULL && i < list->members.count; i++) {
-        if (list->members.items[i].id == id) {
-            membership = list->members.items[i].is_learner ? LEARNER : VOTER;
+    rpc_init(&client, RPC_ANY_MEMBER, "root");
+    while ((list = rpc_call(&client, V3_CALL_MEMBER_LIST, &request)) == NULL) {
+        task_sleep_ms(TASK_POLL_MS);
+    }
+    for (size_t i = 0; i < list->members.count; i++) {
+        const struct v3_member *member = &list->members.items[i];
+        const typeof(member->name) at = member->peer_urls.items[0];
+
+        if (at.len_bytes == strlen(url.text) && memcmp(at.data, url.text, at.len_bytes) == 0) {
+            found = (struct member){member->id, !member->is_learner};
         }
     }
     client_fini(&client);
-    return membership;
+    return found;
 }
 
-static void add_member(struct step *step, int host)
+static void add_by_command(struct step *step, int host)
 {
     const struct urls url = machine_urls(HOST_BIT(host), CONFIG_PEER_PORT);
     const char *option = task_one_in(&step->random, 3) ? "" : "--learner";
     const unsigned id = FIRST_ADDED_ID + step->number;
 
     /* The node starts first, because a command that fails may still have added a voter. */
-    machine_install(host, ROLE_CHANGING, id, "--join --cluster %s,%s",
+    machine_install(host, ROLE_CHANGING, "--id %u --join --cluster %s,%s", id,
                     machine_urls(machine_hosts(ROLE_VOTER), CONFIG_PEER_PORT).text, url.text);
-    for (enum membership now = ABSENT; now != VOTER; now = membership_of(id)) {
-        if (now == ABSENT) {
-            (void)CLUSTER_CTL("member add %u %s %s", id, url.text, option);
-        } else if (now == LEARNER) {
-            (void)CLUSTER_CTL("member promote %u", id);
-        }
-        task_sleep_ms(RETRY_MS);
+    task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 500));
+    for (struct member now = {0}; !now.is_voter; now = member_at(host)) {
+        (void)(now.id == 0 ? RPC_CLUSTER_CTL("member add %u %s %s", id, url.text, option)
+                           : RPC_CLUSTER_CTL("member promote %u", id));
+        task_sleep_ms(test_random_below(&step->random, RPC_RETRY_MS));
+    }
+}
+
+static void add_member(struct step *step, int host)
+{
+    if (config.is_automatic) {
+        machine_install(host, ROLE_CHANGING,
+                        "--auto-membership --join --name host%d --initial-cluster %s", host,
+                        machine_named_urls(machine_hosts(ROLE_VOTER) | HOST_BIT(host)).text);
+    } else {
+        add_by_command(step, host);
     }
     rpc_await_serving(host);
+    while (!member_at(host).is_voter) {
+        task_sleep_ms(RPC_RETRY_MS);
+    }
     machines[host].role = ROLE_VOTER;
 }
 
@@ -105,20 +105,32 @@ bool procedure_add(struct step *step)
     return unused != 0;
 }
 
+static void remove_member(int host)
+{
+    for (struct member now = member_at(host); now.id != 0; now = member_at(host)) {
+        if (config.is_automatic) {
+            (void)process_wait(process_start(
+                0, CONFIG_PROGRAM " --resize-cluster --initial-cluster %s %s --sandbox off",
+                machine_named_urls(machine_hosts(ROLE_VOTER)).text, config.options));
+        } else {
+            (void)RPC_CLUSTER_CTL("member remove %" PRIu64, now.id);
+        }
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+}
+
 bool procedure_remove(struct step *step)
 {
     const int voters = __builtin_popcount(machine_hosts(ROLE_VOTER));
-    struct machine *machine = &machines[step->host];
 
     if (voters == 1 || voters < config.nodes) {
         return false;
     }
-    machine->role = ROLE_CHANGING;
+    machines[step->host].role = ROLE_CHANGING;
     monitor_allow(step->hosts, SYMPTOM_EXIT | SYMPTOM_DEATH);
-    do {
-        (void)CLUSTER_CTL("member remove %u", machine->id);
-        task_sleep_ms(RETRY_MS);
-    } while (membership_of(machine->id) != ABSENT);
+    remove_member(step->host);
+    /* The service manager keeps starting the removed node, and clients keep trying it. */
+    step_wait(step);
     machine_erase(step->host);
     monitor_forbid(step->hosts, SYMPTOM_EXIT | SYMPTOM_DEATH);
     return true;
@@ -126,13 +138,23 @@ bool procedure_remove(struct step *step)
 
 bool procedure_replace(struct step *step)
 {
-    return procedure_remove(step) && procedure_add(step);
+    if (task_one_in(&step->random, 2) || !disk_files_may_lose(step->host)) {
+        return procedure_remove(step) && procedure_add(step);
+    }
+    task_note("host %d loses its disk", step->host);
+    machine_erase(step->host);
+    if (!config.is_automatic) {
+        remove_member(step->host);
+    }
+    add_member(step, step->host);
+    return true;
 }
 
 bool procedure_transfer(struct step *step)
 {
-    (void)CLUSTER_CTL("leader transfer %u", machines[step->host].id);
-    return true;
+    const uint64_t id = member_at(step->host).id;
+
+    return id != 0 && RPC_CLUSTER_CTL("leader transfer %" PRIu64, id);
 }
 
 bool procedure_set_priority(struct step *step)
@@ -171,77 +193,44 @@ bool procedure_upgrade(struct step *step)
     return has_upgraded;
 }
 
-/* ---- copies of the cluster ---- */
+/* ---- other commands ---- */
 
-static void start_single_node(int host)
+bool procedure_inspect(struct step *step)
 {
-    monitor_allow(HOST_BIT(host), SYMPTOM_ELECTION);
-    machine_install(host, ROLE_OUTSIDER, 1, "--cluster %s",
-                    machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
-    rpc_await_serving(host);
-    monitor_forbid(HOST_BIT(host), SYMPTOM_ELECTION);
-}
+    static const char *const commands[] = {"status",        "events",          "du",
+                                           "export /lock/", "history /bank/0", "lease list"};
+    struct client client;
 
-bool procedure_restore(struct step *step)
-{
-    static bool is_running;
-    const struct machine *machine = &machines[HOST_RESTORED];
-    const uint64_t revision = bank_revision();
-
-    if (is_running) {
-        return false;
-    }
-    is_running = true;
-    /* The restore must find the newest state among this backup and any scheduled ones. */
-    while (!CLUSTER_CTL("backup --backup-dir %s", CONFIG_BACKUP_DIR)) {
-        task_sleep_ms(RETRY_MS);
-    }
-    step_wait(step);
-    check_that(
-        process_wait(process_start(
-            HOST_RESTORED,
-            SIM_BIN_DIR "/metastorectl restore " CONFIG_BACKUP_DIR " --node-dir %s --cluster %s %s",
-            machine->dir, machine_urls(HOST_BIT(HOST_RESTORED), CONFIG_PEER_PORT).text,
-            machine->backends)) == 0,
-        "the restore failed");
-    /* What the command has reported as restored must be durable. */
-    machine_hold(HOST_RESTORED, HOLD_OFF);
-    machine_release(HOST_RESTORED, HOLD_OFF);
-    start_single_node(HOST_RESTORED);
-    bank_check_copy(HOST_RESTORED, revision);
-    machine_erase(HOST_RESTORED);
-    is_running = false;
+    (void)RPC_CTL(step->hosts, "%s",
+                  commands[test_random_below(&step->random, COUNT_OF(commands))]);
+    (void)process_ctl("-S %s %s", machines[step->host].dir,
+                      task_one_in(&step->random, 3) ? "status" : "snapshot");
+    rpc_init(&client, step->hosts, "root");
+    (void)rpc_call(&client, V3_CALL_DEFRAGMENT, &(struct v3_defragment_request){});
+    client_fini(&client);
     return true;
 }
 
-bool procedure_standby(struct step *step)
+bool procedure_revoke(struct step *step)
 {
-    static bool is_running;
-    const struct urls standby = machine_urls(HOST_BIT(HOST_STANDBY), CONFIG_CLIENT_PORT);
-    char mirror[PROCESS_COMMAND_BYTES];
-    uint64_t revision;
-    pid_t pid;
+    const struct v3_range_request request = {.key = v3_text("/bank/0")};
+    struct client client;
+    char user[16];
+    bool is_revoked;
 
-    if (is_running) {
+    files_path(user, sizeof(user), "user%u", step->number);
+    if (!config.has_auth || !RPC_CLUSTER_CTL("user add %s:" CONFIG_PASSWORD, user) ||
+        !RPC_CLUSTER_CTL("user grant-role %s tester", user)) {
         return false;
     }
-    is_running = true;
-    start_single_node(HOST_STANDBY);
-    files_path(mirror, sizeof(mirror), "mirror -e %s --from %s %s", standby.text,
-               machine_urls(RPC_ANY_MEMBER, CONFIG_CLIENT_PORT).text,
-               config.has_auth ? "--user " ROOT_LOGIN " --from-user " ROOT_LOGIN : "");
-    pid = process_start(0, SIM_BIN_DIR "/metastorectl %s", mirror);
+    rpc_init(&client, step->hosts, user);
+    (void)rpc_call(&client, V3_CALL_RANGE, &request);
     step_wait(step);
-    (void)kill(pid, SIGKILL);
-    check_that(process_wait(pid) == 128 + SIGKILL, "the mirror gave up");
-    revision = bank_revision();
-    while (!process_ctl("%s --once", mirror)) {
-        task_sleep_ms(RETRY_MS);
-    }
-    check_that(process_ctl("mirror promote -e %s --user " ROOT_LOGIN, standby.text),
-               "the promotion failed");
-    bank_check_copy(HOST_STANDBY, revision);
-    machine_erase(HOST_STANDBY);
-    is_running = false;
-    return true;
+    is_revoked = task_one_in(&step->random, 2)
+                     ? RPC_CLUSTER_CTL("user delete %s", user)
+                     : RPC_CLUSTER_CTL("user revoke-role %s tester", user);
+    check_that(!is_revoked || rpc_call(&client, V3_CALL_RANGE, &request) == NULL,
+               "a client without permission was served: %s on host %d", user, step->host);
+    client_fini(&client);
+    return is_revoked;
 }

@@ -16,7 +16,7 @@ bool procedure_add(struct step *step);
 /* Removes a voter, and erases its machine. */
 bool procedure_remove(struct step *step);
 
-/* Removes a voter, and adds a new one. */
+/* Removes a voter, which may have lost its disk, and adds a new one. */
 bool procedure_replace(struct step *step);
 
 /* Tries once to transfer the leadership. */
@@ -25,11 +25,11 @@ bool procedure_transfer(struct step *step);
 /* Changes a member's leader priority in its configuration file, and reloads that. */
 bool procedure_set_priority(struct step *step);
 
-/* Restores a new or a scheduled backup on a separate machine, and checks its data. */
-bool procedure_restore(struct step *step);
+/* Runs commands that must disturb nothing, such as `status` and `snapshot`. */
+bool procedure_inspect(struct step *step);
 
-/* Mirrors the cluster to a standby, kills and resumes the mirror, promotes, and checks the data. */
-bool procedure_standby(struct step *step);
+/* Takes a permission from a user who is logged in, and checks that the next read fails. */
+bool procedure_revoke(struct step *step);
 
 /* Restarts the members that run the old release with the new one, one at a time. */
 bool procedure_upgrade(struct step *step);

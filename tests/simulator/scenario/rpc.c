@@ -1,6 +1,5 @@
 #include "tests/simulator/scenario/rpc.h"
 
-#include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/task.h"
 
 enum {

@@ -7,10 +7,25 @@
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_RPC_H
 
 #include "supervisor/ctl/client/client.h"
-#include "tests/simulator/scenario/config.h"
+#include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/process.h"
 
 /* The set of all hosts that can have a member. */
 #define RPC_ANY_MEMBER (HOST_BIT(config.nodes + 2) - HOST_BIT(1))
+
+#define RPC_ROOT_LOGIN "root:" CONFIG_PASSWORD
+
+/* Runs a metastorectl command as root against a set of hosts. Returns true if it succeeds. */
+#define RPC_CTL(hosts, format, ...)                                                           \
+    process_ctl("-e %s %s --timeout 4 " format, machine_urls(hosts, CONFIG_CLIENT_PORT).text, \
+                config.has_auth ? "--user " RPC_ROOT_LOGIN : "", __VA_ARGS__)
+
+/* The same against all members. */
+#define RPC_CLUSTER_CTL(...) RPC_CTL(machine_hosts(ROLES_MEMBER), __VA_ARGS__)
+
+enum {
+    RPC_RETRY_MS = 1000 /* The operator's pause before repeating a command. */
+};
 
 /* Initializes a client of a set of hosts. `user` may be NULL. Free it with client_fini(). */
 void rpc_init(struct client *client, unsigned hosts, const char *user);

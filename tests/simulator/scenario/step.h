@@ -7,6 +7,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum {
+    STEP_FOR_GOOD_MS = 1000000
+};
+
 struct step;
 
 enum step_trait {
@@ -16,6 +20,7 @@ enum step_trait {
     STEP_PROCEDURE = 4, /* It runs until it is done, which can take several rounds. */
     STEP_EXCLUSIVE = 8, /* It waits for other such steps, because it relies on the membership. */
     STEP_NEW_ONLY = 16, /* It is left out of upgrades, because the old release can fail under it. */
+    STEP_AIMS = 32,     /* It sometimes waits until a member is changing its files. */
 };
 
 struct step_kind {
@@ -35,7 +40,7 @@ struct step {
     uint64_t random; /* The source of all its choices, so that it is independent of other steps. */
 
     int host;       /* The member that it hits, which is chosen when it begins. */
-    unsigned hosts; /* The set of that host and any others that it spreads to. */
+    unsigned hosts; /* The set of that host and any others that it spreads to. It may shrink. */
     bool is_active;
     bool must_end;
 };

@@ -15,7 +15,7 @@
 #include "tests/support/seed.h"
 
 enum {
-    TASK_POLL_MS = 100
+    TASK_POLL_MS = 200
 };
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))

@@ -1,23 +1,21 @@
 #include "tests/simulator/scenario/workload.h"
 
-#include <arpa/inet.h>
-
 #include "tests/crash/cluster_leases.h"
 #include "tests/crash/cluster_liveness.h"
 #include "tests/crash/watchers.h"
 #include "tests/simulator/scenario/bank.h"
-#include "tests/simulator/scenario/intruder.h"
+#include "tests/simulator/scenario/gate.h"
 #include "tests/simulator/scenario/locks.h"
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/procedures.h"
+#include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/users.h"
 
 enum {
     CLIENTS = 4,
-    WATCHES = 8,
-    HOST_0_ADDRESS = 0x0a000064,
+    WATCHES = 5,
     GENERATION_MS = 20000 /* The time for which the clients use one set of keys. */
 };
 
@@ -69,36 +67,22 @@ void workload_check_liveness(unsigned hosts)
     task_note("the members served after %" PRIu64 " ms", task_now_ms() - began_ms);
 }
 
-static bool is_ready(int host)
-{
-    struct connection connection;
-    struct reply reply;
-
-    connection_init_at(&connection, &cluster.nodes[host - 1].api, CLUSTER_CLIENT_DEADLINE_MS);
-    connection_send(&connection, "GET", "/readyz", "", "", &reply);
-    connection_fini(&connection);
-    return reply.status == 200;
-}
-
 void workload_start(uint64_t random)
 {
     cluster.node_count = HOST_CLONE;
     for (int host = 1; host <= HOST_CLONE; host++) {
-        cluster.nodes[host - 1].api =
-            (struct sockaddr_in){.sin_family = AF_INET,
-                                 .sin_port = htons(CONFIG_CLIENT_PORT),
-                                 .sin_addr.s_addr = htonl(HOST_0_ADDRESS + host)};
+        cluster.nodes[host - 1].api = rest_address(host);
     }
     connection_print_requests();
     FOR_EACH_HOST(host, machine_hosts(ROLE_VOTER)) {
-        TASK_AWAIT(is_ready(host), CONFIG_RECOVERY_MS, "the bootstrap failed: host %d", host);
+        TASK_AWAIT(rest_is_ready(host), CONFIG_RECOVERY_MS, "the bootstrap failed: host %d", host);
     }
     if (config.has_auth) {
         procedure_enable_auth();
         connection_set_user(users_basic("tester", CONFIG_PASSWORD).line);
         workload_check_liveness(machine_hosts(ROLE_VOTER));
-        intruder_start();
     }
+    gate_start();
     shared.pause_max_us = config.pause_max_ms * 1000;
     update_endpoints();
     (void)task_start(direct_clients, NULL);
@@ -144,9 +128,7 @@ void workload_finish(void)
     struct connection connection;
 
     locks_stop();
-    if (config.has_auth) {
-        intruder_stop();
-    }
+    gate_stop();
     shared.stopping = true;
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
     ledger_check(bank_stop(), BANK_TELLERS, &connection, &totals);

@@ -1,0 +1,23 @@
+/*
+ * Single requests to the REST API of one host.
+ */
+#ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_REST_H
+#define METASTORE_TESTS_SIMULATOR_SCENARIO_REST_H
+
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Returns the address of a host's client port. */
+struct sockaddr_in rest_address(int host);
+
+/* Returns true if the host passes its readiness probe. */
+bool rest_is_ready(int host);
+
+/* Returns the revision after which a new watch begins, or -1 if the node starts none. */
+int64_t rest_begin_watch(int host, bool is_anonymous);
+
+/* Sends a write of several sectors to a host in the background. */
+void rest_send_write(int host);
+
+#endif
