@@ -57,8 +57,8 @@ static bool run_iteration(struct raftd_node *node)
 
     raftd_startup_begin(&node->startup);
     if (raftd_has_core(&node->env)) {
-        disk_pressure_update(&node->disk, node->env.raft,
-                             node->env.basic.state == RAFT_STATE_LEADER, &node->admission.conf);
+        disk_pressure_update(&node->disk, node->env.raft, node->env.basic.lead,
+                             &node->admission.conf);
     }
     raftd_requests_resume_deferred(&node->requests);
     raftd_links_receive_work(&node->links);

@@ -5,6 +5,8 @@
  */
 #include "raftd/reports/disk_pressure.h"
 
+#include <xxhash.h>
+
 #include "common/base/log.h"
 #include "common/kv/space_policy.h"
 
@@ -197,9 +199,20 @@ static void send_level(struct disk_pressure *disk, node_id peer)
     }
 }
 
-void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, bool is_leader,
+static uint64_t hash_recipients(node_id leader, const struct ms_conf_state *conf)
+{
+    uint64_t hash = XXH3_64bits(&leader, sizeof(leader));
+
+    for (size_t i = 0; i < conf->member_count; i++) {
+        hash = XXH3_64bits_withSeed(&conf->members[i].id, sizeof(node_id), hash);
+    }
+    return hash;
+}
+
+void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, node_id leader,
                           const struct ms_conf_state *conf)
 {
+    const bool is_leader = leader == disk->self;
     const enum ms_log_space_level level = is_leader ? quorum_level(disk, raft) : MS_LOG_SPACE_OK;
 
     if (level != MS_LOG_SPACE_OK && disk->quorum_level == MS_LOG_SPACE_OK) {
@@ -211,11 +224,19 @@ void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, b
         disk->low_space_bytes = 0;
         disk->drops_appends = false;
     }
+    /* A peer that was not known as a member has missed the changes since it connected. */
+    if (disk->recipients != 0 && disk->recipients != hash_recipients(leader, conf)) {
+        disk->resend_level = true;
+    }
     if (disk->sent_level == disk_pressure_local_level(disk) && !disk->resend_level) {
         return;
     }
     disk->sent_level = disk_pressure_local_level(disk);
+    disk->recipients = hash_recipients(leader, conf);
     disk->resend_level = false;
+    if (leader != 0 && !is_leader && membership_find(conf, leader) == NULL) {
+        send_level(disk, leader);
+    }
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != disk->self) {
             send_level(disk, conf->members[i].id);

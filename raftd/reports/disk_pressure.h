@@ -52,6 +52,7 @@ struct disk_pressure {
      * sent again.
      */
     bool resend_level;
+    uint64_t recipients; /* A hash of the peers to which a change was last sent, or 0. */
     /*
      * Total size of the entries received since the local disk became low on space. Only entries
      * that add data to the key-value store are counted.
@@ -111,9 +112,10 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 
 /*
  * Recomputes the quorum's disk space level. If the local level changed, sends that level to the
- * members in conf. Call this function in every main loop iteration of a running node.
+ * leader, which may be 0, and to the members in conf. Call this function
+ * in every main loop iteration of a running node.
  */
-void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, bool is_leader,
+void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, node_id leader,
                           const struct ms_conf_state *conf);
 
 /*

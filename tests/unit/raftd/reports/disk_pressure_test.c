@@ -1,6 +1,8 @@
 /*
- * Tests which requests raftd defers while writes to the store are stalled.
+ * Tests which requests raftd defers while writes to the store are stalled, and who learns of a
+ * shortage.
  */
+#include "raftd/reports/disk_pressure.h"
 #include "tests/unit/raftd/node/cluster_fixture.h"
 
 /* Long enough to span several election timeouts. */
@@ -80,4 +82,43 @@ Test(disk_pressure, stalled_follower_falls_behind_alone_and_catches_up)
     cluster_tick(cluster, 3);
     cluster_assert_equal(cluster);
     cluster_destroy(cluster);
+}
+
+enum {
+    JOINED_LEADER = 1,
+    JOINED_FOLLOWER,
+    JOINER
+};
+
+static uint8_t told[JOINER];
+
+static int record_level(struct peers *peers, node_id to, enum peers_control kind,
+                        const uint8_t *data, size_t len_bytes)
+{
+    cr_assert(peers == NULL && kind == PEERS_CONTROL_DISK_SPACE && len_bytes == 1);
+    told[to] = data[0];
+    return MS_OK;
+}
+
+Test(disk_pressure, peers_learn_that_a_shortage_ended_during_a_join)
+{
+    static struct log_client log = {.space_level = MS_LOG_SPACE_FULL};
+    static struct ms_conf_state conf = {
+        .members = {{.id = JOINED_LEADER}, {.id = JOINED_FOLLOWER}, {.id = JOINER}}};
+    const struct peers_network network = {.send_control = record_level};
+    struct disk_pressure disk;
+
+    disk_pressure_init(&disk, JOINER, &network, &log);
+    disk_pressure_update(&disk, NULL, 0, &conf);
+    disk_pressure_peer_connected(&disk, JOINED_LEADER);
+    disk_pressure_peer_connected(&disk, JOINED_FOLLOWER);
+    cr_assert(told[JOINED_LEADER] == MS_LOG_SPACE_FULL &&
+              told[JOINED_FOLLOWER] == MS_LOG_SPACE_FULL);
+
+    log.space_level = MS_LOG_SPACE_OK;
+    disk_pressure_update(&disk, NULL, JOINED_LEADER, &conf);
+    cr_assert_eq(told[JOINED_LEADER], MS_LOG_SPACE_OK);
+    conf.member_count = 3;
+    disk_pressure_update(&disk, NULL, JOINED_LEADER, &conf);
+    cr_assert_eq(told[JOINED_FOLLOWER], MS_LOG_SPACE_OK);
 }
