@@ -125,6 +125,10 @@ static int handle_applied(struct raftd_links *links, const struct ms_ipc_message
     const int rc = apply_client_handle(&links->storage->apply, message, links->env->basic.commit);
 
     cluster_version_applied(links->version, links->storage->apply.cluster_version);
+    /* The state of a rebuilt log can arrive before the LOG_STATE that explains why it went back. */
+    if (rc == MS_EPROTO && message->type == MS_IPC_APPLY_STATE && !links->storage->log.have_state) {
+        return MS_EUNAVAILABLE;
+    }
     return rc;
 }
 
