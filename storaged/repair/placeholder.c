@@ -53,7 +53,7 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
     uint32_t version;
 
     /* A new state has no membership yet, and a corrupt one must not spoil the last summary. */
-    if (engine_conf(engine, data + HEADER_BYTES, &conf_bytes, NULL) != MS_OK ||
+    if (engine_conf(engine, data + HEADER_BYTES, &conf_bytes, NULL) != MS_OK || conf_bytes == 0 ||
         version_record_load(engine, &version, NULL) != MS_OK) {
         return;
     }

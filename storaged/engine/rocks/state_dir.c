@@ -39,8 +39,8 @@ static int rocks_state_dir_create(const struct state_dir *base, const char *path
     return rocks_engine_create(&options, out, err);
 }
 
-static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out,
-                                         const char **invalid_reason, struct ms_err *err)
+static int open_newest(struct state_dir *base, struct engine **out, const char **invalid_reason,
+                       struct ms_err *err)
 {
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
     raft_index applied = base->min_applied;
@@ -48,6 +48,7 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
     int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
 
     *out = NULL;
+    base->is_incomplete = false;
     *invalid_reason = "no previous state exists";
     if (rc != MS_OK || newest == 0) {
         return rc;
@@ -72,6 +73,22 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
     base->is_incomplete = rc == MS_ENOENT;
     *invalid_reason = base->is_incomplete ? "the previous state is incomplete" : NULL;
     return base->is_incomplete ? MS_OK : rc;
+}
+
+static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out,
+                                         const char **invalid_reason, struct ms_err *err)
+{
+    int rc = open_newest(base, out, invalid_reason, err);
+
+    /* An unfinished state must not hide the one that it was to replace, which may be intact. */
+    while (rc == MS_OK && base->is_incomplete &&
+           state_epochs_has_older(base->dir_fd, base->in_use.epoch)) {
+        rc = state_dir_remove(base, base->in_use.epoch, err);
+        if (rc == MS_OK) {
+            rc = open_newest(base, out, invalid_reason, err);
+        }
+    }
+    return rc;
 }
 
 static const struct state_dir_ops rocks_state_dir_ops = {

@@ -123,8 +123,7 @@ static void make_state_and_begin_another(const char *dir)
     MUST(engine_install_begin(other, &sink, err));
 }
 
-/* A second state is built only when the first one has become useless. */
-Test(rocks_state_dir, an_incomplete_state_is_freed_before_a_new_one_is_built)
+Test(rocks_state_dir, an_incomplete_state_is_freed_and_does_not_hide_the_previous_one)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;
@@ -136,10 +135,8 @@ Test(rocks_state_dir, an_incomplete_state_is_freed_before_a_new_one_is_built)
     cr_assert_eq(count_states(dir), 2);
     state_dir = open_state_dir(dir);
     MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
-    cr_assert_null(engine);
-    cr_assert_eq(count_states(dir), 2);
-    MUST(state_dir_reset(state_dir, &engine, err));
-    cr_assert_eq(count_states(dir), 2);
+    cr_assert_not_null(engine);
+    cr_assert_eq(count_states(dir), 1);
     engine_close(engine);
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
