@@ -171,7 +171,7 @@ ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full", "auth", "auth_cl
 # These unit tests iterate over many cases. `make test-quick` omits them.
 SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
 # These jobs keep their files on a real disk. They need direct I/O, or flushes that take time.
-DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster@mixed")
+DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster")
 # Certificates and leases expire in real time, so this job must not wait for the processor behind others.
 EXCLUSIVE_JOBS = ("lifetimes",)
 # These jobs start first, so that the run does not end with one of them on an otherwise idle machine.
@@ -233,11 +233,11 @@ def crash_jobs(build):
     seconds = setting("CRASH_SECONDS", 10)
     crash = (f"{build}/crash-test", "--no-time-limit", "--seconds")  # `make crash` checks the recovery times
     cluster = (f"{build}/cluster-test", "--nodes", 3, "--seconds")
-    jobs = [Step("crash", *crash, seconds), Step("cluster", *cluster, seconds),
+    mixed = ["--mixed"] if WITH_ROCKSDB else []
+    jobs = [Step("crash", *crash, seconds),
             Step("crash@rocksdb", *crash, seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
-            Step("cluster@mixed", *cluster, seconds, "--mixed", env={"MS_TEST_API_WORKERS": "2"})]
-    jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1",
-                     *(["--mixed"] if WITH_ROCKSDB else [])))
+            Step("cluster", *cluster, seconds, *mixed, env={"MS_TEST_API_WORKERS": "2"})]
+    jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1", *mixed))
     for job in jobs:
         job.verbose = True
         job.skip_if(SANITIZERS and job.name != "crash", "runs only without sanitizers")
@@ -270,11 +270,11 @@ def plan(quick):
 
     mutations = [os.path.basename(path).removesuffix(".mutation") for path in sources("tests/unit/mutations/*")]
     mutations = [name for name in mutations[::10] if WITH_ROCKSDB or "rocks" not in name]
+    simulate = ("tests/simulator/run.py", f"{BUILD}/scenario", "--rounds=1", "--jobs=1")
     tooling = [
         Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
-        # Any change to the program reshuffles these runs, so they avoid the kinds of steps with known failures.
-        Step("simulate", "tests/simulator/run.py", f"{BUILD}/scenario", "1,20,25", "--rounds=1", "--jobs=1",
-             "--repeat=20", "--kinds=kill-worker,kill,pause,power,partition,replace,restore"),
+        Step("simulate", *simulate, "1-3", "--repeat=3"),
+        Step("failover", *simulate, "1-2", "--failover"),
         Step("setup", "tests/packaging/setup.sh", BUILD),
         Step("build-errors", "tests/packaging/build-errors.sh"),
         Step("check", *MAKE, "check"),
@@ -298,7 +298,7 @@ def plan(quick):
         if temporary and not is_among(job, DISK_JOBS):
             job.env = job.env | {"TMPDIR": temporary}
         # Without RocksDB, system/rocksdb checks that the node rejects the options for RocksDB.
-        needs_rocksdb = ("rocks" in job.name and job.name != "system/rocksdb") or job.name == "cluster@mixed"
+        needs_rocksdb = "rocks" in job.name and job.name != "system/rocksdb"
         job.skip_if(needs_rocksdb and not WITH_ROCKSDB, "this build does not include RocksDB")
     return [job for job in jobs if job.quick or not quick]
 

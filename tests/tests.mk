@@ -363,7 +363,9 @@ ifeq ($(ROCKSDB),1)
 	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb --auth basic
 	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
 endif
-	@MS_LONG=1 tests/run.py --only 'system/failover system/partition system/stall system/grpc metastorectl/api_workers'
+	@MS_LONG=1 tests/run.py --only 'system/stall system/grpc metastorectl/api_workers'
+	@$(MAKE) $(BUILDING) $(BUILD)/scenario
+	@tests/simulator/run.py $(BUILD)/scenario 1-2 --failover --rounds=5 || test $$? = 77
 	@$(MAKE) test-operator
 
 # The console tests need a browser, so they are not part of `make test`.

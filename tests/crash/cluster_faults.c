@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/crash/cluster_power.h"
 #include "tests/support/check.h"
 #include "tests/support/seed.h"
 
@@ -166,10 +165,6 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
     case FAULT_CUT_POWER:
         atomic_store(&faults->clients->is_serving[position], false);
         cluster_kill(cluster, position, kind == FAULT_CUT_POWER);
-        if (kind == FAULT_CUT_POWER) {
-            faults->torn_writes +=
-                power_fail_disk(&cluster->nodes[position].node, test_random(&faults->random));
-        }
         break;
     case FAULT_STOP_NODE:
         cluster_signal_all(cluster, position, SIGSTOP);
@@ -409,11 +404,10 @@ void faults_print(const struct faults *faults)
             (void)printf(" %s %" PRIu64 ",", kinds[kind].name, faults->counts[kind]);
         }
     }
-    (void)printf(" full power cuts %" PRIu64 ", torn writes %" PRIu64 "; members added %" PRIu64
-                 ", removed %" PRIu64 " "
+    (void)printf(" full power cuts %" PRIu64 "; members added %" PRIu64 ", removed %" PRIu64 " "
                  "(%" PRIu64 " during faults, %" PRIu64
                  " interrupted); leadership transfers %" PRIu64 "\n",
-                 faults->blackouts, faults->torn_writes, faults->added, faults->removed,
-                 faults->changed_during_faults, faults->changes_interrupted, faults->transfers);
+                 faults->blackouts, faults->added, faults->removed, faults->changed_during_faults,
+                 faults->changes_interrupted, faults->transfers);
     liveness_print(&faults->liveness);
 }

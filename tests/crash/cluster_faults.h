@@ -62,7 +62,6 @@ struct faults {
     struct node_state nodes[CLUSTER_NODES_MAX];
     uint64_t counts[FAULT_KINDS];
     uint64_t blackouts; /* Number of times that the power was cut to all nodes at once. */
-    uint64_t torn_writes;
     uint64_t added;
     uint64_t removed;
     /* Number of membership changes that succeeded while faults were still active. */

@@ -29,7 +29,7 @@ def command(options, seed, dropped):
             words += ["--" + name, getattr(options, name)]
     words += ["--", "/dev/shm/bin/scenario", f"--seed={seed}", f"--rounds={options.rounds}",
               "--drop=" + ",".join(dropped)]
-    return words + ([f"--kinds={options.kinds}"] if options.kinds else [])
+    return words + ([f"--kinds={options.kinds}"] if options.kinds else []) + ["--failover"] * options.failover
 
 
 class Run:
@@ -68,7 +68,8 @@ class Run:
     def report(self):
         flags = {"rounds": self.options.rounds, "kinds": self.options.kinds, "old": self.options.old,
                  "drop": ",".join(self.dropped)}
-        replay = shlex.join(["--replay"] + [f"--{name}={value}" for name, value in flags.items() if value])
+        replay = shlex.join(["--replay"] + ["--failover"] * self.options.failover +
+                            [f"--{name}={value}" for name, value in flags.items() if value])
         print(f"seed {self.seed} FAILED at {self.simulated_s:.1f} s: {self.failure}\n"
               f"    make simulate SEEDS={self.seed} ARGS={shlex.quote(replay)}", flush=True)
 
@@ -154,6 +155,8 @@ def parse_options():
     parser.add_argument("--kinds", help="draw only these comma-separated kinds of steps")
     parser.add_argument("--drop", type=lambda text: text.split(","), default=[],
                         help="leave out the steps with these comma-separated numbers or kinds")
+    parser.add_argument("--failover", action="store_true",
+                        help="time each failure of a leader, instead of taking random steps")
     parser.add_argument("--old", metavar="PROGRAM", help="the previous release, from which some seeds upgrade")
     parser.add_argument("--program", help="the metastore to test, instead of that in the build directory")
     parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)), help="seeds to run at once")

@@ -212,33 +212,6 @@ size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, str
     return count(traffic, from, to, false);
 }
 
-uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
-                                struct ms_instant to)
-{
-    struct ms_instant last = from;
-    uint64_t longest_ns = 0;
-
-    (void)pthread_mutex_lock(&traffic->lock);
-    for (size_t i = 0; i <= traffic->count; i++) {
-        const struct traffic_request *request = &traffic->requests[i];
-        const bool at_end = i == traffic->count || request->responded.ns >= to.ns;
-        const struct ms_instant now = at_end ? to : request->responded;
-
-        if (!at_end && (now.ns < from.ns || !is_success(request->status))) {
-            continue;
-        }
-        if (now.ns - last.ns > longest_ns) {
-            longest_ns = now.ns - last.ns;
-        }
-        last = now;
-        if (at_end) {
-            break;
-        }
-    }
-    (void)pthread_mutex_unlock(&traffic->lock);
-    return longest_ns / (uint64_t)NS_PER_MS;
-}
-
 size_t traffic_count_stale(struct traffic *traffic)
 {
     size_t stale;

@@ -77,12 +77,6 @@ size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from,
                                struct ms_instant to);
 /* Counts the failed requests that were sent at or after `from` and completed before `to`. */
 size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
-/*
- * Returns the longest interval between `from` and `to`, in milliseconds, in which no request
- * succeeded.
- */
-uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
-                                struct ms_instant to);
 /* Returns the number of stale reads that a reader has seen. */
 size_t traffic_count_stale(struct traffic *traffic);
 

@@ -175,15 +175,6 @@ static inline void cluster_end(void)
 
 /* ---- timing ---- */
 
-/* Compares two ints for qsort(). */
-static inline int compare_numbers(const void *a, const void *b)
-{
-    const int *left = a;
-    const int *right = b;
-
-    return (*left > *right) - (*left < *right);
-}
-
 /* Prints a measured time. If node_is_timed(), asserts that it is below limit_ms. */
 static inline void check_time(const char *what, uint64_t time_ms, uint64_t limit_ms)
 {
@@ -191,13 +182,6 @@ static inline void check_time(const char *what, uint64_t time_ms, uint64_t limit
     (void)fflush(stdout);
     cr_assert(time_ms < limit_ms || !node_is_timed(), "%s: the limit is %llu ms", what,
               (unsigned long long)limit_ms);
-}
-
-/* Sorts the measured times, and calls check_time() for their median. */
-static inline void check_median(const char *what, int *times_ms, size_t count, uint64_t limit_ms)
-{
-    qsort(times_ms, count, sizeof(*times_ms), compare_numbers);
-    check_time(what, (uint64_t)times_ms[count / 2], limit_ms);
 }
 
 #endif

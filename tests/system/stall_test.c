@@ -1,11 +1,10 @@
 /*
- * Tests for a leader whose disk, storaged or raftd stalls. The node must lose leadership and must
- * not serve stale reads.
+ * Tests a leader on a frozen file system, where every write blocks, and the leader lease. The other
+ * failures of a leader are in tests/simulator/scenario/failover.c.
  *
  * Setting MS_LONG in the environment makes the stalls last longer, and limits the time that the
  * other nodes may take to elect a leader.
  */
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,11 +21,7 @@ enum {
 
 CLUSTER_SUITE(stall);
 
-/* Arguments that prevent the supervisor from replacing unresponsive workers. */
-static const char *const no_liveness_kill[] = {"--liveness-deadline", "600000", NULL};
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
-static const char *const no_liveness_kill_with_lease[] = {"--liveness-deadline", "600000",
-                                                          "--read-mode", "lease", NULL};
 
 static uint64_t stall_ms(void)
 {
@@ -45,26 +40,6 @@ static size_t expect_take_over(size_t old_leader, struct ms_instant since)
     check_time("until there is another leader", ms_clock_elapsed_ms(since, ms_clock_now()),
                TAKE_OVER_MS);
     return leader;
-}
-
-Test(stall, leader_with_stalled_storaged_is_replaced_and_acknowledges_nothing)
-{
-    const size_t old_leader = cluster_begin(no_liveness_kill);
-    struct ms_instant since;
-    struct ms_instant until;
-
-    cr_assert(cluster_signal_worker(&cluster, old_leader, "storaged", SIGSTOP));
-    since = ms_clock_now();
-    (void)expect_take_over(old_leader, since);
-    (void)wait_success_on_others(old_leader, ms_clock_now());
-    wait_until(ms_clock_add_ms(since, stall_ms()));
-    cr_assert_neq(cluster_state_leader(&cluster, old_leader), old_leader);
-    until = ms_clock_now();
-    cr_assert(cluster_signal_worker(&cluster, old_leader, "storaged", SIGCONT));
-    cr_assert_eq(traffic_count_succeeded(&writers[old_leader], since, until), 0,
-                 "a node with stalled storage acknowledged a write");
-    cr_assert_gt(traffic_count_succeeded(&writers[next_of(old_leader)], since, until), 0);
-    cluster_end();
 }
 
 /* Transfers leadership to the node with array index `position`. */
@@ -182,21 +157,6 @@ static void wait_lease(struct traffic *reader, size_t leader)
     } while (read_index_count(leader) > rounds || reads == 0);
 }
 
-Test(stall, leader_serves_no_stale_reads_after_stalled_storaged_is_replaced)
-{
-    const char *const replaces[] = {"--read-mode", "lease", "--liveness-deadline", "4s", NULL};
-    const size_t old_leader = cluster_begin(node_is_timed() ? with_lease : replaces);
-    struct traffic reader;
-
-    start_reader(&reader, old_leader);
-    wait_lease(&reader, old_leader);
-    cr_assert(cluster_signal_worker(&cluster, old_leader, "storaged", SIGSTOP));
-    (void)expect_take_over(old_leader, ms_clock_now());
-    wait_all_serve();
-    finish_reader(&reader);
-    cluster_end();
-}
-
 Test(stall, leader_lease_avoids_read_index_requests)
 {
     const size_t leader = cluster_begin(with_lease);
@@ -204,27 +164,6 @@ Test(stall, leader_lease_avoids_read_index_requests)
 
     start_reader(&reader, leader);
     wait_lease(&reader, leader);
-    finish_reader(&reader);
-    cluster_end();
-}
-
-Test(stall, leader_lease_expires_when_raftd_stalls)
-{
-    const size_t old_leader = cluster_begin(no_liveness_kill_with_lease);
-    struct ms_instant stopped;
-    struct ms_instant until;
-    struct traffic reader;
-
-    start_reader(&reader, old_leader);
-    wait_lease(&reader, old_leader);
-    stopped = ms_clock_now();
-    cr_assert(cluster_signal_worker(&cluster, old_leader, "raftd", SIGSTOP));
-    (void)wait_success_on_others(old_leader, ms_clock_now());
-    wait_until(ms_clock_add_ms(stopped, STALL_MS));
-    until = ms_clock_now();
-    cr_assert(cluster_signal_worker(&cluster, old_leader, "raftd", SIGCONT));
-    (void)printf("%zu reads by lease after the stop\n",
-                 traffic_count_succeeded(&reader, stopped, until));
     finish_reader(&reader);
     cluster_end();
 }

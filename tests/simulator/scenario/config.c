@@ -35,7 +35,8 @@ static void draw_options(uint64_t *random)
                                        : "--peer-allow-plaintext",
                 out);
     (void)fprintf(out, " --heartbeat-interval %u", ONE_OF_NUMBERS(random, 100, 200, 200, 200));
-    (void)fprintf(out, " --read-mode %s", task_one_in(random, 3) ? "lease" : "safe");
+    (void)fprintf(out, " --request-timeout 2s --read-mode %s",
+                  task_one_in(random, 3) ? "lease" : "safe");
     (void)fprintf(out, " --api-workers %u", ONE_OF_NUMBERS(random, 1, 1, 1, 1, 1, 1, 2, 3));
     (void)fprintf(out, " --snapshot-count %u", ONE_OF_NUMBERS(random, 20, 50, 100, 10000));
     (void)fprintf(out, " --snapshot-catch-up-entries %u", ONE_OF_NUMBERS(random, 0, 10, 200));

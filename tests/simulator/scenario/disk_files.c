@@ -210,11 +210,12 @@ bool disk_files_clone(struct step *step)
     machine_hold(HOST_CLONE, HOLD_OFF);
     files_copy_tree(original->dir, machines[HOST_CLONE].dir);
     machine_release(HOST_CLONE, HOLD_OFF);
-    machine_release(step->host, HOLD_OFF);
 
     monitor_allow(HOST_BIT(HOST_CLONE), symptoms);
     machines[HOST_CLONE].backends = original->backends;
     machine_install(HOST_CLONE, ROLE_OUTSIDER, "%s", original->cluster_options);
+    task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 2000)); /* Either of the two may be first. */
+    machine_release(step->host, HOLD_OFF);
     task_sleep_ms(check_random_between(&step->random, 3000, 12000));
     machine_erase(HOST_CLONE);
     monitor_forbid(HOST_BIT(HOST_CLONE), symptoms);

@@ -142,7 +142,7 @@ static bool pause_node(struct step *step)
 static bool cut_power(struct step *step)
 {
     /* A fast disk is idle most of the time, and then has no write to tear. */
-    if (task_one_in(&step->random, 2)) {
+    if (!task_one_in(&step->random, 3)) {
         struct step slowdown = *step;
 
         slowdown.duration_ms = 10;
@@ -152,9 +152,9 @@ static bool cut_power(struct step *step)
     return hold_down(step, HOLD_OFF);
 }
 
-static bool signal_worker(struct step *step, int signal_number)
+static bool signal_worker(struct step *step, enum monitor_worker worker, int signal_number)
 {
-    const pid_t pid = monitor_any_worker(step->host, &step->random);
+    const pid_t pid = monitor_worker(step->host, worker);
 
     if (pid == 0 || kill(pid, signal_number) != 0) {
         return false;
@@ -170,12 +170,20 @@ static bool signal_worker(struct step *step, int signal_number)
 /* After SIGABRT, unlike SIGKILL, the node does not reuse the memory engine. */
 static bool kill_worker(struct step *step)
 {
-    return signal_worker(step, task_one_in(&step->random, 3) ? SIGABRT : SIGKILL);
+    const enum monitor_worker worker = test_random_below(&step->random, MONITOR_WORKERS);
+
+    return signal_worker(step, worker, task_one_in(&step->random, 3) ? SIGABRT : SIGKILL);
 }
 
 static bool pause_worker(struct step *step)
 {
-    return signal_worker(step, SIGSTOP);
+    return signal_worker(step, ONE_OF_NUMBERS(&step->random, MONITOR_APID, MONITOR_RAFTD), SIGSTOP);
+}
+
+/* Computing takes no time here, so this also stands for a backlog of slow transactions. */
+static bool pause_storaged(struct step *step)
+{
+    return signal_worker(step, MONITOR_STORAGED, SIGSTOP);
 }
 
 /* ---- the network ---- */
@@ -274,7 +282,8 @@ static bool step_clock(struct step *step)
 enum {
     OUTAGE = STEP_LASTS | STEP_SPREADS | STEP_AIMS,
     MAINTENANCE = STEP_PROCEDURE | STEP_EXCLUSIVE,
-    RESTARTS = SYMPTOM_ELECTION | SYMPTOM_DEATH,
+    DISRUPTS = SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE,
+    RESTARTS = DISRUPTS | SYMPTOM_DEATH,
     EXITS = RESTARTS | SYMPTOM_EXIT
 };
 
@@ -282,16 +291,17 @@ const struct step_kind fault_kinds[] = {
     /* name, function, traits, symptoms */
     {"kill-worker", kill_worker, STEP_AIMS, RESTARTS},
     {"pause-worker", pause_worker, STEP_AIMS, RESTARTS},
-    {"stop", stop_node, OUTAGE, SYMPTOM_ELECTION},
-    {"kill", kill_node, OUTAGE, SYMPTOM_ELECTION},
-    {"pause", pause_node, OUTAGE, SYMPTOM_ELECTION},
-    {"power", cut_power, OUTAGE, SYMPTOM_ELECTION},
-    {"partition", partition, OUTAGE, SYMPTOM_ELECTION},
-    {"cut-outgoing", cut_outgoing, STEP_LASTS, SYMPTOM_ELECTION},
-    {"cut-incoming", cut_incoming, STEP_LASTS, SYMPTOM_ELECTION},
-    {"cut-link", cut_link, 0, SYMPTOM_ELECTION},
-    {"loss", lose_packets, 0, SYMPTOM_ELECTION},
-    {"delay", delay_packets, 0, SYMPTOM_ELECTION},
+    {"pause-storaged", pause_storaged, STEP_AIMS, SYMPTOM_ELECTION | SYMPTOM_DEATH},
+    {"stop", stop_node, OUTAGE, DISRUPTS},
+    {"kill", kill_node, OUTAGE, DISRUPTS},
+    {"pause", pause_node, OUTAGE, DISRUPTS},
+    {"power", cut_power, OUTAGE, DISRUPTS},
+    {"partition", partition, OUTAGE, DISRUPTS},
+    {"cut-outgoing", cut_outgoing, STEP_LASTS, DISRUPTS},
+    {"cut-incoming", cut_incoming, STEP_LASTS, DISRUPTS},
+    {"cut-link", cut_link, 0, DISRUPTS},
+    {"loss", lose_packets, 0, DISRUPTS},
+    {"delay", delay_packets, 0, DISRUPTS},
     {"reset", reset_connections, STEP_AIMS, 0},
     {"slow-disk", slow_disk, OUTAGE, 0},
     {"stalled-disk", stall_disk, OUTAGE, RESTARTS},
@@ -300,12 +310,12 @@ const struct step_kind fault_kinds[] = {
     {"write-errors", fail_writes, OUTAGE | STEP_NEW_ONLY, EXITS},
     {"clock-drift", drift_clock, STEP_LASTS, 0},
     {"clock-step", step_clock, STEP_LASTS, 0},
-    {"corrupt", disk_files_corrupt, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
-    {"diverge", disk_files_diverge, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
-    {"clone", disk_files_clone, MAINTENANCE | STEP_NEW_ONLY, SYMPTOM_ELECTION},
+    {"corrupt", disk_files_corrupt, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
+    {"diverge", disk_files_diverge, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
+    {"clone", disk_files_clone, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
     {"add", procedure_add, MAINTENANCE, 0},
-    {"remove", procedure_remove, MAINTENANCE, SYMPTOM_ELECTION},
-    {"replace", procedure_replace, MAINTENANCE, SYMPTOM_ELECTION},
+    {"remove", procedure_remove, MAINTENANCE, DISRUPTS},
+    {"replace", procedure_replace, MAINTENANCE, DISRUPTS},
     {"transfer", procedure_transfer, STEP_PROCEDURE, SYMPTOM_ELECTION},
     {"priority", procedure_set_priority, STEP_PROCEDURE, SYMPTOM_ELECTION},
     {"inspect", procedure_inspect, STEP_PROCEDURE, 0},
@@ -314,8 +324,8 @@ const struct step_kind fault_kinds[] = {
     {"many-keys", load_many_keys, STEP_PROCEDURE, 0},
     {"restore", copies_restore_backup, STEP_PROCEDURE, 0},
     {"restore-etcd", copies_restore_etcd_snapshot, STEP_PROCEDURE, 0},
-    {"restore-member", copies_restore_member, MAINTENANCE, SYMPTOM_ELECTION},
+    {"restore-member", copies_restore_member, MAINTENANCE, DISRUPTS},
     {"standby", copies_promote_standby, STEP_PROCEDURE, 0},
-    {"upgrade", procedure_upgrade, MAINTENANCE, SYMPTOM_ELECTION},
+    {"upgrade", procedure_upgrade, MAINTENANCE, DISRUPTS},
     {NULL, NULL, 0, 0},
 };

@@ -93,22 +93,21 @@ static void start_node(int host)
     machine->starts++;
     machine->start_revision = machine_newest_revision;
     (void)pthread_cond_broadcast(&services[host].started);
-    machine->pid = process_start(
-        host,
-        "%s %s %s %s %s %s --config %s --node-dir %s --memory-dir %s "
-        "--listen-client-urls %s --listen-peer-urls %s --sandbox off --request-timeout 2s "
-        "--password-hash bcrypt --bcrypt-cost 4 --max-request-bytes 1M",
-        machine->is_old ? CONFIG_OLD_PROGRAM : CONFIG_PROGRAM,
-        !config.has_zones ? ""
-        : host % 2 == 0   ? "--zone east"
-                          : "--zone west",
-        machine->cluster_options, machine->backends, config.options,
-        has_backups ? "--backup-dir " CONFIG_BACKUP_DIR
-                      " --backup-interval 20s --backup-archive-interval 5s"
-                    : "",
-        machine->config_file, machine->dir, machine->memory_dir,
-        machine_urls(HOST_BIT(host), CONFIG_CLIENT_PORT).text,
-        machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
+    machine->pid = process_start(host,
+                                 "%s %s %s %s %s %s --config %s --node-dir %s --memory-dir %s "
+                                 "--listen-client-urls %s --listen-peer-urls %s --sandbox off "
+                                 "--password-hash bcrypt --bcrypt-cost 4 --max-request-bytes 1M",
+                                 machine->is_old ? CONFIG_OLD_PROGRAM : CONFIG_PROGRAM,
+                                 !config.has_zones ? ""
+                                 : host % 2 == 0   ? "--zone east"
+                                                   : "--zone west",
+                                 machine->cluster_options, machine->backends, config.options,
+                                 has_backups ? "--backup-dir " CONFIG_BACKUP_DIR
+                                               " --backup-interval 20s --backup-archive-interval 5s"
+                                             : "",
+                                 machine->config_file, machine->dir, machine->memory_dir,
+                                 machine_urls(HOST_BIT(host), CONFIG_CLIENT_PORT).text,
+                                 machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
 }
 
 static void *manage(void *ctx)

@@ -6,6 +6,7 @@
 #include <signal.h>
 
 #include "tests/simulator/scenario/checks.h"
+#include "tests/simulator/scenario/failover.h"
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/plan.h"
@@ -22,7 +23,6 @@ static void run(const struct plan_options *options, uint64_t random)
 {
     config_draw(test_random(&random));
     plan_draw(options, test_random(&random));
-    monitor_start();
 
     monitor_allow(HOST_BIT(1), SYMPTOM_ELECTION);
     machine_start_cluster();
@@ -35,19 +35,17 @@ static void run(const struct plan_options *options, uint64_t random)
     task_sleep_ms(MONITOR_GRACE_MS);
     workload_finish();
     checks_at_rest();
-    monitor_finish();
-    task_note("passed");
 }
 
 int main(int argc, char **argv)
 {
-    static const struct option known[] = {{"seed", required_argument, NULL, 's'},
-                                          {"rounds", required_argument, NULL, 'r'},
-                                          {"kinds", required_argument, NULL, 'k'},
-                                          {"drop", required_argument, NULL, 'd'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option known[] = {
+        {"seed", required_argument, NULL, 's'},  {"rounds", required_argument, NULL, 'r'},
+        {"kinds", required_argument, NULL, 'k'}, {"drop", required_argument, NULL, 'd'},
+        {"failover", no_argument, NULL, 'f'},    {NULL, 0, NULL, 0}};
     struct plan_options options = {.rounds = 3, .dropped = ""};
     uint64_t seed = 0;
+    bool tests_failover = false;
     int option;
 
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
@@ -68,13 +66,23 @@ int main(int argc, char **argv)
         case 'd':
             options.dropped = optarg;
             break;
+        case 'f':
+            tests_failover = true;
+            break;
         default:
-            fail("usage: scenario --seed N [--rounds N] [--kinds LIST] [--drop LIST]");
+            fail("usage: scenario --seed N [--rounds N] [--kinds LIST] [--drop LIST] [--failover]");
         }
     }
     check_that(options.rounds <= PLAN_ROUNDS_MAX, "--rounds is at most %d", PLAN_ROUNDS_MAX);
     /* Elsewhere, the scenario would send real signals and leave files behind. */
     check_that(access(CONFIG_PROGRAM, X_OK) == 0, "run this program with `make simulate`");
-    run(&options, seed);
+    monitor_start();
+    if (tests_failover) {
+        failover_run(options.rounds, seed % 2 == 0);
+    } else {
+        run(&options, seed);
+    }
+    monitor_finish();
+    task_note("passed");
     return 0;
 }

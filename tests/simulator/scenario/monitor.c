@@ -8,12 +8,12 @@
 #include "tests/support/files.h"
 
 enum {
-    SYMPTOMS = 5
+    SYMPTOMS = 7
 };
 
-static const char *const symptom_names[SYMPTOMS] = {"election", "death of a worker", "exit",
-                                                    "corruption", "divergence"};
-static const char *const worker_fields[] = {
+static const char *const symptom_names[SYMPTOMS] = {
+    "election", "death of a worker", "exit", "corruption", "divergence", "loss of a lease", "bug"};
+static const char *const worker_fields[MONITOR_WORKERS] = {
     "worker=apid pid=", "worker=raftd pid=", "worker=storaged pid="};
 
 /* A message without a symptom is only counted, to show which paths the runs reach. */
@@ -32,6 +32,8 @@ static struct {
     {"this member's state has diverged", SYMPTOM_CORRUPTION, 0},
     {"this member's state differs", SYMPTOM_DIVERGENCE, 0},
     {"the members have different states", SYMPTOM_DIVERGENCE, 0},
+    {"another worker violated the IPC protocol", SYMPTOM_BUG, 0},
+    {"IPC protocol violation by worker", SYMPTOM_BUG, 0},
     {"snapshot written", 0, 0},
     {"snapshot installed", 0, 0},
     {"the last write to the Raft log is invalid", 0, 0},
@@ -44,12 +46,14 @@ static struct allowance {
 
 static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
 static int leader;
+static unsigned elections;
 static pthread_t thread;
 static bool is_stopping;
 
 static struct allowance *allowance_of(int host, unsigned symptom)
 {
-    const bool is_shared = symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER;
+    const bool is_shared =
+        (symptom & (SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE)) != 0 && host <= HOST_LAST_MEMBER;
 
     return &allowances[is_shared ? 0 : host][ffs((int)symptom) - 1];
 }
@@ -112,6 +116,7 @@ static void examine(int host, const char *message)
         }
         if (messages[i].symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER) {
             leader = host;
+            elections++;
         }
     }
 }
@@ -175,9 +180,14 @@ int monitor_leader(void)
     return leader;
 }
 
-pid_t monitor_any_worker(int host, uint64_t *random)
+unsigned monitor_elections(void)
 {
-    return workers[host][test_random_below(random, COUNT_OF(worker_fields))];
+    return elections;
+}
+
+pid_t monitor_worker(int host, enum monitor_worker worker)
+{
+    return workers[host][worker];
 }
 
 void monitor_finish(void)

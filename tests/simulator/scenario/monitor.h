@@ -10,11 +10,20 @@
 
 /* A set of symptoms is a bit mask. */
 enum symptom {
-    SYMPTOM_ELECTION = 1,   /* A fault on one member explains the election of any member. */
-    SYMPTOM_DEATH = 2,      /* A worker ends although the supervisor did not ask it to. */
-    SYMPTOM_EXIT = 4,       /* A node ends although the scenario did not stop it. */
-    SYMPTOM_CORRUPTION = 8, /* A node finds its state or its log corrupt. */
-    SYMPTOM_DIVERGENCE = 16 /* The members have different states. */
+    SYMPTOM_ELECTION = 1,    /* A fault on one member explains the election of any member. */
+    SYMPTOM_DEATH = 2,       /* A worker ends although the supervisor did not ask it to. */
+    SYMPTOM_EXIT = 4,        /* A node ends although the scenario did not stop it. */
+    SYMPTOM_CORRUPTION = 8,  /* A node finds its state or its log corrupt. */
+    SYMPTOM_DIVERGENCE = 16, /* The members have different states. */
+    SYMPTOM_LOST_LEASE = 32, /* A lease expires although its holder keeps renewing it. */
+    SYMPTOM_BUG = 64         /* No fault explains it. */
+};
+
+enum monitor_worker {
+    MONITOR_APID,
+    MONITOR_RAFTD,
+    MONITOR_STORAGED,
+    MONITOR_WORKERS
 };
 
 enum {
@@ -39,8 +48,11 @@ void monitor_report(int host, enum symptom symptom, const char *evidence);
 /* Returns the host of the member that was elected last. */
 int monitor_leader(void);
 
-/* Returns the last known pid of a random worker of the host, or 0 if it has not started yet. */
-pid_t monitor_any_worker(int host, uint64_t *random);
+/* Returns how many elections the members have held. */
+unsigned monitor_elections(void);
+
+/* Returns the last known pid of a worker of the host, or 0 if it has not started yet. */
+pid_t monitor_worker(int host, enum monitor_worker worker);
 
 /* Reads the rest of the logs, and prints how often each message has appeared. */
 void monitor_finish(void);

@@ -74,9 +74,9 @@ static void draw_times(struct step *step, uint64_t previous_ms, uint64_t *random
     const uint64_t longest_ms = ONE_OF_NUMBERS(random, 300, 3000, 8000);
 
     /* Many steps begin while the cluster is still reacting to the previous one. */
-    step->at_ms =
-        (previous_ms + test_random_below(random, ONE_OF_NUMBERS(random, 50, 1500, ROUND_MS))) %
-        ROUND_MS;
+    step->at_ms = (previous_ms + test_random_below(random, ONE_OF_NUMBERS(random, 50, 1500,
+                                                                          ROUND_MS, ROUND_MS))) %
+                  ROUND_MS;
     step->duration_ms = has_trait(step, STEP_LASTS) && task_one_in(random, 4)
                             ? STEP_FOR_GOOD_MS
                             : check_random_between(random, 1, longest_ms);

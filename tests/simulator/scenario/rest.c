@@ -28,15 +28,15 @@ static void init_connection(struct connection *connection, int host)
     connection_init_at(connection, &address, TIMEOUT_MS);
 }
 
-bool rest_is_ready(int host)
+int rest_get(int host, const char *path)
 {
     struct connection connection;
     struct reply reply;
 
     init_connection(&connection, host);
-    connection_send(&connection, "GET", "/readyz", "", "", &reply);
+    connection_send(&connection, "GET", path, "", "", &reply);
     connection_fini(&connection);
-    return reply.status == 200;
+    return reply.status;
 }
 
 int64_t rest_begin_watch(int host, bool is_anonymous)

@@ -11,8 +11,8 @@
 /* Returns the address of a host's client port. */
 struct sockaddr_in rest_address(int host);
 
-/* Returns true if the host passes its readiness probe. */
-bool rest_is_ready(int host);
+/* Returns the status of a GET, or 0 if there is no response. */
+int rest_get(int host, const char *path);
 
 /* Returns the revision after which a new watch begins, or -1 if the node starts none. */
 int64_t rest_begin_watch(int host, bool is_anonymous);

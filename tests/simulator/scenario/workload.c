@@ -4,6 +4,7 @@
 #include "tests/crash/cluster_liveness.h"
 #include "tests/crash/watchers.h"
 #include "tests/simulator/scenario/bank.h"
+#include "tests/simulator/scenario/deadlines.h"
 #include "tests/simulator/scenario/gate.h"
 #include "tests/simulator/scenario/locks.h"
 #include "tests/simulator/scenario/machine.h"
@@ -14,7 +15,7 @@
 #include "tests/support/users.h"
 
 enum {
-    CLIENTS = 4,
+    CLIENTS = 3,
     WATCHES = 5,
     GENERATION_MS = 20000 /* The time for which the clients use one set of keys. */
 };
@@ -75,7 +76,8 @@ void workload_start(uint64_t random)
     }
     connection_print_requests();
     FOR_EACH_HOST(host, machine_hosts(ROLE_VOTER)) {
-        TASK_AWAIT(rest_is_ready(host), CONFIG_RECOVERY_MS, "the bootstrap failed: host %d", host);
+        TASK_AWAIT(rest_get(host, "/readyz") == 200, CONFIG_RECOVERY_MS,
+                   "the bootstrap failed: host %d", host);
     }
     if (config.has_auth) {
         procedure_enable_auth();
@@ -92,6 +94,7 @@ void workload_start(uint64_t random)
     }
     lease_holders_start(holders, &shared, test_random(&random));
     bank_start(test_random(&random));
+    deadlines_start(test_random(&random));
     locks_start(test_random(&random));
 }
 
@@ -129,6 +132,7 @@ void workload_finish(void)
 
     locks_stop();
     gate_stop();
+    deadlines_stop();
     shared.stopping = true;
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
     ledger_check(bank_stop(), BANK_TELLERS, &connection, &totals);
