@@ -406,7 +406,7 @@ fault_mutation_run = TMPDIR=$$(test -w /dev/shm && echo /dev/shm || echo /tmp) t
 
 # Injects bugs that each name the unit test that must detect them. M="NAME..." selects mutations.
 UNIT_MUTATIONS := $(or $(M),$(call without_rocks,$(basename $(notdir $(wildcard tests/unit/mutations/*.mutation)))))
-UNIT_MUTATION_TESTS := $(sort $(shell sed -n 's/^@@ \([^ ]*\).*/\1/p' $(UNIT_MUTATIONS:%=tests/unit/mutations/%.mutation) </dev/null))
+UNIT_MUTATION_TESTS := $(sort $(shell sed -n 's/^@@ \([^ ]*\).*/\1/p' $(wildcard $(UNIT_MUTATIONS:%=tests/unit/mutations/%.mutation)) </dev/null))
 
 .PHONY: unit-mutations
 unit-mutations: $(BUILD)/libmetastore.a $(UNIT_MUTATION_TESTS:%=$(BUILD)/obj/tests/unit/%_test.o) \

@@ -82,22 +82,14 @@ int rocks_engine_stage(struct rocks_engine *engine, struct ms_err *err)
     return rocks_batch_bytes(engine->batch) < PART_BYTES ? MS_OK : store_part(engine, err);
 }
 
-/*
- * Executes saved parts of a large write batch, from the iterator's position to the last part. This
- * is step 3 at the top of this file.
- */
-static int publish(struct rocks_engine *engine, struct rocks_iter *parts, struct ms_err *err)
+/* Executes the saved part at the iterator's position. This is step 3 at the top of this file. */
+static int publish(struct rocks_engine *engine, const struct rocks_iter *parts, struct ms_err *err)
 {
-    int rc;
+    struct rocks_slice part;
 
-    do {
-        struct rocks_slice part;
-
-        part.data = rocks_iter_value(parts, &part.bytes);
-        rocks_batch_load(engine->batch, part);
-        rc = rocks_engine_write(engine, engine->batch, err);
-    } while (rc == MS_OK && rocks_iter_next(parts));
-    return rc;
+    part.data = rocks_iter_value(parts, &part.bytes);
+    rocks_batch_load(engine->batch, part);
+    return rocks_engine_write(engine, engine->batch, err);
 }
 
 int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
@@ -107,7 +99,7 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
     const struct rocks_iter_options options = {
         .cf = ROCKS_LAYOUT_META, .bulk = true, .end = {end, sizeof(end)}};
     struct rocks_iter *parts;
-    bool has_parts;
+    bool has_parts = false;
     int rc = MS_OK;
 
     part_name(0, first);
@@ -116,9 +108,15 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
     if (parts == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    has_parts = rocks_iter_seek(parts, first, sizeof(first));
-    if (has_parts && engine->meta.is_publishing) {
-        rc = publish(engine, parts, err);
+    for (bool valid = rocks_iter_seek(parts, first, sizeof(first)); valid && rc == MS_OK;
+         valid = rocks_iter_next(parts)) {
+        rc = rocks_iter_check_exists(parts, err);
+        has_parts |= rc == MS_OK;
+        if (rc == MS_ENOENT) {
+            rc = MS_OK; /* The part belonged to an earlier batch. */
+        } else if (rc == MS_OK && engine->meta.is_publishing) {
+            rc = publish(engine, parts, err);
+        }
     }
     if (rc == MS_OK) {
         rc = rocks_iter_status(parts, err);

@@ -14,6 +14,8 @@
  * was read through the same iterator.
  */
 struct view {
+    bool needs_lookups; /* Set before view_open() if point lookups must agree with the iterator. */
+    struct rocks_view *own;
     struct rocks_iter *iter;
     struct rocks_log_shared_view *shared; /* The read view that `iter` uses, or NULL. */
     struct rocks_log_extent extent;
@@ -106,6 +108,7 @@ void rocks_log_release_view(struct rocks_log *log, struct rocks_log_shared_view 
 static void view_close(struct rocks_log *log, struct view *view)
 {
     rocks_iter_destroy(view->iter);
+    rocks_view_release(log->db, view->own);
     rocks_log_release_view(log, view->shared);
 }
 
@@ -122,6 +125,8 @@ static void view_create_iterator(struct rocks_log *log, struct view *view)
     if (view->shared != NULL) {
         (void)atomic_fetch_add(&view->shared->references, 1);
         options.view = view->shared->view;
+    } else if (view->needs_lookups) {
+        options.view = view->own = rocks_view_take(log->db);
     }
     view->iter = rocks_iter_create(log->db, &options);
     (void)pthread_mutex_unlock(&log->lock);
@@ -244,7 +249,7 @@ int rocks_log_load(struct rocks_log *log, struct rocks_log_extent *out, struct m
 {
     const struct log_state *state;
     struct log_entry entry;
-    struct view view;
+    struct view view = {0};
     int rc = view_open(log, &view, err);
 
     if (rc != MS_OK) {
@@ -273,7 +278,7 @@ int rocks_log_load(struct rocks_log *log, struct rocks_log_extent *out, struct m
 int rocks_log_term(struct log_store *store, raft_index index, raft_term *out, struct ms_err *err)
 {
     struct rocks_log *log = (struct rocks_log *)store;
-    struct view view;
+    struct view view = {0};
     int rc = view_open(log, &view, err);
 
     if (rc == MS_OK) {
@@ -288,7 +293,7 @@ int rocks_log_entries(struct log_store *store, const struct log_store_range *ran
 {
     struct rocks_log *log = (struct rocks_log *)store;
     struct log_entry entry;
-    struct view view;
+    struct view view = {0};
     uint64_t bytes = 0;
     int rc = view_open(log, &view, err);
 
@@ -320,7 +325,7 @@ int rocks_log_conf(struct log_store *store, raft_index index, uint8_t *dst, size
 {
     struct rocks_log *log = (struct rocks_log *)store;
     uint8_t key[ROCKS_LOG_KEY_BYTES];
-    struct view view;
+    struct view view = {.needs_lookups = true};
     raft_index best = 0;
     bool valid;
     int rc = view_open(log, &view, err);
@@ -338,8 +343,17 @@ int rocks_log_conf(struct log_store *store, raft_index index, uint8_t *dst, size
          valid = rocks_iter_next(view.iter)) {
         size_t bytes = 0;
         const uint8_t *found = rocks_iter_key(view.iter, &bytes);
+        int lookup;
 
         if (!rocks_log_get_key(found, bytes, ROCKS_LOG_KEY_CONF, &best) || best > index) {
+            break;
+        }
+        lookup = rocks_iter_check_exists(view.iter, err);
+        if (lookup == MS_ENOENT) {
+            continue;
+        }
+        if (lookup != MS_OK) {
+            rc = lookup;
             break;
         }
         found = rocks_iter_value(view.iter, &bytes);

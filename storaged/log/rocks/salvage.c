@@ -196,7 +196,13 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
             if (!rocks_log_get_key(key.data, key.bytes, kind, &low) || low > high) {
                 return MS_OK;
             }
-            rc = pass_record(reader, key, value, err);
+            /* Unlike an entry, a truncated configuration is not always overwritten. */
+            rc = kind == ROCKS_LOG_KEY_CONF ? rocks_iter_check_exists(iter, err) : MS_OK;
+            if (rc == MS_OK) {
+                rc = pass_record(reader, key, value, err);
+            } else if (rc == MS_ENOENT) {
+                rc = MS_OK;
+            }
         }
         if (rc != MS_OK || rocks_iter_status(iter, &cause) == MS_OK) {
             break;

@@ -1,7 +1,11 @@
 /*
  * Tests the RocksDB wrapper in storaged/rocks/db.h.
  */
+#include <fcntl.h>
+#include <glob.h>
+#include <sched.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "storaged/rocks/db.h"
 #include "tests/unit/storaged/engine_fixture.h"
@@ -155,6 +159,52 @@ Test(rocks, removals_and_clearing)
     cr_assert_not(has(db, NULL, DATA, "b1", "x!"));
     cr_assert(has(db, NULL, DATA, "b2", "x!"));
     cr_assert(has(db, NULL, DATA, "c1", "x!"));
+    rocks_close(db);
+    fixture_remove_dir(dir);
+}
+
+static void flip_first_byte(const char *path)
+{
+    const int fd = open(path, O_RDWR | O_CLOEXEC);
+    uint8_t byte;
+
+    cr_assert_eq(pread(fd, &byte, 1, 0), 1);
+    byte ^= 1;
+    cr_assert(pwrite(fd, &byte, 1, 0) == 1 && close(fd) == 0);
+}
+
+Test(rocks, a_scan_reports_corruption_at_the_start_of_any_file)
+{
+    static const char *const keys[] = {"a1", "b1", "c1"};
+    struct rocks *db;
+    char pattern[300];
+    char dir[256];
+    glob_t files;
+
+    fixture_make_dir(dir);
+    MUST(open_db(dir, ROCKS_SYNCED_WRITES, &db, err));
+    for (size_t i = 0; i < 3; i++) {
+        put(db, DATA, keys[i], "x");
+        cr_assert(rocks_manual_compaction_start(db, NULL, NULL, NULL));
+        while (rocks_manual_compaction_running(db)) {
+            (void)sched_yield();
+        }
+    }
+    (void)snprintf(pattern, sizeof(pattern), "%s/*.sst", dir);
+    cr_assert(glob(pattern, 0, NULL, &files) == 0 && files.gl_pathc == 3);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        struct rocks_iter *iter =
+            rocks_iter_create(db, &(struct rocks_iter_options){.cf = DATA, .bulk = true});
+
+        flip_first_byte(files.gl_pathv[i]);
+        for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"a0", 2); valid;) {
+            valid = rocks_iter_next(iter);
+        }
+        cr_assert_eq(rocks_iter_status(iter, NULL), MS_ECORRUPT, "file %zu", i);
+        rocks_iter_destroy(iter);
+        flip_first_byte(files.gl_pathv[i]);
+    }
+    globfree(&files);
     rocks_close(db);
     fixture_remove_dir(dir);
 }

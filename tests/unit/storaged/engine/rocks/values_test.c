@@ -257,12 +257,21 @@ Test(rocks_values, only_reads_of_values_notice_that_they_are_missing)
     const struct engine_sink sink = {
         .record = tally_record, .key = tally_key, .change = tally_change, .ctx = &tally};
     struct ms_store_meta meta;
+    struct rocks_iter *values;
     size_t sums[4] = {0};
 
     fixture_store_version_3(store.engine);
     write_keys(300);
     MUST(engine_range(store.engine, &scans[0], add_lengths, &sums[0], err));
-    rocks_batch_remove_range(rocks()->batch, ROCKS_LAYOUT_VALUES, low, 1, high, 1);
+    values = rocks_iter_create(
+        rocks()->db, &(struct rocks_iter_options){.cf = ROCKS_LAYOUT_VALUES, .end = {high, 1}});
+    for (bool valid = rocks_iter_seek(values, low, 1); valid; valid = rocks_iter_next(values)) {
+        size_t key_bytes;
+        const uint8_t *key = rocks_iter_key(values, &key_bytes);
+
+        rocks_batch_remove(rocks()->batch, ROCKS_LAYOUT_VALUES, key, key_bytes);
+    }
+    rocks_iter_destroy(values);
     MUST(rocks_engine_write_batch(rocks(), err));
     MUST(engine_range(store.engine, &scans[1], add_lengths, &sums[1], err));
     cr_assert_eq(sums[1], sums[0]);
