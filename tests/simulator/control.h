@@ -49,8 +49,9 @@ enum sim_command {
     SIM_LINK_DELAY, /* Each takes up to b microseconds longer. */
     SIM_LINK_RESET, /* Resets the connections between the two hosts, once. */
 
-    SIM_DISK_DELAY,        /* A sync takes up to `a` microseconds longer. */
-    SIM_DISK_FULL,         /* With a = 1, only b more bytes are free. */
+    SIM_DISK_DELAY, /* A sync takes up to `a` microseconds longer. */
+    SIM_DISK_FULL,  /* With a = 1, only b more bytes are free. */
+    /* A seed b other than 0 limits the errors to a random half of the file name extensions. */
     SIM_DISK_READ_ERRORS,  /* `a` percent of the reads fail with EIO. */
     SIM_DISK_WRITE_ERRORS, /* `a` percent of the writes and syncs fail with EIO. */
 

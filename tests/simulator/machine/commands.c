@@ -29,8 +29,8 @@ static const struct limits {
     [SIM_LINK_RESET] = {0, 0, SIM_HOSTS - 1, 0},
     [SIM_DISK_DELAY] = {0, 0, DAY_US, 0},
     [SIM_DISK_FULL] = {0, 0, 1, DISK_BYTES},
-    [SIM_DISK_READ_ERRORS] = {0, 0, 100, 0},
-    [SIM_DISK_WRITE_ERRORS] = {0, 0, 100, 0},
+    [SIM_DISK_READ_ERRORS] = {0, 0, 100, INT64_MAX},
+    [SIM_DISK_WRITE_ERRORS] = {0, 0, 100, INT64_MAX},
     [SIM_CLOCK_DRIFT] = {1, 1 - MILLION, MILLION, 0},
     [SIM_CLOCK_STEP] = {1, -STEP_MAX_US, STEP_MAX_US, 0},
     [SIM_AWAIT_DIRECTORY_SYNC] = {0, 0, (1 << SIM_HOSTS) - 1, DAY_US},
@@ -96,10 +96,10 @@ static long perform(struct thread *thread, enum sim_command command, int host, i
         disk_set_free(disk_of_host(host), a != 0 ? b : DISK_BYTES);
         break;
     case SIM_DISK_READ_ERRORS:
-        disk_faults(disk_of_host(host))->read_error_percent = a;
+        disk_faults(disk_of_host(host))->reads = (struct disk_errors){a, b};
         break;
     case SIM_DISK_WRITE_ERRORS:
-        disk_faults(disk_of_host(host))->write_error_percent = a;
+        disk_faults(disk_of_host(host))->writes = (struct disk_errors){a, b};
         break;
     case SIM_CLOCK_DRIFT:
         timers_adjust_clock(host, a, 0);

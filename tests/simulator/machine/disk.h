@@ -13,10 +13,15 @@
 
 struct disk;
 
+struct disk_errors {
+    int64_t percent;
+    uint64_t seed; /* Selects the files. 0 selects all. */
+};
+
 struct disk_faults {
     int64_t delay_ns;
-    int64_t read_error_percent;
-    int64_t write_error_percent;
+    struct disk_errors reads;
+    struct disk_errors writes;
 };
 
 /* A file, and a path by which the simulator can open it. */
@@ -38,8 +43,11 @@ struct disk_faults *disk_faults(struct disk *disk);
 /* Returns the faults that the thread sees on a disk, which may be NULL. */
 struct disk_faults disk_faults_for(const struct disk *disk, const struct thread *thread);
 
+/* Draws whether a read of the thread fails. */
+bool disk_fails_read(const struct disk_file *file, const struct thread *thread);
+
 /* Draws whether a write or a sync of the thread fails. If so, its process may abort. */
-bool disk_fails_write(const struct disk *disk, const struct thread *thread);
+bool disk_fails_write(const struct disk_file *file, const struct thread *thread);
 
 /* Makes the thread's call take as long as a sync. Returns true once that time has passed. */
 bool disk_await_sync(const struct disk *disk, struct thread *thread);

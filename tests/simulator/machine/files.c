@@ -383,7 +383,7 @@ static long sync_file(struct thread *thread, const struct disk_file *file)
     if (!disk_await_sync(file->disk, thread)) {
         return CALL_WAIT;
     }
-    has_failed = disk_fails_write(file->disk, thread);
+    has_failed = disk_fails_write(file, thread);
     disk_record_sync(file, has_failed);
     if (thread->call.number == SYS_syncfs && !has_failed) {
         disk_write_back(file->disk);

@@ -53,8 +53,7 @@ long io_read(struct thread *thread)
         return -EBADF;
     }
     if (S_ISREG(file.stat.st_mode)) {
-        return random_chance(disk_faults_for(file.disk, thread).read_error_percent) ? -EIO
-                                                                                    : CALL_PASS;
+        return disk_fails_read(&file, thread) ? -EIO : CALL_PASS;
     }
     if (files_is_random(&file.stat)) {
         if (call->number != SYS_read) {
@@ -125,7 +124,7 @@ static long write_to_cache(struct thread *thread, const struct disk_file *file, 
     if ((flags & O_DIRECT) != 0 && (!output.is_aligned || offset % SECTOR_BYTES != 0)) {
         return -EINVAL;
     }
-    if (disk_fails_write(file->disk, thread)) {
+    if (disk_fails_write(file, thread)) {
         return -EIO;
     }
     disk_suspend_limit(exempt, true);
@@ -244,8 +243,7 @@ static long copy_between(struct thread *thread, int from_fd, int to_fd, long off
     if (!S_ISREG(from.stat.st_mode) || !S_ISREG(to.stat.st_mode) || files_is_console(&to.stat)) {
         return -EINVAL;
     }
-    if (random_chance(disk_faults_for(from.disk, thread).read_error_percent) ||
-        disk_fails_write(to.disk, thread)) {
+    if (disk_fails_read(&from, thread) || disk_fails_write(&to, thread)) {
         return -EIO;
     }
     if (offset_address != 0) {

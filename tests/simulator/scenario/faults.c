@@ -30,6 +30,7 @@ struct setting {
     unsigned to;   /* For links, the peers to which the hosts' packets are affected, */
     unsigned from; /* and the peers whose packets to the hosts are. */
     int64_t value;
+    int64_t file_seed; /* For disk errors. */
 };
 
 static LIST_HEAD(, setting) settings;
@@ -51,16 +52,18 @@ static bool covers(const struct setting *setting, int host, int peer)
 static void apply_strongest(enum sim_command command, int host, int peer)
 {
     int64_t value = 0;
+    int64_t file_seed = 0;
 
     for (const struct setting *at = LIST_FIRST(&settings); at != NULL; at = LIST_NEXT(at, link)) {
         if (at->command == command && covers(at, host, peer) && llabs(at->value) > llabs(value)) {
             value = at->value;
+            file_seed = at->file_seed;
         }
     }
     if (command == SIM_DISK_FULL) {
         sim_control(command, host, value != 0, value);
     } else if (host == peer) {
-        sim_control(command, host, value, 0);
+        sim_control(command, host, value, file_seed);
     } else {
         sim_control(command, host, peer, value);
     }
@@ -79,18 +82,28 @@ static void refresh(const struct setting *setting)
     (void)pthread_mutex_unlock(&settings_lock);
 }
 
+static void begin_setting(const struct step *step, struct setting *setting)
+{
+    task_note("step %u sets the value %" PRId64, step->number, setting->value);
+    setting->hosts = step->hosts;
+    LIST_INSERT_HEAD(&settings, setting, link);
+    refresh(setting);
+}
+
+static void end_setting(struct setting *setting)
+{
+    LIST_REMOVE(setting, link);
+    refresh(setting);
+}
+
 static bool set_links(const struct step *step, enum sim_command command, unsigned to, unsigned from,
                       int64_t value)
 {
-    struct setting setting = {
-        .command = command, .hosts = step->hosts, .to = to, .from = from, .value = value};
+    struct setting setting = {.command = command, .to = to, .from = from, .value = value};
 
-    task_note("step %u sets the value %" PRId64, step->number, value);
-    LIST_INSERT_HEAD(&settings, &setting, link);
-    refresh(&setting);
+    begin_setting(step, &setting);
     step_wait(step);
-    LIST_REMOVE(&setting, link);
-    refresh(&setting);
+    end_setting(&setting);
     return true;
 }
 
@@ -143,11 +156,12 @@ static bool cut_power(struct step *step)
 {
     /* A fast disk is idle most of the time, and then has no write to tear. */
     if (!task_one_in(&step->random, 3)) {
-        struct step slowdown = *step;
+        struct setting slowdown = {.command = SIM_DISK_DELAY, .value = 200000};
 
-        slowdown.duration_ms = 10;
+        begin_setting(step, &slowdown);
         rest_send_write(monitor_leader());
-        (void)set(&slowdown, SIM_DISK_DELAY, 50000);
+        task_sleep_ms(5);
+        end_setting(&slowdown);
     }
     return hold_down(step, HOLD_OFF);
 }
@@ -249,14 +263,33 @@ static bool fill_disk(struct step *step)
     return set(step, SIM_DISK_FULL, ONE_OF_NUMBERS(&step->random, 1, 100000, 10000000));
 }
 
+static bool fail_disk(struct step *step, enum sim_command command, unsigned percent)
+{
+    const int64_t file_seed = (int64_t)test_random_below(&step->random, INT32_MAX);
+    struct setting errors = {.command = command,
+                             .value = percent,
+                             .file_seed = task_one_in(&step->random, 3) ? 0 : file_seed};
+    /* A node uses most of its files only when it starts. */
+    const unsigned restarted = ONE_OF_NUMBERS(&step->random, 0, step->hosts);
+
+    begin_setting(step, &errors);
+    FOR_EACH_HOST(host, restarted) {
+        machine_hold(host, HOLD_KILLED);
+        machine_release(host, HOLD_KILLED);
+    }
+    step_wait(step);
+    end_setting(&errors);
+    return true;
+}
+
 static bool fail_reads(struct step *step)
 {
-    return set(step, SIM_DISK_READ_ERRORS, ONE_OF_NUMBERS(&step->random, 5, 30, 100));
+    return fail_disk(step, SIM_DISK_READ_ERRORS, ONE_OF_NUMBERS(&step->random, 5, 30, 100, 100));
 }
 
 static bool fail_writes(struct step *step)
 {
-    return set(step, SIM_DISK_WRITE_ERRORS, ONE_OF_NUMBERS(&step->random, 2, 20, 100));
+    return fail_disk(step, SIM_DISK_WRITE_ERRORS, ONE_OF_NUMBERS(&step->random, 2, 20, 100));
 }
 
 static bool drift_clock(struct step *step)
@@ -288,44 +321,44 @@ enum {
 };
 
 const struct step_kind fault_kinds[] = {
-    /* name, function, traits, symptoms */
-    {"kill-worker", kill_worker, STEP_AIMS, RESTARTS},
-    {"pause-worker", pause_worker, STEP_AIMS, RESTARTS},
-    {"pause-storaged", pause_storaged, STEP_AIMS, SYMPTOM_ELECTION | SYMPTOM_DEATH},
-    {"stop", stop_node, OUTAGE, DISRUPTS},
-    {"kill", kill_node, OUTAGE, DISRUPTS},
-    {"pause", pause_node, OUTAGE, DISRUPTS},
-    {"power", cut_power, OUTAGE, DISRUPTS},
-    {"partition", partition, OUTAGE, DISRUPTS},
-    {"cut-outgoing", cut_outgoing, STEP_LASTS, DISRUPTS},
-    {"cut-incoming", cut_incoming, STEP_LASTS, DISRUPTS},
-    {"cut-link", cut_link, 0, DISRUPTS},
-    {"loss", lose_packets, 0, DISRUPTS},
-    {"delay", delay_packets, 0, DISRUPTS},
-    {"reset", reset_connections, STEP_AIMS, 0},
-    {"slow-disk", slow_disk, OUTAGE, 0},
-    {"stalled-disk", stall_disk, OUTAGE, RESTARTS},
-    {"full-disk", fill_disk, OUTAGE | STEP_NEW_ONLY, EXITS},
-    {"read-errors", fail_reads, OUTAGE | STEP_NEW_ONLY, EXITS | SYMPTOM_CORRUPTION},
-    {"write-errors", fail_writes, OUTAGE | STEP_NEW_ONLY, EXITS},
-    {"clock-drift", drift_clock, STEP_LASTS, 0},
-    {"clock-step", step_clock, STEP_LASTS, 0},
-    {"corrupt", disk_files_corrupt, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
-    {"diverge", disk_files_diverge, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
-    {"clone", disk_files_clone, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
-    {"add", procedure_add, MAINTENANCE, 0},
-    {"remove", procedure_remove, MAINTENANCE, DISRUPTS},
-    {"replace", procedure_replace, MAINTENANCE, DISRUPTS},
-    {"transfer", procedure_transfer, STEP_PROCEDURE, SYMPTOM_ELECTION},
-    {"priority", procedure_set_priority, STEP_PROCEDURE, SYMPTOM_ELECTION},
-    {"inspect", procedure_inspect, STEP_PROCEDURE, 0},
-    {"revoke", procedure_revoke, STEP_PROCEDURE, 0},
-    {"large-values", load_large_values, STEP_PROCEDURE, 0},
-    {"many-keys", load_many_keys, STEP_PROCEDURE, 0},
-    {"restore", copies_restore_backup, STEP_PROCEDURE, 0},
-    {"restore-etcd", copies_restore_etcd_snapshot, STEP_PROCEDURE, 0},
-    {"restore-member", copies_restore_member, MAINTENANCE, DISRUPTS},
-    {"standby", copies_promote_standby, STEP_PROCEDURE, 0},
-    {"upgrade", procedure_upgrade, MAINTENANCE, DISRUPTS},
-    {NULL, NULL, 0, 0},
+    /* name, function, weight, traits, symptoms */
+    {"kill-worker", kill_worker, 3, STEP_AIMS, RESTARTS},
+    {"pause-worker", pause_worker, 2, STEP_AIMS, RESTARTS},
+    {"pause-storaged", pause_storaged, 3, STEP_AIMS, SYMPTOM_ELECTION | SYMPTOM_DEATH},
+    {"stop", stop_node, 2, OUTAGE, DISRUPTS},
+    {"kill", kill_node, 2, OUTAGE, DISRUPTS},
+    {"pause", pause_node, 2, OUTAGE, DISRUPTS},
+    {"power", cut_power, 4, OUTAGE, DISRUPTS},
+    {"partition", partition, 3, OUTAGE, DISRUPTS},
+    {"cut-outgoing", cut_outgoing, 2, STEP_LASTS, DISRUPTS},
+    {"cut-incoming", cut_incoming, 2, STEP_LASTS, DISRUPTS},
+    {"cut-link", cut_link, 2, 0, DISRUPTS},
+    {"loss", lose_packets, 2, 0, DISRUPTS},
+    {"delay", delay_packets, 2, 0, DISRUPTS},
+    {"reset", reset_connections, 2, STEP_AIMS, 0},
+    {"slow-disk", slow_disk, 2, OUTAGE, 0},
+    {"stalled-disk", stall_disk, 2, OUTAGE, RESTARTS},
+    {"full-disk", fill_disk, 2, OUTAGE | STEP_NEW_ONLY, EXITS},
+    {"read-errors", fail_reads, 4, OUTAGE | STEP_NEW_ONLY, EXITS | SYMPTOM_CORRUPTION},
+    {"write-errors", fail_writes, 2, OUTAGE | STEP_NEW_ONLY, EXITS},
+    {"clock-drift", drift_clock, 1, STEP_LASTS, 0},
+    {"clock-step", step_clock, 1, STEP_LASTS, 0},
+    {"corrupt", disk_files_corrupt, 3, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
+    {"diverge", disk_files_diverge, 2, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
+    {"clone", disk_files_clone, 2, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
+    {"add", procedure_add, 3, MAINTENANCE, 0},
+    {"remove", procedure_remove, 2, MAINTENANCE, DISRUPTS},
+    {"replace", procedure_replace, 4, MAINTENANCE, DISRUPTS},
+    {"transfer", procedure_transfer, 2, STEP_PROCEDURE, SYMPTOM_ELECTION},
+    {"priority", procedure_set_priority, 1, STEP_PROCEDURE, SYMPTOM_ELECTION},
+    {"inspect", procedure_inspect, 1, STEP_PROCEDURE, 0},
+    {"revoke", procedure_revoke, 1, STEP_PROCEDURE, 0},
+    {"large-values", load_large_values, 1, STEP_PROCEDURE, 0},
+    {"many-keys", load_many_keys, 1, STEP_PROCEDURE, 0},
+    {"restore", copies_restore_backup, 1, STEP_PROCEDURE, 0},
+    {"restore-etcd", copies_restore_etcd_snapshot, 1, STEP_PROCEDURE, 0},
+    {"restore-member", copies_restore_member, 1, MAINTENANCE, DISRUPTS},
+    {"standby", copies_promote_standby, 1, STEP_PROCEDURE, 0},
+    {"upgrade", procedure_upgrade, 1, MAINTENANCE, DISRUPTS},
+    {NULL, NULL, 0, 0, 0},
 };

@@ -48,12 +48,15 @@ static bool is_listed(const char *list, const char *word)
 /* A run with few kinds repeats their combinations, and no other fault hides their effects. */
 static size_t draw_kinds(const char *wanted, uint64_t *random, const struct step_kind **out)
 {
-    const unsigned rarity = ONE_OF_NUMBERS(random, 2, 4, 8);
+    const unsigned rarity = ONE_OF_NUMBERS(random, 6, 12, 20);
+    /* Without outages, few symptoms have an explanation. */
+    const bool is_gentle = task_one_in(random, 8);
     size_t count = 0;
 
     do {
         for (const struct step_kind *kind = fault_kinds; kind->name != NULL; kind++) {
-            bool is_drawn = task_one_in(random, rarity);
+            bool is_drawn = test_random_below(random, is_gentle ? 5 : rarity) < kind->weight &&
+                            !(is_gentle && (kind->symptoms & SYMPTOM_LOST_LEASE) != 0);
 
             if (strcmp(kind->name, "upgrade") == 0) {
                 is_drawn = config.starts_old;
@@ -71,7 +74,7 @@ static size_t draw_kinds(const char *wanted, uint64_t *random, const struct step
 
 static void draw_times(struct step *step, uint64_t previous_ms, uint64_t *random)
 {
-    const uint64_t longest_ms = ONE_OF_NUMBERS(random, 300, 3000, 8000);
+    const uint64_t longest_ms = ONE_OF_NUMBERS(random, 300, 3000, 8000, 8000);
 
     /* Many steps begin while the cluster is still reacting to the previous one. */
     step->at_ms = (previous_ms + test_random_below(random, ONE_OF_NUMBERS(random, 50, 1500,
@@ -141,7 +144,7 @@ static void choose_hosts(struct step *step)
     const int busy = aims ? await_disk_work(step) : 0;
     const unsigned members = machine_hosts(ROLES_MEMBER);
     const unsigned some = (unsigned)test_random(&step->random);
-    const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, 0, some, members);
+    const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, some, members);
     const unsigned preferred =
         members & (busy != 0 ? HOST_BIT(busy)
                              : ONE_OF_NUMBERS(&step->random, HOST_BIT(monitor_leader()),

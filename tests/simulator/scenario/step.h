@@ -27,6 +27,7 @@ struct step_kind {
     const char *name;
     /* Returns false if the step does not apply to the cluster as it is, and did nothing. */
     bool (*run)(struct step *step);
+    unsigned weight; /* From 1 to 4: in proportion to the share of the runs that enable it. */
     unsigned traits;
     unsigned symptoms; /* What it explains on its hosts. */
 };
