@@ -372,7 +372,8 @@ Test(apply, configurations_take_effect_with_their_entries)
     MUST(apply_conf(m.apply, 1, conf, bytes, err));
     bytes = encode_conf(2, conf);
     MUST(apply_conf(m.apply, 3, conf, bytes, err));
-    cr_assert_eq(apply_conf(m.apply, 3, conf, bytes, NULL), MS_EPROTO);
+    MUST(apply_conf(m.apply, 3, conf, bytes, err)); /* From a raftd that has restarted. */
+    cr_assert_eq(apply_conf(m.apply, 2, conf, bytes, NULL), MS_EPROTO);
     cr_assert_eq(apply_conf(m.apply, 4, conf, bytes - 1, NULL), MS_ECORRUPT);
     expect_conf(&m, 0);
     MUST(apply_entries(m.apply, entries, 2, results, &count, err));
