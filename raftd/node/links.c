@@ -311,7 +311,8 @@ static void flush(struct raftd_links *links)
 /* Sends all pending messages on the apply link, the IPC link to storaged's main thread. */
 static int pump_apply(struct raftd_links *links)
 {
-    int rc = apply_client_pump(&links->storage->apply);
+    /* Until LOG_STATE arrives, the entries may belong to a log that storaged has replaced. */
+    int rc = links->storage->log.have_state ? apply_client_pump(&links->storage->apply) : MS_OK;
 
     if (rc == MS_OK) {
         rc = raftd_startup_load(links->startup);
