@@ -192,6 +192,11 @@ bool disk_files_diverge(struct step *step)
     return true;
 }
 
+void disk_files_set_lost(int host, bool is_lost)
+{
+    unrepaired_hosts = (unrepaired_hosts & ~HOST_BIT(host)) | (is_lost ? HOST_BIT(host) : 0);
+}
+
 unsigned disk_files_unrepaired(void)
 {
     return unrepaired_hosts;
@@ -201,12 +206,14 @@ bool disk_files_clone(struct step *step)
 {
     const unsigned symptoms = SYMPTOM_DEATH | SYMPTOM_EXIT | SYMPTOM_CORRUPTION;
     const struct machine *original = &machines[step->host];
+    const enum hold hold = task_one_in(&step->random, 3) ? HOLD_OFF : HOLD_KILLED;
+    struct client client;
 
     /* The copy of a sole voter is a working cluster. */
     if (config.nodes == 1) {
         return false;
     }
-    machine_hold(step->host, HOLD_OFF);
+    machine_hold(step->host, hold);
     machine_hold(HOST_CLONE, HOLD_OFF);
     files_copy_tree(original->dir, machines[HOST_CLONE].dir);
     machine_release(HOST_CLONE, HOLD_OFF);
@@ -215,8 +222,11 @@ bool disk_files_clone(struct step *step)
     machines[HOST_CLONE].backends = original->backends;
     machine_install(HOST_CLONE, ROLE_OUTSIDER, "%s", original->cluster_options);
     task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 2000)); /* Either of the two may be first. */
-    machine_release(step->host, HOLD_OFF);
-    task_sleep_ms(check_random_between(&step->random, 3000, 12000));
+    machine_release(step->host, hold);
+    step_wait(step);
+    rpc_init(&client, HOST_BIT(HOST_CLONE), "tester");
+    check_that(!serves_canary(&client), "a clone acts as a member: of host %d", step->host);
+    client_fini(&client);
     machine_erase(HOST_CLONE);
     monitor_forbid(HOST_BIT(HOST_CLONE), symptoms);
     return true;

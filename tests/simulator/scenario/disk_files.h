@@ -19,7 +19,10 @@ bool disk_files_may_lose(int host);
 /* Changes a value in the memory of a follower, and waits until the follower has repaired itself. */
 bool disk_files_diverge(struct step *step);
 
-/* Returns the set of hosts that have not served since their corruption. */
+/* Notes that a member has lost its whole disk, or that it has been replaced since. */
+void disk_files_set_lost(int host, bool is_lost);
+
+/* Returns the set of hosts that have not served since their corruption or loss. */
 unsigned disk_files_unrepaired(void);
 
 /* Runs a copy of a member's data directory at another address, where clients also use it. */

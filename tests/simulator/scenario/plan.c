@@ -24,6 +24,7 @@ static struct step steps[PLAN_ROUNDS_MAX * ROUND_STEPS_MAX];
 static struct step *steps_end = steps;
 static unsigned rounds;
 static unsigned finished_steps;
+static bool are_rounds_over; /* A procedure that begins now would meet no fault. */
 static pthread_mutex_t exclusive_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static bool has_trait(const struct step *step, enum step_trait trait)
@@ -171,7 +172,7 @@ static void *run_step(void *ctx)
     note_hosts(what, step->hosts);
     hosts = step->hosts;
     monitor_allow(hosts, step->kind->symptoms);
-    has_applied = step->kind->run(step);
+    has_applied = !are_rounds_over && step->kind->run(step);
     monitor_forbid(hosts, step->kind->symptoms);
     task_note("step %u %s %s", step->number, step->kind->name,
               has_applied ? "ends" : "does not apply");
@@ -244,6 +245,7 @@ static void run_round(unsigned round)
     task_sleep_ms(TASK_POLL_MS); /* A step that has just begun takes effect first. */
     check_majority();
     end_faults(0);
+    are_rounds_over = round == rounds;
     step_freeze(false);
 }
 

@@ -142,11 +142,13 @@ bool procedure_replace(struct step *step)
         return procedure_remove(step) && procedure_add(step);
     }
     task_note("host %d loses its disk", step->host);
+    disk_files_set_lost(step->host, true);
     machine_erase(step->host);
     if (!config.is_automatic) {
         remove_member(step->host);
     }
     add_member(step, step->host);
+    disk_files_set_lost(step->host, false);
     return true;
 }
 
