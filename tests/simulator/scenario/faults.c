@@ -350,6 +350,7 @@ const struct step_kind fault_kinds[] = {
     {"remove", procedure_remove, 2, MAINTENANCE, DISRUPTS},
     {"replace", procedure_replace, 4, MAINTENANCE, DISRUPTS},
     {"transfer", procedure_transfer, 2, STEP_PROCEDURE, SYMPTOM_ELECTION},
+    {"transfers", procedure_keep_transferring, 1, MAINTENANCE, SYMPTOM_ELECTION},
     {"priority", procedure_set_priority, 1, STEP_PROCEDURE, SYMPTOM_ELECTION},
     {"inspect", procedure_inspect, 1, STEP_PROCEDURE, 0},
     {"revoke", procedure_revoke, 1, STEP_PROCEDURE, 0},

@@ -8,6 +8,7 @@
 #include "tests/simulator/scenario/faults.h"
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/simulator/scenario/workload.h"
 #include "tests/support/files.h"
@@ -16,6 +17,7 @@ enum {
     ROUND_MS = 12000,
     ROUND_STEPS_MAX = 10,
     AIM_MS = 4000,
+    WRITE_US = 4000, /* About the time from connecting until a write is applied. */
     KINDS_MAX = 64,
     PROCEDURE_LIMIT_MS = 60000, /* For one procedure to finish, once all faults have ended. */
 };
@@ -138,11 +140,25 @@ static int await_disk_work(struct step *step)
     return host;
 }
 
+/* Chooses the exact moment of a fault. Returns the host that it should hit, or 0 for any. */
+static int aim(struct step *step)
+{
+    switch (test_random_below(&step->random, 4)) {
+    case 0:
+        return 0;
+    case 1:
+        rest_send_write(machine_any(machine_hosts(ROLE_VOTER), &step->random));
+        (void)usleep((useconds_t)test_random_below(&step->random, WRITE_US));
+        return 0;
+    default:
+        return await_disk_work(step);
+    }
+}
+
 static void choose_hosts(struct step *step)
 {
     static int previous;
-    const bool aims = has_trait(step, STEP_AIMS) && task_one_in(&step->random, 2);
-    const int busy = aims ? await_disk_work(step) : 0;
+    const int busy = has_trait(step, STEP_AIMS) ? aim(step) : 0;
     const unsigned members = machine_hosts(ROLES_MEMBER);
     const unsigned some = (unsigned)test_random(&step->random);
     const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, some, members);

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "supervisor/ctl/client/lease.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rpc.h"
@@ -9,7 +10,8 @@
 #include "tests/support/files.h"
 
 enum {
-    FIRST_ADDED_ID = 100
+    FIRST_ADDED_ID = 100,
+    TRANSFERS = 7
 };
 
 struct member {
@@ -157,6 +159,28 @@ bool procedure_transfer(struct step *step)
     const uint64_t id = member_at(step->host).id;
 
     return id != 0 && RPC_CLUSTER_CTL("leader transfer %" PRIu64, id);
+}
+
+bool procedure_keep_transferring(struct step *step)
+{
+    struct client_lease lease = {.ttl_s = 2};
+    struct client client;
+    struct ms_err err;
+    uint64_t ttl_s;
+    bool is_calm;
+
+    rpc_init(&client, step->hosts, "root");
+    is_calm = client_lease_grant(&lease, &client, &err) == MS_OK;
+    for (unsigned i = 0; is_calm && i < TRANSFERS; i++) {
+        is_calm = RPC_CLUSTER_CTL("%s", "leader transfer") &&
+                  !monitor_is_allowed(monitor_leader(), SYMPTOM_DEATH);
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+    check_that(!is_calm || monitor_is_allowed(step->host, SYMPTOM_LOST_LEASE) ||
+                   client_lease_get_ttl(&client, lease.id, &ttl_s, &err) != MS_OK || ttl_s == 0,
+               "an abandoned lease does not expire: %" PRIu64, lease.id);
+    client_fini(&client);
+    return is_calm;
 }
 
 bool procedure_set_priority(struct step *step)

@@ -22,6 +22,9 @@ bool procedure_replace(struct step *step);
 /* Tries once to transfer the leadership. */
 bool procedure_transfer(struct step *step);
 
+/* Transfers the leadership every second, and checks that an abandoned lease still expires. */
+bool procedure_keep_transferring(struct step *step);
+
 /* Changes a member's leader priority in its configuration file, and reloads that. */
 bool procedure_set_priority(struct step *step);
 
