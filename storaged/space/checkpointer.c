@@ -85,7 +85,10 @@ static void request_log_compaction(struct checkpointer *checkpointer, raft_index
     if (request.compact_index > checkpointer->done.requested_compact_index) {
         checkpointer->done.requested_compact_index = request.compact_index;
     }
-    placeholder_write_summary(checkpointer->options.config, checkpointer->options.engine);
+    /* An installation writes the summary of a newer state, on its own thread. */
+    if (!checkpointer->paused) {
+        placeholder_write_summary(checkpointer->options.config, checkpointer->options.engine);
+    }
     submit_compaction(checkpointer, request);
 }
 

@@ -160,6 +160,7 @@ static int measure_durable(struct rocks_engine *engine, struct ms_err *err)
 
         engine->durable_applied = durable.complete ? durable.meta.applied : 0;
         engine->flushes += engine->durable_applied > before;
+        engine->has_failed &= engine->durable_applied <= before;
     }
     rocks_value_release(engine->db, &value);
     return rc;
@@ -202,7 +203,8 @@ int rocks_engine_measure(struct rocks_engine *engine, struct ms_err *err)
         rocks_stats(engine->db, &stats);
         engine->used_bytes = stats.file_bytes + stats.write_buffer_bytes;
         engine->scratch_bytes = scratch_bytes(engine, &stats);
-        engine->has_failed = stats.background_errors > 0;
+        engine->has_failed |= stats.background_errors > engine->background_errors;
+        engine->background_errors = stats.background_errors;
         engine->unmeasured_bytes = 0;
     }
     return rc;

@@ -157,7 +157,8 @@ struct rocks_engine {
     uint64_t unmeasured_bytes;
     /* True if a manual RocksDB compaction was running when rocks_engine_measure() last ran. */
     bool compacting;
-    bool has_failed; /* True if a flush or compaction has failed. */
+    bool has_failed;            /* True if a flush or compaction has failed since the last flush. */
+    uint64_t background_errors; /* RocksDB's count of such failures, which never falls. */
     /*
      * True if the database is on a read-only disk and was opened through an overlay (see
      * readonly_overlay.h). Batches then need no disk space.

@@ -45,6 +45,7 @@ static int open_newest(struct state_dir *base, struct engine **out, const char *
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
     raft_index applied = base->min_applied;
     uint64_t newest = 0;
+    bool has_older;
     int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
 
     *out = NULL;
@@ -53,6 +54,7 @@ static int open_newest(struct state_dir *base, struct engine **out, const char *
     if (rc != MS_OK || newest == 0) {
         return rc;
     }
+    has_older = state_epochs_has_older(base->dir_fd, newest);
     state_dir_use(base, newest);
     options.directory = base->in_use.path;
     /*
@@ -60,8 +62,11 @@ static int open_newest(struct state_dir *base, struct engine **out, const char *
      * database for writing would delete the files of those flushes, so first find out whether the
      * log can replace them.
      */
-    if (base->min_applied > 0 && options.overlay_dir == NULL) {
+    if ((base->min_applied > 0 || has_older) && options.overlay_dir == NULL) {
         rc = rocks_engine_peek(&options, base->min_applied, &applied, err);
+        if (rc == MS_OK && applied == 0 && has_older) {
+            rc = MS_ENOENT; /* It was created, but never filled. */
+        }
     }
     if (rc == MS_OK && applied < base->min_applied) {
         *invalid_reason = "the state is older than the log's last snapshot";

@@ -190,6 +190,7 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
              valid = rocks_iter_next(iter)) {
             struct rocks_slice value;
             struct rocks_slice key;
+            int lookup;
 
             key.data = rocks_iter_key(iter, &key.bytes);
             value.data = rocks_iter_value(iter, &value.bytes);
@@ -197,11 +198,11 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
                 return MS_OK;
             }
             /* Unlike an entry, a truncated configuration is not always overwritten. */
-            rc = kind == ROCKS_LOG_KEY_CONF ? rocks_iter_check_exists(iter, err) : MS_OK;
-            if (rc == MS_OK) {
+            lookup = kind == ROCKS_LOG_KEY_CONF ? rocks_iter_check_exists(iter, &cause) : MS_OK;
+            if (lookup == MS_OK) {
                 rc = pass_record(reader, key, value, err);
-            } else if (rc == MS_ENOENT) {
-                rc = MS_OK;
+            } else if (lookup != MS_ENOENT) {
+                log_salvage_gap(reader->salvage, &cause);
             }
         }
         if (rc != MS_OK || rocks_iter_status(iter, &cause) == MS_OK) {

@@ -138,6 +138,13 @@ Test(rocks_state_dir, an_incomplete_state_is_freed_and_does_not_hide_the_previou
     cr_assert_not_null(engine);
     cr_assert_eq(count_states(dir), 1);
     engine_close(engine);
+
+    /* The same holds for a state that was closed before anything was loaded into it. */
+    MUST(state_dir_reset(state_dir, &engine, err));
+    engine_close(engine);
+    MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
+    cr_assert_eq(count_states(dir), 1);
+    engine_close(engine);
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
