@@ -223,6 +223,7 @@ bool disk_files_clone(struct step *step)
     machine_install(HOST_CLONE, ROLE_OUTSIDER, "%s", original->cluster_options);
     task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 2000)); /* Either of the two may be first. */
     machine_release(step->host, hold);
+    rpc_await_serving(step->host);
     step_wait(step);
     rpc_init(&client, HOST_BIT(HOST_CLONE), "tester");
     check_that(!serves_canary(&client), "a clone acts as a member: of host %d", step->host);

@@ -56,6 +56,19 @@ int64_t rest_begin_watch(int host, bool is_anonymous)
     return revision;
 }
 
+bool rest_post_anonymously(int host, const char *path, const char *body, const char *text)
+{
+    struct connection connection;
+    bool is_found;
+
+    init_connection(&connection, host);
+    connection.credentials = "";
+    is_found = connection_begin(&connection, "POST", path, "Connection: close\r\n", body) == 0 &&
+               connection_await(&connection, text);
+    connection_fini(&connection);
+    return is_found;
+}
+
 static void *send_write(void *ctx)
 {
     char value[SECTORS_BYTES + 1] = "";
