@@ -13,30 +13,29 @@ enum {
     PAUSE_MAX_MS = 5000
 };
 
-/* A thread that keeps making one kind of attempt on one host. */
-struct prober {
-    void (*attempt)(struct prober *prober);
+static struct prober {
     int host;
     unsigned attempts;
+    unsigned denials;
     uint64_t start_revision; /* Committed before the node started. 0 once a watch has passed it. */
-};
+} probers[HOSTS];
 
-static unsigned denials[HOSTS];
 static bool is_stopping;
 
-static void watch(struct prober *prober)
+static void *watch(void *ctx)
 {
-    if (prober->start_revision != 0) {
-        const int64_t revision = rest_begin_watch(prober->host, false);
+    struct prober *prober = ctx;
+    const uint64_t start_revision = prober->start_revision;
+    const int64_t revision = rest_begin_watch(prober->host, false);
 
-        if (revision >= 0) {
-            check_that((uint64_t)revision >= prober->start_revision,
-                       "a new watch replays the past: host %d: revision %" PRId64 " after %" PRIu64,
-                       prober->host, revision, prober->start_revision);
-            task_note("count: 1 watches after a start");
-            prober->start_revision = 0;
-        }
+    if (revision >= 0) {
+        check_that((uint64_t)revision >= start_revision,
+                   "a new watch replays the past: host %d: revision %" PRId64 " after %" PRIu64,
+                   prober->host, revision, start_revision);
+        task_note("count: 1 watches after a start");
+        prober->start_revision = 0;
     }
+    return NULL;
 }
 
 static bool call(struct prober *prober, enum v3_call_id method, const void *request)
@@ -49,7 +48,7 @@ static bool call(struct prober *prober, enum v3_call_id method, const void *requ
     client.sends_password = client.options.user != NULL;
     rc = client_invoke(&client, CLIENT_LOCAL, method, request, &err);
     client_fini(&client);
-    denials[prober->host] += rc == MS_EPERM;
+    prober->denials += rc == MS_EPERM;
     return rc == MS_OK;
 }
 
@@ -59,32 +58,47 @@ static void forbid(const struct prober *prober, bool is_served, const char *what
                prober->host);
 }
 
-static void read_without_permission(struct prober *prober)
+static void *read_anonymously(void *ctx)
 {
-    const struct v3_range_request range = {
-        .key = v3_text("/"), .range_end = v3_text("0"), .serializable = true};
+    static const char body[] = "{" ALL_KEYS_JSON ",\"serializable\":true}";
+    struct prober *prober = ctx;
 
-    /* The gRPC client first asks for the status, which could hide an unprotected read. */
-    forbid(prober,
-           rest_post_anonymously(prober->host, "/v3/kv/range",
-                                 "{" ALL_KEYS_JSON ",\"serializable\":true}", " 200 ") ||
-               call(prober, V3_CALL_RANGE, &range),
-           "read");
+    forbid(prober, rest_post_anonymously(prober->host, "/v3/kv/range", body, " 200 "), "read");
+    return NULL;
 }
 
-static void write_without_permission(struct prober *prober)
+static void *watch_anonymously(void *ctx)
 {
-    forbid(prober, call(prober, V3_CALL_PUT, &(struct v3_put_request){.key = v3_text("/intruder")}),
-           "write");
+    static const char body[] = "{\"create_request\":{" ALL_KEYS_JSON "}}";
+    struct prober *prober = ctx;
+
+    forbid(prober, rest_post_anonymously(prober->host, "/v3/watch", body, "\"events\""), "watch");
+    return NULL;
 }
 
-static void watch_without_permission(struct prober *prober)
+static void *try_other_apis(void *ctx)
 {
-    forbid(prober,
-           rest_post_anonymously(prober->host, "/v3/watch",
-                                 "{\"create_request\":{" ALL_KEYS_JSON "}}", "\"events\"") ||
-               rest_begin_watch(prober->host, true) >= 0,
-           "watch");
+    const struct v3_range_request range = {.key = v3_text("/bank/0"), .serializable = true};
+    const struct v3_put_request put = {.key = v3_text("/intruder")};
+    struct prober *prober = ctx;
+
+    forbid(prober, call(prober, V3_CALL_RANGE, &range), "read");
+    forbid(prober, call(prober, V3_CALL_PUT, &put), "write");
+    forbid(prober, rest_begin_watch(prober->host, true) >= 0, "watch");
+    return NULL;
+}
+
+/* Each request gets a thread, because one that the node delays must not keep others from trying. */
+static void attempt(struct prober *prober)
+{
+    if (prober->start_revision != 0) {
+        (void)pthread_detach(task_start(watch, prober));
+    }
+    if (config.has_auth) {
+        (void)pthread_detach(task_start(read_anonymously, prober));
+        (void)pthread_detach(task_start(watch_anonymously, prober));
+        (void)pthread_detach(task_start(try_other_apis, prober));
+    }
 }
 
 static void *probe(void *ctx)
@@ -102,41 +116,25 @@ static void *probe(void *ctx)
             prober->start_revision = machine->is_old ? 0 : machine->start_revision;
             pause_ms = PAUSE_MIN_MS;
         } else if (machine->pid != 0) {
-            prober->attempt(prober);
+            attempt(prober);
         }
     }
-    free(prober);
     return NULL;
-}
-
-static void start_prober(int host, void (*attempt)(struct prober *prober))
-{
-    struct prober *prober = malloc(sizeof(*prober));
-
-    check_that(prober != NULL, "no memory for a client");
-    *prober = (struct prober){.attempt = attempt, .host = host};
-    (void)task_start(probe, prober);
 }
 
 void gate_start(void)
 {
-    /* Each kind of request has its own thread, because a node that starts makes some of them wait.
-     */
     FOR_EACH_HOST(host, RPC_ANY_MEMBER | HOST_BIT(HOST_CLONE)) {
-        start_prober(host, watch);
-        if (config.has_auth) {
-            start_prober(host, read_without_permission);
-            start_prober(host, write_without_permission);
-            start_prober(host, watch_without_permission);
-        }
+        probers[host].host = host;
+        (void)task_start(probe, &probers[host]);
     }
 }
 
 void gate_stop(void)
 {
     FOR_EACH_HOST(host, config.has_auth ? machine_hosts(ROLE_VOTER) : 0) {
-        check_that(denials[host] > 0, "no request was denied: host %d", host);
-        task_note("count: %u denied requests", denials[host]);
+        check_that(probers[host].denials > 0, "no request was denied: host %d", host);
+        task_note("count: %u denied requests", probers[host].denials);
     }
     is_stopping = true;
 }
