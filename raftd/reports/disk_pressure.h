@@ -112,8 +112,8 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 
 /*
  * Recomputes the quorum's disk space level. If the local level changed, sends that level to the
- * leader, which may be 0, and to the members in conf. Call this function
- * in every main loop iteration of a running node.
+ * leader, which may be 0, and to the members in conf. Call this function in every main loop
+ * iteration of a running node.
  */
 void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, node_id leader,
                           const struct ms_conf_state *conf);

@@ -15,7 +15,7 @@
  * A child runs on the host of its parent. Each line that a process writes to its original standard
  * output or error is appended to SIM_ROOT/log as "SECONDS HOST PID TEXT", and printed with --log.
  * A process that aborts, or dies of a signal that no process has sent, fails the run, as does an
- * unknown system call. An abort after an injected write error is left to PROGRAM to judge. The last
+ * unknown system call. An abort after an injected write error is left to PROGRAM to check. The last
  * line of the output is "hash HASH simulated SECONDS cpu SECONDS". The exit status is that of
  * PROGRAM, SIM_EXIT_FAILED, or SIM_EXIT_UNSUPPORTED if this machine cannot simulate. Every program
  * must inherit LD_PRELOAD and OPENSSL_ia32cap.

@@ -24,7 +24,7 @@ struct window {
     const struct backup_name *first; /* A backup. */
     const struct backup_name *last;
     uint64_t end_hash; /* Of the timeline at last->index. */
-    bool is_verified;  /* If not, its further files are judged only by the listing. */
+    bool is_verified;  /* If not, its further files are not read. */
 };
 
 struct listing {

@@ -77,8 +77,12 @@ static void fixture_init(struct thread_fixture *f)
     (void)snprintf(f->dir, sizeof(f->dir), "%s/wal", f->root);
     options.directory = f->dir;
     cr_assert_eq(wal_open(&options, &f->store, NULL, NULL), MS_OK);
-    thread = (struct log_thread_options){
-        .store = f->store, .mark = &f->mark, .status = &f->status, .claim = claim, .ctx = f};
+    thread = (struct log_thread_options){.store = f->store,
+                                         .mark = &f->mark,
+                                         .status = &f->status,
+                                         .claim = claim,
+                                         .ctx = f,
+                                         .node_dir = f->root};
     cr_assert_eq(log_thread_start(&thread, &f->thread, NULL), MS_OK);
     ms_link_init_closed(&f->raftd);
 }
