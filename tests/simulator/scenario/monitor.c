@@ -45,6 +45,7 @@ static struct allowance {
 } allowances[HOSTS][SYMPTOMS];
 
 static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
+static int outages[HOSTS]; /* The present faults that can keep each node from starting. */
 static int leader;
 static unsigned elections;
 static pthread_t thread;
@@ -61,6 +62,7 @@ static struct allowance *allowance_of(int host, unsigned symptom)
 static void count_fault(unsigned hosts, unsigned symptoms, int change)
 {
     FOR_EACH_HOST(host, hosts) {
+        outages[host] += (symptoms & SYMPTOM_LOST_LEASE) != 0 ? change : 0;
         for (unsigned symptom = 1; symptom <= symptoms; symptom <<= 1) {
             if ((symptoms & symptom) != 0) {
                 allowance_of(host, symptom)->until_ms = task_now_ms() + MONITOR_GRACE_MS;
@@ -121,6 +123,16 @@ static void examine(int host, const char *message)
     }
 }
 
+/* A node may report corruption only at its next start, which another fault can postpone. */
+static void extend_grace(void)
+{
+    for (int host = 1; host < HOSTS; host++) {
+        if (outages[host] > 0 && monitor_is_allowed(host, SYMPTOM_CORRUPTION)) {
+            count_fault(HOST_BIT(host), SYMPTOM_CORRUPTION, 0);
+        }
+    }
+}
+
 static void *follow(void *ctx)
 {
     static const char field[] = " msg=\"";
@@ -130,6 +142,7 @@ static void *follow(void *ctx)
 
     while (!is_stopping) {
         task_sleep_ms(TASK_POLL_MS);
+        extend_grace();
         clearerr(log);
         while (getline(&line, &capacity, log) > 0) {
             const char *message = strstr(line, field);
