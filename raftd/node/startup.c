@@ -153,6 +153,7 @@ static void create_core(struct raftd_startup *startup)
     raftd_members_changed(startup->members);
     raftd_publisher_publish(startup->publisher);
     ms_log(MS_LOG_INFO, "recovered Raft state", MS_F_U64("term", startup->env->basic.term),
+           MS_F_U64("vote", startup->env->basic.vote),
            MS_F_U64("commit", startup->env->basic.commit),
            MS_F_U64("applied", startup->env->basic.applied),
            MS_F_U64("last_index", startup->env->basic.last_index),

@@ -106,6 +106,9 @@ static uint64_t number_after(const char *text, const char *name)
  */
 static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, const char *text)
 {
+    check_that(number_after(text, "compact_revision") > watcher->through,
+               "a watch is canceled without need: after revision %" PRIu64 ": %s", watcher->through,
+               text);
     watchers->compacted++;
     disconnect(watcher);
     event_history_add(&watchers->event_history, watcher);

@@ -6,7 +6,7 @@ SCENARIO_OBJ := $(call obj_of,$(sort $(wildcard tests/simulator/scenario/*.c)) \
 
 $(BUILD)/scenario: $(SCENARIO_OBJ) $(LIN_OBJ) $(SUPPORT_OBJ) $(BUILD)/libmetastore.a | $(BUILD)/simulator
 	$(call step,LD,$@)
-	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl $(LIBS_supervisor) $(LIBS_common)
+	$(Q)$(CC) $(LDFLAGS) -Wl,--wrap=connect -o $@ $^ -lcurl $(LIBS_supervisor) $(LIBS_common)
 
 SEEDS ?= 1-100
 .PHONY: simulate

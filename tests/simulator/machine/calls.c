@@ -142,6 +142,11 @@ static const struct rule rules[] = {
 #define SKIP_UNLESS(value, count) BPF_JUMP(BPF_JMP | BPF_JEQ, (value), 0, (count))
 #define RETURN(action)            BPF_STMT(BPF_RET, SECCOMP_RET_##action)
 
+static bool is_known(long number)
+{
+    return (size_t)number < COUNT(rules) && rules[number].name != NULL;
+}
+
 const struct sock_fprog *calls_filter(void)
 {
     static const struct sock_filter start[] = {
@@ -178,15 +183,15 @@ const struct sock_fprog *calls_filter(void)
         if (rules[number].is_untrapped) {
             code[filter.len++] = (struct sock_filter)SKIP_UNLESS(number, 1);
             code[filter.len++] = (struct sock_filter)RETURN(ALLOW);
+        } else if (is_known(number) && rules[number].handler == NULL && rules[number].result <= 0 &&
+                   rules[number].result != CALL_PASS) {
+            code[filter.len++] = (struct sock_filter)SKIP_UNLESS(number, 1);
+            code[filter.len++] =
+                (struct sock_filter)RETURN(ERRNO | (unsigned)-rules[number].result);
         }
     }
     code[filter.len++] = (struct sock_filter)RETURN(TRACE);
     return &filter;
-}
-
-static bool is_known(long number)
-{
-    return (size_t)number < COUNT(rules) && rules[number].name != NULL;
 }
 
 const char *calls_name(long number)

@@ -18,7 +18,7 @@ static struct process *find_process(int host, const char *name)
             return thread->process;
         }
     }
-    fail("host %d has no process %s for gdb", host, name);
+    fail("host %d has no process %s for gdb; give a name or a pid from the log", host, name);
 }
 
 int debugger_run(int host, const char *name)

@@ -380,6 +380,9 @@ static _Noreturn void become_program(char *const argv[], const struct sock_fprog
     if (close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC) != 0) {
         fail_unsupported("use close_range(), which needs Linux 5.11");
     }
+    if (syscall(SYS_pidfd_getfd, -1, 0, 0) < 0 && errno != EBADF) {
+        fail_unsupported("use pidfd_getfd()");
+    }
     if (ptrace(PTRACE_TRACEME, 0, NULL, NULL) != 0) {
         fail_unsupported("use ptrace");
     }

@@ -37,7 +37,6 @@ static struct teller {
 
 static struct ledger ledgers[BANK_TELLERS];
 static unsigned transfers;
-static bool is_stopping;
 
 static struct v3_request_op put_number(struct put *put, int64_t number)
 {
@@ -140,7 +139,7 @@ static void *run_teller(void *ctx)
 {
     struct teller *teller = ctx;
 
-    while (!is_stopping) {
+    while (!task_clients_stop || transfers == 0) {
         struct accounts accounts;
         const bool has_list = list_accounts(
             &teller->client, check_random_between(&teller->random, 1, ACCOUNTS + 4), &accounts);
@@ -195,15 +194,14 @@ void bank_start(uint64_t random)
     }
 }
 
-struct ledger *bank_stop(void)
+struct ledger *bank_finish(void)
 {
-    is_stopping = true;
+    TASK_AWAIT(transfers > 0, CONFIG_RECOVERY_MS, "no transfer succeeds");
     for (size_t i = 0; i < BANK_TELLERS; i++) {
         (void)pthread_join(tellers[i].thread, NULL);
         client_fini(&tellers[i].client);
         free(tellers[i].ballast);
     }
-    check_that(transfers > 0, "no transfer succeeded");
     task_note("count: %u transfers", transfers);
     return ledgers;
 }

@@ -17,8 +17,8 @@ enum {
 /* Creates the accounts, and starts the tellers. */
 void bank_start(uint64_t random);
 
-/* Stops the tellers, and returns their BANK_TELLERS ledgers of receipts. */
-struct ledger *bank_stop(void);
+/* Waits for the tellers to stop, and returns their BANK_TELLERS ledgers of receipts. */
+struct ledger *bank_finish(void);
 
 /*
  * Checks that a restored or promoted node has all writes up to `revision`, and reuses no revision.

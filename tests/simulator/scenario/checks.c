@@ -1,9 +1,13 @@
 #include "tests/simulator/scenario/checks.h"
 
+#include <string.h>
+
 #include "storaged/snapshot/files.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/client/scan.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 
@@ -60,25 +64,94 @@ static void check_all_leases_expire(void)
     client_fini(&client);
 }
 
-/* The keys and the history of a member. */
+static void check_key(struct client *client, const struct record *record)
+{
+    const struct v3_range_response *range;
+    struct ms_err err;
+    uint64_t ttl_s;
+
+    if (strcmp(record->key.data, REST_WRITE_KEY) == 0) {
+        check_that(record->version >= rest_writes.acknowledged &&
+                       record->version <= rest_writes.sent,
+                   "writes were lost or repeated: " REST_WRITE_KEY " has version %" PRIu64,
+                   record->version);
+    } else if (strncmp(record->key.data, "/once/", strlen("/once/")) == 0) {
+        check_that(record->version == 1, "a write was applied twice: %s", record->key.data);
+    } else if (record->lease != 0 &&
+               client_lease_get_ttl(client, record->lease, &ttl_s, &err) == MS_OK && ttl_s == 0) {
+        range = rpc_call(client, V3_CALL_RANGE,
+                         &(struct v3_range_request){.key = v3_text(record->key.data)});
+        check_that(range != NULL && range->count == 0, "a key outlives its lease: %s",
+                   record->key.data);
+    }
+}
+
+static void check_keys(void)
+{
+    struct page page = {0};
+    struct client client;
+    struct ms_err err;
+
+    rpc_init(&client, machine_hosts(ROLE_VOTER), "root");
+    check_that(scan_page(&client, query_prefix(bytes_of("/")), &page, &err) == MS_OK,
+               "cannot list the keys: %s", err.text);
+    for (size_t i = 0; i < page.records.count; i++) {
+        check_key(&client, &page.records.at[i]);
+    }
+    records_fini(&page.records);
+    client_fini(&client);
+}
+
+/* Returns a response, which must begin with a header, as all of etcd's do. */
+static const void *ask(struct client *client, enum v3_call_id method, const void *request)
+{
+    const struct v3_response_header *const *response = rpc_call(client, method, request);
+
+    check_that(response != NULL && (*response != NULL || config.starts_old),
+               "no valid response: %s", v3_calls[method].grpc_path);
+    return response;
+}
+
+/* What a member has stored. */
 struct state {
     uint64_t revision;
     uint64_t compact_revision;
-    uint32_t hash;
+    uint32_t hash;      /* Of the keys. */
+    uint64_t lease_sum; /* Of the IDs. */
+    uint64_t voter_sum;
+    uint64_t auth_revision;
+    size_t alarms;
 };
 
 static struct state state_of(int host)
 {
     const struct v3_hash_kv_response *response;
+    const struct v3_lease_leases_response *leases;
+    const struct v3_member_list_response *members;
+    const struct v3_auth_status_response *auth;
+    const struct v3_alarm_response *alarms;
     struct client client;
     struct state state;
 
     rpc_init(&client, HOST_BIT(host), "root");
-    response = rpc_call(&client, V3_CALL_HASH_KV, &(struct v3_hash_kv_request){0});
-    check_that(response != NULL, "a member does not hash its state: host %d", host);
-    state = (struct state){
-        message_header_revision(response->header),
-        response->compact_revision > 0 ? (uint64_t)response->compact_revision : 0, response->hash};
+    response = ask(&client, V3_CALL_HASH_KV, &(struct v3_hash_kv_request){0});
+    state = (struct state){.revision = message_header_revision(response->header),
+                           .compact_revision = response->compact_revision > 0
+                                                   ? (uint64_t)response->compact_revision
+                                                   : 0,
+                           .hash = response->hash};
+    leases = ask(&client, V3_CALL_LEASE_LEASES, &(struct v3_lease_leases_request){});
+    for (size_t i = 0; i < leases->leases.count; i++) {
+        state.lease_sum += (uint64_t)leases->leases.items[i].id;
+    }
+    members = ask(&client, V3_CALL_MEMBER_LIST, &(struct v3_member_list_request){0});
+    for (size_t i = 0; i < members->members.count; i++) {
+        state.voter_sum += members->members.items[i].is_learner ? 0 : members->members.items[i].id;
+    }
+    auth = ask(&client, V3_CALL_AUTH_STATUS, &(struct v3_auth_status_request){});
+    state.auth_revision = auth->auth_revision;
+    alarms = ask(&client, V3_CALL_ALARM, &(struct v3_alarm_request){0});
+    state.alarms = alarms->alarms.count;
     client_fini(&client);
     return state;
 }
@@ -92,7 +165,8 @@ static bool have_same_state(int host, int other)
         return false;
     }
     check_that(a.hash == b.hash, "the states differ: hosts %d and %d", host, other);
-    return true;
+    return a.lease_sum == b.lease_sum && a.voter_sum == b.voter_sum &&
+           a.auth_revision == b.auth_revision;
 }
 
 static bool has_compacted(int host)
@@ -102,19 +176,36 @@ static bool has_compacted(int host)
     return state.revision - state.compact_revision <= 2 * (uint64_t)config.history;
 }
 
+static void check_log_is_compacted(int host)
+{
+    const uint64_t last_index = rest_metric(host, "metastore_log_last_index");
+
+    check_that(process_ctl("-S %s snapshot", machines[host].dir), "a snapshot fails: host %d",
+               host);
+    TASK_AWAIT(rest_metric(host, "metastore_log_first_index") + config.catch_up_entries >=
+                   last_index,
+               CONFIG_RECOVERY_MS, "the log is not compacted: host %d", host);
+}
+
 void checks_at_rest(void)
 {
     const unsigned voters = machine_hosts(ROLE_VOTER);
     const int first = __builtin_ctz(voters);
 
     check_all_leases_expire();
+    check_keys();
+    TASK_AWAIT(state_of(first).alarms == 0, CONFIG_RECOVERY_MS, "an alarm remains");
     TASK_AWAIT(has_compacted(first), CONFIG_RECOVERY_MS, "the history is not compacted");
     FOR_EACH_HOST(host, voters) {
-        TASK_AWAIT(have_same_state(host, first), CONFIG_RECOVERY_MS,
-                   "a member does not catch up: host %d or %d", host, first);
+        TASK_AWAIT(host == first || have_same_state(host, first), CONFIG_RECOVERY_MS,
+                   "the states do not converge: hosts %d and %d", host, first);
         TASK_AWAIT(disk_files_count(host, "*/node/snap/*.@(snap|tmp|part)") <= SNAPSHOTS_MAX,
                    CONFIG_RECOVERY_MS, "old snapshots are not deleted: host %d", host);
         TASK_AWAIT(disk_files_count(host, "*/@(memory?/*/data.mdb|node/state-*/CURRENT)") == 1,
                    CONFIG_RECOVERY_MS, "old states are not deleted: host %d", host);
+    }
+    /* With RocksDB, only a flush allows a compaction, and none is due for so little data. */
+    if (strstr(machines[first].backends, "--storage memory") != NULL) {
+        check_log_is_compacted(first);
     }
 }

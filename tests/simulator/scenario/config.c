@@ -39,7 +39,8 @@ static void draw_options(uint64_t *random)
                   task_one_in(random, 3) ? "lease" : "safe");
     (void)fprintf(out, " --api-workers %u", ONE_OF_NUMBERS(random, 1, 1, 1, 1, 1, 1, 2, 3));
     (void)fprintf(out, " --snapshot-count %u", ONE_OF_NUMBERS(random, 20, 50, 100, 10000));
-    (void)fprintf(out, " --snapshot-catch-up-entries %u", ONE_OF_NUMBERS(random, 0, 10, 200));
+    (void)fprintf(out, " --snapshot-catch-up-entries %u", config.catch_up_entries);
+    (void)fprintf(out, " --liveness-deadline %u", ONE_OF_NUMBERS(random, 2000, 7000));
     (void)fprintf(out, " --history %u --history-retention 0", config.history);
     (void)fprintf(out, " --state-check-interval %us", config.checks_state_often ? 5 : 300);
     (void)fprintf(out, " --auth-token-ttl %us", ONE_OF_NUMBERS(random, 3, 3600));
@@ -59,6 +60,8 @@ void config_draw(uint64_t random)
     config.pause_max_ms = ONE_OF_NUMBERS(&random, 500, 2000, 2000, 2000, 4000, 4000);
     config.ballast_bytes = ONE_OF_NUMBERS(&random, 10, 1000, 5000, 50000);
     config.history = ONE_OF_NUMBERS(&random, 10, 100, 100000);
+    config.catch_up_entries = ONE_OF_NUMBERS(&random, 0, 10, 200);
+    config.shares_fate = task_one_in(&random, 5);
     draw_options(&random);
     draw_backends(&random);
     task_note("config: nodes=%d auth=%d backups=%d old=%d pause_max_ms=%u ballast_bytes=%u %s",

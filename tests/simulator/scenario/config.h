@@ -50,11 +50,13 @@ struct config {
     bool has_zones;
     bool is_automatic; /* The members use --auto-membership. */
     bool checks_state_often;
-    bool starts_old;        /* The initial members run CONFIG_OLD_PROGRAM. */
-    unsigned pause_max_ms;  /* The longest pause between two requests of a client. */
-    unsigned ballast_bytes; /* The largest value that a transaction writes to fill the log. */
-    unsigned history;       /* The value of --history. */
-    char options[512];      /* The options that all nodes share. */
+    bool shares_fate;      /* The members are in one rack, so a fault that spreads hits them all. */
+    bool starts_old;       /* The initial members run CONFIG_OLD_PROGRAM. */
+    unsigned pause_max_ms; /* The longest pause between two requests of a client. */
+    unsigned ballast_bytes;    /* The largest value that a transaction writes to fill the log. */
+    unsigned history;          /* The value of --history. */
+    unsigned catch_up_entries; /* The value of --snapshot-catch-up-entries. */
+    char options[512];         /* The options that all nodes share. */
     char backends[HOSTS][48];
 };
 

@@ -9,19 +9,26 @@
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
-static void start_single_node(int host)
+/* The steps take turns on HOST_RESTORED. */
+static pthread_mutex_t lock = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
+
+static void await_election(int host)
 {
     monitor_allow(HOST_BIT(host), SYMPTOM_ELECTION);
-    machine_install(host, ROLE_OUTSIDER, "--id 1 --cluster %s",
-                    machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
     rpc_await_serving(host);
     monitor_forbid(HOST_BIT(host), SYMPTOM_ELECTION);
+}
+
+static void start_single_node(int host)
+{
+    machine_install(host, ROLE_OUTSIDER, "--id 1 --cluster %s",
+                    machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
+    await_election(host);
 }
 
 /* Restores a source that must have all writes up to `revision`. */
 static void restore(const char *source, const char *option, uint64_t revision, bool may_renumber)
 {
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     const struct machine *machine = &machines[HOST_RESTORED];
 
     (void)pthread_mutex_lock(&lock);
@@ -32,11 +39,29 @@ static void restore(const char *source, const char *option, uint64_t revision, b
             machine_urls(HOST_BIT(HOST_RESTORED), CONFIG_PEER_PORT).text, machine->backends)) == 0,
         "a restore failed: %s %s", source, option);
     /* What the command has reported as restored must be durable. */
-    machine_hold(HOST_RESTORED, HOLD_OFF);
-    machine_release(HOST_RESTORED, HOLD_OFF);
+    machine_restart(HOST_BIT(HOST_RESTORED), HOLD_OFF);
     start_single_node(HOST_RESTORED);
     bank_check_copy(HOST_RESTORED, revision, may_renumber);
     machine_erase(HOST_RESTORED);
+    (void)pthread_mutex_unlock(&lock);
+}
+
+/* Restores a backup that was written just before a power cut. */
+static void restore_local_backup(uint64_t revision)
+{
+    char dir[FILES_PATH_BYTES];
+
+    files_path(dir, sizeof(dir), SIM_ROOT "/disk%d", HOST_RESTORED);
+    (void)pthread_mutex_lock(&lock);
+    while (
+        process_wait(process_start(
+            HOST_RESTORED, SIM_BIN_DIR "/metastorectl -e %s %s --timeout 4 backup --backup-dir %s",
+            machine_urls(machine_hosts(ROLES_MEMBER), CONFIG_CLIENT_PORT).text, RPC_CTL_LOGIN,
+            dir)) != 0) {
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+    machine_restart(HOST_BIT(HOST_RESTORED), HOLD_OFF);
+    restore(dir, "", revision, false);
     (void)pthread_mutex_unlock(&lock);
 }
 
@@ -46,14 +71,17 @@ bool copies_restore_backup(struct step *step)
     char target[48];
     bool is_archived;
 
-    /* The restore must find the newest state among this backup and any scheduled ones. */
+    if (!config.has_scheduled_backups) {
+        restore_local_backup(revision);
+        return true;
+    }
+    /* The restore must find the newest state among this backup and the scheduled ones. */
     while (!RPC_CLUSTER_CTL("backup --backup-dir %s", CONFIG_BACKUP_DIR)) {
         task_sleep_ms(RPC_RETRY_MS);
     }
     step_wait(step);
     files_path(target, sizeof(target), "--to-revision %" PRIu64, revision);
-    is_archived = config.has_scheduled_backups &&
-                  process_ctl("restore " CONFIG_BACKUP_DIR " %s --dry-run", target);
+    is_archived = process_ctl("restore " CONFIG_BACKUP_DIR " %s --dry-run", target);
     restore(CONFIG_BACKUP_DIR, is_archived ? target : "", revision, false);
     return true;
 }
@@ -148,6 +176,8 @@ bool copies_promote_standby(struct step *step)
     }
     check_that(process_ctl("mirror promote -e %s --user " RPC_ROOT_LOGIN, standby.text),
                "the promotion failed");
+    machine_restart(HOST_BIT(HOST_STANDBY), HOLD_OFF);
+    await_election(HOST_STANDBY);
     bank_check_copy(HOST_STANDBY, revision, false);
     machine_erase(HOST_STANDBY);
     is_running = false;

@@ -27,12 +27,15 @@ static struct caller {
     struct reply reply;
 } writer, holder;
 
-static bool is_stopping;
+static bool must_move(const struct caller *caller)
+{
+    return caller->reply.status == 0 || machines[caller->host].role != ROLE_VOTER;
+}
 
 /* Stays with one voter until the connection breaks. Returns true if the call succeeds. */
 static bool call(struct caller *caller, const char *path, const char *body)
 {
-    if (caller->reply.status == 0 || machines[caller->host].role != ROLE_VOTER) {
+    if (must_move(caller)) {
         const int host = machine_any(machine_hosts(ROLE_VOTER), &caller->random);
         const struct sockaddr_in address = rest_address(host);
 
@@ -53,7 +56,7 @@ static const char *find(const struct caller *caller, const char *text)
 
 static void *write_once(void *ctx)
 {
-    for (unsigned number = 0; !is_stopping; number++) {
+    for (unsigned number = 0; !task_clients_stop; number++) {
         char body[BODY_BYTES];
 
         /* In base64, "MDA" and a digit give three printable characters. */
@@ -75,9 +78,14 @@ static void *hold_lease(void *ctx)
 {
     char lease[BODY_BYTES] = "";
 
-    while (!is_stopping) {
+    while (!task_clients_stop) {
         const uint64_t began_ms = task_now_ms();
 
+        /* Renewals have gone to a member that is down, so another one may find the lease expired.
+         */
+        if (must_move(&holder) && monitor_is_allowed(holder.host, SYMPTOM_LOST_LEASE)) {
+            lease[0] = '\0';
+        }
         if (lease[0] == '\0') {
             if (call(&holder, "/v3/lease/grant", "{\"TTL\":2}")) {
                 files_path(lease, sizeof(lease), "{" ID_FIELD "%lld\"}",
@@ -97,16 +105,16 @@ static void *hold_lease(void *ctx)
 
 void deadlines_start(uint64_t random)
 {
-    monitor_allow(HOST_BIT(1), config.starts_old ? SYMPTOM_LOST_LEASE : 0); /* A fault of 0.3.0. */
+    monitor_allow(HOST_BIT(MONITOR_CLUSTER),
+                  config.starts_old ? SYMPTOM_LOST_LEASE : 0); /* A fault of 0.3.0. */
     writer.random = test_random(&random);
     holder.random = test_random(&random);
     writer.thread = task_start(write_once, NULL);
     holder.thread = task_start(hold_lease, NULL);
 }
 
-void deadlines_stop(void)
+void deadlines_finish(void)
 {
-    is_stopping = true;
     (void)pthread_join(writer.thread, NULL);
     (void)pthread_join(holder.thread, NULL);
 }

@@ -11,7 +11,7 @@
 /* Starts the clients. */
 void deadlines_start(uint64_t random);
 
-/* Stops them. The lease is left to expire. */
-void deadlines_stop(void);
+/* Waits for them to stop. The lease is left to expire. */
+void deadlines_finish(void);
 
 #endif

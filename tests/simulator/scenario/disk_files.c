@@ -188,6 +188,7 @@ bool disk_files_diverge(struct step *step)
         task_sleep_ms(RPC_RETRY_MS);
     }
     client_fini(&client);
+    monitor_forbid(RPC_ANY_MEMBER, SYMPTOM_DIVERGENCE);
     unrepaired_hosts &= ~step->hosts;
     return true;
 }

@@ -215,7 +215,7 @@ static void start_cluster(bool uses_leader_lease)
         config.options, sizeof(config.options),
         "--peer-allow-plaintext --api-workers 1 --request-timeout 10s --liveness-deadline %d --read-mode %s",
         LIVENESS_DEADLINE_MS, uses_leader_lease ? "lease" : "safe");
-    monitor_allow(MEMBERS, SYMPTOM_ELECTION);
+    monitor_allow(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
     machine_start_cluster();
     connection_print_requests();
     FOR_EACH_HOST(host, MEMBERS) {

@@ -84,7 +84,7 @@ static void refresh(const struct setting *setting)
 
 static void begin_setting(const struct step *step, struct setting *setting)
 {
-    task_note("step %u sets the value %" PRId64, step->number, setting->value);
+    task_note("step %u has the strength %" PRId64, step->number, setting->value);
     setting->hosts = step->hosts;
     LIST_INSERT_HEAD(&settings, setting, link);
     refresh(setting);
@@ -224,7 +224,10 @@ static bool cut_link(struct step *step)
         machine_any((machine_hosts(ROLES_MEMBER) | HOST_BIT(0)) & ~step->hosts, &step->random);
 
     task_note("step %u cuts the link to host %d", step->number, peer);
-    return set_links(step, SIM_LINK_LOSS, HOST_BIT(peer), HOST_BIT(peer), 100);
+    monitor_allow(HOST_BIT(peer) & SERVERS, step->kind->symptoms);
+    (void)set_links(step, SIM_LINK_LOSS, HOST_BIT(peer), HOST_BIT(peer), 100);
+    monitor_forbid(HOST_BIT(peer) & SERVERS, step->kind->symptoms);
+    return true;
 }
 
 static bool lose_packets(struct step *step)
@@ -273,10 +276,7 @@ static bool fail_disk(struct step *step, enum sim_command command, unsigned perc
     const unsigned restarted = ONE_OF_NUMBERS(&step->random, 0, step->hosts);
 
     begin_setting(step, &errors);
-    FOR_EACH_HOST(host, restarted) {
-        machine_hold(host, HOLD_KILLED);
-        machine_release(host, HOLD_KILLED);
-    }
+    machine_restart(restarted, HOLD_KILLED);
     step_wait(step);
     end_setting(&errors);
     return true;
@@ -316,7 +316,8 @@ enum {
     OUTAGE = STEP_LASTS | STEP_SPREADS | STEP_AIMS,
     MAINTENANCE = STEP_PROCEDURE | STEP_EXCLUSIVE,
     DISRUPTS = SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE,
-    RESTARTS = DISRUPTS | SYMPTOM_DEATH,
+    HALTS = DISRUPTS | SYMPTOM_UNHEALTHY,
+    RESTARTS = HALTS | SYMPTOM_DEATH,
     EXITS = RESTARTS | SYMPTOM_EXIT
 };
 
@@ -324,15 +325,15 @@ const struct step_kind fault_kinds[] = {
     /* name, function, weight, traits, symptoms */
     {"kill-worker", kill_worker, 3, STEP_AIMS, RESTARTS},
     {"pause-worker", pause_worker, 2, STEP_AIMS, RESTARTS},
-    {"pause-storaged", pause_storaged, 3, STEP_AIMS, SYMPTOM_ELECTION | SYMPTOM_DEATH},
-    {"stop", stop_node, 2, OUTAGE, DISRUPTS},
-    {"kill", kill_node, 2, OUTAGE, DISRUPTS},
-    {"pause", pause_node, 2, OUTAGE, DISRUPTS},
-    {"power", cut_power, 4, OUTAGE, DISRUPTS},
+    {"pause-storaged", pause_storaged, 3, STEP_AIMS, RESTARTS & ~SYMPTOM_LOST_LEASE},
+    {"stop", stop_node, 2, OUTAGE, HALTS},
+    {"kill", kill_node, 2, OUTAGE, HALTS},
+    {"pause", pause_node, 2, OUTAGE, HALTS},
+    {"power", cut_power, 4, OUTAGE, HALTS},
     {"partition", partition, 3, OUTAGE, DISRUPTS},
     {"cut-outgoing", cut_outgoing, 2, STEP_LASTS, DISRUPTS},
     {"cut-incoming", cut_incoming, 2, STEP_LASTS, DISRUPTS},
-    {"cut-link", cut_link, 2, 0, DISRUPTS},
+    {"cut-link", cut_link, 2, STEP_LASTS, DISRUPTS},
     {"loss", lose_packets, 2, 0, DISRUPTS},
     {"delay", delay_packets, 2, 0, DISRUPTS},
     {"reset", reset_connections, 2, STEP_AIMS, 0},
@@ -343,23 +344,23 @@ const struct step_kind fault_kinds[] = {
     {"write-errors", fail_writes, 2, OUTAGE | STEP_NEW_ONLY, EXITS},
     {"clock-drift", drift_clock, 1, STEP_LASTS, 0},
     {"clock-step", step_clock, 1, STEP_LASTS, 0},
-    {"corrupt", disk_files_corrupt, 3, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
-    {"diverge", disk_files_diverge, 2, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
-    {"clone", disk_files_clone, 2, MAINTENANCE | STEP_NEW_ONLY, DISRUPTS},
+    {"corrupt", disk_files_corrupt, 3, MAINTENANCE | STEP_NEW_ONLY, HALTS},
+    {"diverge", disk_files_diverge, 2, MAINTENANCE | STEP_NEW_ONLY, HALTS},
+    {"clone", disk_files_clone, 2, MAINTENANCE | STEP_NEW_ONLY, HALTS},
     {"add", procedure_add, 3, MAINTENANCE, 0},
-    {"remove", procedure_remove, 2, MAINTENANCE, DISRUPTS},
-    {"replace", procedure_replace, 4, MAINTENANCE, DISRUPTS},
-    {"transfer", procedure_transfer, 2, STEP_PROCEDURE, SYMPTOM_ELECTION},
-    {"transfers", procedure_keep_transferring, 1, MAINTENANCE, SYMPTOM_ELECTION},
-    {"priority", procedure_set_priority, 1, STEP_PROCEDURE, SYMPTOM_ELECTION},
+    {"remove", procedure_remove, 2, MAINTENANCE, HALTS},
+    {"replace", procedure_replace, 4, MAINTENANCE, HALTS},
+    {"transfer", procedure_transfer, 2, STEP_PROCEDURE | STEP_ROAMS, SYMPTOM_ELECTION},
+    {"transfers", procedure_keep_transferring, 1, MAINTENANCE | STEP_ROAMS, SYMPTOM_ELECTION},
+    {"priority", procedure_set_priority, 1, STEP_PROCEDURE, 0},
     {"inspect", procedure_inspect, 1, STEP_PROCEDURE, 0},
     {"revoke", procedure_revoke, 1, STEP_PROCEDURE, 0},
     {"large-values", load_large_values, 1, STEP_PROCEDURE, 0},
     {"many-keys", load_many_keys, 1, STEP_PROCEDURE, 0},
     {"restore", copies_restore_backup, 1, STEP_PROCEDURE, 0},
     {"restore-etcd", copies_restore_etcd_snapshot, 1, STEP_PROCEDURE, 0},
-    {"restore-member", copies_restore_member, 1, MAINTENANCE, DISRUPTS},
+    {"restore-member", copies_restore_member, 1, MAINTENANCE, HALTS},
     {"standby", copies_promote_standby, 1, STEP_PROCEDURE, 0},
-    {"upgrade", procedure_upgrade, 1, MAINTENANCE, DISRUPTS},
+    {"upgrade", procedure_upgrade, 1, MAINTENANCE | STEP_ROAMS, HALTS},
     {NULL, NULL, 0, 0, 0},
 };

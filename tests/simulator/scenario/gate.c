@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
@@ -20,8 +21,6 @@ static struct prober {
     uint64_t start_revision; /* Committed before the node started. 0 once a watch has passed it. */
 } probers[HOSTS];
 
-static bool is_stopping;
-
 static void *watch(void *ctx)
 {
     struct prober *prober = ctx;
@@ -38,13 +37,14 @@ static void *watch(void *ctx)
     return NULL;
 }
 
-static bool call(struct prober *prober, enum v3_call_id method, const void *request)
+static bool call(struct prober *prober, const char *user, enum v3_call_id method,
+                 const void *request)
 {
     struct client client;
     struct ms_err err;
     int rc;
 
-    rpc_init(&client, HOST_BIT(prober->host), ++prober->attempts % 3 == 0 ? "guest" : NULL);
+    rpc_init(&client, HOST_BIT(prober->host), user);
     client.sends_password = client.options.user != NULL;
     rc = client_invoke(&client, CLIENT_LOCAL, method, request, &err);
     client_fini(&client);
@@ -78,13 +78,38 @@ static void *watch_anonymously(void *ctx)
 
 static void *try_other_apis(void *ctx)
 {
-    const struct v3_range_request range = {.key = v3_text("/bank/0"), .serializable = true};
-    const struct v3_put_request put = {.key = v3_text("/intruder")};
+    static const char *const users[] = {NULL, "guest", "tester"};
+    /* Both reach just beyond the range of "tester". */
+    const struct v3_range_request range = {
+        .key = v3_text("/"), .range_end = v3_text("~0"), .serializable = true};
+    const struct v3_put_request put = {.key = v3_text("~")};
     struct prober *prober = ctx;
+    const char *user = users[prober->attempts++ % COUNT_OF(users)];
 
-    forbid(prober, call(prober, V3_CALL_RANGE, &range), "read");
-    forbid(prober, call(prober, V3_CALL_PUT, &put), "write");
+    forbid(prober, call(prober, user, V3_CALL_RANGE, &range), "read");
+    forbid(prober, call(prober, user, V3_CALL_PUT, &put), "write");
     forbid(prober, rest_begin_watch(prober->host, true) >= 0, "watch");
+    return NULL;
+}
+
+/* As in etcd, a member without a leader is still healthy, or a probe would restart them all. */
+static void *check_health(void *ctx)
+{
+    const struct prober *prober = ctx;
+    const struct v3_health_check_response *response;
+    struct client client;
+    struct ms_err err;
+
+    rpc_init(&client, HOST_BIT(prober->host), NULL);
+    if (client_invoke(&client, CLIENT_LOCAL, V3_CALL_HEALTH_CHECK,
+                      &(struct v3_health_check_request){0}, &err) == MS_OK) {
+        response = client.response.fields;
+        if (response->status != V3_HEALTH_SERVING &&
+            !monitor_is_allowed(prober->host, SYMPTOM_CORRUPTION)) {
+            monitor_report(prober->host, SYMPTOM_UNHEALTHY, "NOT_SERVING");
+        }
+    }
+    client_fini(&client);
     return NULL;
 }
 
@@ -93,6 +118,8 @@ static void attempt(struct prober *prober)
 {
     if (prober->start_revision != 0) {
         (void)pthread_detach(task_start(watch, prober));
+    } else if (machines[prober->host].role == ROLE_VOTER && !machines[prober->host].is_old) {
+        (void)pthread_detach(task_start(check_health, prober));
     }
     if (config.has_auth) {
         (void)pthread_detach(task_start(read_anonymously, prober));
@@ -107,7 +134,8 @@ static void *probe(void *ctx)
     const struct machine *machine = &machines[prober->host];
     unsigned starts = machine->starts;
 
-    for (uint64_t pause_ms = PAUSE_MAX_MS; !is_stopping;
+    for (uint64_t pause_ms = PAUSE_MAX_MS;
+         !task_clients_stop || (config.has_auth && prober->denials == 0);
          pause_ms = MIN(4 * pause_ms, PAUSE_MAX_MS)) {
         machine_await_start(prober->host, starts, pause_ms);
         if (machine->starts != starts) {
@@ -130,11 +158,11 @@ void gate_start(void)
     }
 }
 
-void gate_stop(void)
+void gate_finish(void)
 {
     FOR_EACH_HOST(host, config.has_auth ? machine_hosts(ROLE_VOTER) : 0) {
-        check_that(probers[host].denials > 0, "no request was denied: host %d", host);
+        TASK_AWAIT(probers[host].denials > 0, CONFIG_RECOVERY_MS, "no request was denied: host %d",
+                   host);
         task_note("count: %u denied requests", probers[host].denials);
     }
-    is_stopping = true;
 }

@@ -8,7 +8,7 @@
 /* Starts the clients. If authentication is configured, every member must have enabled it. */
 void gate_start(void);
 
-/* Checks that every voter has denied a request, and stops the clients. */
-void gate_stop(void);
+/* Checks that every voter has denied a request. The clients are stopping. */
+void gate_finish(void);
 
 #endif

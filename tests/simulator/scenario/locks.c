@@ -18,7 +18,7 @@ static struct contender {
 
 static uint64_t last_token;
 static unsigned acquisitions;
-static bool is_stopping;
+static bool is_done; /* The lock has had a holder since the clients were told to stop. */
 
 static void claim(struct contender *self, const struct client_mutex *mutex)
 {
@@ -30,6 +30,7 @@ static void claim(struct contender *self, const struct client_mutex *mutex)
     check_that(mutex->revision >= last_token,
                "a lock's token went back: %" PRIu64 " after %" PRIu64, mutex->revision, last_token);
     acquisitions += mutex->revision > last_token;
+    is_done = task_clients_stop;
     last_token = mutex->revision;
     self->holds_until = mutex->lease.give_up_at;
 }
@@ -41,7 +42,7 @@ static void contend(struct contender *self, struct client *client)
     struct ms_err err;
     int rc = client_mutex_enqueue(&mutex, bytes_of(""), &err);
 
-    while (rc == MS_OK && !is_stopping && !client_has_passed(release_at)) {
+    while (rc == MS_OK && !is_done && !client_has_passed(release_at)) {
         rc = client_mutex_poll(&mutex, release_at, &err);
         if (rc == MS_OK && mutex.is_holder && !client_has_passed(mutex.lease.give_up_at)) {
             claim(self, &mutex);
@@ -69,7 +70,7 @@ static void *run_contender(void *ctx)
     struct client client;
 
     rpc_init(&client, RPC_ANY_MEMBER, "tester");
-    while (!is_stopping) {
+    while (!is_done) {
         contend(self, &client);
         client_next_endpoint(&client);
         task_sleep_ms(test_random_below(&self->random, config.pause_max_ms));
@@ -86,12 +87,9 @@ void locks_start(uint64_t random)
     }
 }
 
-void locks_stop(void)
+void locks_finish(void)
 {
-    const unsigned before = acquisitions;
-
-    TASK_AWAIT(acquisitions > before, CONFIG_RECOVERY_MS, "nobody acquires the lock");
-    is_stopping = true;
+    TASK_AWAIT(is_done, CONFIG_RECOVERY_MS, "nobody acquires the lock");
     for (size_t i = 0; i < CONTENDERS; i++) {
         (void)pthread_join(contenders[i].thread, NULL);
     }

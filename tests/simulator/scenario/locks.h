@@ -10,7 +10,7 @@
 /* Starts the contenders. */
 void locks_start(uint64_t random);
 
-/* Checks that the lock can still be acquired, and stops the contenders. */
-void locks_stop(void);
+/* Checks that the lock can still be acquired, and waits for the contenders to stop. */
+void locks_finish(void);
 
 #endif

@@ -11,7 +11,9 @@
 #include "tests/support/files.h"
 
 enum {
-    RESTART_DELAY_MS = 1000
+    RESTART_DELAY_MS = 1000,
+    RESTART_INTENSITY = 10, /* The default of --restart-intensity. */
+    EXIT_CRASH_LOOP = 3
 };
 
 struct machine machines[HOSTS];
@@ -128,8 +130,12 @@ static void *manage(void *ctx)
         machine->pid = 0;
         task_note("the node on host %d ended with status %d", host, status);
         if (!services[host].was_stopped) {
-            monitor_report(host, SYMPTOM_EXIT, "the node ended by itself");
             task_sleep_ms(RESTART_DELAY_MS);
+            if (status != EXIT_CRASH_LOOP || monitor_deaths(host) <= RESTART_INTENSITY) {
+                monitor_report(host, SYMPTOM_EXIT, "the node ended by itself");
+            }
+        } else if (status != 0 && status != 128 + SIGKILL && status != 128 + SIGTERM) {
+            monitor_report(host, SYMPTOM_DEATH, "a graceful stop failed");
         }
     }
     return NULL;
@@ -150,11 +156,10 @@ void machine_install(int host, enum role role, const char *format, ...)
 void machine_await_start(int host, unsigned starts, uint64_t limit_ms)
 {
     const uint64_t end_ms = task_now_ms() + limit_ms;
-    const struct timespec end = {(time_t)(end_ms / 1000), (long)(end_ms % 1000 * 1000000)};
 
     (void)pthread_mutex_lock(&lock);
     while (machines[host].starts == starts &&
-           pthread_cond_clockwait(&services[host].started, &lock, CLOCK_MONOTONIC, &end) == 0) {
+           task_wait_until(&services[host].started, &lock, end_ms)) {
     }
     (void)pthread_mutex_unlock(&lock);
 }
@@ -163,6 +168,7 @@ void machine_erase(int host)
 {
     machines[host].role = ROLE_UNUSED;
     machine_hold(host, HOLD_OFF);
+    task_note(MONITOR_ERASED "%d", host);
     machines[host].is_old = false;
     check_that(files_remove_tree(machines[host].dir), "cannot remove %s", machines[host].dir);
     machine_release(host, HOLD_OFF);
@@ -171,16 +177,18 @@ void machine_erase(int host)
 void machine_hold(int host, enum hold hold)
 {
     struct service *service = &services[host];
+    bool was_stopped;
 
     (void)pthread_mutex_lock(&lock);
+    was_stopped = service->was_stopped;
     service->was_stopped |= hold != HOLD_PAUSED;
     if (service->holds[hold]++ == 0) {
         if (hold == HOLD_PAUSED) {
             sim_control(SIM_PAUSE_HOST, host, 1, 0);
         } else if (hold != HOLD_STOPPED) {
             sim_control(hold == HOLD_OFF ? SIM_POWER_OFF : SIM_KILL_HOST, host, 0, 0);
-        } else if (machines[host].pid != 0) {
-            (void)kill(machines[host].pid, SIGTERM);
+        } else if (machines[host].pid != 0 && !was_stopped) {
+            (void)kill(machines[host].pid, SIGTERM); /* A second one would kill the workers. */
         }
     }
     (void)pthread_mutex_unlock(&lock);
@@ -189,11 +197,26 @@ void machine_hold(int host, enum hold hold)
 void machine_release(int host, enum hold hold)
 {
     (void)pthread_mutex_lock(&lock);
+    /* The time limit of a graceful stop can end during a pause. */
+    if (hold == HOLD_PAUSED && services[host].was_stopped && machines[host].pid != 0) {
+        monitor_allow(HOST_BIT(host), SYMPTOM_DEATH);
+        monitor_forbid(HOST_BIT(host), SYMPTOM_DEATH);
+    }
     if (--services[host].holds[hold] == 0 && (hold == HOLD_PAUSED || hold == HOLD_OFF)) {
         sim_control(hold == HOLD_OFF ? SIM_POWER_ON : SIM_PAUSE_HOST, host, 0, 0);
     }
     (void)pthread_mutex_unlock(&lock);
     (void)pthread_cond_broadcast(&services[host].changed);
+}
+
+void machine_restart(unsigned hosts, enum hold hold)
+{
+    FOR_EACH_HOST(host, hosts) {
+        machine_hold(host, hold);
+    }
+    FOR_EACH_HOST(host, hosts) {
+        machine_release(host, hold);
+    }
 }
 
 void machine_start_cluster(void)

@@ -81,4 +81,7 @@ void machine_hold(int host, enum hold hold);
 /* Undoes one call of machine_hold(). */
 void machine_release(int host, enum hold hold);
 
+/* Takes all machines of a set down together, and releases them at once. */
+void machine_restart(unsigned hosts, enum hold hold);
+
 #endif

@@ -7,11 +7,16 @@
 
 #include "tests/simulator/scenario/checks.h"
 #include "tests/simulator/scenario/failover.h"
+#include "tests/simulator/scenario/faults.h"
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/plan.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/simulator/scenario/workload.h"
+
+enum {
+    CALM_MS = 2000
+};
 
 __attribute__((noreturn)) static void fail(const char *text)
 {
@@ -21,28 +26,36 @@ __attribute__((noreturn)) static void fail(const char *text)
 
 static void run(const struct plan_options *options, uint64_t random)
 {
+    uint64_t calm_ms;
+
     config_draw(test_random(&random));
     plan_draw(options, test_random(&random));
 
-    monitor_allow(HOST_BIT(1), SYMPTOM_ELECTION);
+    monitor_allow(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
     machine_start_cluster();
     workload_start(test_random(&random));
-    monitor_forbid(HOST_BIT(1), SYMPTOM_ELECTION);
+    monitor_forbid(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
 
     plan_run();
     workload_check_liveness(machine_hosts(ROLE_VOTER));
-    /* The rest of the run shows whether the cluster is stable when no fault explains anything. */
-    task_sleep_ms(MONITOR_GRACE_MS);
+    calm_ms = task_now_ms() + MONITOR_GRACE_MS + CALM_MS;
     workload_finish();
     checks_at_rest();
+    /* The end of the run shows whether the cluster is stable when no fault explains anything. */
+    while (task_now_ms() < calm_ms) {
+        task_sleep_ms(TASK_POLL_MS);
+    }
 }
 
 int main(int argc, char **argv)
 {
-    static const struct option known[] = {
-        {"seed", required_argument, NULL, 's'},  {"rounds", required_argument, NULL, 'r'},
-        {"kinds", required_argument, NULL, 'k'}, {"drop", required_argument, NULL, 'd'},
-        {"failover", no_argument, NULL, 'f'},    {NULL, 0, NULL, 0}};
+    static const struct option known[] = {{"seed", required_argument, NULL, 's'},
+                                          {"rounds", required_argument, NULL, 'r'},
+                                          {"kinds", required_argument, NULL, 'k'},
+                                          {"drop", required_argument, NULL, 'd'},
+                                          {"failover", no_argument, NULL, 'f'},
+                                          {"list-kinds", no_argument, NULL, 'l'},
+                                          {NULL, 0, NULL, 0}};
     struct plan_options options = {.rounds = 3, .dropped = ""};
     uint64_t seed = 0;
     bool tests_failover = false;
@@ -69,6 +82,11 @@ int main(int argc, char **argv)
         case 'f':
             tests_failover = true;
             break;
+        case 'l':
+            for (const struct step_kind *kind = fault_kinds; kind->name != NULL; kind++) {
+                (void)puts(kind->name);
+            }
+            return 0;
         default:
             fail("usage: scenario --seed N [--rounds N] [--kinds LIST] [--drop LIST] [--failover]");
         }

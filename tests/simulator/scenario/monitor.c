@@ -2,17 +2,21 @@
 
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
-#include "tests/simulator/scenario/config.h"
+#include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
+#define RECOVERED "recovered Raft state"
+
 enum {
-    SYMPTOMS = 7
+    SYMPTOMS = 8
 };
 
 static const char *const symptom_names[SYMPTOMS] = {
-    "election", "death of a worker", "exit", "corruption", "divergence", "loss of a lease", "bug"};
+    "election",        "death of a worker",   "exit", "corruption", "divergence",
+    "loss of a lease", "failed health check", "bug"};
 static const char *const worker_fields[MONITOR_WORKERS] = {
     "worker=apid pid=", "worker=raftd pid=", "worker=storaged pid="};
 
@@ -34,6 +38,7 @@ static struct {
     {"the members have different states", SYMPTOM_DIVERGENCE, 0},
     {"another worker violated the IPC protocol", SYMPTOM_BUG, 0},
     {"IPC protocol violation by worker", SYMPTOM_BUG, 0},
+    {RECOVERED, 0, 0},
     {"snapshot written", 0, 0},
     {"snapshot installed", 0, 0},
     {"the last write to the Raft log is invalid", 0, 0},
@@ -46,6 +51,8 @@ static struct allowance {
 
 static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
 static int outages[HOSTS]; /* The present faults that can keep each node from starting. */
+static unsigned deaths[HOSTS];
+static uint64_t led_terms[HOSTS]; /* The last term in which each node was the leader. */
 static int leader;
 static unsigned elections;
 static pthread_t thread;
@@ -53,10 +60,7 @@ static bool is_stopping;
 
 static struct allowance *allowance_of(int host, unsigned symptom)
 {
-    const bool is_shared =
-        (symptom & (SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE)) != 0 && host <= HOST_LAST_MEMBER;
-
-    return &allowances[is_shared ? 0 : host][ffs((int)symptom) - 1];
+    return &allowances[host][ffs((int)symptom) - 1];
 }
 
 static void count_fault(unsigned hosts, unsigned symptoms, int change)
@@ -82,17 +86,85 @@ void monitor_forbid(unsigned hosts, unsigned symptoms)
     count_fault(hosts, symptoms, -1);
 }
 
-bool monitor_is_allowed(int host, enum symptom symptom)
+/* Returns the time until which the faults so far explain the symptom on the host itself. */
+static uint64_t allowed_until_ms(int host, enum symptom symptom)
 {
     const struct allowance *allowance = allowance_of(host, symptom);
 
-    return allowance->faults > 0 || task_now_ms() < allowance->until_ms;
+    return allowance->faults > 0 ? task_now_ms() + MONITOR_GRACE_MS : allowance->until_ms;
+}
+
+static bool is_allowed_on(int host, enum symptom symptom)
+{
+    return task_now_ms() < allowed_until_ms(host, symptom);
+}
+
+/* Allows a symptom on all members if its faults hit the leader or the quorum. */
+static void spread(enum symptom symptom)
+{
+    const int voters = __builtin_popcount(machine_hosts(ROLE_VOTER));
+    const int members = __builtin_popcount(machine_hosts(ROLES_MEMBER));
+    struct allowance *cluster = allowance_of(MONITOR_CLUSTER, symptom);
+    uint64_t until_ms = 0;
+    int intact = voters;
+
+    FOR_EACH_HOST(host, machine_hosts(ROLES_MEMBER)) {
+        intact -= machines[host].role == ROLE_VOTER && is_allowed_on(host, symptom);
+        until_ms = MAX(until_ms, allowed_until_ms(host, symptom));
+    }
+    cluster->until_ms = MAX(cluster->until_ms, allowed_until_ms(leader, symptom));
+    if (2 * intact <= members) {
+        cluster->until_ms = MAX(cluster->until_ms, until_ms);
+    }
+}
+
+bool monitor_is_allowed(int host, enum symptom symptom)
+{
+    if (host > HOST_LAST_MEMBER) {
+        return is_allowed_on(host, symptom);
+    }
+    spread(SYMPTOM_ELECTION);
+    spread(SYMPTOM_LOST_LEASE);
+    /* A follower that comes back must not depose the leader. */
+    return is_allowed_on(MONITOR_CLUSTER, symptom) ||
+           (symptom != SYMPTOM_ELECTION && is_allowed_on(host, symptom));
 }
 
 void monitor_report(int host, enum symptom symptom, const char *evidence)
 {
     check_that(monitor_is_allowed(host, symptom), "unexplained %s: host %d: %s",
                symptom_names[ffs((int)symptom) - 1], host, evidence);
+}
+
+static uint64_t number_after(const char *message, const char *name)
+{
+    const char *at = strstr(message, name);
+
+    check_that(at != NULL, "a message lacks%s: %s", name, message);
+    return strtoull(at + strlen(name), NULL, 10);
+}
+
+static void record_election(int host, const char *message)
+{
+    const uint64_t term = number_after(message, " term=");
+
+    for (int other = 1; other <= HOST_LAST_MEMBER; other++) {
+        check_that(led_terms[other] != term, "a term has two elections: hosts %d and %d", host,
+                   other);
+    }
+    led_terms[host] = term;
+    leader = term >= led_terms[leader] ? host : leader;
+    elections++;
+}
+
+/* A leader has voted for itself, and could otherwise vote again in the same term. */
+static void check_vote(int host, const char *message)
+{
+    const uint64_t term = number_after(message, " term=");
+
+    check_that(led_terms[host] == 0 || term > led_terms[host] ||
+                   (term == led_terms[host] && strstr(message, " vote=0 ") == NULL),
+               "a member has forgotten its vote: host %d: %s", host, message);
 }
 
 static void examine(int host, const char *message)
@@ -117,9 +189,11 @@ static void examine(int host, const char *message)
             monitor_report(host, messages[i].symptom, message);
         }
         if (messages[i].symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER) {
-            leader = host;
-            elections++;
+            record_election(host, message);
+        } else if (strcmp(messages[i].text, RECOVERED) == 0) {
+            check_vote(host, message);
         }
+        deaths[host] += messages[i].symptom == SYMPTOM_DEATH;
     }
 }
 
@@ -143,6 +217,8 @@ static void *follow(void *ctx)
     while (!is_stopping) {
         task_sleep_ms(TASK_POLL_MS);
         extend_grace();
+        spread(SYMPTOM_ELECTION);
+        spread(SYMPTOM_LOST_LEASE);
         clearerr(log);
         while (getline(&line, &capacity, log) > 0) {
             const char *message = strstr(line, field);
@@ -153,9 +229,10 @@ static void *follow(void *ctx)
             host = (int)strtol(after_time, NULL, 10);
             if (host != 0 && message != NULL) {
                 examine(host, message + strlen(field));
+            } else if (strstr(line, MONITOR_ERASED) != NULL) {
+                led_terms[number_after(line, MONITOR_ERASED)] = 0;
             }
-            /* Debian's RocksDB has assertions, of which one fails after an error in its info log.
-             */
+            /* An assertion of Debian's RocksDB fails after an error in its info log. */
             check_that(strstr(line, ": Assertion `") == NULL ||
                            strstr(line, "`sync_without_flush_called_'") != NULL,
                        "an assertion failed: %s", line);
@@ -191,6 +268,11 @@ void monitor_start(void)
 int monitor_leader(void)
 {
     return leader;
+}
+
+unsigned monitor_deaths(int host)
+{
+    return deaths[host];
 }
 
 unsigned monitor_elections(void)

@@ -8,15 +8,20 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* A set of symptoms is a bit mask. */
+/*
+ * A set of symptoms is a bit mask. A fault explains symptoms only on its own hosts. The exceptions
+ * are elections and lost leases, which it explains on all members if it hits the leader or the
+ * quorum.
+ */
 enum symptom {
-    SYMPTOM_ELECTION = 1,    /* A fault on one member explains the election of any member. */
+    SYMPTOM_ELECTION = 1,    /* Another member takes over, or the same one in a new term. */
     SYMPTOM_DEATH = 2,       /* A worker ends although the supervisor did not ask it to. */
     SYMPTOM_EXIT = 4,        /* A node ends although the scenario did not stop it. */
     SYMPTOM_CORRUPTION = 8,  /* A node finds its state or its log corrupt. */
     SYMPTOM_DIVERGENCE = 16, /* The members have different states. */
     SYMPTOM_LOST_LEASE = 32, /* A lease expires although its holder keeps renewing it. */
-    SYMPTOM_BUG = 64         /* No fault explains it. */
+    SYMPTOM_UNHEALTHY = 64,  /* A node fails gRPC's health check. */
+    SYMPTOM_BUG = 128        /* No fault explains it. */
 };
 
 enum monitor_worker {
@@ -26,7 +31,11 @@ enum monitor_worker {
     MONITOR_WORKERS
 };
 
+/* The monitor forgets what a node has done when the scenario notes this, followed by the host. */
+#define MONITOR_ERASED "erased host "
+
 enum {
+    MONITOR_CLUSTER = 0, /* In place of a host: what is allowed here is allowed on all members. */
     MONITOR_GRACE_MS = 8000 /* A fault explains symptoms for this long after its end. */
 };
 
@@ -50,6 +59,9 @@ int monitor_leader(void);
 
 /* Returns how many elections the members have held. */
 unsigned monitor_elections(void);
+
+/* Returns how many workers have died on the host. */
+unsigned monitor_deaths(int host);
 
 /* Returns the last known pid of a worker of the host, or 0 if it has not started yet. */
 pid_t monitor_worker(int host, enum monitor_worker worker);

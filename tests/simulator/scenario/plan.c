@@ -17,7 +17,8 @@ enum {
     ROUND_MS = 12000,
     ROUND_STEPS_MAX = 10,
     AIM_MS = 4000,
-    WRITE_US = 4000, /* About the time from connecting until a write is applied. */
+    WRITE_US = 4000,    /* About the time from connecting until a write is applied. */
+    COMMAND_US = 12000, /* The same from the start of metastorectl. */
     KINDS_MAX = 64,
     PROCEDURE_LIMIT_MS = 60000, /* For one procedure to finish, once all faults have ended. */
 };
@@ -65,6 +66,8 @@ static size_t draw_kinds(const char *wanted, uint64_t *random, const struct step
                 is_drawn = config.starts_old;
             } else if (config.starts_old && (kind->traits & STEP_NEW_ONLY) != 0) {
                 is_drawn = false;
+            } else if (config.nodes == 1 && strcmp(kind->name, "add") == 0) {
+                is_drawn = task_one_in(random, 2); /* Most other kinds need several members. */
             }
             if (wanted != NULL ? is_listed(wanted, kind->name) : is_drawn) {
                 out[count++] = kind;
@@ -92,7 +95,7 @@ void plan_draw(const struct plan_options *options, uint64_t random)
 {
     const struct step_kind *kinds[KINDS_MAX];
     const size_t kind_count = draw_kinds(options->kinds, &random, kinds);
-    const unsigned round_steps = ONE_OF_NUMBERS(&random, 4, 7, ROUND_STEPS_MAX);
+    const unsigned round_steps = ONE_OF_NUMBERS(&random, 6, 8, ROUND_STEPS_MAX);
     uint64_t previous_ms = test_random_below(&random, ROUND_MS);
 
     rounds = options->rounds;
@@ -101,7 +104,10 @@ void plan_draw(const struct plan_options *options, uint64_t random)
             .number = i + 1, .round = i / round_steps + 1, .random = test_random(&random)};
         char number[16];
 
-        step.kind = kinds[test_random_below(&random, kind_count)];
+        /* Each kind that was asked for occurs. */
+        step.kind = kinds[options->kinds != NULL && i < kind_count
+                              ? i
+                              : test_random_below(&random, kind_count)];
         draw_times(&step, previous_ms, &random);
         previous_ms = step.at_ms;
         files_path(number, sizeof(number), "%u", step.number);
@@ -125,13 +131,18 @@ static void note_hosts(const char *what, unsigned hosts)
     task_note("%s on hosts%s", what, list);
 }
 
+static uint64_t aim_limit_ms(const struct step *step)
+{
+    return MIN(AIM_MS, ROUND_MS - step->at_ms);
+}
+
 /*
  * Snapshots, installations and recoveries take milliseconds, so a fault at a random time would miss
  * them. Waits until a member is in the middle of one, and returns its host, or 0.
  */
 static int await_disk_work(struct step *step)
 {
-    const int64_t limit_us = (int64_t)MIN(AIM_MS, ROUND_MS - step->at_ms) * 1000;
+    const int64_t limit_us = (int64_t)aim_limit_ms(step) * 1000;
     const int host =
         sim_control(SIM_AWAIT_DIRECTORY_SYNC, 0, machine_hosts(ROLES_MEMBER), limit_us);
 
@@ -143,12 +154,20 @@ static int await_disk_work(struct step *step)
 /* Chooses the exact moment of a fault. Returns the host that it should hit, or 0 for any. */
 static int aim(struct step *step)
 {
-    switch (test_random_below(&step->random, 4)) {
+    int host;
+
+    switch (test_random_below(&step->random, 5)) {
     case 0:
+        if (step_await_change(aim_limit_ms(step))) {
+            (void)usleep((useconds_t)test_random_below(&step->random, COMMAND_US));
+        }
         return 0;
     case 1:
-        rest_send_write(machine_any(machine_hosts(ROLE_VOTER), &step->random));
+        host = machine_any(machine_hosts(ROLE_VOTER), &step->random);
+        rest_send_write(host);
         (void)usleep((useconds_t)test_random_below(&step->random, WRITE_US));
+        return task_one_in(&step->random, 2) ? host : 0;
+    case 2:
         return 0;
     default:
         return await_disk_work(step);
@@ -161,7 +180,8 @@ static void choose_hosts(struct step *step)
     const int busy = has_trait(step, STEP_AIMS) ? aim(step) : 0;
     const unsigned members = machine_hosts(ROLES_MEMBER);
     const unsigned some = (unsigned)test_random(&step->random);
-    const unsigned others = ONE_OF_NUMBERS(&step->random, 0, 0, some, members);
+    const unsigned others =
+        config.shares_fate ? members : ONE_OF_NUMBERS(&step->random, 0, 0, some, members);
     const unsigned preferred =
         members & (busy != 0 ? HOST_BIT(busy)
                              : ONE_OF_NUMBERS(&step->random, HOST_BIT(monitor_leader()),
@@ -171,27 +191,37 @@ static void choose_hosts(struct step *step)
     step->hosts = HOST_BIT(step->host) | (has_trait(step, STEP_SPREADS) ? others & members : 0);
 }
 
-static void *run_step(void *ctx)
+/* Returns false if the step does not apply. */
+static bool perform(struct step *step)
 {
-    struct step *step = ctx;
     char what[64];
     unsigned hosts;
     bool has_applied;
+
+    choose_hosts(step);
+    files_path(what, sizeof(what), "step %u %s begins", step->number, step->kind->name);
+    note_hosts(what, step->hosts);
+    hosts = has_trait(step, STEP_ROAMS) ? HOST_BIT(MONITOR_CLUSTER) : step->hosts;
+    monitor_allow(hosts, step->kind->symptoms);
+    has_applied = step->kind->run(step);
+    monitor_forbid(hosts, step->kind->symptoms);
+    return has_applied;
+}
+
+static void *run_step(void *ctx)
+{
+    struct step *step = ctx;
+    const char *outcome = "is skipped: it has waited for another procedure until the end";
 
     task_sleep_ms(step->at_ms);
     if (has_trait(step, STEP_EXCLUSIVE)) {
         (void)pthread_mutex_lock(&exclusive_lock);
         step_await_thaw();
     }
-    choose_hosts(step);
-    files_path(what, sizeof(what), "step %u %s begins", step->number, step->kind->name);
-    note_hosts(what, step->hosts);
-    hosts = step->hosts;
-    monitor_allow(hosts, step->kind->symptoms);
-    has_applied = !are_rounds_over && step->kind->run(step);
-    monitor_forbid(hosts, step->kind->symptoms);
-    task_note("step %u %s %s", step->number, step->kind->name,
-              has_applied ? "ends" : "does not apply");
+    if (!are_rounds_over) {
+        outcome = perform(step) ? "ends" : "does not apply";
+    }
+    task_note("step %u %s %s", step->number, step->kind->name, outcome);
     if (has_trait(step, STEP_EXCLUSIVE)) {
         (void)pthread_mutex_unlock(&exclusive_lock);
     }
@@ -243,6 +273,7 @@ static void check_majority(void)
     workload_check_liveness(majority);
     if (minority != 0) {
         checks_lease_expires(majority);
+        workload_check_liveness(majority);
         task_note("count: 1 liveness checks with a broken minority");
     }
 }
@@ -265,6 +296,23 @@ static void run_round(unsigned round)
     step_freeze(false);
 }
 
+/* Some damage shows only at the next start. */
+static void end_with_power_cut(void)
+{
+    const unsigned voters = machine_hosts(ROLE_VOTER);
+
+    for (const struct step *step = steps; step < steps_end; step++) {
+        if (strcmp(step->kind->name, "power") == 0) {
+            workload_check_liveness(voters);
+            note_hosts("a last power cut begins", voters);
+            monitor_allow(voters, step->kind->symptoms);
+            machine_restart(voters, HOLD_OFF);
+            monitor_forbid(voters, step->kind->symptoms);
+            return;
+        }
+    }
+}
+
 void plan_run(void)
 {
     for (unsigned round = 1; round <= rounds; round++) {
@@ -279,4 +327,5 @@ void plan_run(void)
                        step->number, step->kind->name);
         }
     }
+    end_with_power_cut();
 }

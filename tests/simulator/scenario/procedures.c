@@ -5,6 +5,7 @@
 #include "supervisor/ctl/client/lease.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
@@ -75,6 +76,7 @@ static void add_by_command(struct step *step, int host)
                     machine_urls(machine_hosts(ROLE_VOTER), CONFIG_PEER_PORT).text, url.text);
     task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 500));
     for (struct member now = {0}; !now.is_voter; now = member_at(host)) {
+        step_announce_change();
         (void)(now.id == 0 ? RPC_CLUSTER_CTL("member add %u %s %s", id, url.text, option)
                            : RPC_CLUSTER_CTL("member promote %u", id));
         task_sleep_ms(test_random_below(&step->random, RPC_RETRY_MS));
@@ -110,6 +112,7 @@ bool procedure_add(struct step *step)
 static void remove_member(int host)
 {
     for (struct member now = member_at(host); now.id != 0; now = member_at(host)) {
+        step_announce_change();
         if (config.is_automatic) {
             (void)process_wait(process_start(
                 0, CONFIG_PROGRAM " --resize-cluster --initial-cluster %s %s --sandbox off",
@@ -189,7 +192,7 @@ bool procedure_set_priority(struct step *step)
     char line[32];
 
     /* A preferred member that has failed takes over after a backoff, which can outlast the run. */
-    monitor_allow(step->hosts, SYMPTOM_ELECTION);
+    monitor_allow(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
     files_path(line, sizeof(line), "leader-priority = %u\n",
                ONE_OF_NUMBERS(&step->random, 0, 50, 100));
     files_write(machine->config_file, line, strlen(line));
@@ -237,11 +240,28 @@ bool procedure_inspect(struct step *step)
     return true;
 }
 
+/* Returns true if a new write of the key reaches the watch, which this frees. */
+static bool delivers_write(struct rest_watch *watch, const char *key)
+{
+    struct client client;
+    struct ms_err err;
+
+    rpc_init(&client, RPC_ANY_MEMBER, "tester");
+    (void)rpc_note(&client, key,
+                   client_invoke(&client, CLIENT_ONCE, V3_CALL_PUT,
+                                 &(struct v3_put_request){.key = v3_text(key)}, &err),
+                   &err);
+    client_fini(&client);
+    return rest_finish_watch(watch);
+}
+
 bool procedure_revoke(struct step *step)
 {
     const struct v3_range_request request = {.key = v3_text("/bank/0")};
     struct client client;
+    struct rest_watch *watch;
     char user[16];
+    char key[32];
     bool is_revoked;
 
     files_path(user, sizeof(user), "user%u", step->number);
@@ -251,12 +271,16 @@ bool procedure_revoke(struct step *step)
     }
     rpc_init(&client, step->hosts, user);
     (void)rpc_call(&client, V3_CALL_RANGE, &request);
+    files_path(key, sizeof(key), "/%s/secret", user);
+    watch = rest_open_watch(step->host, user, key);
     step_wait(step);
     is_revoked = task_one_in(&step->random, 2)
                      ? RPC_CLUSTER_CTL("user delete %s", user)
                      : RPC_CLUSTER_CTL("user revoke-role %s tester", user);
     check_that(!is_revoked || rpc_call(&client, V3_CALL_RANGE, &request) == NULL,
                "a client without permission was served: %s on host %d", user, step->host);
+    check_that(watch == NULL || !delivers_write(watch, key) || !is_revoked,
+               "a client without permission was served: the watch of %s", user);
     client_fini(&client);
     return is_revoked;
 }

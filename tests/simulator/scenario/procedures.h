@@ -7,7 +7,7 @@
 
 #include "tests/simulator/scenario/step.h"
 
-/* Enables authentication. The user "tester" may access all keys, and "guest" none. */
+/* Enables authentication. The user "tester" may access the keys below "~", and "guest" none. */
 void procedure_enable_auth(void);
 
 /* Adds a voter on an unused machine, directly or by way of a learner. */
@@ -31,7 +31,7 @@ bool procedure_set_priority(struct step *step);
 /* Runs commands that must disturb nothing, such as `status` and `snapshot`. */
 bool procedure_inspect(struct step *step);
 
-/* Takes a permission from a user who is logged in, and checks that the next read fails. */
+/* Takes a permission from a user who is logged in, and checks that reads and watches end. */
 bool procedure_revoke(struct step *step);
 
 /* Restarts the members that run the old release with the new one, one at a time. */

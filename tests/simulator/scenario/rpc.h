@@ -14,11 +14,12 @@
 #define RPC_ANY_MEMBER (HOST_BIT(config.nodes + 2) - HOST_BIT(1))
 
 #define RPC_ROOT_LOGIN "root:" CONFIG_PASSWORD
+#define RPC_CTL_LOGIN  (config.has_auth ? "--user " RPC_ROOT_LOGIN : "")
 
 /* Runs a metastorectl command as root against a set of hosts. Returns true if it succeeds. */
 #define RPC_CTL(hosts, format, ...)                                                           \
     process_ctl("-e %s %s --timeout 4 " format, machine_urls(hosts, CONFIG_CLIENT_PORT).text, \
-                config.has_auth ? "--user " RPC_ROOT_LOGIN : "", __VA_ARGS__)
+                RPC_CTL_LOGIN, __VA_ARGS__)
 
 /* The same against all members. */
 #define RPC_CLUSTER_CTL(...) RPC_CTL(machine_hosts(ROLES_MEMBER), __VA_ARGS__)

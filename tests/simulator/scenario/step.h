@@ -21,6 +21,7 @@ enum step_trait {
     STEP_EXCLUSIVE = 8, /* It waits for other such steps, because it relies on the membership. */
     STEP_NEW_ONLY = 16, /* It is left out of upgrades, because the old release can fail under it. */
     STEP_AIMS = 32,     /* It sometimes waits until a member is busy. */
+    STEP_ROAMS = 64,    /* It acts on any member, and so explains its symptoms on all. */
 };
 
 struct step_kind {
@@ -54,5 +55,11 @@ void step_freeze(bool is_frozen);
 
 /* A procedure calls this before it takes a voter away, because a check may rely on that voter. */
 void step_await_thaw(void);
+
+/* Tells the steps in step_await_change() that a change of the membership is about to be sent. */
+void step_announce_change(void);
+
+/* Waits for up to limit_ms until the next step_announce_change(). Returns false on a timeout. */
+bool step_await_change(uint64_t limit_ms);
 
 #endif

@@ -5,6 +5,8 @@
 
 #include "common/base/clock.h"
 
+bool task_clients_stop;
+
 pthread_t task_start(void *(*run)(void *), void *ctx)
 {
     pthread_t thread;
@@ -21,6 +23,13 @@ uint64_t task_now_ms(void)
 void task_sleep_ms(uint64_t duration_ms)
 {
     (void)usleep((useconds_t)(duration_ms * 1000));
+}
+
+bool task_wait_until(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t end_ms)
+{
+    const struct timespec end = {(time_t)(end_ms / 1000), (long)(end_ms % 1000 * 1000000)};
+
+    return pthread_cond_clockwait(condition, lock, CLOCK_MONOTONIC, &end) == 0;
 }
 
 void task_note(const char *format, ...)

@@ -31,6 +31,9 @@ enum {
          task_sleep_ms(TASK_POLL_MS))                                      \
     check_that(task_now_ms() < end_ms, __VA_ARGS__)
 
+/* Tells all clients to stop, once each kind has succeeded at least once. */
+extern bool task_clients_stop;
+
 /* Starts a thread. */
 pthread_t task_start(void *(*run)(void *), void *ctx);
 
@@ -39,6 +42,9 @@ uint64_t task_now_ms(void);
 
 /* Sleeps in virtual time. */
 void task_sleep_ms(uint64_t duration_ms);
+
+/* Waits for a condition variable. Returns false once task_now_ms() has reached end_ms. */
+bool task_wait_until(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t end_ms);
 
 /* Adds a line to the time line. */
 __attribute__((format(printf, 1, 2))) void task_note(const char *format, ...);

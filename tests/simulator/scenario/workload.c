@@ -118,10 +118,19 @@ static void check_history(struct connection *connection)
         (void)history_send(&history, connection, path, &request, &reply);
         check_that(reply.status == 200 || reply.status == 404, "a final read failed: %s", path);
     }
-    check_that(shared.completed_writes > 0, "no write succeeded");
     check_that(history_verify(&history), "the history is not linearizable");
     task_note("count: %zu linearizable operations", history.count);
     history_fini(&history);
+}
+
+static bool has_renewed(void)
+{
+    for (size_t i = 0; i < LEASE_HOLDERS; i++) {
+        if (holders[i].renewals > 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void workload_finish(void)
@@ -130,12 +139,14 @@ void workload_finish(void)
     struct ledger_totals totals = {0};
     struct connection connection;
 
-    locks_stop();
-    gate_stop();
-    deadlines_stop();
-    shared.stopping = true;
+    TASK_AWAIT(shared.completed_writes > 0 && has_renewed(), CONFIG_RECOVERY_MS,
+               "the clients make no progress");
+    shared.stopping = task_clients_stop = true;
+    locks_finish();
+    gate_finish();
+    deadlines_finish();
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
-    ledger_check(bank_stop(), BANK_TELLERS, &connection, &totals);
+    ledger_check(bank_finish(), BANK_TELLERS, &connection, &totals);
     check_that(totals.errors == 0, "transactions were lost or repeated");
     check_history(&connection);
     connection_fini(&connection);
