@@ -51,7 +51,7 @@ enum sim_command {
 
     SIM_DISK_DELAY, /* A sync takes up to `a` microseconds longer. */
     SIM_DISK_FULL,  /* With a = 1, only b more bytes are free. */
-    /* A seed b other than 0 limits the errors to a random half of the file name extensions. */
+    /* b holds up to 7 characters. The errors hit only the files whose names contain them. */
     SIM_DISK_READ_ERRORS,  /* `a` percent of the reads fail with EIO. */
     SIM_DISK_WRITE_ERRORS, /* `a` percent of the writes and syncs fail with EIO. */
 

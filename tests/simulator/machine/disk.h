@@ -15,7 +15,7 @@ struct disk;
 
 struct disk_errors {
     int64_t percent;
-    uint64_t seed; /* Selects the files. 0 selects all. */
+    uint64_t name_part; /* The bytes of a string. */
 };
 
 struct disk_faults {

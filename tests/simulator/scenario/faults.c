@@ -30,7 +30,7 @@ struct setting {
     unsigned to;   /* For links, the peers to which the hosts' packets are affected, */
     unsigned from; /* and the peers whose packets to the hosts are. */
     int64_t value;
-    int64_t file_seed; /* For disk errors. */
+    int64_t name_part; /* For disk errors. */
 };
 
 static LIST_HEAD(, setting) settings;
@@ -52,18 +52,18 @@ static bool covers(const struct setting *setting, int host, int peer)
 static void apply_strongest(enum sim_command command, int host, int peer)
 {
     int64_t value = 0;
-    int64_t file_seed = 0;
+    int64_t name_part = 0;
 
     for (const struct setting *at = LIST_FIRST(&settings); at != NULL; at = LIST_NEXT(at, link)) {
         if (at->command == command && covers(at, host, peer) && llabs(at->value) > llabs(value)) {
             value = at->value;
-            file_seed = at->file_seed;
+            name_part = at->name_part;
         }
     }
     if (command == SIM_DISK_FULL) {
         sim_control(command, host, value != 0, value);
     } else if (host == peer) {
-        sim_control(command, host, value, file_seed);
+        sim_control(command, host, value, name_part);
     } else {
         sim_control(command, host, peer, value);
     }
@@ -266,17 +266,32 @@ static bool fill_disk(struct step *step)
     return set(step, SIM_DISK_FULL, ONE_OF_NUMBERS(&step->random, 1, 100000, 10000000));
 }
 
+/* Selects all files, or those of the state, those of the log, or one of the small ones. */
+static int64_t choose_name_part(struct step *step)
+{
+    static const char *const small[] = {"identit", "log-", "summary", "MANIFES", ".tmp"};
+    const char *backends = machines[step->host].backends;
+    const char *state = strstr(backends, "--storage rocksdb") != NULL ? ".sst" : ".snap";
+    const char *log = strstr(backends, "--raft-log rocksdb") != NULL ? ".log" : ".wal";
+    const char *parts[] = {"", state, state, log,
+                           small[test_random_below(&step->random, COUNT_OF(small))]};
+    const char *part = parts[test_random_below(&step->random, COUNT_OF(parts))];
+    int64_t packed = 0;
+
+    task_note("step %u hits the files *%s*", step->number, part);
+    memcpy(&packed, part, strlen(part));
+    return packed;
+}
+
 static bool fail_disk(struct step *step, enum sim_command command, unsigned percent)
 {
-    const int64_t file_seed = (int64_t)test_random_below(&step->random, INT32_MAX);
-    struct setting errors = {.command = command,
-                             .value = percent,
-                             .file_seed = task_one_in(&step->random, 3) ? 0 : file_seed};
+    struct setting errors = {
+        .command = command, .value = percent, .name_part = choose_name_part(step)};
     /* A node uses most of its files only when it starts. */
     const unsigned restarted = ONE_OF_NUMBERS(&step->random, 0, step->hosts);
 
     begin_setting(step, &errors);
-    machine_restart(restarted, HOLD_KILLED);
+    machine_restart(restarted, task_one_in(&step->random, 3) ? HOLD_KILLED : HOLD_OFF);
     step_wait(step);
     end_setting(&errors);
     return true;
