@@ -7,6 +7,7 @@
 #include "supervisor/ctl/client/scan.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
@@ -176,6 +177,13 @@ static bool has_compacted(int host)
     return state.revision - state.compact_revision <= 2 * (uint64_t)config.history;
 }
 
+/* The archive and a snapshot that was sent hold entries back. RocksDB waits for its next flush. */
+static bool must_compact_log(int host)
+{
+    return !config.has_scheduled_backups && !monitor_has_led(host) &&
+           strstr(machines[host].backends, "--storage memory") != NULL;
+}
+
 static void check_log_is_compacted(int host)
 {
     const uint64_t last_index = rest_metric(host, "metastore_log_last_index");
@@ -203,9 +211,8 @@ void checks_at_rest(void)
                    CONFIG_RECOVERY_MS, "old snapshots are not deleted: host %d", host);
         TASK_AWAIT(disk_files_count(host, "*/@(memory?/*/data.mdb|node/state-*/CURRENT)") == 1,
                    CONFIG_RECOVERY_MS, "old states are not deleted: host %d", host);
-    }
-    /* With RocksDB, only a flush allows a compaction, and none is due for so little data. */
-    if (strstr(machines[first].backends, "--storage memory") != NULL) {
-        check_log_is_compacted(first);
+        if (must_compact_log(host)) {
+            check_log_is_compacted(host);
+        }
     }
 }

@@ -224,9 +224,10 @@ static bool cut_link(struct step *step)
         machine_any((machine_hosts(ROLES_MEMBER) | HOST_BIT(0)) & ~step->hosts, &step->random);
 
     task_note("step %u cuts the link to host %d", step->number, peer);
-    monitor_allow(HOST_BIT(peer) & SERVERS, step->kind->symptoms);
+    step->peers = HOST_BIT(peer) & SERVERS;
+    monitor_allow(step->peers, step->kind->symptoms);
     (void)set_links(step, SIM_LINK_LOSS, HOST_BIT(peer), HOST_BIT(peer), 100);
-    monitor_forbid(HOST_BIT(peer) & SERVERS, step->kind->symptoms);
+    monitor_forbid(step->peers, step->kind->symptoms);
     return true;
 }
 
@@ -344,7 +345,7 @@ const struct step_kind fault_kinds[] = {
     {"stop", stop_node, 2, OUTAGE, HALTS},
     {"kill", kill_node, 2, OUTAGE, HALTS},
     {"pause", pause_node, 2, OUTAGE, HALTS},
-    {"power", cut_power, 4, OUTAGE, HALTS},
+    {"power", cut_power, 4, OUTAGE | STEP_NEW_ONLY, HALTS},
     {"partition", partition, 3, OUTAGE, DISRUPTS},
     {"cut-outgoing", cut_outgoing, 2, STEP_LASTS, DISRUPTS},
     {"cut-incoming", cut_incoming, 2, STEP_LASTS, DISRUPTS},

@@ -270,6 +270,11 @@ int monitor_leader(void)
     return leader;
 }
 
+bool monitor_has_led(int host)
+{
+    return led_terms[host] != 0;
+}
+
 unsigned monitor_deaths(int host)
 {
     return deaths[host];

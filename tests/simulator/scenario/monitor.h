@@ -57,6 +57,9 @@ void monitor_report(int host, enum symptom symptom, const char *evidence);
 /* Returns the host of the member that was elected last. */
 int monitor_leader(void);
 
+/* Returns true if the node on the host has ever been the leader. */
+bool monitor_has_led(int host);
+
 /* Returns how many elections the members have held. */
 unsigned monitor_elections(void);
 

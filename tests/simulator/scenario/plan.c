@@ -263,12 +263,28 @@ static void end_faults(unsigned minority)
     }
 }
 
+/* As in etcd, a member that cannot reach the leader does not serve, although the others do. */
+static unsigned without_cut_links(unsigned hosts)
+{
+    for (const struct step *step = steps; step < steps_end; step++) {
+        if (step->is_active) {
+            hosts &= ~step->peers;
+        }
+    }
+    return hosts;
+}
+
 static void check_majority(void)
 {
     const unsigned minority = choose_minority();
-    const unsigned majority = machine_hosts(ROLE_VOTER) & ~minority;
+    unsigned majority = machine_hosts(ROLE_VOTER) & ~minority;
 
     end_faults(minority);
+    if (without_cut_links(majority) == 0) {
+        end_faults(disk_files_unrepaired());
+    } else {
+        majority = without_cut_links(majority);
+    }
     note_hosts("checking liveness", majority);
     workload_check_liveness(majority);
     if (minority != 0) {

@@ -43,6 +43,7 @@ struct step {
 
     int host;       /* The member that it hits, which is chosen when it begins. */
     unsigned hosts; /* The set of that host and any others that it spreads to. It may shrink. */
+    unsigned peers; /* The members at the other end of a link that it cuts. */
     bool is_active;
     bool must_end;
 };
