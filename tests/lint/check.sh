@@ -117,7 +117,7 @@ others=$(grep -rlE '"common/status/metrics_(render|layout)\.h"' $components | gr
 others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|loop|peers)\.c$')
 [ -z "$others" ] || fail "a module must name what it uses in its own struct, and not include raftd/node/private.h: $others"
 
-tests/sim/mutations/run.sh --check tests/*/mutations/*.mutation || status=1
+tests/sim/mutations/run.sh --check tests/*/mutations/*.mutation tests/*/mutations/missed/*.mutation || status=1
 for test in $(sed -n 's/^@@ \([^ ]*\).*/\1/p' tests/unit/mutations/*.mutation); do
     [ -f "tests/unit/${test}_test.c" ] || fail "a mutation names the unit test $test, which does not exist"
 done

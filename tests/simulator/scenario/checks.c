@@ -186,12 +186,11 @@ static bool must_compact_log(int host)
 
 static void check_log_is_compacted(int host)
 {
-    const uint64_t last_index = rest_metric(host, "metastore_log_last_index");
+    const uint64_t applied = rest_metric(host, "etcd_server_proposals_applied_total");
 
     check_that(process_ctl("-S %s snapshot", machines[host].dir), "a snapshot fails: host %d",
                host);
-    TASK_AWAIT(rest_metric(host, "metastore_log_first_index") + config.catch_up_entries >=
-                   last_index,
+    TASK_AWAIT(rest_metric(host, "metastore_log_first_index") + config.catch_up_entries >= applied,
                CONFIG_RECOVERY_MS, "the log is not compacted: host %d", host);
 }
 
