@@ -61,7 +61,7 @@ void config_draw(uint64_t random)
     config.ballast_bytes = ONE_OF_NUMBERS(&random, 10, 1000, 5000, 50000);
     config.history = ONE_OF_NUMBERS(&random, 10, 100, 100000);
     config.catch_up_entries = ONE_OF_NUMBERS(&random, 0, 10, 200);
-    config.shares_fate = task_one_in(&random, 5);
+    config.is_one_rack = task_one_in(&random, 5);
     draw_options(&random);
     draw_backends(&random);
     task_note("config: nodes=%d auth=%d backups=%d old=%d pause_max_ms=%u ballast_bytes=%u %s",

@@ -50,9 +50,9 @@ struct config {
     bool has_zones;
     bool is_automatic; /* The members use --auto-membership. */
     bool checks_state_often;
-    bool shares_fate;      /* The members are in one rack, so a fault that spreads hits them all. */
-    bool starts_old;       /* The initial members run CONFIG_OLD_PROGRAM. */
-    unsigned pause_max_ms; /* The longest pause between two requests of a client. */
+    bool is_one_rack;          /* A fault that spreads hits all members. */
+    bool starts_old;           /* The initial members run CONFIG_OLD_PROGRAM. */
+    unsigned pause_max_ms;     /* The longest pause between two requests of a client. */
     unsigned ballast_bytes;    /* The largest value that a transaction writes to fill the log. */
     unsigned history;          /* The value of --history. */
     unsigned catch_up_entries; /* The value of --snapshot-catch-up-entries. */

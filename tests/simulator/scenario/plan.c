@@ -181,7 +181,7 @@ static void choose_hosts(struct step *step)
     const unsigned members = machine_hosts(ROLES_MEMBER);
     const unsigned some = (unsigned)test_random(&step->random);
     const unsigned others =
-        config.shares_fate ? members : ONE_OF_NUMBERS(&step->random, 0, 0, some, members);
+        config.is_one_rack ? members : ONE_OF_NUMBERS(&step->random, 0, 0, some, members);
     const unsigned preferred =
         members & (busy != 0 ? HOST_BIT(busy)
                              : ONE_OF_NUMBERS(&step->random, HOST_BIT(monitor_leader()),
@@ -312,7 +312,7 @@ static void run_round(unsigned round)
     step_freeze(false);
 }
 
-/* Some damage shows only at the next start. */
+/* Some corruption shows only at the next start. */
 static void end_with_power_cut(void)
 {
     const unsigned voters = machine_hosts(ROLE_VOTER);
