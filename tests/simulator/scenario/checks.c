@@ -71,12 +71,7 @@ static void check_key(struct client *client, const struct record *record)
     struct ms_err err;
     uint64_t ttl_s;
 
-    if (strcmp(record->key.data, REST_WRITE_KEY) == 0) {
-        check_that(record->version >= rest_writes.acknowledged &&
-                       record->version <= rest_writes.sent,
-                   "writes were lost or repeated: " REST_WRITE_KEY " has version %" PRIu64,
-                   record->version);
-    } else if (strncmp(record->key.data, "/once/", strlen("/once/")) == 0) {
+    if (strncmp(record->key.data, "/once/", strlen("/once/")) == 0) {
         check_that(record->version == 1, "a write was applied twice: %s", record->key.data);
     } else if (record->lease != 0 &&
                client_lease_get_ttl(client, record->lease, &ttl_s, &err) == MS_OK && ttl_s == 0) {
@@ -90,6 +85,7 @@ static void check_key(struct client *client, const struct record *record)
 static void check_keys(void)
 {
     struct page page = {0};
+    uint64_t writes = 0;
     struct client client;
     struct ms_err err;
 
@@ -98,7 +94,12 @@ static void check_keys(void)
                "cannot list the keys: %s", err.text);
     for (size_t i = 0; i < page.records.count; i++) {
         check_key(&client, &page.records.at[i]);
+        if (strcmp(page.records.at[i].key.data, REST_WRITE_KEY) == 0) {
+            writes = page.records.at[i].version;
+        }
     }
+    check_that(writes >= rest_writes.acknowledged && writes <= rest_writes.sent,
+               "writes were lost or repeated: " REST_WRITE_KEY " has version %" PRIu64, writes);
     records_fini(&page.records);
     client_fini(&client);
 }

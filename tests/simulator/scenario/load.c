@@ -16,14 +16,6 @@ enum {
     KEY_BYTES = 32
 };
 
-static bool send_once(struct client *client, enum v3_call_id method, const void *request)
-{
-    struct ms_err err;
-
-    return rpc_note(client, v3_calls[method].grpc_path,
-                    client_invoke(client, CLIENT_ONCE, method, request, &err), &err);
-}
-
 /* The check of the watches expects an event in each revision, so this also writes a watched key. */
 static bool commit(struct client *client, const struct v3_request_op *operations, size_t count,
                    uint64_t lease)
@@ -36,7 +28,8 @@ static bool commit(struct client *client, const struct v3_request_op *operations
     marker.key = v3_text(key);
     memcpy(all, operations, count * sizeof(*all));
     all[count] = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &marker};
-    return send_once(client, V3_CALL_TXN, &(struct v3_txn_request){.success = {all, count + 1}});
+    return rpc_send_once(client, V3_CALL_TXN,
+                         &(struct v3_txn_request){.success = {all, count + 1}});
 }
 
 static void put_and_compare(struct client *client, struct v3_put_request *put)
@@ -157,8 +150,8 @@ bool load_many_keys(struct step *step)
         check_count(&client, &range, BATCHES * BATCH_KEYS);
         is_known = task_one_in(&step->random, 2)
                        ? delete_range(&client, &range)
-                       : send_once(&client, V3_CALL_LEASE_REVOKE,
-                                   &(struct v3_lease_revoke_request){(int64_t)lease.id});
+                       : rpc_send_once(&client, V3_CALL_LEASE_REVOKE,
+                                       &(struct v3_lease_revoke_request){(int64_t)lease.id});
     }
     if (is_known) {
         check_count(&client, &range, 0);

@@ -244,13 +244,11 @@ bool procedure_inspect(struct step *step)
 static bool delivers_write(struct rest_watch *watch, const char *key)
 {
     struct client client;
-    struct ms_err err;
 
     rpc_init(&client, RPC_ANY_MEMBER, "tester");
-    (void)rpc_note(&client, key,
-                   client_invoke(&client, CLIENT_ONCE, V3_CALL_PUT,
-                                 &(struct v3_put_request){.key = v3_text(key)}, &err),
-                   &err);
+    if (rpc_send_once(&client, V3_CALL_PUT, &(struct v3_put_request){.key = v3_text(key)})) {
+        task_note("count: 1 writes after a revocation");
+    }
     client_fini(&client);
     return rest_finish_watch(watch);
 }

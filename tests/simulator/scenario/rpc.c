@@ -15,7 +15,7 @@ typeof(connect) __real_connect, __wrap_connect;
 
 /*
  * The linker sends each connect() here. Like a gRPC channel, a thread backs off if it keeps
- * reconnecting. Otherwise, retries during an outage take a fifth of the run's processor time.
+ * reconnecting. Otherwise, retries during an outage would waste processor time.
  */
 int __wrap_connect(int fd, __CONST_SOCKADDR_ARG address, socklen_t address_bytes)
 {
@@ -68,4 +68,12 @@ void rpc_await_serving(int host)
         task_sleep_ms(TASK_POLL_MS);
     }
     client_fini(&client);
+}
+
+bool rpc_send_once(struct client *client, enum v3_call_id method, const void *request)
+{
+    struct ms_err err;
+
+    return rpc_note(client, v3_calls[method].grpc_path,
+                    client_invoke(client, CLIENT_ONCE, method, request, &err), &err);
 }

@@ -40,4 +40,7 @@ const void *rpc_call(struct client *client, enum v3_call_id method, const void *
 /* Waits without a time limit until the host serves a linearizable read. */
 void rpc_await_serving(int host);
 
+/* Sends a request without retries, and notes its outcome. Returns true if it has succeeded. */
+bool rpc_send_once(struct client *client, enum v3_call_id method, const void *request);
+
 #endif
