@@ -12,7 +12,7 @@
 #include "common/base/log.h"
 #include "common/os/shm.h"
 #include "storaged/node/node.h"
-#include "storaged/recovery/rocks_setup.h"
+#include "storaged/startup/rocks_setup.h"
 
 struct process {
     struct ms_worker *worker; /* borrowed */

@@ -347,7 +347,7 @@ static void on_key_added(void *ctx, const struct store_result *result)
  * Adds the public key that verifies this node's tokens to the replicated auth state, and then
  * issues the token.
  */
-static void add_key(struct auth_call *call, struct ms_auth_bytes public_key)
+static void add_key(struct auth_call *call, struct ms_bytes public_key)
 {
     ms_auth_change_encode(
         &(struct ms_auth_change){.action = MS_AUTH_ADD_TOKEN_KEY, .name = public_key},
@@ -367,7 +367,7 @@ static void add_key(struct auth_call *call, struct ms_auth_bytes public_key)
 static void issue_token(struct auth_call *call)
 {
     const struct auth *auth = call->auth;
-    const struct ms_auth_bytes public_key = {auth->public_key, sizeof(auth->public_key)};
+    const struct ms_bytes public_key = {auth->public_key, sizeof(auth->public_key)};
     const struct ms_auth_row *key =
         ms_auth_find(store_auth(auth->options.store), MS_AUTH_ADD_TOKEN_KEY, public_key);
     const uint64_t cluster_id = identifier_cluster_id(&auth->identifier);
@@ -408,8 +408,8 @@ static void check_login(struct auth_call *call)
     }
 }
 
-void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes name,
-                struct ms_auth_bytes password)
+void auth_login(struct auth *auth, struct auth_call *call, struct ms_bytes name,
+                struct ms_bytes password)
 {
     call->auth = auth;
     call->job.attempt = (struct password_attempt){
@@ -424,7 +424,7 @@ static void return_hash(struct auth_call *call)
     succeed(call, call->job.hash);
 }
 
-void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password)
+void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_bytes password)
 {
     call->auth = auth;
     call->resume = return_hash;

@@ -129,14 +129,14 @@ void auth_admit(struct auth *auth, struct auth_call *call);
  * password are borrowed until the call ends. Fails with MS_RESULT_WRONG_PASSWORD or
  * MS_RESULT_AUTH_DISABLED.
  */
-void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes name,
-                struct ms_auth_bytes password);
+void auth_login(struct auth *auth, struct auth_call *call, struct ms_bytes name,
+                struct ms_bytes password);
 
 /*
  * Hashes `password`, which can be up to MS_PASSWORD_BYTES_MAX bytes long and must stay valid until
  * the call ends. The hash is returned as the body of the result, and its memory belongs to `call`.
  */
-void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password);
+void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_bytes password);
 
 /*
  * Creates the audit log's description of where a request came from, with no user set. The result is

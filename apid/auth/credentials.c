@@ -34,8 +34,8 @@ static bool parse_basic(struct request_text text, struct credentials *out)
     if (colon == NULL) {
         return false;
     }
-    out->name = (struct ms_auth_bytes){out->decoded, (size_t)(colon - out->decoded)};
-    out->password = (struct ms_auth_bytes){colon + 1, len_bytes - out->name.len_bytes - 1};
+    out->name = (struct ms_bytes){out->decoded, (size_t)(colon - out->decoded)};
+    out->password = (struct ms_bytes){colon + 1, len_bytes - out->name.len_bytes - 1};
     return out->name.len_bytes <= MS_AUTH_NAME_BYTES_MAX &&
            out->password.len_bytes <= MS_PASSWORD_BYTES_MAX;
 }

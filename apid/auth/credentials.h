@@ -22,8 +22,8 @@ enum credentials_kind {
 struct credentials {
     enum credentials_kind kind;
     struct request_text token; /* points into the header */
-    struct ms_auth_bytes name; /* `name` and `password` point into `decoded` */
-    struct ms_auth_bytes password;
+    struct ms_bytes name;      /* `name` and `password` point into `decoded` */
+    struct ms_bytes password;
     uint8_t decoded[MS_BASE64_DECODED_BYTES(CREDENTIALS_BASIC_BYTES_MAX)];
 };
 

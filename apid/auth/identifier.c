@@ -162,7 +162,7 @@ static struct identity identify_certificate(const struct identifier *identifier,
         return (struct identity){.code = MS_RESULT_NO_CREDENTIALS};
     }
     user = ms_auth_find(state, MS_AUTH_ADD_USER,
-                        (struct ms_auth_bytes){(const uint8_t *)name.data, name.len_bytes});
+                        (struct ms_bytes){(const uint8_t *)name.data, name.len_bytes});
     if (user == NULL) {
         return (struct identity){.code = MS_RESULT_PERMISSION_DENIED,
                                  .suggests_newer_state = !identifier->has_caught_up};

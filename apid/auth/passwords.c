@@ -97,7 +97,7 @@ struct passwords {
 
 /* ---- the caches ---- */
 
-static void make_key(uint64_t source, uint32_t user, struct ms_auth_bytes password,
+static void make_key(uint64_t source, uint32_t user, struct ms_bytes password,
                      struct cache_key *out)
 {
     out->source = source;
@@ -114,7 +114,7 @@ static size_t key_bytes(const struct cache_key *key)
 }
 
 static bool is_in_cache(const struct secret_cache *cache, uint64_t source, uint32_t user,
-                        struct ms_auth_bytes password)
+                        struct ms_bytes password)
 {
     struct cache_key key;
 
@@ -296,7 +296,7 @@ static void reject(struct passwords *passwords, struct password_job *job, bool i
 static void run_hasher(void *ctx)
 {
     struct hasher *hasher = ctx;
-    const struct ms_auth_bytes password = {hasher->input.password, hasher->input.password_bytes};
+    const struct ms_bytes password = {hasher->input.password, hasher->input.password_bytes};
     const uint32_t bcrypt_cost = hasher->passwords->bcrypt_cost;
 
     hasher->rc = hasher->queue != NULL ? ms_password_verify(hasher->hash, password, bcrypt_cost)

@@ -68,8 +68,8 @@ struct login_queue;
 
 /* Identifies a login attempt. The bytes are borrowed. */
 struct password_attempt {
-    struct ms_auth_bytes name;
-    struct ms_auth_bytes password; /* at most MS_PASSWORD_BYTES_MAX */
+    struct ms_bytes name;
+    struct ms_bytes password; /* at most MS_PASSWORD_BYTES_MAX */
     struct http_address address;
 };
 

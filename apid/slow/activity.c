@@ -181,8 +181,8 @@ static void collect_reservoir(const struct query *query, const struct activity_r
 
         if (sample.checksum == checksum_of(&sample) && may_see(query, &sample) &&
             ms_usage_add_key(query->usage, &row) && query->is_root) {
-            row.name = (struct v3_span){(const uint8_t *)sample.client,
-                                        strnlen(sample.client, CLIENT_BYTES)};
+            row.name = (struct ms_bytes){(const uint8_t *)sample.client,
+                                         strnlen(sample.client, CLIENT_BYTES)};
             ms_usage_add(query->usage, MS_USAGE_CLIENTS, &row);
         }
     }

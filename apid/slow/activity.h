@@ -14,7 +14,7 @@
 #define METASTORE_APID_SLOW_ACTIVITY_H
 
 #include "apid/auth/auth.h"
-#include "common/kv/usage.h"
+#include "common/read/usage.h"
 
 #define ACTIVITY_MEASURES 3 /* enum v3_usage_measure */
 
@@ -39,7 +39,7 @@ struct activity {
 struct activity_item {
     const struct http_exchange *client;
     uint32_t user;
-    struct v3_span key; /* Empty if there is none. */
+    struct ms_bytes key; /* Empty if there is none. */
 };
 
 /* Maps the borrowed descriptor MS_STORED_ACTIVITY. Returns the errors of ms_shm_map(). */

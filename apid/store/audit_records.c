@@ -116,7 +116,7 @@ static void set_lease(struct line *line, uint64_t lease)
     }
 }
 
-static bool starts_at(const struct ms_key_range *range, struct ms_auth_bytes key)
+static bool starts_at(const struct ms_key_range *range, struct ms_bytes key)
 {
     return key.len_bytes == 0 ||
            ms_key_compare(range->key, range->key_bytes, key.data, key.len_bytes) == 0;
@@ -126,7 +126,7 @@ static bool starts_at(const struct ms_key_range *range, struct ms_auth_bytes key
  * Returns the first range in an operation tree that starts at `key`, or NULL. If `key` is empty,
  * any range matches. A transaction's operations are searched before its compares.
  */
-static const struct ms_key_range *find_range(const struct ms_op *op, struct ms_auth_bytes key)
+static const struct ms_key_range *find_range(const struct ms_op *op, struct ms_bytes key)
 {
     const struct ms_key_range *found = NULL;
 
@@ -149,11 +149,11 @@ void store_audit_request(const struct audit_origin *origin, const struct ms_op *
                          const struct store_result *result)
 {
     struct ms_audit_record record = {0};
-    struct ms_auth_bytes denied_key = {0};
+    struct ms_bytes denied_key = {0};
     const struct ms_key_range *range;
 
     if (is_denial(result)) {
-        denied_key = (struct ms_auth_bytes){result->body, result->body_bytes};
+        denied_key = (struct ms_bytes){result->body, result->body_bytes};
     }
     range = op != NULL ? find_range(op, denied_key) : NULL;
     if (range != NULL) {

@@ -1,7 +1,7 @@
 /*
  * Implements cursors. For ascending key order, each page is a range read that starts after the
  * previous page's last key. For any other order, the sorted keys are already listed in the result's
- * outline (common/kv/outline.h). Each page is then a read-only transaction that looks up the next
+ * outline (common/read/outline.h). Each page is then a read-only transaction that looks up the next
  * keys in that list.
  */
 #include "apid/store/cursor.h"

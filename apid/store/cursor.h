@@ -1,10 +1,10 @@
 /*
  * A cursor reads the keys of large ranges one page at a time, all at the same revision.
  *
- * The caller first reads an outline of the result (common/kv/outline.h). That read is linearizable
- * if the client asked for it, and it determines the revision. Each page is then an ordinary read at
- * that revision. The engine keeps no state between pages, so a cursor survives a restart of
- * storaged. The user's permissions are checked again for each page.
+ * The caller first reads an outline of the result (common/read/outline.h). That read is
+ * linearizable if the client asked for it, and it determines the revision. Each page is then an
+ * ordinary read at that revision. The engine keeps no state between pages, so a cursor survives a
+ * restart of storaged. The user's permissions are checked again for each page.
  *
  * An open cursor protects its revision from automatic compaction. If the revision is compacted
  * anyway, the next page fails with MS_RESULT_COMPACTED.
@@ -13,7 +13,7 @@
 #define METASTORE_APID_STORE_CURSOR_H
 
 #include "apid/store/store.h"
-#include "common/kv/outline.h"
+#include "common/read/outline.h"
 
 /* One page of keys. It points into the result of a read. */
 struct store_page {
@@ -57,14 +57,14 @@ struct store_cursor {
 /*
  * Keeps automatic compaction from removing the revision at which the cursor will read `range`. The
  * protection lasts until the cursor is closed. Call this function for every range as soon as the
- * outline of the result (common/kv/outline.h) has arrived.
+ * outline of the result (common/read/outline.h) has arrived.
  */
 void store_cursor_hold(struct store_cursor *cursor, const struct ms_op *range);
 
 /*
- * Moves the cursor to the start of `range`. `outline` (common/kv/outline.h) must describe a result
- * with at least one key. It may be NULL only if the range has no limit and is in ascending key
- * order. The range and the outline's keys must stay valid until the last page has been read.
+ * Moves the cursor to the start of `range`. `outline` (common/read/outline.h) must describe a
+ * result with at least one key. It may be NULL only if the range has no limit and is in ascending
+ * key order. The range and the outline's keys must stay valid until the last page has been read.
  */
 void store_cursor_seek(struct store_cursor *cursor, const struct ms_op *range,
                        const struct ms_outline *outline);

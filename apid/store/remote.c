@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "apid/store/private.h"
-#include "common/kv/events_page.h"
-#include "common/kv/size_scan.h"
+#include "common/read/events_page.h"
+#include "common/read/size_scan.h"
 
 static struct store_read_request *request_of(struct inflight_op *inflight)
 {

@@ -4,7 +4,8 @@
  *   1. A linearizable read of the lease, which also confirms who leads the cluster. If that is this
  *      member, the read renews the lease.
  *   2. A follower asks the leader to renew the lease.
- *   3. The renewal is proposed as a command. storaged/apply/lessor.h says when that is necessary.
+ *   3. The renewal is proposed as a command. storaged/state_machine/lessor.h says when that is
+ * necessary.
  *
  * The first two steps wait for the state machine, while the lease's timer keeps running. A renewal
  * that is delayed, or that ends without an outcome, is therefore also proposed as a *fallback*

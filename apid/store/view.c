@@ -1,8 +1,8 @@
 #include "apid/store/view.h"
 
 #include "apid/store/private.h"
-#include "common/kv/kv_reader.h"
-#include "common/kv/read_txn.h"
+#include "common/read/kv_reader.h"
+#include "common/read/read_txn.h"
 
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err)
 {

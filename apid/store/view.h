@@ -14,9 +14,9 @@
 #include "apid/store/store.h"
 #include "common/base/err.h"
 #include "common/base/types.h"
-#include "common/kv/memdb.h"
-#include "common/kv/read_scheduler.h"
 #include "common/kv/result.h"
+#include "common/memdb/memdb.h"
+#include "common/read/read_scheduler.h"
 
 /*
  * Status that a read returns if apid's copy of the users and roles is older than the copy in the

@@ -22,7 +22,7 @@
 #include "apid/store/store.h"
 #include "common/base/clock.h"
 #include "common/base/queue.h"
-#include "common/kv/events.h"
+#include "common/read/events.h"
 
 /* The kind of call, for the gate, of a stream that has ends_in_outage set. */
 #define WATCH_GATE (GATE_STREAM | GATE_NEEDS_LEADER)

@@ -14,8 +14,8 @@
 
 /* The keys from `start` up to but excluding `end`. An empty `end` means that there is no end. */
 struct interval {
-    struct ms_auth_bytes start;
-    struct ms_auth_bytes end;
+    struct ms_bytes start;
+    struct ms_bytes end;
 };
 
 struct intervals {
@@ -42,7 +42,7 @@ static struct interval interval_of(const struct ms_auth_change *permission)
          * End the interval at the next possible key, which is this key plus a zero byte. The stored
          * permission already has a zero byte after the key, so adding 1 to the length is enough.
          */
-        interval.end = (struct ms_auth_bytes){range.key, range.key_bytes + 1};
+        interval.end = (struct ms_bytes){range.key, range.key_bytes + 1};
     } else if (ms_key_range_is_open(&range)) {
         interval.end.len_bytes = 0;
     }
@@ -53,7 +53,7 @@ static struct interval interval_of(const struct ms_auth_change *permission)
  * Returns true if the interval extends at least to `end`. An empty `end` stands for the end of the
  * key space.
  */
-static bool reaches(const struct interval *interval, struct ms_auth_bytes end)
+static bool reaches(const struct interval *interval, struct ms_bytes end)
 {
     return interval->end.len_bytes == 0 ||
            (end.len_bytes > 0 && ms_auth_bytes_compare(interval->end, end) >= 0);
@@ -144,14 +144,14 @@ static int cache_grants(struct ms_auth *auth, struct ms_auth_row *user)
 static bool covers(const struct intervals *list, const struct ms_key_range *range)
 {
     static const uint8_t lowest_key;
-    struct ms_auth_bytes start = {range->key, range->key_bytes};
-    struct ms_auth_bytes end = {range->end, ms_key_range_is_open(range) ? 0 : range->end_bytes};
+    struct ms_bytes start = {range->key, range->key_bytes};
+    struct ms_bytes end = {range->end, ms_key_range_is_open(range) ? 0 : range->end_bytes};
     const struct interval *found;
     size_t low = 0;
     size_t high = list->count;
 
     if (start.len_bytes == 0) {
-        start = (struct ms_auth_bytes){&lowest_key, 1};
+        start = (struct ms_bytes){&lowest_key, 1};
     }
     if (end.len_bytes > 0 && ms_auth_bytes_compare(end, start) <= 0) {
         return true; /* the range is empty */
@@ -180,7 +180,7 @@ static bool covers(const struct intervals *list, const struct ms_key_range *rang
 struct check {
     const struct ms_auth_grants *grants;
     const struct ms_auth_request *request;
-    struct ms_auth_bytes denied_key;
+    struct ms_bytes denied_key;
 };
 
 static int check_range(struct check *check, const struct ms_key_range *range, unsigned access)
@@ -189,7 +189,7 @@ static int check_range(struct check *check, const struct ms_key_range *range, un
         ((access & MS_AUTH_WRITE) == 0 || covers(&check->grants->writable, range))) {
         return MS_OK;
     }
-    check->denied_key = (struct ms_auth_bytes){range->key, range->key_bytes};
+    check->denied_key = (struct ms_bytes){range->key, range->key_bytes};
     return MS_EPERM;
 }
 
@@ -276,7 +276,7 @@ static int check_command(struct check *check, const struct ms_command *command)
 }
 
 /* Checks the request of a user who does not have the root role. */
-static int check_request(struct check *check, const struct ms_auth *auth, struct ms_auth_bytes user)
+static int check_request(struct check *check, const struct ms_auth *auth, struct ms_bytes user)
 {
     const struct ms_auth_request *request = check->request;
 

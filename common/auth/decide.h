@@ -2,7 +2,7 @@
  * Authorization: decides whether a user may perform a request.
  *
  * ms_auth_decide() is the only code that interprets roles and permissions. It has two callers:
- * storaged/apply/auth.c for log entries, and apid/store/access.c for everything else.
+ * storaged/state_machine/auth.c for log entries, and apid/store/access.c for everything else.
  */
 #ifndef METASTORE_COMMON_AUTH_DECIDE_H
 #define METASTORE_COMMON_AUTH_DECIDE_H
@@ -27,7 +27,7 @@ struct ms_auth_request {
     enum ms_auth_need need;
     const struct ms_command *command;
     const struct ms_op *op;
-    struct ms_auth_bytes name;
+    struct ms_bytes name;
     /*
      * Called for each lease that the request renews or revokes, or to which it attaches a key.
      * Returns MS_OK if the user may write all keys of the lease, MS_EPERM if not, or another error.
@@ -47,7 +47,7 @@ struct ms_auth_decision {
     enum ms_result_code code;
     /* The key, or the first key of the range, to which access was denied. Empty if there is none.
      */
-    struct ms_auth_bytes key;
+    struct ms_bytes key;
 };
 
 /*

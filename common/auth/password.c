@@ -17,23 +17,23 @@
 
 _Static_assert(MS_PASSWORD_HASH_BYTES == crypto_pwhash_argon2id_STRBYTES, "a hash must fit");
 
-static const char *text_of(struct ms_auth_bytes password)
+static const char *text_of(struct ms_bytes password)
 {
     return password.len_bytes > 0 ? (const char *)password.data : "";
 }
 
-static bool has_nul(struct ms_auth_bytes password)
+static bool has_nul(struct ms_bytes password)
 {
     return memchr(text_of(password), '\0', password.len_bytes) != NULL;
 }
 
-bool ms_password_fits_bcrypt(struct ms_auth_bytes password)
+bool ms_password_fits_bcrypt(struct ms_bytes password)
 {
     return password.len_bytes <= MS_PASSWORD_BCRYPT_BYTES_MAX && !has_nul(password);
 }
 
 /* Computes a bcrypt hash with the cost and the salt at the start of `setting`. */
-static int run_bcrypt(const char *setting, struct ms_auth_bytes password,
+static int run_bcrypt(const char *setting, struct ms_bytes password,
                       char hash[MS_PASSWORD_HASH_BYTES])
 {
     struct crypt_data *data = calloc(1, sizeof(*data));
@@ -54,7 +54,7 @@ static int run_bcrypt(const char *setting, struct ms_auth_bytes password,
     return computed != NULL ? MS_OK : MS_ENOMEM;
 }
 
-int ms_password_hash(struct ms_auth_bytes password, uint32_t bcrypt_cost,
+int ms_password_hash(struct ms_bytes password, uint32_t bcrypt_cost,
                      char hash[MS_PASSWORD_HASH_BYTES])
 {
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
@@ -100,7 +100,7 @@ static bool is_argon2id(const char *hash)
                0;
 }
 
-bool ms_password_hash_is_supported(struct ms_auth_bytes hash)
+bool ms_password_hash_is_supported(struct ms_bytes hash)
 {
     char text[MS_PASSWORD_HASH_BYTES] = "";
 
@@ -111,7 +111,7 @@ bool ms_password_hash_is_supported(struct ms_auth_bytes hash)
     return strlen(text) == hash.len_bytes && (is_bcrypt(text) || is_argon2id(text));
 }
 
-static int verify_bcrypt(const char *hash, struct ms_auth_bytes password)
+static int verify_bcrypt(const char *hash, struct ms_bytes password)
 {
     char computed[MS_PASSWORD_HASH_BYTES];
     const int rc = run_bcrypt(hash, password, computed);
@@ -123,7 +123,7 @@ static int verify_bcrypt(const char *hash, struct ms_auth_bytes password)
                                                                                        : MS_EPERM;
 }
 
-int ms_password_verify(const char *hash, struct ms_auth_bytes password, uint32_t bcrypt_cost)
+int ms_password_verify(const char *hash, struct ms_bytes password, uint32_t bcrypt_cost)
 {
     char unused[MS_PASSWORD_HASH_BYTES];
 

@@ -26,26 +26,26 @@
 #define MS_PASSWORD_HASH_BYTES (MS_AUTH_HASH_BYTES_MAX + 1)
 
 /* Returns true if bcrypt uses every byte of the password: it is short enough and has no NUL. */
-bool ms_password_fits_bcrypt(struct ms_auth_bytes password);
+bool ms_password_fits_bcrypt(struct ms_bytes password);
 
 /*
  * Hashes a password with a random salt. Uses Argon2id if bcrypt_cost is 0, and bcrypt otherwise.
  * Returns MS_ENOMEM on failure.
  */
-int ms_password_hash(struct ms_auth_bytes password, uint32_t bcrypt_cost,
+int ms_password_hash(struct ms_bytes password, uint32_t bcrypt_cost,
                      char hash[MS_PASSWORD_HASH_BYTES]);
 
 /*
  * Returns true if a hash from a client can be stored. Hashes that would take too much time or
  * memory to verify are not supported, because they would delay the logins of other users.
  */
-bool ms_password_hash_is_supported(struct ms_auth_bytes hash);
+bool ms_password_hash_is_supported(struct ms_bytes hash);
 
 /*
  * Returns MS_OK if the password matches the hash, MS_EPERM if it does not, or MS_ENOMEM. No
  * password matches an empty or unsupported hash. Such a check still takes as long as
  * ms_password_hash() with bcrypt_cost, so that its duration does not reveal which users exist.
  */
-int ms_password_verify(const char *hash, struct ms_auth_bytes password, uint32_t bcrypt_cost);
+int ms_password_verify(const char *hash, struct ms_bytes password, uint32_t bcrypt_cost);
 
 #endif

@@ -93,13 +93,13 @@ struct ms_auth_rows ms_auth_all(const struct ms_auth *auth, enum ms_auth_action 
 }
 
 struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_action action,
-                                  struct ms_auth_bytes name)
+                                  struct ms_bytes name)
 {
     return equal_rows(auth, &(struct ms_auth_change){.action = action, .name = name}, BY_NAME);
 }
 
 struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action action,
-                                 struct ms_auth_bytes name)
+                                 struct ms_bytes name)
 {
     const struct ms_auth_rows rows = ms_auth_named(auth, action, name);
 
@@ -130,8 +130,7 @@ bool ms_auth_has_any_role(const struct ms_auth *auth, uint32_t user)
     return row != NULL && ms_auth_find(auth, MS_AUTH_GRANT_ROLE, row->value.name) != NULL;
 }
 
-bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
-                      struct ms_auth_bytes role)
+bool ms_auth_has_role(const struct ms_auth *auth, struct ms_bytes user, struct ms_bytes role)
 {
     const struct ms_auth_change grant = {
         .action = MS_AUTH_GRANT_ROLE, .name = user, .argument = role};

@@ -30,7 +30,7 @@
 #include "common/kv/auth_change.h"
 
 /* The name of the administrator, and of the role that permits everything. */
-#define MS_AUTH_ROOT ((struct ms_auth_bytes){(const uint8_t *)"root", 4})
+#define MS_AUTH_ROOT ((struct ms_bytes){(const uint8_t *)"root", 4})
 
 /* Maximum size of the state, counting each row as its encoding plus MS_AUTH_ROW_COST_BYTES. */
 #define MS_AUTH_STATE_BYTES_MAX ((size_t)16 << 20)
@@ -104,11 +104,11 @@ struct ms_auth_rows ms_auth_all(const struct ms_auth *auth, enum ms_auth_action 
  * which in this example is the role.
  */
 struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_action action,
-                                  struct ms_auth_bytes name);
+                                  struct ms_bytes name);
 
 /* Returns the first row of ms_auth_named(), or NULL if there is none. */
 struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action action,
-                                 struct ms_auth_bytes name);
+                                 struct ms_bytes name);
 
 /*
  * Returns the row with this ID, or NULL if it is missing or of the wrong kind. `action` selects the
@@ -118,8 +118,7 @@ struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_act
                                     uint32_t id);
 
 /* Returns true if the user has been granted the role. */
-bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
-                      struct ms_auth_bytes role);
+bool ms_auth_has_role(const struct ms_auth *auth, struct ms_bytes user, struct ms_bytes role);
 
 /* Returns true if the user with this ID exists and has been granted at least one role. */
 bool ms_auth_has_any_role(const struct ms_auth *auth, uint32_t user);

@@ -4,7 +4,7 @@
  */
 #include "common/auth/private.h"
 
-static bool is_equal(struct ms_auth_bytes a, struct ms_auth_bytes b)
+static bool is_equal(struct ms_bytes a, struct ms_bytes b)
 {
     return ms_auth_bytes_compare(a, b) == 0;
 }

@@ -123,13 +123,13 @@ enum ms_store_read_kind {
     /*
      * The payload is a read-only operation (common/kv/op.h). If the response's code is
      * MS_RESULT_OK, the response carries the encoded result (common/kv/result.h). A large read runs
-     * in several steps (common/kv/read_scheduler.h). If its deadline passes first, the read is
+     * in several steps (common/read/read_scheduler.h). If its deadline passes first, the read is
      * dropped without a response.
      */
     MS_STORE_READ_OP = 1,
     /*
      * The payload is the start key of a range, followed by the range end. The response has a page
-     * of events (common/kv/events_page.h), even if its code is MS_RESULT_COMPACTED.
+     * of events (common/read/events_page.h), even if its code is MS_RESULT_COMPACTED.
      */
     MS_STORE_READ_EVENTS = 2,
     /* The request has no payload. The response has lease information (common/ipc/lease_info.h). */
@@ -139,7 +139,7 @@ enum ms_store_read_kind {
      * payload and gets no response.
      */
     MS_STORE_READ_CANCEL = 4,
-    /* The payload is a cursor, and the response has its page (common/kv/size_scan.h). */
+    /* The payload is a cursor, and the response has its page (common/read/size_scan.h). */
     MS_STORE_READ_SIZES = 5,
 };
 

@@ -5,7 +5,7 @@
 #include "common/base/le.h"
 #include "common/base/utf8.h"
 
-int ms_auth_bytes_compare(struct ms_auth_bytes a, struct ms_auth_bytes b)
+int ms_auth_bytes_compare(struct ms_bytes a, struct ms_bytes b)
 {
     if (a.len_bytes == 0 || b.len_bytes == 0) {
         return (a.len_bytes > 0) - (b.len_bytes > 0);
@@ -23,7 +23,7 @@ struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change)
 
 /* ---- validation ---- */
 
-static enum ms_result_code check_name(struct ms_auth_bytes name)
+static enum ms_result_code check_name(struct ms_bytes name)
 {
     if (name.len_bytes > MS_AUTH_NAME_BYTES_MAX || !ms_utf8_is_valid(name.data, name.len_bytes)) {
         return MS_RESULT_INVALID_NAME;
@@ -114,7 +114,7 @@ size_t ms_auth_change_encoded_bytes(const struct ms_auth_change *change)
 
 void ms_auth_change_encode(const struct ms_auth_change *change, uint8_t *dst)
 {
-    const struct ms_auth_bytes fields[] = {change->name, change->range_end, change->argument};
+    const struct ms_bytes fields[] = {change->name, change->range_end, change->argument};
     uint8_t *at = dst + MS_AUTH_CHANGE_HEADER_BYTES;
 
     dst[0] = (uint8_t)change->action;

@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/bytes.h"
 #include "common/kv/op.h"
 #include "common/kv/result_code.h"
 
@@ -48,19 +49,13 @@ enum ms_auth_access {
     MS_AUTH_READ_WRITE = MS_AUTH_READ | MS_AUTH_WRITE,
 };
 
-/* Borrowed bytes. `data` may be NULL if len_bytes is 0. */
-struct ms_auth_bytes {
-    const uint8_t *data;
-    size_t len_bytes;
-};
-
 /* Fields that the action does not use are zero. */
 struct ms_auth_change {
     enum ms_auth_action action;
     unsigned access;
-    struct ms_auth_bytes name;
-    struct ms_auth_bytes argument;
-    struct ms_auth_bytes range_end;
+    struct ms_bytes name;
+    struct ms_bytes argument;
+    struct ms_bytes range_end;
 };
 
 /*
@@ -93,6 +88,6 @@ int ms_auth_change_decode(const uint8_t *data, size_t len_bytes, struct ms_auth_
 struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change);
 
 /* Compares two byte strings in the order of ms_key_compare(). */
-int ms_auth_bytes_compare(struct ms_auth_bytes a, struct ms_auth_bytes b);
+int ms_auth_bytes_compare(struct ms_bytes a, struct ms_bytes b);
 
 #endif

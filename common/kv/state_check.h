@@ -1,7 +1,7 @@
 /*
  * The encoding of a state check, in which the members compare a hash of their state at one log
  * index. MS_COMMAND_STATE_CHECK uses this encoding for its body. The state machine also uses it to
- * store the latest check (storaged/apply/state_check.h).
+ * store the latest check (storaged/state_machine/state_check.h).
  *
  *   offset size (little-endian)
  *        0    8  round: the log index of the command that began the check

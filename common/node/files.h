@@ -12,15 +12,15 @@
 #define MS_NODE_DIR_CORRUPT_LOG  "corrupt-log" /* corrupt files of the Raft log, kept aside */
 #define MS_NODE_FILE_COMMIT_HINT "commit-hint" /* how far the Raft log is committed */
 
-#define MS_NODE_DIR_ROCKS_STATE "state-rocksdb"
-#define MS_NODE_DIR_SNAPSHOTS   "snap"
-#define MS_NODE_DIR_PLACEHOLDER "placeholder-state"
-#define MS_NODE_FILE_CHECKPOINT "memory-checkpoint"
-#define MS_NODE_FILE_QUARANTINE "quarantine"
-#define MS_NODE_FILE_SUMMARY    "state-summary"
-#define MS_NODE_FILE_COPIED     "state-copied"
-#define MS_NODE_FILE_EVENTS     "events"       /* the event history; not part of the state */
-#define MS_NODE_FILE_TOKENS     "token-expiry" /* the extended expiry times of tokens */
+#define MS_NODE_DIR_ROCKS_STATE    "state-rocksdb"
+#define MS_NODE_DIR_SNAPSHOTS      "snap"
+#define MS_NODE_DIR_PLACEHOLDER    "placeholder-state"
+#define MS_NODE_FILE_SHUTDOWN_COPY "memory-checkpoint"
+#define MS_NODE_FILE_QUARANTINE    "quarantine"
+#define MS_NODE_FILE_SUMMARY       "state-summary"
+#define MS_NODE_FILE_COPIED        "state-copied"
+#define MS_NODE_FILE_EVENTS        "events"       /* the event history; not part of the state */
+#define MS_NODE_FILE_TOKENS        "token-expiry" /* the extended expiry times of tokens */
 
 /*
  * The directory in which etcd keeps a member's data. In a data directory of metastore, it is either

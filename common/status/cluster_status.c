@@ -57,7 +57,7 @@ static const char *disk_problem(const struct ms_raft_status *raft)
 
 /* Copies the printable ASCII characters at the start of `text` to the arena. */
 static bool copy_text(struct v3_arena *arena, const char *text, size_t max_bytes,
-                      struct v3_span *out)
+                      struct ms_bytes *out)
 {
     size_t len_bytes = 0;
     uint8_t *copy;
@@ -67,7 +67,7 @@ static bool copy_text(struct v3_arena *arena, const char *text, size_t max_bytes
     }
     copy = v3_arena_alloc(arena, len_bytes + 1);
     if (copy != NULL) {
-        *out = (struct v3_span){.data = memcpy(copy, text, len_bytes), .len_bytes = len_bytes};
+        *out = (struct ms_bytes){.data = memcpy(copy, text, len_bytes), .len_bytes = len_bytes};
     }
     return copy != NULL;
 }
@@ -85,7 +85,7 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
     };
     const size_t count = sizeof(problems) / sizeof(problems[0]);
     struct v3_member_report *out = v3_arena_alloc(arena, sizeof(*out));
-    struct v3_span *names = v3_arena_alloc(arena, count * sizeof(*names));
+    struct ms_bytes *names = v3_arena_alloc(arena, count * sizeof(*names));
     const uint32_t trip_count = MIN(health->report.round_trip_count, MS_ROUND_TRIPS_MAX);
     struct v3_round_trip *trips = v3_arena_alloc(arena, (trip_count + 1) * sizeof(*trips));
 
@@ -105,7 +105,7 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
     out->problems.items = names;
     for (size_t i = 0; i < count; i++) {
         if ((health->report.problems & problems[i].mask) != 0) {
-            names[out->problems.count++] = v3_text(problems[i].name);
+            names[out->problems.count++] = ms_bytes_of_text(problems[i].name);
         }
     }
     return out;
@@ -147,8 +147,8 @@ static bool build_member(const struct ms_node_status *node, const struct ms_stat
 
     out->id = member->id;
     out->is_learner = member->role == MS_MEMBER_LEARNER;
-    out->reachability =
-        v3_text(reachability_name(is_current ? health->reachability : MS_REACHABILITY_UNKNOWN));
+    out->reachability = ms_bytes_of_text(
+        reachability_name(is_current ? health->reachability : MS_REACHABILITY_UNKNOWN));
     out->has_been_heard = heard.ns != 0;
     if (heard.ns != 0 && (member->id != node->id || !is_current)) {
         out->last_heard_ms = ms_clock_elapsed_ms(heard, node->now);
@@ -172,13 +172,15 @@ static bool build_member(const struct ms_node_status *node, const struct ms_stat
 static bool build_health(const struct ms_cluster_health *health, struct v3_arena *arena,
                          struct v3_cluster_health *out)
 {
-    *out = (struct v3_cluster_health){.state = v3_text(ms_cluster_state_name(health->state)),
-                                      .voters = health->voters,
-                                      .voters_healthy = health->voters_healthy,
-                                      .members_unreachable = health->members_unreachable,
-                                      .failure_tolerance = health->failure_tolerance};
+    *out =
+        (struct v3_cluster_health){.state = ms_bytes_of_text(ms_cluster_state_name(health->state)),
+                                   .voters = health->voters,
+                                   .voters_healthy = health->voters_healthy,
+                                   .members_unreachable = health->members_unreachable,
+                                   .failure_tolerance = health->failure_tolerance};
     out->reasons.count = health->reason_count;
-    out->reasons.items = v3_arena_alloc(arena, (health->reason_count + 1) * sizeof(struct v3_span));
+    out->reasons.items =
+        v3_arena_alloc(arena, (health->reason_count + 1) * sizeof(struct ms_bytes));
     if (out->reasons.items == NULL) {
         return false;
     }
@@ -237,7 +239,7 @@ static bool describe_placement(const struct ms_status_member *member, bool has_z
 static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *arena,
                         struct v3_cluster_health *out)
 {
-    struct v3_span *notes = v3_arena_alloc(arena, (raft->member_count + 1) * sizeof(*notes));
+    struct ms_bytes *notes = v3_arena_alloc(arena, (raft->member_count + 1) * sizeof(*notes));
     bool is_pending = false;
     char note[MS_HEALTH_REASON_BYTES];
 
@@ -255,7 +257,7 @@ static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *aren
         }
     }
     if (is_pending) {
-        notes[out->notes.count++] = V3_TEXT(
+        notes[out->notes.count++] = MS_BYTES_LITERAL(
             "zones and leader priorities are not in effect yet, because they require cluster version 3");
     }
     return true;
@@ -267,7 +269,7 @@ static void build_node(const struct ms_node_status *node, struct v3_node_status 
 
     *out = (struct v3_node_status){
         .id = node->id,
-        .state = v3_text(raft_state_name(raft->role)),
+        .state = ms_bytes_of_text(raft_state_name(raft->role)),
         .leader = raft->leader,
         .term = raft->term,
         .first_index = node->first_index,
@@ -276,10 +278,11 @@ static void build_node(const struct ms_node_status *node, struct v3_node_status 
         .applied = node->applied,
         .snapshot_index = node->snapshot_index,
         .revision = node->revision,
-        .storage = v3_text(node->storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory"),
-        .disk = v3_text(disk_problem(raft)),
-        .quorum = v3_text(raft->quorum_stalled != 0 ? "stalled" : ""),
-        .outage = v3_text(node->outage != MS_OUTAGE_NONE ? ms_outage_name(node->outage) : ""),
+        .storage = ms_bytes_of_text(node->storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory"),
+        .disk = ms_bytes_of_text(disk_problem(raft)),
+        .quorum = ms_bytes_of_text(raft->quorum_stalled != 0 ? "stalled" : ""),
+        .outage =
+            ms_bytes_of_text(node->outage != MS_OUTAGE_NONE ? ms_outage_name(node->outage) : ""),
         .cluster_version = raft->cluster_version,
         .max_cluster_version = raft->max_cluster_version,
         .auth_enabled = node->is_auth_enabled,
@@ -355,7 +358,7 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
     }
     if (!health.is_current && node->raft.role != MS_RAFT_NONE) {
         /* raftd's status page is out of date, so the role and leader in it may be wrong. */
-        out->node->state = V3_TEXT("unknown");
+        out->node->state = MS_BYTES_LITERAL("unknown");
         out->node->leader = 0;
     }
     for (uint32_t i = 0; i < count; i++) {

@@ -30,7 +30,7 @@ struct v3_codec {
      *
      * On any error, the contents of `message` are undefined.
      */
-    int (*decode)(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,
+    int (*decode)(const struct v3_type *type, struct ms_bytes *text, struct v3_arena *arena,
                   void *message, struct ms_err *err);
 
     /* Returns an upper bound on the encoded size of `message`. */

@@ -63,7 +63,7 @@ V3_INLINE const void *v3_field_get(const struct v3_field *field, const void *mes
     } else if (v3_is_number(field)) {
         is_set = v3_number_get(field, value) != 0;
     } else {
-        is_set = ((const struct v3_span *)value)->len_bytes > 0;
+        is_set = ((const struct ms_bytes *)value)->len_bytes > 0;
     }
     return is_set ? value : NULL;
 }

@@ -20,7 +20,7 @@ static size_t message_max_bytes(const struct v3_type *type, const void *message)
 /* Returns the maximum encoded size of one value, including the comma after it. */
 static size_t value_max_bytes(const struct v3_field *field, const void *value)
 {
-    const struct v3_span *span = value;
+    const struct ms_bytes *span = value;
 
     switch ((enum v3_kind)field->kind) {
     case V3_SUB:
@@ -99,7 +99,7 @@ static char *write_message(char *at, const struct v3_type *type, const void *mes
 
 static char *write_value(char *at, const struct v3_field *field, const void *value)
 {
-    const struct v3_span *span = value;
+    const struct ms_bytes *span = value;
 
     switch ((enum v3_kind)field->kind) {
     case V3_INT64:

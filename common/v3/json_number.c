@@ -60,7 +60,7 @@ static const uint8_t *parse_exponent(const uint8_t *at, const uint8_t *end, long
     return at;
 }
 
-static bool parse(struct v3_span text, struct number *out)
+static bool parse(struct ms_bytes text, struct number *out)
 {
     const uint8_t *at = text.data;
     const uint8_t *end = at + text.len_bytes;
@@ -93,7 +93,7 @@ static bool parse(struct v3_span text, struct number *out)
     return at == end;
 }
 
-bool v3_json_is_number(struct v3_span text)
+bool v3_json_is_number(struct ms_bytes text)
 {
     struct number number;
 
@@ -120,7 +120,7 @@ static uint64_t max_magnitude(enum v3_kind kind, bool is_negative)
     return 0;
 }
 
-bool v3_json_integer(struct v3_span text, enum v3_kind kind, uint64_t *out)
+bool v3_json_integer(struct ms_bytes text, enum v3_kind kind, uint64_t *out)
 {
     struct number number;
 

@@ -13,12 +13,12 @@
 #include "common/v3/schema.h"
 
 /* Returns true if `text` is a valid JSON number (RFC 8259 section 6). */
-bool v3_json_is_number(struct v3_span text);
+bool v3_json_is_number(struct ms_bytes text);
 
 /*
  * Parses `text` into *out. Returns false unless it is an integer within the range of `kind`.
  * Negative values are stored in two's complement.
  */
-bool v3_json_integer(struct v3_span text, enum v3_kind kind, uint64_t *out);
+bool v3_json_integer(struct ms_bytes text, enum v3_kind kind, uint64_t *out);
 
 #endif

@@ -40,9 +40,9 @@ static int reject_size(const struct reader *reader)
  * Consumes an unquoted token (a number, true, false or null) and returns it. The token may be
  * empty.
  */
-static struct v3_span scan_token(struct reader *reader)
+static struct ms_bytes scan_token(struct reader *reader)
 {
-    struct v3_span token = {.data = reader->in.at};
+    struct ms_bytes token = {.data = reader->in.at};
 
     while (reader->in.at < reader->in.end &&
            ((*reader->in.at >= '0' && *reader->in.at <= '9') ||
@@ -55,7 +55,7 @@ static struct v3_span scan_token(struct reader *reader)
 }
 
 /* Reports an invalid token. A token that reaches the end of the input is reported as incomplete. */
-static int reject_token(const struct reader *reader, struct v3_span token, const char *reason)
+static int reject_token(const struct reader *reader, struct ms_bytes token, const char *reason)
 {
     const uint8_t *end = token.data + token.len_bytes;
 
@@ -75,7 +75,7 @@ static int scan_string(struct reader *reader, struct ms_json_string *out)
  * into a writable buffer in the arena. The optional output *copy receives that buffer, or NULL if
  * the string has no escapes.
  */
-static int read_string(struct reader *reader, struct v3_span *out, uint8_t **copy)
+static int read_string(struct reader *reader, struct ms_bytes *out, uint8_t **copy)
 {
     struct ms_json_string string;
     uint8_t *text = NULL;
@@ -84,7 +84,7 @@ static int read_string(struct reader *reader, struct v3_span *out, uint8_t **cop
     if (rc != MS_OK) {
         return rc;
     }
-    *out = (struct v3_span){.data = string.data, .len_bytes = string.len_bytes};
+    *out = (struct ms_bytes){.data = string.data, .len_bytes = string.len_bytes};
     if (string.has_escapes) {
         text = v3_arena_alloc(reader->arena, out->len_bytes);
         if (text == NULL) {
@@ -101,10 +101,10 @@ static int read_string(struct reader *reader, struct v3_span *out, uint8_t **cop
     return MS_OK;
 }
 
-static int read_bytes(struct reader *reader, struct v3_span *out)
+static int read_bytes(struct reader *reader, struct ms_bytes *out)
 {
     uint8_t *bytes;
-    struct v3_span text;
+    struct ms_bytes text;
     int rc = read_string(reader, &text, &bytes);
 
     if (rc != MS_OK) {
@@ -123,11 +123,11 @@ static int read_bytes(struct reader *reader, struct v3_span *out)
     return MS_OK;
 }
 
-static bool enumeration_value(const struct v3_enumeration *enumeration, struct v3_span name,
+static bool enumeration_value(const struct v3_enumeration *enumeration, struct ms_bytes name,
                               uint64_t *out)
 {
     for (size_t i = 0; i < enumeration->count; i++) {
-        if (v3_span_equals(name, enumeration->names[i])) {
+        if (ms_bytes_equal_text(name, enumeration->names[i])) {
             *out = i;
             return true;
         }
@@ -139,7 +139,7 @@ static bool enumeration_value(const struct v3_enumeration *enumeration, struct v
 static int read_number(struct reader *reader, const struct v3_field *field, void *value)
 {
     bool is_string = ms_json_peek(&reader->in) == '"';
-    struct v3_span text;
+    struct ms_bytes text;
     uint64_t number = 0;
     bool is_valid;
 
@@ -153,8 +153,8 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
         text = scan_token(reader);
     }
     if (field->kind == V3_BOOL) {
-        number = v3_span_equals(text, "true");
-        is_valid = !is_string && (number == 1 || v3_span_equals(text, "false"));
+        number = ms_bytes_equal_text(text, "true");
+        is_valid = !is_string && (number == 1 || ms_bytes_equal_text(text, "false"));
     } else if (field->kind == V3_ENUM && is_string) {
         is_valid = enumeration_value(field->enumeration, text, &number);
     } else {
@@ -225,7 +225,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
                        uint32_t *seen)
 {
     const struct v3_field *field = NULL;
-    struct v3_span name;
+    struct ms_bytes name;
     uint32_t bits;
     void *value;
     int rc = read_string(reader, &name, NULL);
@@ -283,7 +283,7 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
 static int skip_value(struct reader *reader)
 {
     uint8_t first = ms_json_peek(&reader->in);
-    struct v3_span text;
+    struct ms_bytes text;
     struct ms_json_string string;
     int rc;
 
@@ -302,13 +302,13 @@ static int skip_value(struct reader *reader)
         return rc;
     }
     text = scan_token(reader);
-    return v3_span_equals(text, "null") || v3_span_equals(text, "true") ||
-                   v3_span_equals(text, "false") || v3_json_is_number(text)
+    return ms_bytes_equal_text(text, "null") || ms_bytes_equal_text(text, "true") ||
+                   ms_bytes_equal_text(text, "false") || v3_json_is_number(text)
                ? MS_OK
                : reject_token(reader, text, "expected a value");
 }
 
-int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,
+int v3_json_decode(const struct v3_type *type, struct ms_bytes *text, struct v3_arena *arena,
                    void *message, struct ms_err *err)
 {
     struct reader reader = {.start = text->data,
@@ -326,8 +326,8 @@ int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_a
     }
     if (rc == MS_OK) {
         (void)ms_json_peek(&reader.in);
-        *text = (struct v3_span){.data = reader.in.at,
-                                 .len_bytes = (size_t)(reader.in.end - reader.in.at)};
+        *text = (struct ms_bytes){.data = reader.in.at,
+                                  .len_bytes = (size_t)(reader.in.end - reader.in.at)};
     }
     return rc;
 }

@@ -7,7 +7,7 @@
 #include "common/v3/codec.h"
 
 /* Implements the decode function of struct v3_codec for JSON. */
-int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,
+int v3_json_decode(const struct v3_type *type, struct ms_bytes *text, struct v3_arena *arena,
                    void *message, struct ms_err *err);
 
 #endif

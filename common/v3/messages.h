@@ -1,9 +1,9 @@
 /*
  * C structs for the messages of the etcd v3 API, generated from messages.def. For example,
- * FIELD(..., BYTES, range_end) becomes the member `struct v3_span range_end`.
+ * FIELD(..., BYTES, range_end) becomes the member `struct ms_bytes range_end`.
  *
  *   INT64 UINT64 UINT32 BOOL   int64_t uint64_t uint32_t bool
- *   BYTES STRING               struct v3_span; strings are UTF-8
+ *   BYTES STRING               struct ms_bytes; strings are UTF-8
  *   ENUM(e)                    int32_t, because a client may send any number; compare it
  *                              with enum v3_e and reject values that are out of range
  *   SUB(m)                     struct v3_m *, or NULL if absent
@@ -21,27 +21,7 @@
 #include <stdint.h>
 #include <string.h>
 
-struct v3_span {
-    const uint8_t *data;
-    size_t len_bytes;
-};
-
-/* Returns a span that borrows a NUL-terminated string. */
-static inline struct v3_span v3_text(const char *text)
-{
-    return (struct v3_span){.data = (const uint8_t *)text, .len_bytes = strlen(text)};
-}
-
-/* Returns true if the span equals the text, without its terminating NUL. */
-static inline bool v3_span_equals(struct v3_span span, const char *text)
-{
-    return span.len_bytes == strlen(text) &&
-           (span.len_bytes == 0 || memcmp(span.data, text, span.len_bytes) == 0);
-}
-
-/* Returns a span for a string literal. */
-#define V3_TEXT(literal) \
-    ((struct v3_span){.data = (const uint8_t *)("" literal), .len_bytes = sizeof(literal) - 1})
+#include "common/base/bytes.h"
 
 /* clang-format off */
 #define ENUMERATION(c_name, name) enum v3_##c_name {
@@ -59,12 +39,12 @@ enum v3_which {
 #define UINT64          uint64_t
 #define UINT32          uint32_t
 #define BOOL            bool
-#define BYTES           struct v3_span
-#define STRING          struct v3_span
+#define BYTES           struct ms_bytes
+#define STRING          struct ms_bytes
 #define ENUM(c_name)    int32_t
 #define SUB(c_name)     struct v3_##c_name *
-#define BYTES_LIST      LIST_OF(struct v3_span)
-#define STRING_LIST     LIST_OF(struct v3_span)
+#define BYTES_LIST      LIST_OF(struct ms_bytes)
+#define STRING_LIST     LIST_OF(struct ms_bytes)
 #define ENUM_LIST(e)    LIST_OF(int32_t)
 #define LIST(c_name)    LIST_OF(struct v3_##c_name)
 

@@ -68,14 +68,14 @@ static bool skip_bytes(struct reader *reader, uint64_t count)
     return true;
 }
 
-static bool read_span(struct reader *reader, struct v3_span *out)
+static bool read_span(struct reader *reader, struct ms_bytes *out)
 {
     uint64_t length;
 
     if (!read_varint(reader, &length)) {
         return false;
     }
-    *out = (struct v3_span){.data = reader->at, .len_bytes = length};
+    *out = (struct ms_bytes){.data = reader->at, .len_bytes = length};
     return skip_bytes(reader, length);
 }
 
@@ -98,7 +98,7 @@ static bool skip_value(struct reader *reader, unsigned wire_type)
 
     for (;;) {
         uint64_t number;
-        struct v3_span span;
+        struct ms_bytes span;
         bool is_valid;
 
         switch (wire_type) {
@@ -138,7 +138,7 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
                        const struct v3_field *field, struct v3_list *list)
 {
     struct reader inner = *reader;
-    struct v3_span span;
+    struct ms_bytes span;
 
     if (!read_span(reader, &span)) {
         return reject(reader, type, "truncated packed field");
@@ -169,7 +169,7 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
 static int read_sub(struct reader *reader, const struct v3_type *type, void *message)
 {
     struct reader inner = *reader;
-    struct v3_span span;
+    struct ms_bytes span;
 
     if (!read_span(reader, &span)) {
         return reject(reader, type, "message length exceeds the enclosing data");
@@ -183,7 +183,7 @@ static int read_sub(struct reader *reader, const struct v3_type *type, void *mes
 }
 
 static int read_text(struct reader *reader, const struct v3_type *type,
-                     const struct v3_field *field, struct v3_span *out)
+                     const struct v3_field *field, struct ms_bytes *out)
 {
     if (!read_span(reader, out)) {
         return reject(reader, type, "field length exceeds the enclosing message");
@@ -249,7 +249,7 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
     return MS_OK;
 }
 
-static int decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,
+static int decode(const struct v3_type *type, struct ms_bytes *text, struct v3_arena *arena,
                   void *message, struct ms_err *err)
 {
     struct reader reader = {.at = text->data,
@@ -262,35 +262,35 @@ static int decode(const struct v3_type *type, struct v3_span *text, struct v3_ar
     memset(message, 0, type->struct_bytes);
     rc = read_message(&reader, type, message);
     if (rc == MS_OK) {
-        *text = (struct v3_span){.data = reader.end};
+        *text = (struct ms_bytes){.data = reader.end};
     }
     return rc;
 }
 
 /* ---- reading without a schema --------------------------------------------------------------- */
 
-bool v3_proto_next_field(struct v3_span *message, struct v3_proto_field *out)
+bool v3_proto_next_field(struct ms_bytes *message, struct v3_proto_field *out)
 {
     struct reader reader = {.at = message->data, .end = message->data + message->len_bytes};
     unsigned wire_type;
 
-    *out = (struct v3_proto_field){.bytes = V3_TEXT("")};
+    *out = (struct v3_proto_field){.bytes = MS_BYTES_LITERAL("")};
     if (!read_tag(&reader, &out->number, &wire_type) ||
         !(wire_type == WIRE_VARINT  ? read_varint(&reader, &out->integer)
           : wire_type == WIRE_BYTES ? read_span(&reader, &out->bytes)
                                     : skip_value(&reader, wire_type))) {
         return false;
     }
-    *message = (struct v3_span){reader.at, (size_t)(reader.end - reader.at)};
+    *message = (struct ms_bytes){reader.at, (size_t)(reader.end - reader.at)};
     return true;
 }
 
-bool v3_proto_read_fields(struct v3_span message, struct v3_proto_field *fields, size_t count)
+bool v3_proto_read_fields(struct ms_bytes message, struct v3_proto_field *fields, size_t count)
 {
     struct v3_proto_field field;
 
     for (size_t i = 0; i < count; i++) {
-        fields[i] = (struct v3_proto_field){.bytes = V3_TEXT("")};
+        fields[i] = (struct v3_proto_field){.bytes = MS_BYTES_LITERAL("")};
     }
     while (v3_proto_next_field(&message, &field)) {
         if (field.number < count) {

@@ -21,19 +21,19 @@ extern const struct v3_codec v3_proto;
 struct v3_proto_field {
     uint64_t number;
     uint64_t integer;
-    struct v3_span bytes;
+    struct ms_bytes bytes;
 };
 
 /*
  * Removes the first field from *message and stores it in *out. Returns false, and leaves *message
  * unchanged, if the message is empty or the field is malformed.
  */
-bool v3_proto_next_field(struct v3_span *message, struct v3_proto_field *out);
+bool v3_proto_next_field(struct ms_bytes *message, struct v3_proto_field *out);
 
 /*
  * Stores each field whose number is less than `count` in fields[number]. For a missing field,
  * `number` and `integer` are 0, and `bytes` is empty. Returns false if the message is malformed.
  */
-bool v3_proto_read_fields(struct v3_span message, struct v3_proto_field *fields, size_t count);
+bool v3_proto_read_fields(struct ms_bytes message, struct v3_proto_field *fields, size_t count);
 
 #endif

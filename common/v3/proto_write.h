@@ -58,7 +58,7 @@ V3_INLINE size_t value_bytes(const struct v3_field *field, const void *value)
         return varint_bytes(v3_number_get(field, value));
     }
     length = field->kind == V3_SUB ? field->type->proto_bytes(v3_sub_get(field, value))
-                                   : ((const struct v3_span *)value)->len_bytes;
+                                   : ((const struct ms_bytes *)value)->len_bytes;
     return varint_bytes(length) + length;
 }
 
@@ -117,7 +117,7 @@ V3_INLINE uint8_t *write_tag(uint8_t *end, const struct v3_field *field, unsigne
 /* Writes one value, excluding its tag. */
 V3_INLINE uint8_t *write_value(uint8_t *end, const struct v3_field *field, const void *value)
 {
-    const struct v3_span *span = value;
+    const struct ms_bytes *span = value;
     uint8_t *start;
 
     if (wire_type_of(field) == WIRE_VARINT) {

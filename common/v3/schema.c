@@ -28,8 +28,8 @@
 #define ENUM(c_name)  .kind = V3_ENUM, .enumeration = &c_name##_enumeration
 #define SUB(c_name)   .kind = V3_SUB, .type = &v3_##c_name##_type
 #define LIST_OF(item) .is_list = true, .item_bytes = sizeof(item)
-#define BYTES_LIST    LIST_OF(struct v3_span), BYTES
-#define STRING_LIST   LIST_OF(struct v3_span), STRING
+#define BYTES_LIST    LIST_OF(struct ms_bytes), BYTES
+#define STRING_LIST   LIST_OF(struct ms_bytes), STRING
 #define ENUM_LIST(e)  LIST_OF(int32_t), ENUM(e)
 #define LIST(c_name)  LIST_OF(struct v3_##c_name), SUB(c_name)
 
@@ -106,7 +106,7 @@ const struct v3_field *v3_field_by_number(const struct v3_type *type, uint64_t n
 }
 
 /* Returns true if `key` is the lowerCamelCase form of `name`. */
-static bool is_camel_case_of(const char *name, size_t name_bytes, struct v3_span key)
+static bool is_camel_case_of(const char *name, size_t name_bytes, struct ms_bytes key)
 {
     size_t at = 0;
 
@@ -125,7 +125,7 @@ static bool is_camel_case_of(const char *name, size_t name_bytes, struct v3_span
     return at == key.len_bytes;
 }
 
-const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_span name)
+const struct v3_field *v3_field_by_name(const struct v3_type *type, struct ms_bytes name)
 {
     for (size_t i = 0; i < type->field_count; i++) {
         const struct v3_field *field = &type->fields[i];

@@ -90,7 +90,7 @@ const struct v3_field *v3_field_by_number(const struct v3_type *type, uint64_t n
  * Returns the field with the given name, or NULL if there is none. Also accepts lowerCamelCase,
  * such as createRevision for create_revision.
  */
-const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_span name);
+const struct v3_field *v3_field_by_name(const struct v3_type *type, struct ms_bytes name);
 
 /* ---- calls ---------------------------------------------------------------------------------- */
 

@@ -1,5 +1,5 @@
 /*
- * Fetches a snapshot for a member whose state has diverged (storaged/repair/quarantine.h).
+ * Fetches a snapshot for a member whose state has diverged (storaged/divergence/quarantine.h).
  *
  * The member sends the leader a request that holds the lowest acceptable snapshot index, as 8
  * little-endian bytes. The leader responds with an ordinary snapshot transfer, and the member's

@@ -5,7 +5,7 @@
 #define METASTORE_STORAGED_ENGINE_SOURCE_H
 
 #include "common/base/err.h"
-#include "common/kv/kv_reader.h"
+#include "common/read/kv_reader.h"
 #include "storaged/engine/engine.h"
 
 /* Both pointers in this struct are borrowed while the reader is in use. `err` may be NULL. */

@@ -23,8 +23,8 @@ void state_dir_close(struct state_dir *state_dir, bool stopped)
     }
 }
 
-int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine,
-                         uint64_t budget_ms, struct ms_err *err)
+int state_dir_write_shutdown_copy(const struct state_dir *state_dir, struct engine *engine,
+                                  uint64_t budget_ms, struct ms_err *err)
 {
     return state_dir->ops->checkpoint == NULL
                ? MS_OK
@@ -83,7 +83,7 @@ int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_
         return rc;
     }
     state_dir->is_incomplete = false;
-    state_dir->from_checkpoint = false;
+    state_dir->from_shutdown_copy = false;
     (void)state_dir_switch(state_dir, &location);
     if (!state_dir->ops->durable) {
         /*

@@ -6,7 +6,7 @@
  *
  * Normally only one state exists. To install a snapshot, a second state is built next to the first
  * and then replaces it. A crash during installation leaves both, and the next start picks the valid
- * state. The engine manages the files within a state, and storaged/recovery/rebuild.h checks that
+ * state. The engine manages the files within a state, and storaged/startup/rebuild.h checks that
  * the state matches the log.
  */
 #ifndef METASTORE_STORAGED_ENGINE_STATE_DIR_H
@@ -58,7 +58,7 @@ struct state_dir {
     /* the copy of the key-value state that is in use; its `epoch` field is 0 if there is none */
     struct state_location in_use;
     /* true if the state in use was loaded from the file that was saved at the last shutdown */
-    bool from_checkpoint;
+    bool from_shutdown_copy;
     /* true if the state in use was never completed; state_dir_reset() then frees its space first */
     bool is_incomplete;
     /*
@@ -77,12 +77,12 @@ struct state_dir {
 void state_dir_close(struct state_dir *state_dir, bool stopped);
 
 /*
- * Saves an in-memory state to disk as a shutdown checkpoint for the next start. The engine must
+ * Saves an in-memory state to disk as a shutdown copy for the next start. The engine must
  * have no open batch. Returns MS_EAGAIN if budget_ms is not enough time, or MS_ENOSPC, MS_EIO or
  * MS_ENOMEM. After any error, the next start rebuilds the state from snapshots and the log.
  */
-int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine,
-                         uint64_t budget_ms, struct ms_err *err);
+int state_dir_write_shutdown_copy(const struct state_dir *state_dir, struct engine *engine,
+                                  uint64_t budget_ms, struct ms_err *err);
 
 /*
  * Opens the state left by a previous process. If no usable state exists, sets *out to NULL and

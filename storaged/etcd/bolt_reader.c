@@ -37,7 +37,7 @@
 struct node {
     uint64_t page;
     uint64_t size_bytes;
-    struct v3_span head; /* the part of the node that is in memory */
+    struct ms_bytes head; /* the part of the node that is in memory */
 };
 
 /* The state of a scan of one tree. */
@@ -156,10 +156,10 @@ static int out_of_memory(struct ms_err *err)
     return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
-static int visit_item(struct scan *scan, const struct node *node, struct v3_span key,
+static int visit_item(struct scan *scan, const struct node *node, struct ms_bytes key,
                       size_t value_bytes)
 {
-    const struct v3_span value = {key.data + key.len_bytes, value_bytes};
+    const struct ms_bytes value = {key.data + key.len_bytes, value_bytes};
 
     if (ms_key_compare(key.data, key.len_bytes, scan->last_key, scan->last_key_bytes) <= 0) {
         return corrupt_page(scan, node->page, "has a key that is out of order");
@@ -192,7 +192,7 @@ static int visit_element(struct scan *scan, const struct node *node, size_t at, 
     }
     *end = start + item_bytes;
     if (*end <= node->head.len_bytes) {
-        return visit_item(scan, node, (struct v3_span){node->head.data + start, key_bytes},
+        return visit_item(scan, node, (struct ms_bytes){node->head.data + start, key_bytes},
                           value_bytes);
     }
     item = malloc(item_bytes);
@@ -202,7 +202,7 @@ static int visit_element(struct scan *scan, const struct node *node, size_t at, 
     rc = read_exactly(scan->reader->fd, item, item_bytes,
                       node->page * scan->reader->page_bytes + start, scan->err);
     if (rc == MS_OK) {
-        rc = visit_item(scan, node, (struct v3_span){item, key_bytes}, value_bytes);
+        rc = visit_item(scan, node, (struct ms_bytes){item, key_bytes}, value_bytes);
     }
     free(item);
     return rc;
@@ -285,7 +285,7 @@ static int read_node(struct scan *scan, struct node *node, uint8_t **buffer)
         return out_of_memory(scan->err);
     }
     *buffer = head;
-    node->head = (struct v3_span){head, head_bytes};
+    node->head = (struct ms_bytes){head, head_bytes};
     return read_exactly(scan->reader->fd, head + page_bytes, head_bytes - page_bytes,
                         offset + page_bytes, scan->err);
 }
@@ -320,12 +320,12 @@ struct bucket_search {
 };
 
 /* Receives an item of the root bucket, and scans the bucket if it has the wanted name. */
-static int on_bucket(void *ctx, struct v3_span name, struct v3_span value, struct ms_err *err)
+static int on_bucket(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     struct bucket_search *search = ctx;
     struct node node = {.page = 0};
 
-    if (!v3_span_equals(name, search->name)) {
+    if (!ms_bytes_equal_text(name, search->name)) {
         return MS_OK;
     }
     search->is_found = true;
@@ -337,7 +337,7 @@ static int on_bucket(void *ctx, struct v3_span name, struct v3_span value, struc
                           search->name);
     }
     node.size_bytes = value.len_bytes - BOLT_BUCKET_HEADER_BYTES;
-    node.head = (struct v3_span){value.data + BOLT_BUCKET_HEADER_BYTES, node.size_bytes};
+    node.head = (struct ms_bytes){value.data + BOLT_BUCKET_HEADER_BYTES, node.size_bytes};
     return visit_node(&search->bucket, &node, 0);
 }
 

@@ -25,7 +25,7 @@ struct bolt_reader {
 };
 
 /* Receives one item of a bucket. The bytes are valid only during the call. */
-typedef int bolt_visitor(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err);
+typedef int bolt_visitor(void *ctx, struct ms_bytes key, struct ms_bytes value, struct ms_err *err);
 
 /* Returns true if a meta page of the file has bbolt's magic number. */
 bool bolt_reader_recognizes(int fd);

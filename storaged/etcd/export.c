@@ -13,9 +13,9 @@
 #include "common/auth/state.h"
 #include "common/base/array.h"
 #include "common/base/be.h"
-#include "storaged/apply/lease_table.h"
 #include "storaged/engine/discard.h"
 #include "storaged/etcd/schema.h"
+#include "storaged/state_machine/lease_table.h"
 
 _Static_assert(MS_AUTH_NAME_BYTES_MAX <= BOLT_WRITER_KEY_BYTES_MAX, "names are used as keys");
 
@@ -82,7 +82,7 @@ static void add_number(struct message *message, unsigned field, uint64_t number)
 }
 
 /* Adds a field of bytes, unless it is empty. */
-static void add_bytes(struct message *message, unsigned field, struct ms_auth_bytes bytes)
+static void add_bytes(struct message *message, unsigned field, struct ms_bytes bytes)
 {
     if (bytes.len_bytes > 0) {
         add_tagged(message, field << 3 | WIRE_BYTES, bytes.len_bytes);
@@ -166,14 +166,14 @@ static int on_change(void *ctx, const struct engine_change *change, struct ms_er
     }
     exporter->last_revision = kv->mod_revision;
     encode_revision(kv->mod_revision, change->sub, key);
-    add_bytes(message, ETCD_KV_KEY, (struct ms_auth_bytes){kv->key, kv->key_bytes});
+    add_bytes(message, ETCD_KV_KEY, (struct ms_bytes){kv->key, kv->key_bytes});
     if (change->tombstone) {
         return put_message(exporter, key, sizeof(key), err);
     }
     add_number(message, ETCD_KV_CREATE_REVISION, kv->create_revision);
     add_number(message, ETCD_KV_MOD_REVISION, kv->mod_revision);
     add_number(message, ETCD_KV_VERSION, kv->version);
-    add_bytes(message, ETCD_KV_VALUE, (struct ms_auth_bytes){kv->value, kv->value_bytes});
+    add_bytes(message, ETCD_KV_VALUE, (struct ms_bytes){kv->value, kv->value_bytes});
     add_number(message, ETCD_KV_LEASE, kv->lease);
     return put_message(exporter, key, ETCD_REVISION_BYTES, err);
 }
@@ -207,7 +207,7 @@ static int auth_failed(int rc, struct ms_err *err)
                       ms_status_text(rc));
 }
 
-static void note_argon2_user(struct etcd_export_summary *summary, struct ms_auth_bytes name)
+static void note_argon2_user(struct etcd_export_summary *summary, struct ms_bytes name)
 {
     const size_t used_bytes = strlen(summary->argon2_names);
     const size_t free_bytes = sizeof(summary->argon2_names) - used_bytes;
@@ -228,7 +228,7 @@ static void encode_user(struct exporter *exporter, const struct ms_auth_change *
 {
     const struct ms_auth_rows roles =
         ms_auth_named(&exporter->auth, MS_AUTH_GRANT_ROLE, user->name);
-    const struct ms_auth_bytes hash = user->argument;
+    const struct ms_bytes hash = user->argument;
 
     if (hash.len_bytes > 0 && strncmp((const char *)hash.data, "$2", 2) != 0) {
         note_argon2_user(exporter->summary, user->name);

@@ -24,12 +24,12 @@ struct reading {
     char label[LABEL_BYTES]; /* printable name of the current user or role */
 };
 
-static struct ms_auth_bytes auth_bytes(struct v3_span bytes)
+static struct ms_bytes auth_bytes(struct ms_bytes bytes)
 {
-    return (struct ms_auth_bytes){bytes.data, bytes.len_bytes};
+    return (struct ms_bytes){bytes.data, bytes.len_bytes};
 }
 
-static void begin_item(struct reading *reading, const char *kind, struct v3_span name)
+static void begin_item(struct reading *reading, const char *kind, struct ms_bytes name)
 {
     const size_t len_bytes = MIN(name.len_bytes, sizeof(reading->label) - 1);
 
@@ -97,7 +97,7 @@ static unsigned granted_access(const struct ms_auth *state, const struct ms_auth
     return 0;
 }
 
-static int add_permission(struct reading *reading, struct v3_span role, struct v3_span message,
+static int add_permission(struct reading *reading, struct ms_bytes role, struct ms_bytes message,
                           struct ms_err *err)
 {
     static const unsigned access[] = {[ETCD_PERMISSION_READ] = MS_AUTH_READ,
@@ -116,7 +116,7 @@ static int add_permission(struct reading *reading, struct v3_span role, struct v
      * instead, which is the lowest valid key.
      */
     if (grant.argument.len_bytes == 0 && grant.range_end.len_bytes > 0) {
-        grant.argument = (struct ms_auth_bytes){(const uint8_t *)"", 1};
+        grant.argument = (struct ms_bytes){(const uint8_t *)"", 1};
     }
     if (fields[ETCD_PERMISSION_TYPE].integer <= ETCD_PERMISSION_READWRITE) {
         grant.access = access[fields[ETCD_PERMISSION_TYPE].integer];
@@ -133,7 +133,7 @@ static int add_permission(struct reading *reading, struct v3_span role, struct v
     return apply(reading, &grant, err);
 }
 
-static int on_role(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
+static int on_role(void *ctx, struct ms_bytes name, struct ms_bytes message, struct ms_err *err)
 {
     const struct ms_auth_change add = {.action = MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
     struct reading *reading = ctx;
@@ -152,7 +152,7 @@ static int on_role(void *ctx, struct v3_span name, struct v3_span message, struc
 
 /* ---- users ---- */
 
-static int add_user(struct reading *reading, struct v3_span name, struct v3_span message,
+static int add_user(struct reading *reading, struct ms_bytes name, struct ms_bytes message,
                     struct ms_err *err)
 {
     struct ms_auth_change add = {.action = MS_AUTH_ADD_USER, .name = auth_bytes(name)};
@@ -177,7 +177,7 @@ static int add_user(struct reading *reading, struct v3_span name, struct v3_span
     return apply(reading, &add, err);
 }
 
-static int grant_role(struct reading *reading, struct v3_span user, struct v3_span role,
+static int grant_role(struct reading *reading, struct ms_bytes user, struct ms_bytes role,
                       struct ms_err *err)
 {
     const struct ms_auth_change grant = {
@@ -193,7 +193,7 @@ static int grant_role(struct reading *reading, struct v3_span user, struct v3_sp
     return apply(reading, &grant, err);
 }
 
-static int on_user(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
+static int on_user(void *ctx, struct ms_bytes name, struct ms_bytes message, struct ms_err *err)
 {
     struct reading *reading = ctx;
     struct v3_proto_field field;
@@ -211,16 +211,16 @@ static int on_user(void *ctx, struct v3_span name, struct v3_span message, struc
 
 /* ---- the whole state ---- */
 
-static int on_setting(void *ctx, struct v3_span name, struct v3_span value, struct ms_err *err)
+static int on_setting(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     struct reading *reading = ctx;
 
-    if (v3_span_equals(name, ETCD_AUTH_ENABLED)) {
+    if (ms_bytes_equal_text(name, ETCD_AUTH_ENABLED)) {
         if (value.len_bytes != 1 || value.data[0] > 1) {
             return ms_err_set(err, MS_ECORRUPT, 0, "the record " ETCD_AUTH_ENABLED " is malformed");
         }
         reading->is_enabled = value.data[0] == 1;
-    } else if (v3_span_equals(name, ETCD_AUTH_REVISION)) {
+    } else if (ms_bytes_equal_text(name, ETCD_AUTH_REVISION)) {
         if (value.len_bytes != sizeof(uint64_t)) {
             return ms_err_set(err, MS_ECORRUPT, 0,
                               "the record " ETCD_AUTH_REVISION " is malformed");

@@ -17,10 +17,10 @@
 #include "common/base/array.h"
 #include "common/base/be.h"
 #include "common/kv/command.h"
-#include "storaged/apply/history_size.h"
-#include "storaged/apply/lease_table.h"
 #include "storaged/disk/sorter.h"
 #include "storaged/etcd/schema.h"
+#include "storaged/state_machine/history_size.h"
+#include "storaged/state_machine/lease_table.h"
 
 /*
  * Size of a histogram of the history's bytes by revision. Each bin covers a run of consecutive
@@ -95,7 +95,7 @@ static void show_progress(struct etcd_keys *keys, const char *phase, uint64_t do
 
 /* ---- leases ---- */
 
-static int decode_lease(struct v3_span name, struct v3_span message, struct lease *out,
+static int decode_lease(struct ms_bytes name, struct ms_bytes message, struct lease *out,
                         struct ms_err *err)
 {
     struct v3_proto_field fields[ETCD_LEASE_REMAINING_TTL + 1];
@@ -114,7 +114,8 @@ static int decode_lease(struct v3_span name, struct v3_span message, struct leas
     return MS_OK;
 }
 
-static int collect_lease(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
+static int collect_lease(void *ctx, struct ms_bytes name, struct ms_bytes message,
+                         struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     struct lease lease = {.ttl_s = 0};
@@ -142,7 +143,8 @@ static bool has_lease(const struct etcd_keys *keys, uint64_t id)
            bsearch(&id, keys->leases, keys->lease_count, sizeof(id), ms_array_compare_u64) != NULL;
 }
 
-static int export_lease(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
+static int export_lease(void *ctx, struct ms_bytes name, struct ms_bytes message,
+                        struct ms_err *err)
 {
     const struct etcd_keys *keys = ctx;
     struct lease lease = {.ttl_s = 0};
@@ -172,13 +174,14 @@ static int scan_sorted(struct sorter *sorter, bolt_visitor *visit, void *ctx, st
         if (rc != MS_OK) {
             return rc == MS_ENOENT ? MS_OK : rc;
         }
-        rc = visit(ctx, (struct v3_span){item.key, item.key_bytes},
-                   (struct v3_span){item.value, item.value_bytes}, err);
+        rc = visit(ctx, (struct ms_bytes){item.key, item.key_bytes},
+                   (struct ms_bytes){item.value, item.value_bytes}, err);
     }
     return rc;
 }
 
-static int export_attachment(void *ctx, struct v3_span name, struct v3_span key, struct ms_err *err)
+static int export_attachment(void *ctx, struct ms_bytes name, struct ms_bytes key,
+                             struct ms_err *err)
 {
     const struct engine_sink *sink = ((const struct etcd_keys *)ctx)->sink;
 
@@ -191,7 +194,7 @@ static int export_attachment(void *ctx, struct v3_span name, struct v3_span key,
  * In etcd's bucket `key`, each item is named after its revision. Decodes `name` into
  * keys->last_change, and fails unless the revision is later than the previous item's.
  */
-static int decode_revision(struct etcd_keys *keys, struct v3_span name, struct ms_err *err)
+static int decode_revision(struct etcd_keys *keys, struct ms_bytes name, struct ms_err *err)
 {
     const bool is_tombstone = name.len_bytes == ETCD_REVISION_BYTES + 1 &&
                               name.data[ETCD_REVISION_BYTES] == ETCD_TOMBSTONE_MARK;
@@ -217,13 +220,13 @@ static int decode_revision(struct etcd_keys *keys, struct v3_span name, struct m
  * Decodes one item of etcd's bucket `key`. Sets out->kv.key_bytes to 0 if the item does not
  * describe a change that can be converted.
  */
-static int decode_change(struct etcd_keys *keys, struct v3_span name, struct v3_span message,
+static int decode_change(struct etcd_keys *keys, struct ms_bytes name, struct ms_bytes message,
                          struct engine_change *out, struct ms_err *err)
 {
     const struct engine_rev *rev = &keys->last_change;
     struct v3_proto_field fields[ETCD_KV_LEASE + 1];
     const bool is_valid = v3_proto_read_fields(message, fields, ETCD_KV_LEASE + 1);
-    const struct v3_span key = fields[ETCD_KV_KEY].bytes;
+    const struct ms_bytes key = fields[ETCD_KV_KEY].bytes;
     const int rc = decode_revision(keys, name, err);
     struct ms_kv *kv = &out->kv;
 
@@ -266,7 +269,7 @@ static int decode_change(struct etcd_keys *keys, struct v3_span name, struct v3_
     return MS_OK;
 }
 
-static int collect_change(void *ctx, struct v3_span name, struct v3_span message,
+static int collect_change(void *ctx, struct ms_bytes name, struct ms_bytes message,
                           struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
@@ -291,7 +294,8 @@ static int collect_change(void *ctx, struct v3_span name, struct v3_span message
                       err);
 }
 
-static int export_change(void *ctx, struct v3_span name, struct v3_span message, struct ms_err *err)
+static int export_change(void *ctx, struct ms_bytes name, struct ms_bytes message,
+                         struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     const uint64_t ordinal = keys->done;
@@ -311,7 +315,7 @@ static int export_change(void *ctx, struct v3_span name, struct v3_span message,
 
 /* ---- versions in key order ---- */
 
-static struct version take_version(struct etcd_keys *keys, const char *phase, struct v3_span value)
+static struct version take_version(struct etcd_keys *keys, const char *phase, struct ms_bytes value)
 {
     struct version version;
 
@@ -320,12 +324,12 @@ static struct version take_version(struct etcd_keys *keys, const char *phase, st
     return version;
 }
 
-static bool is_current_key(const struct etcd_keys *keys, struct v3_span key)
+static bool is_current_key(const struct etcd_keys *keys, struct ms_bytes key)
 {
     return key.len_bytes == keys->key_bytes && memcmp(key.data, keys->key, key.len_bytes) == 0;
 }
 
-static void set_current_key(struct etcd_keys *keys, struct v3_span key)
+static void set_current_key(struct etcd_keys *keys, struct ms_bytes key)
 {
     memcpy(keys->key, key.data, key.len_bytes);
     keys->key_bytes = key.len_bytes;
@@ -396,7 +400,8 @@ static int classify(struct etcd_keys *keys, const struct version *next, struct m
     return MS_OK;
 }
 
-static int classify_version(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err)
+static int classify_version(void *ctx, struct ms_bytes key, struct ms_bytes value,
+                            struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     const struct version version = take_version(keys, "sorting etcd's keys", value);
@@ -438,7 +443,7 @@ static int flush_revs(struct etcd_keys *keys, struct ms_err *err)
                                         count, err);
 }
 
-static int export_version(void *ctx, struct v3_span key, struct v3_span value, struct ms_err *err)
+static int export_version(void *ctx, struct ms_bytes key, struct ms_bytes value, struct ms_err *err)
 {
     struct etcd_keys *keys = ctx;
     const struct version version = take_version(keys, "converting etcd's keys", value);

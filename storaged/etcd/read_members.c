@@ -34,7 +34,7 @@ static void add_pair(struct listing *listing, const char *name, const char *url)
     }
 }
 
-static int on_member(void *ctx, struct v3_span id, struct v3_span value, struct ms_err *err)
+static int on_member(void *ctx, struct ms_bytes id, struct ms_bytes value, struct ms_err *err)
 {
     struct listing *listing = ctx;
     /*
@@ -81,13 +81,13 @@ int etcd_members_read(const struct bolt_reader *bolt, struct etcd_members *out, 
     return rc;
 }
 
-static int on_id(void *ctx, struct v3_span id, struct v3_span value, struct ms_err *err)
+static int on_id(void *ctx, struct ms_bytes id, struct ms_bytes value, struct ms_err *err)
 {
     struct search *search = ctx;
 
     (void)value;
     (void)err;
-    search->is_found = search->is_found || v3_span_equals(id, search->id);
+    search->is_found = search->is_found || ms_bytes_equal_text(id, search->id);
     return MS_OK;
 }
 

@@ -127,8 +127,8 @@ static bool is_harmless(uint64_t field)
     return false;
 }
 
-static bool put_cannot_fail(const struct etcd_wal_database *database, struct v3_span request,
-                            struct v3_span header)
+static bool put_cannot_fail(const struct etcd_wal_database *database, struct ms_bytes request,
+                            struct ms_bytes header)
 {
     struct v3_proto_field put[PUT_IGNORE_LEASE + 1];
     struct v3_proto_field user[HEADER_USER + 1];
@@ -137,17 +137,17 @@ static bool put_cannot_fail(const struct etcd_wal_database *database, struct v3_
            v3_proto_read_fields(header, user, HEADER_USER + 1) && put[PUT_LEASE].integer == 0 &&
            put[PUT_IGNORE_VALUE].integer == 0 && put[PUT_IGNORE_LEASE].integer == 0 &&
            !database->has_alarms &&
-           (!database->has_auth || v3_span_equals(user[HEADER_USER].bytes, "root"));
+           (!database->has_auth || ms_bytes_equal_text(user[HEADER_USER].bytes, "root"));
 }
 
-static bool is_v2_write(struct v3_span request)
+static bool is_v2_write(struct ms_bytes request)
 {
     struct v3_proto_field fields[V2_PATH + 1] = {{0}};
-    const struct v3_span *method = &fields[V2_METHOD].bytes;
-    const struct v3_span *path = &fields[V2_PATH].bytes;
+    const struct ms_bytes *method = &fields[V2_METHOD].bytes;
+    const struct ms_bytes *path = &fields[V2_PATH].bytes;
 
     return v3_proto_read_fields(request, fields, V2_PATH + 1) &&
-           (v3_span_equals(*method, "PUT") || v3_span_equals(*method, "POST")) &&
+           (ms_bytes_equal_text(*method, "PUT") || ms_bytes_equal_text(*method, "POST")) &&
            path->len_bytes > strlen(V2_KEY_PREFIX) &&
            memcmp(path->data, V2_KEY_PREFIX, strlen(V2_KEY_PREFIX)) == 0;
 }
@@ -156,9 +156,9 @@ static bool is_v2_write(struct v3_span request)
  * Determines whether the request in a normal log entry changes keys, leases, users or roles. A
  * request without a header belongs to the v2 API.
  */
-static enum effect examine_request(struct wal_scan *scan, struct v3_span request)
+static enum effect examine_request(struct wal_scan *scan, struct ms_bytes request)
 {
-    struct v3_span rest = request;
+    struct ms_bytes rest = request;
     struct v3_proto_field header = {.number = 0};
     struct v3_proto_field write = {.number = 0};
     struct v3_proto_field field;
@@ -253,7 +253,7 @@ static void init_crc_table(struct wal_scan *scan)
     }
 }
 
-static uint32_t extend_crc(const struct wal_scan *scan, struct v3_span data)
+static uint32_t extend_crc(const struct wal_scan *scan, struct ms_bytes data)
 {
     uint32_t crc = ~scan->crc;
 
@@ -264,7 +264,7 @@ static uint32_t extend_crc(const struct wal_scan *scan, struct v3_span data)
 }
 
 /* Processes one record. Returns false if it is invalid. */
-static bool add_record(struct wal_scan *scan, struct v3_span message)
+static bool add_record(struct wal_scan *scan, struct ms_bytes message)
 {
     struct v3_proto_field record[RECORD_DATA + 1];
     struct v3_proto_field fields[ENTRY_DATA + 1];
@@ -314,7 +314,7 @@ struct wal_file {
  * Returns true if a write is torn. As in etcd, this means that the write's bytes in at least one
  * sector are all zero.
  */
-static bool is_torn(struct v3_span data, uint64_t offset)
+static bool is_torn(struct ms_bytes data, uint64_t offset)
 {
     static const uint8_t zeros[SECTOR_BYTES];
 
@@ -368,8 +368,8 @@ static int read_frame(struct wal_scan *scan, struct wal_file *file, bool *is_end
     if (got != (ssize_t)padded_bytes) {
         return ms_err_set(err, MS_EIO, got < 0 ? errno : 0, "cannot read %s", file->path);
     }
-    if (!add_record(scan, (struct v3_span){scan->buffer, len_bytes})) {
-        return may_be_torn && is_torn((struct v3_span){scan->buffer, padded_bytes}, start)
+    if (!add_record(scan, (struct ms_bytes){scan->buffer, len_bytes})) {
+        return may_be_torn && is_torn((struct ms_bytes){scan->buffer, padded_bytes}, start)
                    ? MS_OK
                    : corrupt_frame(file, err);
     }

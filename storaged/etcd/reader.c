@@ -152,7 +152,7 @@ static int open_database(struct reader *reader, struct ms_err *err)
 /* ---- metadata ---- */
 
 /* Removes a decimal number and the dot after it from *text. */
-static bool take_version_part(struct v3_span *text, uint64_t *out)
+static bool take_version_part(struct ms_bytes *text, uint64_t *out)
 {
     const uint8_t *dot = memchr(text->data, '.', text->len_bytes);
     const size_t len_bytes = dot != NULL ? (size_t)(dot - text->data) : 0;
@@ -160,11 +160,11 @@ static bool take_version_part(struct v3_span *text, uint64_t *out)
     if (dot == NULL || !ms_decimal_parse((const char *)text->data, len_bytes, out)) {
         return false;
     }
-    *text = (struct v3_span){dot + 1, text->len_bytes - len_bytes - 1};
+    *text = (struct ms_bytes){dot + 1, text->len_bytes - len_bytes - 1};
     return true;
 }
 
-static int check_storage_version(struct v3_span text, struct ms_err *err)
+static int check_storage_version(struct ms_bytes text, struct ms_err *err)
 {
     uint64_t major;
     uint64_t minor;
@@ -185,7 +185,7 @@ static int check_storage_version(struct v3_span text, struct ms_err *err)
  * Sets *number to the big-endian integer at the start of `value`, if that integer is greater.
  * `value` must be exactly len_bytes long.
  */
-static int raise_to(uint64_t *number, struct v3_span value, size_t len_bytes, struct ms_err *err)
+static int raise_to(uint64_t *number, struct ms_bytes value, size_t len_bytes, struct ms_err *err)
 {
     if (value.len_bytes != len_bytes || ms_be_get_u64(value.data) > ETCD_NUMBER_MAX) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -195,22 +195,22 @@ static int raise_to(uint64_t *number, struct v3_span value, size_t len_bytes, st
     return MS_OK;
 }
 
-static int on_version(void *ctx, struct v3_span name, struct v3_span value, struct ms_err *err)
+static int on_version(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     (void)ctx;
-    return v3_span_equals(name, ETCD_META_STORAGE_VERSION) ? check_storage_version(value, err)
-                                                           : MS_OK;
+    return ms_bytes_equal_text(name, ETCD_META_STORAGE_VERSION) ? check_storage_version(value, err)
+                                                                : MS_OK;
 }
 
-static int on_meta(void *ctx, struct v3_span name, struct v3_span value, struct ms_err *err)
+static int on_meta(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     struct reader *reader = ctx;
     struct ms_store_meta *meta = &reader->info.meta;
 
-    if (v3_span_equals(name, ETCD_META_CONSISTENT_INDEX)) {
+    if (ms_bytes_equal_text(name, ETCD_META_CONSISTENT_INDEX)) {
         return raise_to(&reader->database.consistent_index, value, sizeof(uint64_t), err);
     }
-    if (v3_span_equals(name, ETCD_META_TERM)) {
+    if (ms_bytes_equal_text(name, ETCD_META_TERM)) {
         reader->database.records_every_index = true;
         /*
          * Reject a huge term. A restore multiplies the term by MS_REVISION_CLOCK_LONG_PER_MS to
@@ -226,14 +226,14 @@ static int on_meta(void *ctx, struct v3_span name, struct v3_span value, struct 
      * Use the higher of etcd's scheduled and finished compaction revisions, because a compaction
      * takes effect as soon as etcd schedules it.
      */
-    if (v3_span_equals(name, ETCD_META_FINISHED_COMPACT) ||
-        v3_span_equals(name, ETCD_META_SCHEDULED_COMPACT)) {
+    if (ms_bytes_equal_text(name, ETCD_META_FINISHED_COMPACT) ||
+        ms_bytes_equal_text(name, ETCD_META_SCHEDULED_COMPACT)) {
         return raise_to(&meta->compact_revision, value, ETCD_REVISION_BYTES, err);
     }
     return MS_OK;
 }
 
-static int on_alarm(void *ctx, struct v3_span message, struct v3_span value, struct ms_err *err)
+static int on_alarm(void *ctx, struct ms_bytes message, struct ms_bytes value, struct ms_err *err)
 {
     struct v3_proto_field fields[ETCD_ALARM_TYPE + 1];
     struct reader *reader = ctx;

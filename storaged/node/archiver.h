@@ -10,10 +10,10 @@
 #define METASTORE_STORAGED_NODE_ARCHIVER_H
 
 #include "common/os/work_thread.h"
-#include "storaged/applier/applier.h"
-#include "storaged/apply/timeline.h"
 #include "storaged/log/thread.h"
+#include "storaged/raft_link/applier.h"
 #include "storaged/snapshot/requests.h"
+#include "storaged/state_machine/timeline.h"
 
 /* All pointers are borrowed. */
 struct archiver_options {

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 
 #include "storaged/api/backups.h"
-#include "storaged/applier/applier.h"
+#include "storaged/raft_link/applier.h"
 #include "storaged/snapshot/requests.h"
 
 /* The descriptor and all pointers are borrowed. */

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 #include "storaged/api/links.h"
-#include "storaged/recovery/recovery.h"
+#include "storaged/startup/recovery.h"
 
 /*
  * Returns the engine information that is sent to every apid: the number (epoch) and directory of

@@ -14,8 +14,8 @@
 
 #include "common/base/exit_codes.h"
 #include "storaged/node/raftd_links.h"
-#include "storaged/recovery/installer.h"
 #include "storaged/space/checkpointer.h"
+#include "storaged/startup/installer.h"
 
 /* All pointers are borrowed. */
 struct install_options {

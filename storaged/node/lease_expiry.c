@@ -8,8 +8,8 @@
 #include "common/ipc/lease_info.h"
 #include "common/kv/command.h"
 #include "common/kv/standby.h"
-#include "storaged/apply/lease_table.h"
-#include "storaged/apply/lessor.h"
+#include "storaged/state_machine/lease_table.h"
+#include "storaged/state_machine/lessor.h"
 
 /*
  * Longest normal interval between two checks of this node's Raft role (sync_role()). A longer

@@ -16,10 +16,10 @@
 #include "common/config/config.h"
 #include "common/ipc/catalog.h"
 #include "common/status/status_page.h"
-#include "storaged/applier/applier.h"
-#include "storaged/apply/apply.h"
-#include "storaged/apply/apply_times.h"
 #include "storaged/engine/engine.h"
+#include "storaged/raft_link/applier.h"
+#include "storaged/state_machine/apply.h"
+#include "storaged/state_machine/apply_times.h"
 
 /*
  * LEASE_EXPIRY_CHECK_MS is the minimum interval between checks for leases that have expired or need

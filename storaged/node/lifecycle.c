@@ -13,10 +13,10 @@
 #include "storaged/node/private.h"
 
 /*
- * Time limit for writing the shutdown checkpoint. The supervisor kills a worker that takes much
+ * Time limit for writing the shutdown copy. The supervisor kills a worker that takes much
  * longer to stop.
  */
-#define SHUTDOWN_CHECKPOINT_MS 7000
+#define SHUTDOWN_COPY_MS 7000
 
 /* After a crash, a failed read of the state counts as the second one for this long. */
 #define SUSPECT_MS 600000
@@ -338,7 +338,7 @@ int store_node_fd(const struct store_node *node)
 
 /*
  * Closes all components and frees the node. If `stopped` is true (a graceful shutdown), the memory
- * engine's file is removed. checkpoint_ms is the time limit for writing a shutdown checkpoint, or 0
+ * engine's file is removed. checkpoint_ms is the time limit for writing a shutdown copy, or 0
  * to skip the checkpoint.
  */
 static void close_node(struct store_node *node, bool stopped, uint64_t checkpoint_ms)
@@ -362,7 +362,7 @@ static void close_node(struct store_node *node, bool stopped, uint64_t checkpoin
     api_links_fini(&node->api);
     raftd_links_fini(&node->links);
     if (checkpoint_ms > 0) {
-        recovery_write_checkpoint(&node->parts, checkpoint_ms);
+        recovery_write_shutdown_copy(&node->parts, checkpoint_ms);
     }
     recovery_close(&node->parts, stopped);
     ms_file_close(node->epoll_fd);
@@ -376,7 +376,7 @@ void store_node_destroy(struct store_node *node)
     }
     if (node->abandons_engine_files) {
         /*
-         * Spend at most half of the liveness deadline on writing the shutdown checkpoint, so that
+         * Spend at most half of the liveness deadline on writing the shutdown copy, so that
          * the supervisor does not consider storaged hung.
          */
         close_node(node, true, node->options.config->liveness_deadline_ms / 2);
@@ -397,6 +397,6 @@ void store_node_stop(struct store_node *node)
     do {
         status = applier_run(node->applier, &err);
     } while (status == APPLIER_MORE);
-    /* Skip the shutdown checkpoint if the engine has failed. */
-    close_node(node, true, status == APPLIER_ENGINE_FAILED ? 0 : SHUTDOWN_CHECKPOINT_MS);
+    /* Skip the shutdown copy if the engine has failed. */
+    close_node(node, true, status == APPLIER_ENGINE_FAILED ? 0 : SHUTDOWN_COPY_MS);
 }

@@ -17,8 +17,8 @@
 #include "common/ipc/link.h"
 #include "common/status/metrics.h"
 #include "common/status/status_page.h"
-#include "storaged/apply/apply_times.h"
 #include "storaged/snapshot/requests.h"
+#include "storaged/state_machine/apply_times.h"
 
 struct store_node;
 

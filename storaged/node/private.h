@@ -8,7 +8,8 @@
 #include <stdbool.h>
 
 #include "storaged/api/links.h"
-#include "storaged/applier/applier.h"
+#include "storaged/divergence/checker.h"
+#include "storaged/divergence/repair.h"
 #include "storaged/node/archiver.h"
 #include "storaged/node/backup_router.h"
 #include "storaged/node/install.h"
@@ -17,13 +18,12 @@
 #include "storaged/node/publisher.h"
 #include "storaged/node/raftd_links.h"
 #include "storaged/node/state_reread.h"
-#include "storaged/recovery/log_reread.h"
-#include "storaged/recovery/recovery.h"
-#include "storaged/repair/checker.h"
-#include "storaged/repair/repair.h"
+#include "storaged/raft_link/applier.h"
 #include "storaged/space/checkpointer.h"
 #include "storaged/space/quota.h"
 #include "storaged/space/write_stall.h"
+#include "storaged/startup/log_reread.h"
+#include "storaged/startup/recovery.h"
 
 struct store_node {
     struct store_node_options options;

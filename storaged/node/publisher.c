@@ -5,8 +5,8 @@
 #include "common/auth/state.h"
 #include "common/base/clock.h"
 #include "common/kv/standby.h"
-#include "storaged/apply/lease_table.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/state_machine/lease_table.h"
 
 static void publish_standby(struct ms_storaged_status *status, const struct ms_standby *standby)
 {

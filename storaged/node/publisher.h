@@ -6,8 +6,8 @@
 #define METASTORE_STORAGED_NODE_PUBLISHER_H
 
 #include "common/config/config.h"
-#include "storaged/applier/applier.h"
-#include "storaged/recovery/rocks_setup.h"
+#include "storaged/raft_link/applier.h"
+#include "storaged/startup/rocks_setup.h"
 
 /* All pointers are borrowed. */
 struct publisher_options {

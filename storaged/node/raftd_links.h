@@ -12,8 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "storaged/applier/applier.h"
 #include "storaged/log/thread.h"
+#include "storaged/raft_link/applier.h"
 
 struct raftd_links {
     struct applier *applier; /* borrowed; owns the active apply link */

@@ -7,9 +7,9 @@
 #include "common/node/event.h"
 #include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/placeholder.h"
 #include "storaged/engine/state_epochs.h"
 #include "storaged/offline/saved_state.h"
-#include "storaged/repair/placeholder.h"
 
 /* The pause after a failed attempt, as a multiple of its duration. */
 #define PAUSE_FACTOR 4

@@ -7,7 +7,7 @@
 
 #include "common/os/work_thread.h"
 #include "common/status/status_page.h"
-#include "storaged/recovery/recovery.h"
+#include "storaged/startup/recovery.h"
 
 struct state_reread {
     const struct recovered *parts; /* borrowed; NULL if there is nothing to read again */

@@ -1,7 +1,7 @@
 #include "storaged/offline/disk_usage.h"
 
-#include "common/kv/size_scan.h"
 #include "common/os/file.h"
+#include "common/read/size_scan.h"
 #include "common/v3/proto.h"
 #include "storaged/disk/io.h"
 #include "storaged/engine/source.h"
@@ -33,7 +33,8 @@ static int write_report(struct ms_usage *usage, int fd, struct ms_err *err)
 int disk_usage_write(struct engine *engine, const char *prefix, const struct check_events *events,
                      int fd, struct ms_err *err)
 {
-    const struct v3_usage_request request = {.prefix = v3_text(prefix), .limit = MS_USAGE_ROWS_MAX};
+    const struct v3_usage_request request = {.prefix = ms_bytes_of_text(prefix),
+                                             .limit = MS_USAGE_ROWS_MAX};
     struct engine_source source = {.engine = engine, .err = err};
     const struct ms_kv_reader reader = engine_source(&source);
     struct ms_result_writer page = {0};

@@ -11,13 +11,13 @@
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/quarantine.h"
 #include "storaged/log/commit_hint.h"
 #include "storaged/offline/check_private.h"
-#include "storaged/recovery/corrupt_log.h"
-#include "storaged/recovery/replay_log.h"
-#include "storaged/repair/quarantine.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
+#include "storaged/startup/corrupt_log.h"
+#include "storaged/startup/replay_log.h"
 
 /* Maximum entry data fetched by one log read. */
 #define READ_BYTES (UINT64_C(1) << 20)

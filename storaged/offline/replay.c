@@ -4,12 +4,12 @@
 #include <unistd.h>
 
 #include "common/os/file.h"
-#include "storaged/apply/timeline.h"
 #include "storaged/disk/io.h"
 #include "storaged/engine/memory/engine.h"
 #include "storaged/offline/saved_state.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
+#include "storaged/state_machine/timeline.h"
 
 /* The state can grow to twice this size. Its file is sparse, so only address space is reserved. */
 #define ENGINE_LIMIT_BYTES (UINT64_C(64) << 30)

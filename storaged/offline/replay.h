@@ -8,8 +8,8 @@
 #define METASTORE_STORAGED_OFFLINE_REPLAY_H
 
 #include "common/ipc/offline.h"
-#include "storaged/apply/apply.h"
 #include "storaged/offline/check.h"
+#include "storaged/state_machine/apply.h"
 
 /* Zero-initialize this struct, and set `events`. */
 struct replay {

@@ -4,7 +4,7 @@
  * A backup is a snapshot (snapshot/format.h), which can include later log entries
  * (snapshot/log_suffix.h). The restored node gets that snapshot with a new cluster membership, and
  * a log with those entries. It applies them when it starts, and its revision then jumps
- * (storaged/apply/revision_bump.h). The node also gets a new cluster ID. All nodes that are
+ * (storaged/state_machine/revision_bump.h). The node also gets a new cluster ID. All nodes that are
  * restored from the same file with the same membership get the same new ID.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_RESTORE_H
@@ -38,7 +38,7 @@ struct restore_options {
     uint64_t min_revision;
     /*
      * If true, the new cluster continues at the backup's revision and keeps its history, instead of
-     * raising the revision (storaged/apply/revision_bump.h). min_revision must then be 0.
+     * raising the revision (storaged/state_machine/revision_bump.h). min_revision must then be 0.
      */
     bool keep_revision;
     /* An entry that another member knows to be committed, or 0. The backup need not contain it. */

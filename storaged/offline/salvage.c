@@ -8,11 +8,11 @@
 
 #include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/quarantine.h"
 #include "storaged/log/commit_hint.h"
 #include "storaged/log/wal/wal.h"
 #include "storaged/offline/check_private.h"
 #include "storaged/offline/extract.h"
-#include "storaged/repair/quarantine.h"
 
 /* The first guess for the largest entry. */
 #define ENTRY_BYTES_GUESS (UINT64_C(2) << 20)
@@ -145,9 +145,9 @@ static int add_checkpoint(struct check *check, const char *scratch_dir, struct m
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     struct ms_err cause = {.status = MS_OK};
     struct saved_state state;
-    int rc = summary != NULL
-                 ? saved_state_locate(check->options->config, NODE_FILE_CHECKPOINT, &state, &cause)
-                 : ms_err_set(&cause, MS_ENOMEM, 0, "out of memory");
+    int rc = summary != NULL ? saved_state_locate(check->options->config, NODE_FILE_SHUTDOWN_COPY,
+                                                  &state, &cause)
+                             : ms_err_set(&cause, MS_ENOMEM, 0, "out of memory");
 
     if (rc == MS_OK) {
         state.data_id = check->options->data_id;
@@ -155,10 +155,10 @@ static int add_checkpoint(struct check *check, const char *scratch_dir, struct m
         rc = saved_state_read(&state, &all, summary, &cause);
     }
     if (rc == MS_OK) {
-        check_record_state(check, NODE_FILE_CHECKPOINT, &summary->info);
+        check_record_state(check, NODE_FILE_SHUTDOWN_COPY, &summary->info);
         check_record_index(check, summary->info.meta.applied);
     } else if (rc == MS_ECORRUPT || rc == MS_EIO) {
-        check_report(check, MS_OFFLINE_CORRUPT, "state", NODE_FILE_CHECKPOINT, "%s", cause.text);
+        check_report(check, MS_OFFLINE_CORRUPT, "state", NODE_FILE_SHUTDOWN_COPY, "%s", cause.text);
         rc = MS_OK;
     }
     free(summary);

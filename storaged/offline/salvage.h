@@ -12,7 +12,7 @@
 #include "common/ipc/offline.h"
 #include "storaged/offline/check.h"
 #include "storaged/offline/saved_state.h"
-#include "storaged/recovery/corrupt_log.h"
+#include "storaged/startup/corrupt_log.h"
 
 /* Zero-initialize this struct. Only `result` is for the caller. */
 struct salvage {
@@ -45,7 +45,7 @@ int salvage_add_backup(struct salvage *salvage, int fd, const char *name, struct
 
 /*
  * Writes the backup to the borrowed descriptor fd, and sets salvage->result. Needs space in
- * scratch_dir for the log and for a shutdown checkpoint. Returns MS_ECORRUPT if nothing is usable,
+ * scratch_dir for the log and for a shutdown copy. Returns MS_ECORRUPT if nothing is usable,
  * or the errors of extract_write().
  */
 int salvage_write(struct salvage *salvage, const char *scratch_dir,

@@ -13,7 +13,7 @@
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/memory/engine.h"
-#include "storaged/engine/memory/shutdown_checkpoint.h"
+#include "storaged/engine/memory/shutdown_copy.h"
 #if MS_ROCKSDB
 #include "storaged/engine/rocks/engine.h"
 #endif
@@ -28,8 +28,8 @@ int saved_state_locate(const struct ms_config *config, const char *name, struct 
 
     *out =
         (struct saved_state){.kind = is_rocks ? SAVED_STATE_ROCKS : SAVED_STATE_SNAPSHOT, .fd = -1};
-    if (strcmp(name, NODE_FILE_CHECKPOINT) == 0) {
-        out->kind = SAVED_STATE_CHECKPOINT;
+    if (strcmp(name, NODE_FILE_SHUTDOWN_COPY) == 0) {
+        out->kind = SAVED_STATE_SHUTDOWN_COPY;
     }
     return node_dirs_path(config, name, out->path, err);
 }
@@ -134,7 +134,7 @@ static int read_checkpoint(const struct saved_state *state,
     if (rc != MS_OK) {
         return rc;
     }
-    rc = shutdown_checkpoint_read(state->path, state->data_id, directory, err);
+    rc = shutdown_copy_read(state->path, state->data_id, directory, err);
     if (rc == MS_OK) {
         rc = memory_engine_open(directory, (uint64_t)file.st_size + CHECKPOINT_SLACK_BYTES, &engine,
                                 err);
@@ -180,7 +180,7 @@ int saved_state_read(const struct saved_state *state, const struct snapshot_veri
         return read_snapshot(state, options, summary, err);
     case SAVED_STATE_ROCKS:
         return read_rocks(state, options, summary, err);
-    case SAVED_STATE_CHECKPOINT:
+    case SAVED_STATE_SHUTDOWN_COPY:
         return read_checkpoint(state, options, summary, err);
     case SAVED_STATE_NONE:
         break;

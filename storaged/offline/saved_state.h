@@ -12,7 +12,7 @@ enum saved_state_kind {
     SAVED_STATE_NONE,
     SAVED_STATE_SNAPSHOT, /* A snapshot file or a backup. */
     SAVED_STATE_ROCKS,
-    SAVED_STATE_CHECKPOINT,
+    SAVED_STATE_SHUTDOWN_COPY,
 };
 
 struct saved_state {

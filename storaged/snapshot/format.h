@@ -45,8 +45,8 @@
  *                items with the same name are parts of one file
  *
  * An archive segment has the engine name SNAPSHOT_ENGINE_SEGMENT. Its items are consecutive,
- * committed log entries (log_suffix.h), and then the timeline (storaged/apply/timeline.h). The
- * timeline and the header's index, term and revision describe the state after the last entry.
+ * committed log entries (log_suffix.h), and then the timeline (storaged/state_machine/timeline.h).
+ * The timeline and the header's index, term and revision describe the state after the last entry.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_FORMAT_H
 #define METASTORE_STORAGED_SNAPSHOT_FORMAT_H

@@ -5,7 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/os/file.h"
-#include "storaged/repair/placeholder.h"
+#include "storaged/divergence/placeholder.h"
 #include "storaged/space/disk_budget.h"
 #include "storaged/space/history_compactor.h"
 

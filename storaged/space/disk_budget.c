@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "storaged/apply/history_size.h"
+#include "storaged/state_machine/history_size.h"
 
 /*
  * The log size is measured again after this many entries or bytes have been applied. Each

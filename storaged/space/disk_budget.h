@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "storaged/applier/applier.h"
 #include "storaged/log/store.h"
+#include "storaged/raft_link/applier.h"
 #include "storaged/space/flush_policy.h"
 #include "storaged/space/snapshot_policy.h"
 

@@ -6,9 +6,9 @@
 #include "common/config/memory_budget.h"
 #include "common/kv/alarm.h"
 #include "common/kv/command.h"
-#include "storaged/apply/history_size.h"
-#include "storaged/apply/lease_table.h"
-#include "storaged/apply/live_size.h"
+#include "storaged/state_machine/history_size.h"
+#include "storaged/state_machine/lease_table.h"
+#include "storaged/state_machine/live_size.h"
 
 #define EMPTY_BYTES 4096 /* Size of an empty database. Tools treat a size of 0 as an error. */
 #define LEASE_BYTES 64

@@ -20,7 +20,7 @@
 #include "common/base/clock.h"
 #include "common/config/config.h"
 #include "common/status/status_page.h"
-#include "storaged/applier/applier.h"
+#include "storaged/raft_link/applier.h"
 
 /* All pointers are borrowed. */
 struct quota_options {

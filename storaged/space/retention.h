@@ -24,7 +24,7 @@
 
 #include "common/base/clock.h"
 #include "common/config/config.h"
-#include "storaged/apply/history_size.h"
+#include "storaged/state_machine/history_size.h"
 
 /*
  * Minimum retention period. Each member needs this much time to report which old revisions its

@@ -4,7 +4,7 @@
 
 #include "common/base/log.h"
 #include "common/node/event.h"
-#include "storaged/apply/history_size.h"
+#include "storaged/state_machine/history_size.h"
 
 /*
  * Decides whether writes wait or are rejected when the disk is full. The measure is the number of

@@ -218,7 +218,7 @@ static const char *format_time(uint64_t time_ms, char dst[static TIME_BYTES])
 }
 
 /* Copies text to dst, with '?' in place of each byte that is not printable ASCII. Returns dst. */
-static const char *printable(struct v3_span text, char dst[static MS_EVENT_MESSAGE_BYTES])
+static const char *printable(struct ms_bytes text, char dst[static MS_EVENT_MESSAGE_BYTES])
 {
     const size_t len = MIN(text.len_bytes, MS_EVENT_MESSAGE_BYTES - 1);
 
@@ -251,7 +251,7 @@ static json_t *event_to_json(const struct v3_node_event *event)
 {
     const struct {
         const char *name;
-        struct v3_span value;
+        struct ms_bytes value;
     } texts[] = {{"kind", event->kind},
                  {"severity", event->severity},
                  {"cause", event->cause},

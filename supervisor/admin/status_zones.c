@@ -25,19 +25,19 @@ bool status_zones_are_used(const struct v3_cluster_status_response *cluster)
 
 bool admin_status_is_unknown(const struct v3_cluster_health *health)
 {
-    return v3_span_equals(health->state, ms_cluster_state_name(MS_CLUSTER_UNKNOWN));
+    return ms_bytes_equal_text(health->state, ms_cluster_state_name(MS_CLUSTER_UNKNOWN));
 }
 
 /*
  * Returns the zone's name, or "?" if the name is invalid. The name may come from the network, so it
  * must be validated before it is written to a terminal or as JSON.
  */
-static struct v3_span name_of(const struct v3_zone_health *zone)
+static struct ms_bytes name_of(const struct v3_zone_health *zone)
 {
     return zone->name.len_bytes > 0 &&
                    ms_zone_is_valid((const char *)zone->name.data, zone->name.len_bytes)
                ? zone->name
-               : V3_TEXT("?");
+               : MS_BYTES_LITERAL("?");
 }
 
 void status_zones_text(const struct v3_cluster_health *health, FILE *out)
@@ -54,7 +54,7 @@ void status_zones_text(const struct v3_cluster_health *health, FILE *out)
                   "ZONE");
     for (size_t i = 0; i < health->zones.count; i++) {
         const struct v3_zone_health *zone = &health->zones.items[i];
-        const struct v3_span name = name_of(zone);
+        const struct ms_bytes name = name_of(zone);
         const char *otherwise = admin_status_is_unknown(health) ? "unknown" : "no";
 
         (void)fprintf(out, "%-*.*s  %-7u  %-6u  %-14u  %s\n", width, (int)name.len_bytes,
@@ -114,7 +114,7 @@ json_t *status_zones_json(const struct v3_cluster_health *health)
 
     for (size_t i = 0; i < health->zones.count; i++) {
         const struct v3_zone_health *zone = &health->zones.items[i];
-        const struct v3_span name = name_of(zone);
+        const struct ms_bytes name = name_of(zone);
         json_t *item =
             json_pack("{s:s%, s:I, s:I, s:I, s:b}", "name", (const char *)name.data, name.len_bytes,
                       "members", (json_int_t)zone->members, "voters", (json_int_t)zone->voters,

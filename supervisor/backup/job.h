@@ -24,7 +24,7 @@
 struct backup_position {
     uint64_t cluster_id;
     raft_index index;
-    uint64_t hash; /* Of the timeline (storaged/apply/timeline.h). */
+    uint64_t hash; /* Of the timeline (storaged/state_machine/timeline.h). */
 };
 
 /* All pointers are borrowed. With neither `file` nor `dir`, the backup goes to standard output. */

@@ -64,7 +64,8 @@ static int change_member(struct client *client, const struct ms_control_member_r
 {
     const struct v3_change_member_request request = {.operation = (int32_t)change->header.operation,
                                                      .id = change->header.id,
-                                                     .peer_url = v3_text(change->peer_url)};
+                                                     .peer_url =
+                                                         ms_bytes_of_text(change->peer_url)};
     const int rc = invoke(client, CLIENT_ONCE, V3_CALL_CHANGE_MEMBER, &request, err);
     const struct v3_change_member_response *result = client->response.fields;
     char line[MS_ERR_TEXT_BYTES];

@@ -293,7 +293,7 @@ static int add_endpoint(struct merge *merge, const struct client_options *option
                         struct client *client, struct ms_err *err)
 {
     const struct ms_event_filter *filter = &merge->filter;
-    struct v3_span kinds[MS_EVENT_KIND_COUNT];
+    struct ms_bytes kinds[MS_EVENT_KIND_COUNT];
     struct v3_events_request request = {.since_ms = filter->since_ms,
                                         .until_ms = filter->until_ms,
                                         .kinds.items = kinds,
@@ -302,7 +302,7 @@ static int add_endpoint(struct merge *merge, const struct client_options *option
 
     for (uint32_t kind = 0; kind < MS_EVENT_KIND_COUNT; kind++) {
         if ((filter->kinds & (1u << kind)) != 0) {
-            kinds[request.kinds.count++] = v3_text(ms_event_kind_name(kind));
+            kinds[request.kinds.count++] = ms_bytes_of_text(ms_event_kind_name(kind));
         }
     }
     client->sends_password = true;

@@ -7,8 +7,8 @@
 #include <sys/param.h>
 
 #include "common/base/decimal.h"
-#include "common/kv/usage.h"
 #include "common/os/file.h"
+#include "common/read/usage.h"
 #include "supervisor/ctl/admin/restore_point.h"
 #include "supervisor/ctl/keys/quote.h"
 
@@ -101,7 +101,7 @@ static void print_text(const struct v3_usage_response *report, bool is_load)
 
     print_heading("PREFIX", is_load);
     for (size_t i = 0; i < report->prefixes.count; i++) {
-        const struct v3_span parent = report->prefixes.items[i].name;
+        const struct ms_bytes parent = report->prefixes.items[i].name;
 
         print_row(&report->prefixes.items[i], "", is_load);
         for (size_t k = 0; k < report->subprefixes.count; k++) {
@@ -113,7 +113,7 @@ static void print_text(const struct v3_usage_response *report, bool is_load)
             }
         }
     }
-    total.name = v3_text("total");
+    total.name = ms_bytes_of_text("total");
     print_row(&total, "", is_load);
     print_list("KEY", report->keys.items, report->keys.count, is_load);
     print_list("CLIENT", report->clients.items, report->clients.count, is_load);
@@ -127,7 +127,7 @@ static int show(struct command_context *ctx, gather_fn *gather, bool is_load, st
 {
     const struct arguments *arguments = ctx->arguments;
     struct v3_usage_request request = {
-        .prefix = v3_text(arguments->operand_count > 0 ? arguments->operands[0] : ""),
+        .prefix = ms_bytes_of_text(arguments->operand_count > 0 ? arguments->operands[0] : ""),
         .limit =
             arguments_has(arguments, OPTION_LIMIT) ? arguments->number[OPTION_LIMIT] : ROWS_DEFAULT,
         .by = (enum v3_usage_measure)arguments->number[OPTION_BY]};

@@ -16,7 +16,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "common/kv/memdb_dirs.h"
+#include "common/memdb/dirs.h"
 #include "common/node/files.h"
 #include "common/node/identity_file.h"
 #include "common/node/version.h"
@@ -211,12 +211,12 @@ static int make_identity(struct datadir *datadir, const struct ms_config *config
 }
 
 /*
- * Fails if a shutdown checkpoint is all that is left of a directory without an identity. storaged
+ * Fails if a shutdown copy is all that is left of a directory without an identity. storaged
  * would take the directory for a new one, and delete the checkpoint.
  */
-static int check_no_orphaned_checkpoint(int dir_fd, const char *node_dir, struct ms_err *err)
+static int check_no_orphaned_shutdown_copy(int dir_fd, const char *node_dir, struct ms_err *err)
 {
-    if (faccessat(dir_fd, MS_NODE_FILE_CHECKPOINT, F_OK, 0) != 0 ||
+    if (faccessat(dir_fd, MS_NODE_FILE_SHUTDOWN_COPY, F_OK, 0) != 0 ||
         faccessat(dir_fd, MS_NODE_DIR_WAL, F_OK, 0) == 0 ||
         faccessat(dir_fd, MS_NODE_DIR_ROCKS_LOG, F_OK, 0) == 0) {
         return MS_OK;
@@ -234,7 +234,7 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     int rc = identity_load(datadir->dir_fd, config->node_dir, &found, err);
 
     if (rc == MS_ENOENT) {
-        rc = check_no_orphaned_checkpoint(datadir->dir_fd, config->node_dir, err);
+        rc = check_no_orphaned_shutdown_copy(datadir->dir_fd, config->node_dir, err);
         return rc == MS_OK ? make_identity(datadir, config, err) : rc;
     }
     /*

@@ -12,7 +12,7 @@
 
 #include "common/base/decimal.h"
 #include "common/base/log.h"
-#include "common/kv/memdb_dirs.h"
+#include "common/memdb/dirs.h"
 #include "common/node/files.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
@@ -215,9 +215,9 @@ static int discard_directory(const struct ms_config *config, const char *name, s
 
 int removal_discard(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
 {
-    static const char *const entries[] = {MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_PLACEHOLDER,
-                                          MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE,
-                                          MS_NODE_FILE_COPIED,     MS_NODE_FILE_SUMMARY};
+    static const char *const entries[] = {MS_MEMDB_FALLBACK_DIR,      MS_NODE_DIR_PLACEHOLDER,
+                                          MS_NODE_FILE_SHUTDOWN_COPY, MS_NODE_FILE_QUARANTINE,
+                                          MS_NODE_FILE_COPIED,        MS_NODE_FILE_SUMMARY};
     int rc;
 
     if (renameat(datadir->dir_fd, REMOVAL_FILE_NAME, datadir->dir_fd, DISCARDING_NAME) != 0 &&

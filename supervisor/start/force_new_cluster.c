@@ -16,7 +16,7 @@
 
 #include "common/base/log.h"
 #include "common/config/initial_cluster.h"
-#include "common/kv/memdb_dirs.h"
+#include "common/memdb/dirs.h"
 #include "common/node/files.h"
 #include "common/os/file.h"
 #include "supervisor/datadir/directories.h"
@@ -266,10 +266,10 @@ static int forget_members(struct ms_config *config, struct ms_err *err)
 static int install(const struct start_context *start, struct ms_err *err)
 {
     static const char *const obsolete[] = {
-        MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE, MS_NODE_DIR_PLACEHOLDER,
-        MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
-        MS_NODE_FILE_SUMMARY,    MS_NODE_FILE_LOG_MARK,   MS_NODE_DIR_CORRUPT_LOG,
-        MS_NODE_FILE_LOG_LOSS,   OUTDATED_FILE_NAME,      OUTDATED_COPY_NAME,
+        MS_MEMDB_FALLBACK_DIR,      MS_NODE_DIR_ROCKS_STATE, MS_NODE_DIR_PLACEHOLDER,
+        MS_NODE_FILE_SHUTDOWN_COPY, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
+        MS_NODE_FILE_SUMMARY,       MS_NODE_FILE_LOG_MARK,   MS_NODE_DIR_CORRUPT_LOG,
+        MS_NODE_FILE_LOG_LOSS,      OUTDATED_FILE_NAME,      OUTDATED_COPY_NAME,
         REMOVAL_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};

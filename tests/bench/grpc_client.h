@@ -100,7 +100,7 @@ static inline ssize_t grpc_on_read_source(nghttp2_session *session, int32_t id, 
 }
 
 /* Decodes one response message and passes it to the call's callback. */
-static inline void grpc_handle_response(struct grpc_call *call, struct v3_span text)
+static inline void grpc_handle_response(struct grpc_call *call, struct ms_bytes text)
 {
     const struct v3_type *type = call->kind->response;
     struct v3_arena arena;
@@ -125,8 +125,8 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
     (void)flags, (void)ctx;
     memcpy(grpc_grow(&call->in, len_bytes), data, len_bytes);
     while (call->in.len_bytes - at >= GRPC_FRAME_BYTES) {
-        const struct v3_span text = {.data = call->in.data + at + GRPC_FRAME_BYTES,
-                                     .len_bytes = ms_be_get_u32(call->in.data + at + 1)};
+        const struct ms_bytes text = {.data = call->in.data + at + GRPC_FRAME_BYTES,
+                                      .len_bytes = ms_be_get_u32(call->in.data + at + 1)};
 
         if (call->in.len_bytes - at - GRPC_FRAME_BYTES < text.len_bytes) {
             break;

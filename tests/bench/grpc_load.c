@@ -40,8 +40,8 @@ enum {
 
 /* A prime. Multiplying by it visits every key once, in a scattered order. */
 #define SCATTER    UINT64_C(7368787)
-#define PREFIX     V3_TEXT("/bench/")
-#define PREFIX_END V3_TEXT("/bench0")
+#define PREFIX     MS_BYTES_LITERAL("/bench/")
+#define PREFIX_END MS_BYTES_LITERAL("/bench0")
 
 static uint64_t sent;
 static uint64_t completed;
@@ -51,16 +51,16 @@ static uint64_t events;
 /* ---- keys and values ------------------------------------------------------------------------- */
 
 /* Returns key `number`, which is stored in `text`. */
-static struct v3_span make_key(uint8_t text[KEY_BYTES], uint64_t number)
+static struct ms_bytes make_key(uint8_t text[KEY_BYTES], uint64_t number)
 {
     memcpy(text, PREFIX.data, PREFIX.len_bytes);
     for (size_t i = KEY_BYTES; i > PREFIX.len_bytes; number /= 10) {
         text[--i] = (uint8_t)('0' + number % 10);
     }
-    return (struct v3_span){text, KEY_BYTES};
+    return (struct ms_bytes){text, KEY_BYTES};
 }
 
-static uint64_t number_of(struct v3_span key)
+static uint64_t number_of(struct ms_bytes key)
 {
     uint64_t number = 0;
 
@@ -84,12 +84,12 @@ static void fill_value_pool(void)
     }
 }
 
-static struct v3_span next_value(void)
+static struct ms_bytes next_value(void)
 {
     static size_t end;
 
     end = options.value_bytes + (end + options.value_bytes <= sizeof(value_pool) ? end : 0);
-    return (struct v3_span){value_pool + end - options.value_bytes, options.value_bytes};
+    return (struct ms_bytes){value_pool + end - options.value_bytes, options.value_bytes};
 }
 
 /* ---- closed loops: each of `calls` clients sends a request when its previous one returns ------
@@ -386,7 +386,7 @@ static void on_updated(struct grpc_call *call, const void *message)
 static void send_update(uint64_t client)
 {
     uint8_t text[KEY_BYTES];
-    const struct v3_span key = make_key(text, current_keys[client]);
+    const struct ms_bytes key = make_key(text, current_keys[client]);
     struct v3_compare unchanged = {.target = V3_COMPARE_MOD,
                                    .key = key,
                                    .which = V3_OPERAND_MOD,
@@ -474,7 +474,7 @@ static void create_watches(uint64_t per_stream, const char *one_key)
                 grpc_begin(1 + i / per_stream % (options.connections - 1), V3_CALL_WATCH, on_watch);
         }
         (void)snprintf(key, sizeof(key), "/watch/%09" PRIu64, i);
-        create.key = v3_text(one_key != NULL ? one_key : key);
+        create.key = ms_bytes_of_text(one_key != NULL ? one_key : key);
         send_watch(call, create);
         while (i + 1 - watches_created >= (i + 1 < options.watches ? IN_FLIGHT_MAX : 1)) {
             grpc_wait();
@@ -491,7 +491,8 @@ static uint64_t run_idle(void)
 
 static uint64_t run_fanout(void)
 {
-    const struct v3_put_request put = {.key = V3_TEXT("/watch/one"), .value = next_value()};
+    const struct v3_put_request put = {.key = MS_BYTES_LITERAL("/watch/one"),
+                                       .value = next_value()};
 
     create_watches(WATCHES_PER_STREAM, "/watch/one");
     start_measurement();

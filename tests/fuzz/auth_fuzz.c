@@ -97,7 +97,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct ms_auth auth;
 
     fuzz_header(data, size);
-    (void)ms_password_hash_is_supported((struct ms_auth_bytes){data, size});
+    (void)ms_password_hash_is_supported((struct ms_bytes){data, size});
     fuzz_changes(data, size);
     ms_auth_init(&auth);
     if (ms_auth_decode(&auth, data, size) == MS_OK) {

@@ -15,12 +15,12 @@
 #include "common/base/be.h"
 #include "common/base/le.h"
 #include "common/os/file.h"
-#include "storaged/apply/lease_table.h"
 #include "storaged/disk/sorter.h"
 #include "storaged/etcd/bolt_format.h"
 #include "storaged/etcd/read_wal.h"
 #include "storaged/etcd/reader.h"
 #include "storaged/snapshot/verify.h"
+#include "storaged/state_machine/lease_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct v3_span compressed = {.data = data, .len_bytes = size};
+    const struct ms_bytes compressed = {.data = data, .len_bytes = size};
     volatile uint8_t last;
     size_t out_bytes;
     uint8_t *out;

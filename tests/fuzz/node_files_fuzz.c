@@ -14,8 +14,8 @@
 #include "common/base/le.h"
 #include "common/node/conf_state.h"
 #include "common/node/files.h"
+#include "storaged/divergence/placeholder.h"
 #include "storaged/log/commit_hint.h"
-#include "storaged/repair/placeholder.h"
 
 #define DATA_ID      7
 #define HINT_BYTES   24

@@ -75,7 +75,8 @@ static void fuzz_wal(const uint8_t *data, size_t size)
 }
 
 #if MS_ROCKSDB
-/* Makes the input one record of RocksDB's write-ahead log (storaged/rocks/torn_write_repair.c). */
+/* Makes the input one record of RocksDB's write-ahead log
+ * (storaged/librocksdb/torn_write_repair.c). */
 static void fuzz_rocks(const uint8_t *data, size_t size)
 {
     static uint8_t file[FILE_BYTES];

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/kv/size_scan.h"
+#include "common/read/size_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -26,27 +26,27 @@ static void require(int holds)
  * Encodes a message into a buffer of exactly the size that the codec requests, so that the
  * sanitizer detects overruns.
  */
-static struct v3_span write_message(const struct v3_codec *codec, const struct v3_type *type,
-                                    const void *message)
+static struct ms_bytes write_message(const struct v3_codec *codec, const struct v3_type *type,
+                                     const void *message)
 {
     size_t capacity = codec->max_encoded_bytes(type, message);
     uint8_t *text = malloc(capacity);
     size_t length = codec->encode(type, message, text, capacity);
 
     require(length <= capacity);
-    return (struct v3_span){.data = text, .len_bytes = length};
+    return (struct ms_bytes){.data = text, .len_bytes = length};
 }
 
 /*
  * Decodes text with the given codec and re-encodes it as protobuf. Returns an empty span if
  * decoding fails.
  */
-static struct v3_span to_proto(const struct v3_codec *codec, const struct v3_type *type,
-                               struct v3_span text)
+static struct ms_bytes to_proto(const struct v3_codec *codec, const struct v3_type *type,
+                                struct ms_bytes text)
 {
     void *message = malloc(type->struct_bytes);
-    struct v3_span proto = {0};
-    struct v3_span rest = text;
+    struct ms_bytes proto = {0};
+    struct ms_bytes rest = text;
     struct v3_arena arena;
     struct ms_err err;
 
@@ -60,10 +60,10 @@ static struct v3_span to_proto(const struct v3_codec *codec, const struct v3_typ
 }
 
 /* Converts a protobuf message from to_proto() into JSON. */
-static struct v3_span to_json(const struct v3_type *type, struct v3_span proto)
+static struct ms_bytes to_json(const struct v3_type *type, struct ms_bytes proto)
 {
     void *message = malloc(type->struct_bytes);
-    struct v3_span json;
+    struct ms_bytes json;
     struct v3_arena arena;
 
     v3_arena_init(&arena, 1 << 30);
@@ -78,19 +78,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct v3_call *call;
     const struct v3_type *type;
-    struct v3_span text;
-    struct v3_span proto;
+    struct ms_bytes text;
+    struct ms_bytes proto;
 
     if (size < HEADER_BYTES) {
         return 0;
     }
     call = &v3_calls[data[0] % V3_CALL_COUNT];
     type = data[1] % 2 == 0 ? call->request : call->response;
-    text = (struct v3_span){.data = data + HEADER_BYTES, .len_bytes = size - HEADER_BYTES};
+    text = (struct ms_bytes){.data = data + HEADER_BYTES, .len_bytes = size - HEADER_BYTES};
     proto = to_proto(data[2] % 2 == 0 ? &v3_proto : &v3_json, type, text);
     if (proto.data != NULL) {
-        struct v3_span json = to_json(type, proto);
-        struct v3_span reencoded = to_proto(&v3_json, type, json);
+        struct ms_bytes json = to_json(type, proto);
+        struct ms_bytes reencoded = to_proto(&v3_json, type, json);
 
         require(reencoded.len_bytes == proto.len_bytes);
         require(memcmp(reencoded.data, proto.data, proto.len_bytes) == 0);

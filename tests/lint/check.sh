@@ -36,7 +36,7 @@ done < <(includes '"' $components | awk '{split($1, of, "/"); split($2, to, "/")
 # layer. metastorectl lies above the supervisor, so
 # supervisor/main.c, which starts either, is a layer of its own.
 layers=$(tr -s ' \n' '\n' <<'END'
-common/base common/os common/node common/v3 common/kv common/auth common/config common/tls common/sandbox
+common/base common/os common/node common/v3 common/kv common/memdb common/read common/auth common/config common/tls common/sandbox
 common/status common/ipc
 supervisor/worker supervisor/datadir supervisor/audit supervisor/events supervisor/admin supervisor/backup supervisor/etcd
 supervisor/start supervisor/listen supervisor/node
@@ -44,9 +44,9 @@ supervisor/ctl/cli supervisor/ctl/client supervisor/ctl/admin supervisor/ctl/key
 supervisor/ctl/backup supervisor/ctl supervisor/main
 raftd/core raftd/conf raftd/peer raftd/storage raftd/snapshot raftd/member raftd/api
 raftd/reports raftd/leader raftd/join raftd/node raftd
-storaged/disk storaged/rocks storaged/engine storaged/engine/memory storaged/engine/rocks storaged/log storaged/log/wal storaged/log/rocks
-storaged/apply storaged/snapshot storaged/etcd storaged/api storaged/applier storaged/repair storaged/space
-storaged/recovery storaged/offline storaged/node storaged
+storaged/disk storaged/librocksdb storaged/engine storaged/engine/memory storaged/engine/rocks storaged/log storaged/log/wal storaged/log/rocks
+storaged/state_machine storaged/snapshot storaged/etcd storaged/api storaged/raft_link storaged/divergence storaged/space
+storaged/startup storaged/offline storaged/node storaged
 apid/audit apid/store apid/watch apid/http apid/auth apid/slow apid/rest
 apid/v3/codec apid/v3/rpc apid/v3/services apid/v3 apid/console apid
 END
@@ -103,15 +103,15 @@ calls=$(nm --extern-only --print-file-name $objects | sed -E "s,^$build/obj/([^:
 cycle=$(tsort <<<"$calls" 2>&1 >/dev/null) || fail "modules call each other: $cycle"
 
 # Compiles ten headers per compiler process. The compiler's error names the header that fails.
-find tests/support $components -name '*.h' | case $compile in *-DMS_ROCKSDB=0*) grep -v /rocks/ ;; *) cat ;; esac |
+find tests/support $components -name '*.h' | case $compile in *-DMS_ROCKSDB=0*) grep -vE '/(rocks|librocksdb)/' ;; *) cat ;; esac |
     xargs -P "$(nproc)" -n 10 $compile -x c -fsyntax-only || fail "a header does not compile on its own"
 
 others=$(grep -rlE '\bh2o_[a-z]' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^apid/http/([a-z0-9_]*\.c|(private|connection|cors|headers|http1_exchange|http1_response|http2_session)\.h)$')
 [ -z "$others" ] || fail "h2o is used outside apid/http/: $others"
 others=$(grep -rlE '\bmdb_[a-z]' --include='*.c' --include='*.h' supervisor raftd apid)
-[ -z "$others" ] || fail "LMDB is used outside storaged/ and common/kv/memdb: $others"
-others=$(grep -rlE '\brocksdb_[a-z]|rocksdb/c\.h' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^storaged/rocks/(db_[a-z]*\.c|library\.[ch])$')
-[ -z "$others" ] || fail "RocksDB is used outside storaged/rocks/db_*.c and library.*: $others"
+[ -z "$others" ] || fail "LMDB is used outside storaged/ and common/memdb/: $others"
+others=$(grep -rlE '\brocksdb_[a-z]|rocksdb/c\.h' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^storaged/librocksdb/(db_[a-z]*\.c|library\.[ch])$')
+[ -z "$others" ] || fail "RocksDB is used outside storaged/librocksdb/db_*.c and library.*: $others"
 others=$(grep -rlE '"common/status/metrics_(render|layout)\.h"' $components | grep -vE '^(common/status/metrics(_render)?|apid/rest/status_endpoints)\.c$')
 [ -z "$others" ] || fail "only the /metrics endpoint may read the metrics page; use the status page in: $others"
 others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|loop|peers)\.c$')

@@ -16,7 +16,7 @@ import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCES = ("common/ipc/ring.c", "common/status/status_page.[ch]",
-           "common/kv/memdb.c", "common/kv/memdb_order.h", "storaged/engine/memory/txn.c")
+           "common/memdb/memdb.c", "common/memdb/order.h", "storaged/engine/memory/txn.c")
 CODE = "".join(path.read_text() for pattern in SOURCES for path in HERE.parents[1].glob(pattern))
 REFERENCE = re.compile(r"\$\{(.*?)\}")
 RELAXED = "memory_order_relaxed"

@@ -52,7 +52,7 @@ static const char *name_in(const char *name, const char *scope)
 /*
  * Sets *out to `name` with a leading dot, which is the form in which descriptors refer to a type.
  */
-static bool make_type_reference(const char *name, struct v3_arena *arena, struct v3_span *out)
+static bool make_type_reference(const char *name, struct v3_arena *arena, struct ms_bytes *out)
 {
     const size_t name_bytes = strlen(name);
     char *text = v3_arena_alloc(arena, name_bytes + 1);
@@ -60,23 +60,23 @@ static bool make_type_reference(const char *name, struct v3_arena *arena, struct
     if (text != NULL) {
         text[0] = '.';
         memcpy(text + 1, name, name_bytes);
-        *out = (struct v3_span){.data = (uint8_t *)text, .len_bytes = name_bytes + 1};
+        *out = (struct ms_bytes){.data = (uint8_t *)text, .len_bytes = name_bytes + 1};
     }
     return text != NULL;
 }
 
 /* Returns "package.Service" from the method's gRPC path, which is "/package.Service/Method". */
-static struct v3_span service_of(const struct v3_call *call)
+static struct ms_bytes service_of(const struct v3_call *call)
 {
     const char *name = call->grpc_path + 1;
 
-    return (struct v3_span){.data = (const uint8_t *)name,
-                            .len_bytes = (size_t)(strchr(name, '/') - name)};
+    return (struct ms_bytes){.data = (const uint8_t *)name,
+                             .len_bytes = (size_t)(strchr(name, '/') - name)};
 }
 
-static struct v3_span method_of(const struct v3_call *call)
+static struct ms_bytes method_of(const struct v3_call *call)
 {
-    return v3_text(strchr(call->grpc_path + 1, '/') + 1);
+    return ms_bytes_of_text(strchr(call->grpc_path + 1, '/') + 1);
 }
 
 /*
@@ -85,7 +85,7 @@ static struct v3_span method_of(const struct v3_call *call)
  */
 static bool is_first_of_service(const struct v3_call *call)
 {
-    const struct v3_span service = service_of(call);
+    const struct ms_bytes service = service_of(call);
 
     return call == v3_calls || service_of(call - 1).len_bytes != service.len_bytes ||
            memcmp(service_of(call - 1).data, service.data, service.len_bytes) != 0;
@@ -95,27 +95,27 @@ static bool is_first_of_service(const struct v3_call *call)
  * Returns the unqualified name of the service that the method `call` belongs to. Returns an empty
  * span if that service is not in `package`.
  */
-static struct v3_span service_in(const struct v3_call *call, const char *package)
+static struct ms_bytes service_in(const struct v3_call *call, const char *package)
 {
-    const struct v3_span service = service_of(call);
+    const struct ms_bytes service = service_of(call);
     const size_t skipped_bytes = strlen(package) + 1;
 
     if (service.len_bytes <= skipped_bytes ||
         memcmp(service.data, package, skipped_bytes - 1) != 0 ||
         service.data[skipped_bytes - 1] != '.' ||
         memchr(service.data + skipped_bytes, '.', service.len_bytes - skipped_bytes) != NULL) {
-        return (struct v3_span){0};
+        return (struct ms_bytes){0};
     }
-    return (struct v3_span){.data = service.data + skipped_bytes,
-                            .len_bytes = service.len_bytes - skipped_bytes};
+    return (struct ms_bytes){.data = service.data + skipped_bytes,
+                             .len_bytes = service.len_bytes - skipped_bytes};
 }
 
 /* ---- finding files --------------------------------------------------------------------------- */
 
-const struct v3_file *v3_file_by_name(struct v3_span name)
+const struct v3_file *v3_file_by_name(struct ms_bytes name)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {
-        if (v3_span_equals(name, files[i].name)) {
+        if (ms_bytes_equal_text(name, files[i].name)) {
             return &files[i];
         }
     }
@@ -123,7 +123,7 @@ const struct v3_file *v3_file_by_name(struct v3_span name)
 }
 
 /* Returns the .proto file whose package name is a prefix of `symbol`, or NULL. */
-static const struct v3_file *file_of(struct v3_span symbol)
+static const struct v3_file *file_of(struct ms_bytes symbol)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {
         const size_t package_bytes = strlen(files[i].package);
@@ -136,10 +136,10 @@ static const struct v3_file *file_of(struct v3_span symbol)
     return NULL;
 }
 
-static bool names_service_or_method(struct v3_span symbol, const struct v3_call *call)
+static bool names_service_or_method(struct ms_bytes symbol, const struct v3_call *call)
 {
-    const struct v3_span service = service_of(call);
-    const struct v3_span method = method_of(call);
+    const struct ms_bytes service = service_of(call);
+    const struct ms_bytes method = method_of(call);
 
     if (symbol.len_bytes < service.len_bytes ||
         memcmp(symbol.data, service.data, service.len_bytes) != 0) {
@@ -151,7 +151,7 @@ static bool names_service_or_method(struct v3_span symbol, const struct v3_call 
             memcmp(symbol.data + service.len_bytes + 1, method.data, method.len_bytes) == 0);
 }
 
-const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
+const struct v3_file *v3_file_by_symbol(struct ms_bytes symbol)
 {
     bool is_known = false;
 
@@ -159,10 +159,10 @@ const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
         is_known = names_service_or_method(symbol, &v3_calls[i]);
     }
     for (size_t i = 0; v3_types[i] != NULL && !is_known; i++) {
-        is_known = v3_span_equals(symbol, v3_types[i]->name);
+        is_known = ms_bytes_equal_text(symbol, v3_types[i]->name);
     }
     for (size_t i = 0; v3_enumerations[i] != NULL && !is_known; i++) {
-        is_known = v3_span_equals(symbol, v3_enumerations[i]->name);
+        is_known = ms_bytes_equal_text(symbol, v3_enumerations[i]->name);
     }
     return is_known ? file_of(symbol) : NULL;
 }
@@ -178,7 +178,8 @@ static bool describe_enumeration(const struct v3_enumeration *from, struct v3_ar
         return false;
     }
     for (uint32_t i = 0; i < from->count; i++) {
-        values[i] = (struct v3_enum_value_descriptor){.name = v3_text(from->names[i]), .number = i};
+        values[i] = (struct v3_enum_value_descriptor){.name = ms_bytes_of_text(from->names[i]),
+                                                      .number = i};
     }
     out->value.items = values;
     out->value.count = from->count;
@@ -202,7 +203,7 @@ static bool describe_enumerations(const char *scope, struct v3_arena *arena,
         if (name != NULL) {
             struct v3_enum_descriptor *enumeration = &(*out)[(*count)++];
 
-            enumeration->name = v3_text(name);
+            enumeration->name = ms_bytes_of_text(name);
             ok = describe_enumeration(v3_enumerations[i], arena, enumeration);
         }
     }
@@ -247,7 +248,7 @@ static bool describe_message(const struct v3_type *from, struct v3_arena *arena,
         out->oneof_decl.count = ok;
     }
     if (ok && from->one_of != NULL) {
-        out->oneof_decl.items[0].name = v3_text(from->one_of);
+        out->oneof_decl.items[0].name = ms_bytes_of_text(from->one_of);
     }
     return ok &&
            describe_enumerations(from->name, arena, &out->enum_type.items, &out->enum_type.count);
@@ -273,7 +274,7 @@ static bool describe_messages(const char *package, struct v3_arena *arena,
             struct v3_message_descriptor *message =
                 &out->message_type.items[out->message_type.count++];
 
-            message->name = v3_text(name);
+            message->name = ms_bytes_of_text(name);
             ok = describe_message(v3_types[i], arena, message);
         }
     }
@@ -303,7 +304,7 @@ static bool describe_services(const char *package, struct v3_arena *arena,
 
     for (size_t i = 0; i < V3_CALL_COUNT; i++) {
         const struct v3_call *call = &v3_calls[i];
-        const struct v3_span name = service_in(call, package);
+        const struct ms_bytes name = service_in(call, package);
         struct v3_method_descriptor *method;
 
         if (name.len_bytes == 0) {
@@ -331,16 +332,16 @@ bool v3_file_describe(const struct v3_file *file, struct v3_arena *arena,
 {
     struct v3_list dependencies = {0};
 
-    *out = (struct v3_file_descriptor){.name = v3_text(file->name),
-                                       .package = v3_text(file->package),
-                                       .syntax = V3_TEXT("proto3")};
+    *out = (struct v3_file_descriptor){.name = ms_bytes_of_text(file->name),
+                                       .package = ms_bytes_of_text(file->package),
+                                       .syntax = MS_BYTES_LITERAL("proto3")};
     for (size_t i = 0; file->dependencies[i] != NULL; i++) {
-        struct v3_span *name = v3_list_add(arena, &dependencies, sizeof(*name));
+        struct ms_bytes *name = v3_list_add(arena, &dependencies, sizeof(*name));
 
         if (name == NULL) {
             return false;
         }
-        *name = v3_text(file->dependencies[i]);
+        *name = ms_bytes_of_text(file->dependencies[i]);
     }
     out->dependency.items = dependencies.items;
     out->dependency.count = dependencies.count;

@@ -17,13 +17,13 @@ struct v3_file {
 };
 
 /* Returns the .proto file called `name`, or NULL if there is none. */
-const struct v3_file *v3_file_by_name(struct v3_span name);
+const struct v3_file *v3_file_by_name(struct ms_bytes name);
 
 /*
  * Returns the file that defines a fully qualified service, method, message or enum, or NULL if
  * there is none.
  */
-const struct v3_file *v3_file_by_symbol(struct v3_span symbol);
+const struct v3_file *v3_file_by_symbol(struct ms_bytes symbol);
 
 /* Builds the descriptor of `file` in the arena. Returns false if the arena is full. */
 bool v3_file_describe(const struct v3_file *file, struct v3_arena *arena,

@@ -73,7 +73,7 @@ static int inflate_some(z_stream *stream, struct output *output, bool *is_comple
     return rc == Z_OK && stream->avail_out == 0 ? MS_OK : MS_ECORRUPT;
 }
 
-int v3_gunzip(struct v3_span compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes)
+int v3_gunzip(struct ms_bytes compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes)
 {
     z_stream stream = {.next_in = compressed.data, .avail_in = (uInt)compressed.len_bytes};
     struct output output = {.max = max_bytes + 1};

@@ -18,6 +18,6 @@
  *   MS_EFULL     The output would exceed max_bytes.
  *   MS_ENOMEM    Memory is exhausted.
  */
-int v3_gunzip(struct v3_span compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes);
+int v3_gunzip(struct ms_bytes compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes);
 
 #endif

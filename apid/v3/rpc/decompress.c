@@ -15,7 +15,7 @@
 #define UNTRUSTED_BYTES_MAX ((size_t)16 << 10)
 
 /* Like v3_gunzip(), but returns MS_EBUSY if the limit on costly requests has been reached. */
-static int gunzip(const struct rpc *rpc, struct v3_span message, size_t max_bytes, uint8_t **out,
+static int gunzip(const struct rpc *rpc, struct ms_bytes message, size_t max_bytes, uint8_t **out,
                   size_t *out_bytes)
 {
     if (http_is_limited(rpc->reply.exchange)) {
@@ -44,7 +44,7 @@ bool decompress_may_begin(struct rpc *rpc)
     return false;
 }
 
-enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message)
+enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct ms_bytes *message)
 {
     const struct request_text encoding = http_header(rpc->reply.exchange, "grpc-encoding");
     struct v3 *v3 = rpc->v3;
@@ -74,7 +74,7 @@ enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_sp
     v3->decompressed_bytes += len_bytes;
     rpc->decompressed_bytes = len_bytes;
     rpc->request_buffer = data;
-    *message = (struct v3_span){.data = data, .len_bytes = len_bytes};
+    *message = (struct ms_bytes){.data = data, .len_bytes = len_bytes};
     return V3_ERROR_NONE;
 }
 

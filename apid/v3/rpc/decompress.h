@@ -23,7 +23,7 @@ bool decompress_may_begin(struct rpc *rpc);
  * stay valid until the request completes. Returns V3_ERROR_NONE, or the error to send to the
  * client.
  */
-enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message);
+enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct ms_bytes *message);
 
 /*
  * Resets the count of bytes decompressed in this event loop iteration. Called at the start of each

@@ -48,9 +48,9 @@ static void write_frame(uint8_t dst[static REPLY_FRAME_BYTES], size_t len_bytes)
 /*
  * Encodes a message with its gRPC prefix or JSON envelope. Returns an empty span if `alloc` fails.
  */
-static struct v3_span write_message(const struct reply *reply, const struct envelope *envelope,
-                                    const struct v3_type *type, const void *message,
-                                    alloc_fn *alloc)
+static struct ms_bytes write_message(const struct reply *reply, const struct envelope *envelope,
+                                     const struct v3_type *type, const void *message,
+                                     alloc_fn *alloc)
 {
     const size_t capacity = reply->codec->max_encoded_bytes(type, message);
     const size_t prefix_bytes = reply_is_grpc(reply) ? REPLY_FRAME_BYTES : strlen(envelope->prefix);
@@ -59,7 +59,7 @@ static struct v3_span write_message(const struct reply *reply, const struct enve
     size_t len_bytes;
 
     if (text == NULL) {
-        return (struct v3_span){0};
+        return (struct ms_bytes){0};
     }
     len_bytes = reply->codec->encode(type, message, text + prefix_bytes, capacity);
     count_sent(reply, len_bytes);
@@ -69,10 +69,10 @@ static struct v3_span write_message(const struct reply *reply, const struct enve
         memcpy(text, envelope->prefix, prefix_bytes);
         memcpy(text + prefix_bytes + len_bytes, envelope->suffix, suffix_bytes);
     }
-    return (struct v3_span){.data = text, .len_bytes = prefix_bytes + len_bytes + suffix_bytes};
+    return (struct ms_bytes){.data = text, .len_bytes = prefix_bytes + len_bytes + suffix_bytes};
 }
 
-static struct response response_of(int status, enum response_type type, struct v3_span body)
+static struct response response_of(int status, enum response_type type, struct ms_bytes body)
 {
     return (struct response){.status = status,
                              .type = type,
@@ -141,7 +141,7 @@ static void *alloc_within_limit(struct http_exchange *exchange, size_t size_byte
 
 bool reply_message(const struct reply *reply, const void *message, struct response *out)
 {
-    const struct v3_span body =
+    const struct ms_bytes body =
         write_message(reply, &no_envelope, reply->call->response, message, alloc_within_limit);
 
     if (body.data == NULL) {
@@ -163,13 +163,13 @@ void reply_send(const struct reply *reply, const void *message)
 {
     static const struct envelope result = {"{\"result\":", "}\n"};
     const struct response headers = reply_headers(reply);
-    const struct v3_span chunk =
+    const struct ms_bytes chunk =
         write_message(reply, &result, reply->call->response, message, alloc_chunk);
 
     http_send_chunk(reply->exchange, &headers, (void *)chunk.data, chunk.len_bytes);
 }
 
-void reply_send_with_fields(const struct reply *reply, const void *message, struct v3_span fields)
+void reply_send_with_fields(const struct reply *reply, const void *message, struct ms_bytes fields)
 {
     const struct v3_type *type = reply->call->response;
     const struct response headers = reply_headers(reply);
@@ -188,7 +188,7 @@ void reply_send_with_fields(const struct reply *reply, const void *message, stru
 struct response reply_headers(const struct reply *reply)
 {
     return response_of(200, reply_is_grpc(reply) ? RESPONSE_GRPC : RESPONSE_JSON,
-                       (struct v3_span){0});
+                       (struct ms_bytes){0});
 }
 
 struct response reply_end(const struct reply *reply, enum v3_code code, const char *text)
@@ -201,18 +201,19 @@ struct response reply_end(const struct reply *reply, enum v3_code code, const ch
     return end;
 }
 
-struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text)
+struct ms_bytes reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text)
 {
     static const struct envelope envelope = {"{\"error\":", "}\n"};
     const int status = v3_http_status(code);
     const struct v3_stream_error error = {.grpc_code = code,
                                           .http_code = (uint32_t)status,
-                                          .message = v3_text(text),
-                                          .http_status = v3_text(response_reason_phrase(status)),
+                                          .message = ms_bytes_of_text(text),
+                                          .http_status =
+                                              ms_bytes_of_text(response_reason_phrase(status)),
                                           .code = code};
 
     if (reply_is_grpc(reply)) {
-        return (struct v3_span){0};
+        return (struct ms_bytes){0};
     }
     return write_message(reply, &envelope, &v3_stream_error_type, &error, http_alloc);
 }
@@ -220,7 +221,7 @@ struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, c
 struct response reply_error(const struct reply *reply, enum v3_code code, const char *text)
 {
     const struct v3_gateway_error error = {
-        .error = v3_text(text), .message = v3_text(text), .code = code};
+        .error = ms_bytes_of_text(text), .message = ms_bytes_of_text(text), .code = code};
 
     if (reply_is_grpc(reply)) {
         return reply_end(reply, code, text);

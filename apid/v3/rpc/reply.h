@@ -47,7 +47,7 @@ void reply_send(const struct reply *reply, const void *message);
 
 /* Like reply_send(), but appends a copy of encoded protobuf fields to the message. Only for gRPC.
  */
-void reply_send_with_fields(const struct reply *reply, const void *message, struct v3_span fields);
+void reply_send_with_fields(const struct reply *reply, const void *message, struct ms_bytes fields);
 
 /* Returns the status and headers that precede the first message of a stream. */
 struct response reply_headers(const struct reply *reply);
@@ -62,7 +62,7 @@ struct response reply_end(const struct reply *reply, enum v3_code code, const ch
  * Returns the line that reports an error at the end of a JSON stream, because JSON streams have no
  * trailers. Returns an empty span for gRPC.
  */
-struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text);
+struct ms_bytes reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text);
 
 /* Returns the complete error response for a call that has not sent anything yet. */
 struct response reply_error(const struct reply *reply, enum v3_code code, const char *text);

@@ -3,9 +3,9 @@
 /* Returns a field of `request`, given the name of the request's message. */
 #define FIELD_OF(message, field) (((const struct v3_##message *)request)->field)
 
-static const struct v3_span no_end;
+static const struct ms_bytes no_end;
 
-static struct ms_key_range range_of(struct v3_span key, struct v3_span end)
+static struct ms_key_range range_of(struct ms_bytes key, struct ms_bytes end)
 {
     return (struct ms_key_range){
         .key = key.data, .key_bytes = key.len_bytes, .end = end.data, .end_bytes = end.len_bytes};

@@ -109,7 +109,7 @@ static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 }
 
 /* Decodes and serves the message at the front of *text, and advances *text past it. */
-static void handle_message(struct rpc *rpc, struct v3_span *text)
+static void handle_message(struct rpc *rpc, struct ms_bytes *text)
 {
     const struct v3_type *type = rpc->reply.call->request;
     const size_t len_bytes = text->len_bytes;
@@ -165,16 +165,16 @@ static size_t message_bytes_max(const struct rpc *rpc)
 static bool process_grpc_message(struct rpc *rpc)
 {
     const size_t len_max = message_bytes_max(rpc);
-    struct v3_span *requests = &rpc->requests;
+    struct ms_bytes *requests = &rpc->requests;
     enum v3_error error = V3_ERROR_NONE;
-    struct v3_span message;
+    struct ms_bytes message;
     bool is_compressed;
 
     if (requests->len_bytes < REPLY_FRAME_BYTES) {
         return false;
     }
-    message = (struct v3_span){.data = requests->data + REPLY_FRAME_BYTES,
-                               .len_bytes = ms_be_get_u32(requests->data + 1)};
+    message = (struct ms_bytes){.data = requests->data + REPLY_FRAME_BYTES,
+                                .len_bytes = ms_be_get_u32(requests->data + 1)};
     is_compressed = requests->data[0] != 0;
     if (message.len_bytes > len_max) {
         rpc_reject(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
@@ -359,7 +359,7 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
         free(rpc->inbox);
     }
     rpc->inbox = inbox;
-    rpc->requests = (struct v3_span){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
+    rpc->requests = (struct ms_bytes){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
     http_set_retained_bytes(rpc->reply.exchange, rpc->requests.len_bytes);
     return true;
 }
@@ -448,8 +448,8 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
 {
     static const struct http_stream_events events = {
         .on_body = on_body, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
-    const struct v3_span body = {.data = (const uint8_t *)input->body.data,
-                                 .len_bytes = input->body.len_bytes};
+    const struct ms_bytes body = {.data = (const uint8_t *)input->body.data,
+                                  .len_bytes = input->body.len_bytes};
     struct http_exchange *exchange = reply->exchange;
     struct rpc *rpc = rpc_is_long_lived(reply->call) ? http_stream(exchange, sizeof(*rpc), &events)
                                                      : http_attach(exchange, sizeof(*rpc), on_gone);

@@ -5,7 +5,7 @@
 
 #include "apid/v3/rpc/request_keys.h"
 #include "common/base/clock.h"
-#include "common/kv/read_txn.h"
+#include "common/read/read_txn.h"
 
 /*
  * Timeout for one chunk of a backup. It is long because the first chunk waits until the snapshot
@@ -189,7 +189,7 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
         response = reply_end(reply, code, text);
     } else if (rpc->has_sent) {
         const struct response head = reply_headers(reply);
-        const struct v3_span chunk = reply_error_chunk(reply, code, text);
+        const struct ms_bytes chunk = reply_error_chunk(reply, code, text);
 
         if (chunk.len_bytes > 0) {
             http_send(reply->exchange, &head, chunk.data, chunk.len_bytes);
@@ -412,7 +412,7 @@ void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_
 }
 
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
-                       struct v3_span peer_url, rpc_next *next)
+                       struct ms_bytes peer_url, rpc_next *next)
 {
     rpc->change = (struct store_member_change){
         .call = begin_store_call(rpc, &rpc->change.call, on_member_changed, next),
@@ -495,7 +495,7 @@ void rpc_send(struct rpc *rpc, const void *message)
     rpc->has_sent = true;
 }
 
-void rpc_send_with_fields(struct rpc *rpc, const void *message, struct v3_span fields)
+void rpc_send_with_fields(struct rpc *rpc, const void *message, struct ms_bytes fields)
 {
     reply_send_with_fields(&rpc->reply, message, fields);
     rpc->has_sent = true;

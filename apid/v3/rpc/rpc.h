@@ -85,7 +85,7 @@ struct rpc {
     struct ms_instant scan_deadline;
     /* ---- private to rpc.c, requests.c and streams.c ---- */
     rpc_handler *handler;
-    struct v3_span requests; /* Encoded requests that have not been processed yet. */
+    struct ms_bytes requests; /* Encoded requests that have not been processed yet. */
     /*
      * Owned buffer that holds the unprocessed requests of a long-lived call. The `requests` field
      * points into this buffer.
@@ -145,7 +145,7 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /*
  * Repeats the read of the last rpc_operate() call, and passes an outline of the result
- * (common/kv/outline.h) to `next`.
+ * (common/read/outline.h) to `next`.
  */
 void rpc_read_outline(struct rpc *rpc, rpc_next *next);
 
@@ -173,7 +173,7 @@ void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_
  * enum ms_member_code in result->code, even if the change was rejected.
  */
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
-                       struct v3_span peer_url, rpc_next *next);
+                       struct ms_bytes peer_url, rpc_next *next);
 
 /*
  * Reads the next chunk of a backup. The service must call store_end_backup() from on_request_end.
@@ -188,9 +188,9 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next);
 struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next);
 
 /* Converts a field of a message to the type that common/auth/ uses. */
-static inline struct ms_auth_bytes rpc_auth_bytes(struct v3_span span)
+static inline struct ms_bytes rpc_auth_bytes(struct ms_bytes span)
 {
-    return (struct ms_auth_bytes){.data = span.data, .len_bytes = span.len_bytes};
+    return (struct ms_bytes){.data = span.data, .len_bytes = span.len_bytes};
 }
 
 /* ---- errors and streaming responses ---- */
@@ -208,7 +208,7 @@ void rpc_send(struct rpc *rpc, const void *response);
  * Like rpc_send(), but appends fields that are already encoded to the message. Only for gRPC.
  * `fields` is borrowed.
  */
-void rpc_send_with_fields(struct rpc *rpc, const void *response, struct v3_span fields);
+void rpc_send_with_fields(struct rpc *rpc, const void *response, struct ms_bytes fields);
 
 /* ---- response headers ---- */
 

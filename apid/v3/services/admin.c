@@ -36,8 +36,8 @@ static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *resp
                 return false;
             }
             (void)ms_option_format(config, option, value, value_bytes);
-            response->options.items[response->options.count++] =
-                (struct v3_option){.name = v3_text(option->name), .value = v3_text(value)};
+            response->options.items[response->options.count++] = (struct v3_option){
+                .name = ms_bytes_of_text(option->name), .value = ms_bytes_of_text(value)};
         }
     }
     return true;
@@ -94,7 +94,7 @@ static void on_changed(struct rpc *rpc, const struct store_result *result)
     }
     if (result->code == MS_MEMBER_OK) {
         const struct v3_change_member_response response = {
-            .header = rpc_header(rpc, 0), .message = v3_text(text), .id = rpc->change.id};
+            .header = rpc_header(rpc, 0), .message = ms_bytes_of_text(text), .id = rpc->change.id};
 
         rpc_respond(rpc, &response);
     } else if (result->code == MS_MEMBER_NO_LEADER) {

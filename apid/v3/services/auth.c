@@ -5,9 +5,9 @@
 #include "apid/v3/services/services.h"
 #include "common/base/base64.h"
 
-static struct v3_span span_of(struct ms_auth_bytes bytes)
+static struct ms_bytes span_of(struct ms_bytes bytes)
 {
-    return (struct v3_span){.data = bytes.data, .len_bytes = bytes.len_bytes};
+    return (struct ms_bytes){.data = bytes.data, .len_bytes = bytes.len_bytes};
 }
 
 static struct v3_response_header *current_header(struct rpc *rpc)
@@ -46,15 +46,15 @@ static void propose_change(struct rpc *rpc, const struct ms_auth_change *change)
     }
 }
 
-static void propose(struct rpc *rpc, enum ms_auth_action action, struct v3_span name,
-                    struct v3_span argument)
+static void propose(struct rpc *rpc, enum ms_auth_action action, struct ms_bytes name,
+                    struct ms_bytes argument)
 {
     propose_change(rpc, &(struct ms_auth_change){.action = action,
                                                  .name = rpc_auth_bytes(name),
                                                  .argument = rpc_auth_bytes(argument)});
 }
 
-static const struct v3_span nothing;
+static const struct ms_bytes nothing;
 
 void v3_auth_enable(struct rpc *rpc)
 {
@@ -139,7 +139,7 @@ static void on_hashed(struct rpc *rpc, const struct store_result *result)
 {
     struct ms_auth_change *change = rpc->state;
 
-    change->argument = (struct ms_auth_bytes){result->body, result->body_bytes};
+    change->argument = (struct ms_bytes){result->body, result->body_bytes};
     propose_change(rpc, change);
 }
 
@@ -147,7 +147,7 @@ static void on_hashed(struct rpc *rpc, const struct store_result *result)
  * Proposes the change with a password hash that the client has computed. As in etcd, the client
  * sends the hash in base64.
  */
-static void propose_with_hash(struct rpc *rpc, struct ms_auth_change *change, struct v3_span text)
+static void propose_with_hash(struct rpc *rpc, struct ms_auth_change *change, struct ms_bytes text)
 {
     uint8_t hash[MS_BASE64_DECODED_BYTES(MS_BASE64_ENCODED_BYTES(MS_AUTH_HASH_BYTES_MAX))];
 
@@ -164,8 +164,8 @@ static void propose_with_hash(struct rpc *rpc, struct ms_auth_change *change, st
 
 /* Proposes a change that sets a password. The password is hashed first, so it never enters the log.
  */
-static void set_password(struct rpc *rpc, struct ms_auth_change change, struct v3_span password,
-                         struct v3_span hashed_password)
+static void set_password(struct rpc *rpc, struct ms_auth_change change, struct ms_bytes password,
+                         struct ms_bytes hashed_password)
 {
     struct auth_call *call;
 
@@ -264,7 +264,7 @@ void v3_auth_status(struct rpc *rpc)
  */
 static void respond_with_names(struct rpc *rpc, struct ms_auth_rows rows)
 {
-    struct v3_span *names = rpc_alloc_state(rpc, (rows.count + 1) * sizeof(*names));
+    struct ms_bytes *names = rpc_alloc_state(rpc, (rows.count + 1) * sizeof(*names));
 
     if (names == NULL) {
         return;
@@ -291,7 +291,7 @@ void v3_auth_role_list(struct rpc *rpc)
 void v3_auth_user_get(struct rpc *rpc)
 {
     const struct v3_auth_user_get_request *request = rpc->request;
-    const struct ms_auth_bytes name = rpc_auth_bytes(request->name);
+    const struct ms_bytes name = rpc_auth_bytes(request->name);
     const struct ms_auth *state = store_auth(rpc->v3->store);
 
     if (ms_auth_find(state, MS_AUTH_ADD_USER, name) == NULL) {
@@ -304,7 +304,7 @@ void v3_auth_user_get(struct rpc *rpc)
 void v3_auth_role_get(struct rpc *rpc)
 {
     const struct v3_auth_role_get_request *request = rpc->request;
-    const struct ms_auth_bytes name = rpc_auth_bytes(request->role);
+    const struct ms_bytes name = rpc_auth_bytes(request->role);
     const struct ms_auth *state = store_auth(rpc->v3->store);
     struct ms_auth_rows rows = ms_auth_named(state, MS_AUTH_GRANT_PERMISSION, name);
     struct v3_permission *permissions;
@@ -327,7 +327,7 @@ void v3_auth_role_get(struct rpc *rpc)
     if (ms_auth_bytes_compare(name, MS_AUTH_ROOT) == 0) {
         /* As in etcd, the root role is shown with one permission, which covers all keys. */
         permissions[0] = (struct v3_permission){.perm_type = V3_PERMISSION_READWRITE,
-                                                .range_end = V3_TEXT("\0")};
+                                                .range_end = MS_BYTES_LITERAL("\0")};
         rows.count = 1;
     }
     rpc_respond(rpc, &(struct v3_auth_role_get_response){.header = current_header(rpc),

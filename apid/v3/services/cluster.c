@@ -14,12 +14,12 @@ static bool split_urls(struct rpc *rpc, const char *text, struct v3_list *out)
 {
     while (text[0] != '\0') {
         const size_t url_bytes = strcspn(text, ",");
-        struct v3_span *url = v3_list_add(&rpc->arena, out, sizeof(*url));
+        struct ms_bytes *url = v3_list_add(&rpc->arena, out, sizeof(*url));
 
         if (url == NULL) {
             return false;
         }
-        *url = (struct v3_span){.data = (const uint8_t *)text, .len_bytes = url_bytes};
+        *url = (struct ms_bytes){.data = (const uint8_t *)text, .len_bytes = url_bytes};
         text += url_bytes + (text[url_bytes] == ',');
     }
     return true;
@@ -41,7 +41,7 @@ static bool convert_member(struct rpc *rpc, const struct ms_status_member *membe
     ms_status_member_name(member, name);
     *out =
         (struct v3_member){.id = member->id,
-                           .name = v3_text(name),
+                           .name = ms_bytes_of_text(name),
                            .peer_urls = {.items = peer_urls.items, .count = peer_urls.count},
                            .client_urls = {.items = client_urls.items, .count = client_urls.count},
                            .is_learner = member->role == MS_MEMBER_LEARNER};
@@ -204,8 +204,8 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
  * Joins peer URLs with commas, in the arena. Returns false if there is no URL, or if they are too
  * long.
  */
-static bool join_urls(struct rpc *rpc, const struct v3_span *urls, size_t count,
-                      struct v3_span *out)
+static bool join_urls(struct rpc *rpc, const struct ms_bytes *urls, size_t count,
+                      struct ms_bytes *out)
 {
     uint8_t *text = v3_arena_alloc(&rpc->arena, MS_PEER_URL_BYTES);
     size_t used = 0;
@@ -221,7 +221,7 @@ static bool join_urls(struct rpc *rpc, const struct v3_span *urls, size_t count,
         used += urls[i].len_bytes;
         text[used++] = ',';
     }
-    *out = (struct v3_span){.data = text, .len_bytes = used - 1};
+    *out = (struct ms_bytes){.data = text, .len_bytes = used - 1};
     return true;
 }
 
@@ -230,7 +230,7 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_member_add_request *request = rpc->request;
     struct v3_member *members;
-    struct v3_span url;
+    struct ms_bytes url;
     size_t count;
     size_t learners = 0;
 
@@ -267,13 +267,13 @@ void v3_cluster_remove(struct rpc *rpc)
 {
     const struct v3_member_remove_request *request = rpc->request;
 
-    rpc_change_member(rpc, MS_MEMBER_REMOVE, request->id, (struct v3_span){0}, on_changed);
+    rpc_change_member(rpc, MS_MEMBER_REMOVE, request->id, (struct ms_bytes){0}, on_changed);
 }
 
 void v3_cluster_update(struct rpc *rpc)
 {
     const struct v3_member_update_request *request = rpc->request;
-    struct v3_span url;
+    struct ms_bytes url;
 
     if (!join_urls(rpc, request->peer_urls.items, request->peer_urls.count, &url)) {
         rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
@@ -286,5 +286,5 @@ void v3_cluster_promote(struct rpc *rpc)
 {
     const struct v3_member_promote_request *request = rpc->request;
 
-    rpc_change_member(rpc, MS_MEMBER_PROMOTE, request->id, (struct v3_span){0}, on_changed);
+    rpc_change_member(rpc, MS_MEMBER_PROMOTE, request->id, (struct ms_bytes){0}, on_changed);
 }

@@ -15,7 +15,7 @@ void v3_admin_events(struct rpc *rpc)
     struct ms_err err;
 
     for (size_t i = 0; i < request->kinds.count; i++) {
-        const struct v3_span kind = request->kinds.items[i];
+        const struct ms_bytes kind = request->kinds.items[i];
 
         if (ms_event_filter_add_kind(&filter, (const char *)kind.data, kind.len_bytes, &err) !=
             MS_OK) {

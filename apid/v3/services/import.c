@@ -36,7 +36,7 @@ static uint64_t time_of(const struct v3_import_mirror *mirror)
     return mirror->has_lag && mirror->lag_ms < now_ms ? now_ms - mirror->lag_ms : 0;
 }
 
-static bool read_auth_change(struct v3_span encoded, struct ms_auth_change *out)
+static bool read_auth_change(struct ms_bytes encoded, struct ms_auth_change *out)
 {
     if (ms_auth_change_decode(encoded.data, encoded.len_bytes, out) != MS_OK) {
         return false;

@@ -16,7 +16,7 @@
 
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/services/skeleton.h"
-#include "common/kv/read_txn.h"
+#include "common/read/read_txn.h"
 
 /*
  * Largest read result whose response is built in one piece instead of being sent in pages. A larger

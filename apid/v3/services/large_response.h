@@ -2,8 +2,8 @@
  * Sends a Range or Txn response that is too large to build in memory.
  *
  * The client receives one ordinary message. apid first reads the outline of the result
- * (common/kv/outline.h), and builds the skeleton of the message from that outline (skeleton.h). It
- * then sends the skeleton, and fills in the keys one page at a time (pager.h).
+ * (common/read/outline.h), and builds the skeleton of the message from that outline (skeleton.h).
+ * It then sends the skeleton, and fills in the keys one page at a time (pager.h).
  */
 #ifndef METASTORE_APID_V3_SERVICES_LARGE_RESPONSE_H
 #define METASTORE_APID_V3_SERVICES_LARGE_RESPONSE_H

@@ -64,14 +64,14 @@ void v3_lease_revoke(struct rpc *rpc)
 
 /* ---- TimeToLive and Leases ---- */
 
-static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
+static struct ms_bytes copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 {
     uint8_t *saved = v3_arena_alloc(&rpc->arena, len_bytes);
 
     if (saved != NULL && len_bytes > 0) {
         memcpy(saved, data, len_bytes);
     }
-    return (struct v3_span){.data = saved, .len_bytes = len_bytes};
+    return (struct ms_bytes){.data = saved, .len_bytes = len_bytes};
 }
 
 /* Appends copies of the keys in one store result to `keys`. Returns false if the arena is full. */
@@ -82,7 +82,7 @@ static bool collect_keys(struct rpc *rpc, const struct store_result *result, str
     size_t key_bytes;
 
     while (ms_lease_payload_next_key(&payload, &key, &key_bytes)) {
-        struct v3_span *saved = v3_list_add(&rpc->arena, keys, sizeof(*saved));
+        struct ms_bytes *saved = v3_list_add(&rpc->arena, keys, sizeof(*saved));
 
         if (saved == NULL) {
             return false;

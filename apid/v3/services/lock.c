@@ -231,7 +231,7 @@ static void on_unlocked(struct rpc *rpc, const struct store_result *result)
 
 void v3_unlock(struct rpc *rpc)
 {
-    const struct v3_span key = ((const struct v3_unlock_request *)rpc->request)->key;
+    const struct ms_bytes key = ((const struct v3_unlock_request *)rpc->request)->key;
 
     rpc->op = (struct ms_op){.kind = MS_OP_DELETE_RANGE,
                              .range = {.key = key.data, .key_bytes = key.len_bytes}};

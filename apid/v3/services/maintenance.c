@@ -106,15 +106,16 @@ static const struct ms_storaged_status *storaged_status(const struct rpc *rpc)
 static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health,
                              struct v3_list *errors)
 {
-    static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
-                                           [MS_ALARM_CORRUPT] = V3_TEXT("alarm:CORRUPT ")};
+    static const struct ms_bytes texts[] = {
+        [MS_ALARM_NO_SPACE] = MS_BYTES_LITERAL("alarm:NOSPACE "),
+        [MS_ALARM_CORRUPT] = MS_BYTES_LITERAL("alarm:CORRUPT ")};
     const uint32_t alarms =
         health->alarms | (is_out_of_space(health) ? MS_ALARM_BIT(MS_ALARM_NO_SPACE) : 0) |
         (store_outage(rpc->v3->store) == MS_OUTAGE_CORRUPT ? MS_ALARM_BIT(MS_ALARM_CORRUPT) : 0);
 
     for (unsigned kind = MS_ALARM_NO_SPACE; kind <= MS_ALARM_KIND_MAX; kind++) {
         if ((alarms & MS_ALARM_BIT(kind)) != 0) {
-            struct v3_span *error = v3_list_add(&rpc->arena, errors, sizeof(*error));
+            struct ms_bytes *error = v3_list_add(&rpc->arena, errors, sizeof(*error));
 
             if (error == NULL) {
                 return false;
@@ -129,15 +130,15 @@ static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health,
 static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
 {
     const enum ms_outage outage = store_outage(rpc->v3->store);
-    struct v3_span *error;
+    struct ms_bytes *error;
 
     if (outage == MS_OUTAGE_NONE) {
         return true;
     }
     error = v3_list_add(&rpc->arena, errors, sizeof(*error));
     if (error != NULL) {
-        *error = v3_text(outage == MS_OUTAGE_NO_LEADER ? v3_error_text(V3_ERROR_NO_LEADER)
-                                                       : ms_outage_text(outage));
+        *error = ms_bytes_of_text(outage == MS_OUTAGE_NO_LEADER ? v3_error_text(V3_ERROR_NO_LEADER)
+                                                                : ms_outage_text(outage));
     }
     return error != NULL;
 }
@@ -157,7 +158,7 @@ void v3_maintenance_status(struct rpc *rpc)
     }
     response = (struct v3_status_response){
         .header = current_header(rpc),
-        .version = V3_TEXT(MS_ETCD_VERSION),
+        .version = MS_BYTES_LITERAL(MS_ETCD_VERSION),
         .db_size = size_bytes,
         .leader = rpc->v3->raft.leader,
         .raft_index = rpc->v3->raft.commit,
@@ -165,7 +166,7 @@ void v3_maintenance_status(struct rpc *rpc)
         .raft_applied_index = health.applied,
         .db_size_in_use = size_bytes,
         .is_learner = rpc->v3->raft.is_learner != 0,
-        .storage_version = V3_TEXT(MS_ETCD_VERSION),
+        .storage_version = MS_BYTES_LITERAL(MS_ETCD_VERSION),
         .db_size_quota = (int64_t)ms_status_get(&storaged_status(rpc)->quota_bytes),
         .downgrade_info = &no_downgrade,
     };
@@ -341,7 +342,7 @@ void v3_maintenance_move_leader(struct rpc *rpc)
     } else if (request->target_id == 0) {
         rpc_reject(rpc, V3_ERROR_BAD_TRANSFEREE);
     } else {
-        rpc_change_member(rpc, MS_MEMBER_TRANSFER, request->target_id, (struct v3_span){0},
+        rpc_change_member(rpc, MS_MEMBER_TRANSFER, request->target_id, (struct ms_bytes){0},
                           on_moved);
     }
 }
@@ -357,7 +358,7 @@ void v3_maintenance_downgrade(struct rpc *rpc)
     if (request->action == V3_DOWNGRADE_CANCEL) {
         const struct v3_downgrade_response response = {
             .header = current_header(rpc),
-            .version = V3_TEXT(MS_ETCD_VERSION),
+            .version = MS_BYTES_LITERAL(MS_ETCD_VERSION),
         };
 
         rpc_respond(rpc, &response);

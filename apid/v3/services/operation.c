@@ -4,7 +4,7 @@
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static struct ms_key_range range_of(struct v3_span key, struct v3_span end)
+static struct ms_key_range range_of(struct ms_bytes key, struct ms_bytes end)
 {
     return (struct ms_key_range){
         .key = key.data, .key_bytes = key.len_bytes, .end = end.data, .end_bytes = end.len_bytes};

@@ -41,7 +41,7 @@ struct pager {
 
 /*
  * Starts a paged call: allocates size_bytes of zeroed state, and queues the call to produce its
- * first page. `revision` is the revision at which the result's outline (common/kv/outline.h) was
+ * first page. `revision` is the revision at which the result's outline (common/read/outline.h) was
  * read. The pager is closed when the request ends. On failure, ends the call with an error and
  * returns NULL.
  */

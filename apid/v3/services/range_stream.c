@@ -7,7 +7,7 @@
 #include "apid/v3/services/operation.h"
 #include "apid/v3/services/pager.h"
 #include "apid/v3/services/services.h"
-#include "common/kv/range.h"
+#include "common/read/range.h"
 
 struct range_stream {
     struct pager pager;

@@ -16,13 +16,13 @@ struct reflected {
     struct v3_reflected_extensions extensions;
     struct v3_reflected_services services;
     struct v3_reflection_error error;
-    struct v3_span texts[FILES_MAX]; /* The encoded file descriptors. */
+    struct ms_bytes texts[FILES_MAX]; /* The encoded file descriptors. */
 };
 
 static void set_error(struct reflected *reflected, enum v3_code code, const char *text)
 {
     reflected->error =
-        (struct v3_reflection_error){.error_code = code, .error_message = v3_text(text)};
+        (struct v3_reflection_error){.error_code = code, .error_message = ms_bytes_of_text(text)};
     reflected->response.which = V3_REFLECTION_ERROR;
     reflected->response.error_response = &reflected->error;
 }
@@ -46,7 +46,7 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
     if (text == NULL) {
         return false;
     }
-    reflected->texts[reflected->files.file_descriptor_proto.count++] = (struct v3_span){
+    reflected->texts[reflected->files.file_descriptor_proto.count++] = (struct ms_bytes){
         .data = text,
         .len_bytes = v3_proto.encode(&v3_file_descriptor_type, &described, text, capacity)};
     return true;
@@ -70,7 +70,7 @@ static bool set_files(const struct v3_file *file, struct v3_arena *arena,
     reflected->response.file_descriptor_response = &reflected->files;
     ok = add_file(file, arena, reflected);
     for (size_t i = 0; ok && file->dependencies[i] != NULL; i++) {
-        ok = add_file(v3_file_by_name(v3_text(file->dependencies[i])), arena, reflected);
+        ok = add_file(v3_file_by_name(ms_bytes_of_text(file->dependencies[i])), arena, reflected);
     }
     return ok;
 }
@@ -91,7 +91,7 @@ static bool set_services(struct v3_arena *arena, struct reflected *reflected)
  * Sets the reflection response to an empty list of extensions, because no message in this API has
  * protobuf extensions.
  */
-static void set_extensions(struct v3_span type, struct reflected *reflected)
+static void set_extensions(struct ms_bytes type, struct reflected *reflected)
 {
     if (v3_file_by_symbol(type) == NULL) {
         set_error(reflected, V3_NOT_FOUND, "type not found");

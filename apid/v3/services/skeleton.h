@@ -22,7 +22,7 @@ struct skeleton_gap {
  * belongs to the call's arena.
  */
 struct skeleton {
-    struct v3_span text;
+    struct ms_bytes text;
     struct skeleton_gap *gaps; /* The gaps, ordered by offset. */
     size_t gap_count;
 };

@@ -34,7 +34,7 @@ static void on_chunk(struct rpc *rpc, const struct store_result *result)
     const struct v3_snapshot_response response = {
         .remaining_bytes = result->left_bytes,
         .blob = {.data = result->body, .len_bytes = result->body_bytes},
-        .version = V3_TEXT(MS_ETCD_VERSION),
+        .version = MS_BYTES_LITERAL(MS_ETCD_VERSION),
     };
     struct download *download = rpc->state;
 
@@ -49,7 +49,7 @@ static void on_chunk(struct rpc *rpc, const struct store_result *result)
 static void send_digest(struct rpc *rpc)
 {
     const struct download *download = rpc->state;
-    struct v3_snapshot_response response = {.version = V3_TEXT(MS_ETCD_VERSION)};
+    struct v3_snapshot_response response = {.version = MS_BYTES_LITERAL(MS_ETCD_VERSION)};
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned digest_bytes;
 
@@ -57,7 +57,7 @@ static void send_digest(struct rpc *rpc)
         rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
-    response.blob = (struct v3_span){.data = digest, .len_bytes = digest_bytes};
+    response.blob = (struct ms_bytes){.data = digest, .len_bytes = digest_bytes};
     rpc_respond(rpc, &response);
 }
 

@@ -44,7 +44,7 @@ struct ticket_position {
 struct ticket_options {
     struct ms_key_range queue; /* All keys of the wait queue. */
     uint64_t lease;
-    struct v3_span value;
+    struct ms_bytes value;
     /* Called after each successful ticket_write(). */
     void (*on_written)(struct rpc *rpc, const struct ticket_position *position);
 };

@@ -4,7 +4,7 @@
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/services/services.h"
-#include "common/kv/size_scan.h"
+#include "common/read/size_scan.h"
 
 /* Further DiskUsage calls are rejected as too many requests. */
 #define SIZE_SCANS_MAX 4
@@ -80,9 +80,9 @@ static void on_permitted(struct rpc *rpc, const struct store_result *result)
 
 void v3_admin_disk_usage(struct rpc *rpc)
 {
-    const struct v3_span prefix = ((const struct v3_usage_request *)rpc->request)->prefix;
-    const struct v3_span first =
-        prefix.len_bytes > 0 ? prefix : (struct v3_span){(const uint8_t *)"", 1};
+    const struct ms_bytes prefix = ((const struct v3_usage_request *)rpc->request)->prefix;
+    const struct ms_bytes first =
+        prefix.len_bytes > 0 ? prefix : (struct ms_bytes){(const uint8_t *)"", 1};
     struct size_scan *scan;
 
     if (prefix.len_bytes > MS_KEY_BYTES_MAX) {

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
+bool wait_queue_key_range(struct rpc *rpc, struct ms_bytes name, struct ms_key_range *out)
 {
     const size_t len_bytes = name.len_bytes + 1;
     uint8_t *key = v3_arena_alloc(&rpc->arena, 2 * len_bytes);

@@ -38,7 +38,7 @@ struct wait_queue {
  * Builds the range of all keys with the prefix NAME/. The range is allocated in the call's arena.
  * On failure, ends the call with an error and returns false.
  */
-bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out);
+bool wait_queue_key_range(struct rpc *rpc, struct ms_bytes name, struct ms_key_range *out);
 
 /* Returns an operation that reads the key with the lowest create revision in `keys`. */
 struct ms_op wait_queue_first_op(const struct ms_key_range *keys);

@@ -22,9 +22,9 @@ struct watcher {
 
 /* ---- events ---- */
 
-static struct v3_span span(const uint8_t *data, size_t len_bytes)
+static struct ms_bytes span(const uint8_t *data, size_t len_bytes)
 {
-    return (struct v3_span){.data = data, .len_bytes = len_bytes};
+    return (struct ms_bytes){.data = data, .len_bytes = len_bytes};
 }
 
 /* Storage for the messages that an Event message points to. */
@@ -160,7 +160,7 @@ static void send_denial(struct rpc *rpc, int64_t id, enum v3_error error)
      */
     (void)snprintf(reason, sizeof(reason), "rpc error: code = %s desc = %s",
                    code_names[v3_error_code(error)], v3_error_text(error));
-    response.cancel_reason = v3_text(reason);
+    response.cancel_reason = ms_bytes_of_text(reason);
     ms_metrics_add(rpc->v3->metrics, MS_METRIC_AUTH_DENIALS, error == V3_ERROR_PERMISSION_DENIED);
     rpc_send(rpc, &response);
 }
@@ -257,7 +257,8 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
      */
     const uint64_t current = watch_revision(rpc->v3->watches);
     /* As in etcd, an empty key means the key that consists of one zero byte. */
-    const struct v3_span key = request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
+    const struct ms_bytes key =
+        request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
     const struct watch_request watch = {
         .range = {.key = key.data,
                   .key_bytes = key.len_bytes,
@@ -275,7 +276,7 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
     if (rc != MS_OK) {
         response.watch_id = WATCH_ALL;
         response.canceled = true;
-        response.cancel_reason = v3_text(reason_of(rc));
+        response.cancel_reason = ms_bytes_of_text(reason_of(rc));
     }
     rpc_respond(rpc, &response);
 }

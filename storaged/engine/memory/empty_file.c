@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/kv/memdb_layout.h"
+#include "common/memdb/layout.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 

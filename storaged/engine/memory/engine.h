@@ -1,6 +1,6 @@
 /*
  * Memory engine: the in-memory storage engine for the key-value state. It implements the write side
- * of common/kv/memdb_layout.h.
+ * of common/memdb/layout.h.
  *
  * The data is stored in an LMDB environment in shared memory. The environment outlives this
  * process, and other processes read it concurrently. Writing to an unallocated page of the mapped

@@ -16,8 +16,8 @@
 #include <lmdb.h>
 
 #include "common/base/err.h"
-#include "common/kv/memdb.h"
-#include "common/kv/memdb_layout.h"
+#include "common/memdb/layout.h"
+#include "common/memdb/memdb.h"
 #include "storaged/engine/content_check.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/memory/space.h"

@@ -10,7 +10,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#include "common/kv/memdb_layout.h"
+#include "common/memdb/layout.h"
 #include "storaged/engine/engine.h"
 
 #define STEP_BYTES        (UINT64_C(4) << 20)

@@ -18,14 +18,14 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/kv/memdb_layout.h"
+#include "common/memdb/layout.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/memory/engine.h"
-#include "storaged/engine/memory/shutdown_checkpoint.h"
+#include "storaged/engine/memory/shutdown_copy.h"
 #include "storaged/engine/memory/space.h"
 #include "storaged/engine/memory/state_files.h"
 #include "storaged/engine/state_epochs.h"
@@ -65,7 +65,7 @@ struct memory_state_dir {
      */
     char fallback_owner[STATE_DIR_PATH_BYTES];
     /*
-     * True if the previous storaged process crashed. The shutdown checkpoint is then not trusted,
+     * True if the previous storaged process crashed. The shutdown copy is then not trusted,
      * because its contents may have caused the crash.
      */
     bool checkpoint_is_suspect;
@@ -399,28 +399,28 @@ static int memory_state_dir_create(const struct state_dir *base, const char *pat
     return open_engine(base, path, true, out, err);
 }
 
-static int memory_state_dir_checkpoint(const struct state_dir *base, struct engine *engine,
-                                       uint64_t budget_ms, struct ms_err *err)
+static int memory_state_dir_write_shutdown_copy(const struct state_dir *base, struct engine *engine,
+                                                uint64_t budget_ms, struct ms_err *err)
 {
     const struct memory_state_dir *dir = (const struct memory_state_dir *)base;
-    struct shutdown_checkpoint_source source = {.data_id = dir->data_id, .budget_ms = budget_ms};
+    struct shutdown_copy_source source = {.data_id = dir->data_id, .budget_ms = budget_ms};
     struct engine_stats stats;
 
     memory_engine_file(engine, &source.fd, &source.len_bytes);
     engine_stats(engine, &stats);
     /*
-     * Skip the shutdown checkpoint if the engine's file has moved to disk and is now mostly unused.
+     * Skip the shutdown copy if the engine's file has moved to disk and is now mostly unused.
      * The next start then rebuilds the state in a smaller file, which might fit in shared memory
      * again. Restoring a checkpoint would keep the file at its current size.
      */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
     }
-    return shutdown_checkpoint_write(dir->checkpoint_path, &source, err);
+    return shutdown_copy_write(dir->checkpoint_path, &source, err);
 }
 
 /*
- * Loads the shutdown checkpoint and makes it the current state. Sets *out to NULL if there is no
+ * Loads the shutdown copy and makes it the current state. Sets *out to NULL if there is no
  * usable checkpoint. If a checkpoint exists but cannot be loaded, also stores the reason in
  * *invalid_reason.
  */
@@ -442,12 +442,12 @@ static int open_checkpoint(struct memory_state_dir *dir, struct engine **out,
     if (rc != MS_OK) {
         return rc;
     }
-    rc = shutdown_checkpoint_read(dir->checkpoint_path, dir->data_id, location.path, err);
+    rc = shutdown_copy_read(dir->checkpoint_path, dir->data_id, location.path, err);
     if (rc == MS_OK) {
         rc = open_engine(&dir->base, location.path, false, out, err);
     }
     if (rc == MS_OK) {
-        dir->base.from_checkpoint = true;
+        dir->base.from_shutdown_copy = true;
         (void)state_dir_switch(&dir->base, &location);
         return MS_OK;
     }
@@ -480,7 +480,7 @@ static const struct state_dir_ops memory_state_dir_ops = {
     .close = memory_state_dir_close,
     .open_existing = memory_state_dir_open_existing,
     .create = memory_state_dir_create,
-    .checkpoint = memory_state_dir_checkpoint,
+    .checkpoint = memory_state_dir_write_shutdown_copy,
     .shared = true,
 };
 
@@ -497,8 +497,8 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
     dir->base.ops = &memory_state_dir_ops;
     dir->data_id = options->data_id;
     dir->checkpoint_is_suspect = options->previous_end == MS_END_CRASHED;
-    (void)snprintf(dir->checkpoint_path, sizeof(dir->checkpoint_path), "%s/" NODE_FILE_CHECKPOINT,
-                   options->node_dir);
+    (void)snprintf(dir->checkpoint_path, sizeof(dir->checkpoint_path),
+                   "%s/" NODE_FILE_SHUTDOWN_COPY, options->node_dir);
     (void)snprintf(dir->node_dir, sizeof(dir->node_dir), "%s", options->node_dir);
     (void)snprintf(dir->fallback_path, sizeof(dir->fallback_path), "%s/" NODE_DIR_MEMORY,
                    options->node_dir);
@@ -567,7 +567,7 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
                           base->directory, wanted);
     }
     /*
-     * To move the state, storaged writes a shutdown checkpoint, restarts, and loads the checkpoint.
+     * To move the state, storaged writes a shutdown copy, restarts, and loads the checkpoint.
      * The disk must have space for both the checkpoint and the moved state, in addition to the Raft
      * log.
      */

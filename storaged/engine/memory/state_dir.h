@@ -6,7 +6,7 @@
  *       owner                        Text: format, run id and data directory. Locked while in use.
  *       poisoned                     Crash marker. Empty, unless storaged crashed.
  *       epoch-N/                     One LMDB environment. Each rebuild creates a new epoch.
- *       locks/epoch-N                The environment's lock file. See common/kv/memdb_dirs.h.
+ *       locks/epoch-N                The environment's lock file. See common/memdb/dirs.h.
  */
 #ifndef METASTORE_STORAGED_ENGINE_MEMORY_STATE_DIR_H
 #define METASTORE_STORAGED_ENGINE_MEMORY_STATE_DIR_H

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/kv/memdb_dirs.h"
-#include "common/kv/memdb_layout.h"
+#include "common/memdb/dirs.h"
+#include "common/memdb/layout.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"

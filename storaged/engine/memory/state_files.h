@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 #include "common/base/err.h"
-#include "common/kv/memdb_dirs.h"
+#include "common/memdb/dirs.h"
 #include "storaged/engine/memory/state_dir.h"
 
 #define OWNER_FILE      "owner"

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/kv/memdb_order.h"
+#include "common/memdb/order.h"
 #include "storaged/engine/memory/private.h"
 
 int memory_fail(int code, const char *what, struct ms_err *err)

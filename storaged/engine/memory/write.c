@@ -7,7 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/kv/memdb_order.h"
+#include "common/memdb/order.h"
 #include "storaged/engine/memory/private.h"
 
 /* ---- lookup -------------------------------------------------------------------------------- */
@@ -72,7 +72,7 @@ int memory_find(struct engine *base, const uint8_t *key, size_t key_bytes, struc
  * Finds or creates the branch that `marker` points to, and stores the branch's number in *branch.
  *
  * A key that is too long for LMDB is split. `marker` is the index entry for the key's first bytes,
- * and the branch is the part of the key index that holds the rest. See common/kv/memdb_layout.h.
+ * and the branch is the part of the key index that holds the rest. See common/memdb/layout.h.
  */
 static int ensure_branch(struct memory_engine *engine, MDB_cursor *cursor, MDB_val *marker,
                          uint64_t *branch, struct ms_err *err)
@@ -225,7 +225,7 @@ struct vacuum {
 /*
  * Removes the empty branches on the path to the given key, deepest first. Keys that are too long
  * for LMDB are split, and a branch is the part of the key index that holds their remaining bytes.
- * See common/kv/memdb_layout.h.
+ * See common/memdb/layout.h.
  */
 static int prune_branches(struct memory_engine *engine, const uint8_t *key, size_t key_bytes,
                           struct ms_err *err)

@@ -11,7 +11,7 @@
 
 #include "storaged/disk/dir.h"
 #include "storaged/engine/rocks/private.h"
-#include "storaged/rocks/torn_write_repair.h"
+#include "storaged/librocksdb/torn_write_repair.h"
 
 /*
  * A write batch or a flush starts only if at least reserve_bytes / RESERVE_SHARE bytes of disk

@@ -14,7 +14,7 @@
 
 #include "common/base/err.h"
 #include "storaged/engine/engine.h"
-#include "storaged/rocks/db.h"
+#include "storaged/librocksdb/db.h"
 
 struct rocks_engine_options {
     /* Database directory, which is created if missing. Its parent directory must exist. */

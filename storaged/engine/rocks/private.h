@@ -26,7 +26,7 @@
 #include "storaged/engine/rocks/key_cache.h"
 #include "storaged/engine/rocks/layout.h"
 #include "storaged/engine/rocks/read_ahead.h"
-#include "storaged/rocks/db.h"
+#include "storaged/librocksdb/db.h"
 
 /*
  * Cached result of the last lookup of a key's newest version. The cache is empty if key_bytes is 0.

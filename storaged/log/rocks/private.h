@@ -41,8 +41,8 @@
 
 #include "common/base/err.h"
 #include "common/base/le.h"
+#include "storaged/librocksdb/db.h"
 #include "storaged/log/store.h"
-#include "storaged/rocks/db.h"
 
 #define ROCKS_LOG_CF 0
 

@@ -17,9 +17,9 @@
 #include <unistd.h>
 
 #include "storaged/disk/io.h"
+#include "storaged/librocksdb/torn_write_repair.h"
 #include "storaged/log/rocks/log.h"
 #include "storaged/log/rocks/private.h"
-#include "storaged/rocks/torn_write_repair.h"
 
 #define BATCH_HEADER_BYTES 12
 

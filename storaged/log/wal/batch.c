@@ -79,22 +79,22 @@ int wal_write_batch(struct wal *wal, struct wal_segment *segment, uint8_t *batch
 }
 
 /*
- * Starts a new segment and writes its checkpoint record. Returns MS_EAGAIN if no preallocated
+ * Starts a new segment and writes its summary record. Returns MS_EAGAIN if no preallocated
  * segment is ready.
  */
 static int wal_begin_segment(struct wal *wal, struct ms_err *err)
 {
     const struct wal_segment *previous = wal_last_segment(wal);
-    struct wal_segment_checkpoint checkpoint = {.state = wal->durable};
+    struct wal_segment_summary summary = {.state = wal->durable};
     struct wal_segment *segment;
     int fd = -1;
     int rc;
 
     if (previous != NULL) {
-        checkpoint.previous_sequence = previous->header.sequence;
-        checkpoint.previous_end = previous->end;
-        checkpoint.previous_lowest = previous->lowest;
-        checkpoint.previous_confs = previous->confs;
+        summary.previous_sequence = previous->header.sequence;
+        summary.previous_end = previous->end;
+        summary.previous_lowest = previous->lowest;
+        summary.previous_confs = previous->confs;
     }
     segment = calloc(1, sizeof(*segment));
     if (segment == NULL) {
@@ -114,7 +114,7 @@ static int wal_begin_segment(struct wal *wal, struct ms_err *err)
         free(segment);
         return wal_set_failed(wal, rc);
     }
-    segment->end = WAL_CHECKPOINT_AT;
+    segment->end = WAL_SUMMARY_AT;
     segment->prev_last_index = wal->durable.last_index;
     segment->indexed = true;
     (void)pthread_mutex_lock(&wal->lock);
@@ -130,9 +130,9 @@ static int wal_begin_segment(struct wal *wal, struct ms_err *err)
         (void)close(wal->write_fd);
     }
     wal->write_fd = fd;
-    return wal_write_batch(
-        wal, segment, wal->scratch_block,
-        wal_put_checkpoint(wal->scratch_block + WAL_BATCH_HEADER_BYTES, &checkpoint), err);
+    return wal_write_batch(wal, segment, wal->scratch_block,
+                           wal_put_summary(wal->scratch_block + WAL_BATCH_HEADER_BYTES, &summary),
+                           err);
 }
 
 int wal_ensure_space(struct wal *wal, size_t payload_bytes, size_t reserve_bytes,

@@ -17,7 +17,7 @@
 #define WAL_HARD_STATE_BYTES   24u
 #define WAL_CONF_BYTES         8u
 #define WAL_POSITION_BYTES     16u
-#define WAL_CHECKPOINT_NUMBERS (WAL_CHECKPOINT_BYTES / 8)
+#define WAL_SUMMARY_NUMBERS    (WAL_SUMMARY_BYTES / 8)
 
 static const uint8_t wal_magic[8] = {'M', 'S', 'W', 'A', 'L', 'S', 'E', 'G'};
 
@@ -84,27 +84,19 @@ static size_t wal_put_record(uint8_t *dst, enum wal_record_type type, size_t bod
     return total;
 }
 
-size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *checkpoint)
+size_t wal_put_summary(uint8_t *dst, const struct wal_segment_summary *summary)
 {
-    const struct log_state *state = &checkpoint->state;
-    const uint64_t numbers[WAL_CHECKPOINT_NUMBERS] = {
-        checkpoint->previous_sequence,
-        checkpoint->previous_end,
-        checkpoint->previous_lowest,
-        checkpoint->previous_confs,
-        state->hard_state.term,
-        state->hard_state.vote,
-        state->hard_state.commit,
-        state->first_index,
-        state->last_index,
-        state->last_term,
-        state->compacted_term,
-        state->snapshot_index,
+    const struct log_state *state = &summary->state;
+    const uint64_t numbers[WAL_SUMMARY_NUMBERS] = {
+        summary->previous_sequence, summary->previous_end,  summary->previous_lowest,
+        summary->previous_confs,    state->hard_state.term, state->hard_state.vote,
+        state->hard_state.commit,   state->first_index,     state->last_index,
+        state->last_term,           state->compacted_term,  state->snapshot_index,
         state->snapshot_term,
     };
-    size_t total = wal_put_record(dst, WAL_RECORD_CHECKPOINT, WAL_CHECKPOINT_BYTES);
+    size_t total = wal_put_record(dst, WAL_RECORD_SUMMARY, WAL_SUMMARY_BYTES);
 
-    for (size_t i = 0; i < WAL_CHECKPOINT_NUMBERS; i++) {
+    for (size_t i = 0; i < WAL_SUMMARY_NUMBERS; i++) {
         ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES + 8 * i, numbers[i]);
     }
     return total;
@@ -220,18 +212,18 @@ bool wal_batch_has_wrong_length(uint8_t *batch, size_t max_bytes, const struct w
     return is_valid;
 }
 
-static int wal_decode_checkpoint(const uint8_t *body, size_t body_bytes,
-                                 struct wal_segment_checkpoint *out)
+static int wal_decode_summary(const uint8_t *body, size_t body_bytes,
+                              struct wal_segment_summary *out)
 {
-    uint64_t numbers[WAL_CHECKPOINT_NUMBERS];
+    uint64_t numbers[WAL_SUMMARY_NUMBERS];
 
-    if (body_bytes != WAL_CHECKPOINT_BYTES) {
+    if (body_bytes != WAL_SUMMARY_BYTES) {
         return MS_ECORRUPT;
     }
-    for (size_t i = 0; i < WAL_CHECKPOINT_NUMBERS; i++) {
+    for (size_t i = 0; i < WAL_SUMMARY_NUMBERS; i++) {
         numbers[i] = ms_le_get_u64(body + 8 * i);
     }
-    *out = (struct wal_segment_checkpoint){
+    *out = (struct wal_segment_summary){
         .previous_sequence = numbers[0],
         .previous_end = numbers[1],
         .previous_lowest = numbers[2],
@@ -270,8 +262,8 @@ static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes
      * the return statement at the end of the function.
      */
     switch (type) {
-    case WAL_RECORD_CHECKPOINT:
-        return wal_decode_checkpoint(body, body_bytes, &out->checkpoint);
+    case WAL_RECORD_SUMMARY:
+        return wal_decode_summary(body, body_bytes, &out->summary);
     case WAL_RECORD_ENTRY:
         return wal_decode_entry(body, body_bytes, &out->entry);
     case WAL_RECORD_HARD_STATE:

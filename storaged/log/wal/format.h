@@ -20,7 +20,7 @@
  * sync. The zero padding after the payload is not checked.
  *
  *   record                                          body by type
- *   offset size                                     CHECKPOINT 104 struct wal_segment_checkpoint
+ *   offset size                                     SUMMARY    104 struct wal_segment_summary
  *        0    4  type, enum wal_record_type         ENTRY      24  term, index, type, zero, data
  *        4    4  length of the body                 HARD_STATE 24  term, vote, commit
  *        8    .  body                               CONF        8  index; encoded configuration
@@ -28,7 +28,7 @@
  *                                                   COMPACT    16  index, term
  *                                                   RESET      16  index, term
  *
- * The first batch of a segment contains only a CHECKPOINT record. That record summarizes all
+ * The first batch of a segment contains only a SUMMARY record. That record summarizes all
  * earlier segments, so startup has to read only the last segment in full.
  *
  * Records take effect in log order. ENTRY replaces the entry at its index and truncates all later
@@ -65,7 +65,7 @@ struct wal_header {
 };
 
 enum wal_record_type {
-    WAL_RECORD_CHECKPOINT = 1,
+    WAL_RECORD_SUMMARY = 1,
     WAL_RECORD_ENTRY = 2,
     WAL_RECORD_HARD_STATE = 3,
     WAL_RECORD_CONF = 4,
@@ -74,8 +74,8 @@ enum wal_record_type {
     WAL_RECORD_RESET = 7,
 };
 
-/* Body of a CHECKPOINT record. The fields are stored in this order, as 8-byte numbers. */
-struct wal_segment_checkpoint {
+/* Body of a SUMMARY record. The fields are stored in this order, as 8-byte numbers. */
+struct wal_segment_summary {
     /* Sequence number of the previous segment, or 0 if there is none. */
     uint64_t previous_sequence;
     uint64_t previous_end; /* Offset after the last batch of the previous segment. */
@@ -90,13 +90,13 @@ struct wal_segment_checkpoint {
      */
     struct log_state state;
 };
-#define WAL_CHECKPOINT_BYTES 104u
+#define WAL_SUMMARY_BYTES 104u
 
 /* A decoded WAL record. Its pointers refer to the payload of the batch that contains the record. */
 struct wal_record {
     enum wal_record_type type;
     union {
-        struct wal_segment_checkpoint checkpoint;
+        struct wal_segment_summary summary;
         struct log_entry entry;
         struct ms_hard_state hard_state;
         struct {
@@ -137,10 +137,10 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
 uint64_t wal_header_salt(const uint8_t *block);
 
 /*
- * Encodes a CHECKPOINT record at `dst` and returns its size. Like all wal_put_*() functions, this
+ * Encodes a SUMMARY record at `dst` and returns its size. Like all wal_put_*() functions, this
  * requires wal_record_bytes(body size) bytes at `dst`.
  */
-size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *checkpoint);
+size_t wal_put_summary(uint8_t *dst, const struct wal_segment_summary *summary);
 
 /* Encodes an ENTRY record at `dst` and returns its size. */
 size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry);

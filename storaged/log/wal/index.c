@@ -30,8 +30,8 @@ static int apply_entry(struct log_state *state, const struct log_entry *entry, s
     return MS_OK;
 }
 
-static int verify_checkpoint(const struct log_state *state, const struct log_state *recorded,
-                             struct ms_err *err)
+static int verify_summary(const struct log_state *state, const struct log_state *recorded,
+                          struct ms_err *err)
 {
     /* Compare field by field. memcmp() would break if the struct ever gained padding. */
     if (state->hard_state.term != recorded->hard_state.term ||
@@ -53,8 +53,8 @@ static int verify_checkpoint(const struct log_state *state, const struct log_sta
 int wal_state_apply(struct log_state *state, const struct wal_record *record, struct ms_err *err)
 {
     switch (record->type) {
-    case WAL_RECORD_CHECKPOINT:
-        return verify_checkpoint(state, &record->checkpoint.state, err);
+    case WAL_RECORD_SUMMARY:
+        return verify_summary(state, &record->summary.state, err);
     case WAL_RECORD_ENTRY:
         return apply_entry(state, &record->entry, err);
     case WAL_RECORD_HARD_STATE:

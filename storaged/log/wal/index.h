@@ -72,7 +72,7 @@ void wal_state_init(struct log_state *state);
 
 /*
  * Applies one record to `state`. Returns MS_ECORRUPT if the record is inconsistent with the state.
- * A CHECKPOINT record must match the state exactly. The message in `err` does not include the file
+ * A SUMMARY record must match the state exactly. The message in `err` does not include the file
  * name or offset.
  */
 int wal_state_apply(struct log_state *state, const struct wal_record *record, struct ms_err *err);

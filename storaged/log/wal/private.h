@@ -23,11 +23,11 @@
 #define WAL_RESERVE_BYTES (8 * WAL_BLOCK_BYTES)
 
 /*
- * Offsets within a segment. The first block is the header. The second block holds the checkpoint
+ * Offsets within a segment. The first block is the header. The second block holds the summary
  * record, which summarizes all earlier segments. The other batches follow.
  */
-#define WAL_CHECKPOINT_AT WAL_BLOCK_BYTES
-#define WAL_BATCHES_AT    (2 * WAL_BLOCK_BYTES)
+#define WAL_SUMMARY_AT WAL_BLOCK_BYTES
+#define WAL_BATCHES_AT (2 * WAL_BLOCK_BYTES)
 
 struct wal_segment {
     struct wal_header header;
@@ -75,7 +75,7 @@ struct wal {
     size_t payload_bytes;
     struct log_state staged;
     struct wal_summary summary;
-    uint8_t *scratch_block; /* One-block buffer for checkpoint, snapshot and compaction records. */
+    uint8_t *scratch_block; /* One-block buffer for summary, snapshot and compaction records. */
 
     pthread_mutex_t lock;
     struct wal_segment **segments;

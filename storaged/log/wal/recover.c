@@ -4,7 +4,7 @@
  * Recovery validates the directory before it modifies anything, so a log that is rejected stays
  * unchanged. The newest non-empty segment is always read in full. If verify_all is set, so are the
  * older segments. Otherwise recovery does a quick start: instead of reading an older segment, it
- * normally uses that segment's summary, the checkpoint record at the start of the next segment.
+ * normally uses that segment's summary, the summary record at the start of the next segment.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -62,13 +62,13 @@ static struct wal_tail_range recover_range(const struct wal_recovery *recovery, 
 }
 
 /*
- * Validates a segment that appears unused because it has no checkpoint record. If `deep` is true,
+ * Validates a segment that appears unused because it has no summary record. If `deep` is true,
  * also verifies that the segment contains no valid batch.
  */
 static int recover_check_unused(struct wal_recovery *recovery, struct wal_segment_file *file,
                                 bool deep, struct ms_err *err)
 {
-    struct wal_tail_range range = recover_range(recovery, WAL_CHECKPOINT_AT);
+    struct wal_tail_range range = recover_range(recovery, WAL_SUMMARY_AT);
     struct ms_err inner = {.status = MS_OK};
     enum wal_tail tail = WAL_TAIL_CLEAN;
     struct wal_window window = {0};
@@ -93,9 +93,9 @@ static int recover_check_unused(struct wal_recovery *recovery, struct wal_segmen
         rc = wal_scan_tail(&window, &file->header, &range, &tail, &found, &inner);
     }
     if (rc != MS_OK) {
-        rc = wal_segment_file_error(file, rc, WAL_CHECKPOINT_AT, &inner, err);
+        rc = wal_segment_file_error(file, rc, WAL_SUMMARY_AT, &inner, err);
     } else if (tail == WAL_TAIL_CORRUPT) {
-        rc = wal_segment_error(err, MS_ECORRUPT, file->header.sequence, WAL_CHECKPOINT_AT,
+        rc = wal_segment_error(err, MS_ECORRUPT, file->header.sequence, WAL_SUMMARY_AT,
                                "found a corrupt record followed by valid records");
     }
     wal_window_fini(&window);
@@ -185,9 +185,9 @@ static int recover_segment(struct wal_recovery *recovery, struct wal_segment_fil
                            struct log_state *state, struct ms_err *err)
 {
     struct ms_err inner = {.status = MS_OK};
-    uint64_t number = file->checkpoint_number + 1;
+    uint64_t number = file->summary_number + 1;
     struct wal_window window = {0};
-    struct wal_record checkpoint;
+    struct wal_record summary;
     int fd = -1;
     int rc = wal_segment_open_read(&recovery->wal->disk, file->header.sequence, &fd, err);
 
@@ -206,7 +206,7 @@ static int recover_segment(struct wal_recovery *recovery, struct wal_segment_fil
         rc = wal_segment_file_error(file, rc, 0, &inner, err);
         goto out;
     }
-    *state = file->checkpoint.state;
+    *state = file->summary.state;
     segment->header = file->header;
     segment->prev_last_index = state->last_index;
     segment->indexed = true;
@@ -220,16 +220,16 @@ static int recover_segment(struct wal_recovery *recovery, struct wal_segment_fil
         rc = recover_tail(recovery, file, &window, segment->end, err);
         goto out;
     }
-    checkpoint.type = WAL_RECORD_CHECKPOINT;
-    checkpoint.checkpoint = next->checkpoint;
-    if (segment->end != next->checkpoint.previous_end || number != next->checkpoint_number) {
+    summary.type = WAL_RECORD_SUMMARY;
+    summary.summary = next->summary;
+    if (segment->end != next->summary.previous_end || number != next->summary_number) {
         rc = wal_segment_error(err, MS_ECORRUPT, file->header.sequence, segment->end,
                                "corrupt record before the end of the segment");
-    } else if (wal_state_apply(state, &checkpoint, &inner) != MS_OK ||
-               segment->lowest != next->checkpoint.previous_lowest ||
-               segment->confs != next->checkpoint.previous_confs) {
+    } else if (wal_state_apply(state, &summary, &inner) != MS_OK ||
+               segment->lowest != next->summary.previous_lowest ||
+               segment->confs != next->summary.previous_confs) {
         rc = wal_segment_error(
-            err, MS_ECORRUPT, next->header.sequence, WAL_CHECKPOINT_AT,
+            err, MS_ECORRUPT, next->header.sequence, WAL_SUMMARY_AT,
             "the checkpoint record does not match the contents of the previous segment");
     }
 
@@ -248,7 +248,7 @@ static int recover_chain(struct wal_recovery *recovery, const struct log_state *
 {
     size_t at = recovery->last_used;
 
-    while (recovery->files[at].checkpoint.state.last_index >= state->first_index) {
+    while (recovery->files[at].summary.state.last_index >= state->first_index) {
         const struct wal_segment_file *file = &recovery->files[at];
         const struct wal_segment_file *before = at > 0 ? file - 1 : NULL;
         uint64_t wanted = file->header.sequence - 1;
@@ -257,16 +257,16 @@ static int recover_chain(struct wal_recovery *recovery, const struct log_state *
             return wal_segment_error(err, MS_ECORRUPT, wanted, 0, "the file is missing");
         }
         if (!before->used) {
-            return wal_segment_error(err, MS_ECORRUPT, wanted, WAL_CHECKPOINT_AT,
+            return wal_segment_error(err, MS_ECORRUPT, wanted, WAL_SUMMARY_AT,
                                      "the checkpoint record is corrupt or missing");
         }
         if (before->file_bytes < before->header.size_bytes) {
             return wal_segment_error(err, MS_ECORRUPT, wanted, before->file_bytes,
                                      "the file is truncated");
         }
-        if (file->checkpoint.previous_end > before->header.size_bytes) {
+        if (file->summary.previous_end > before->header.size_bytes) {
             return wal_segment_error(
-                err, MS_ECORRUPT, file->header.sequence, WAL_CHECKPOINT_AT,
+                err, MS_ECORRUPT, file->header.sequence, WAL_SUMMARY_AT,
                 "the checkpoint record has an invalid end offset for the previous segment");
         }
         at--;
@@ -277,7 +277,7 @@ static int recover_chain(struct wal_recovery *recovery, const struct log_state *
 
 /*
  * Loads a segment other than the last one. Either reads the segment's file, or uses the summary of
- * the segment that is stored in the next segment's checkpoint record.
+ * the segment that is stored in the next segment's summary record.
  */
 static int recover_older_segment(struct wal_recovery *recovery, size_t at, struct ms_err *err)
 {
@@ -295,10 +295,10 @@ static int recover_older_segment(struct wal_recovery *recovery, size_t at, struc
     }
     if (!segment->indexed) {
         segment->header = file->header;
-        segment->prev_last_index = file->checkpoint.state.last_index;
-        segment->end = next->checkpoint.previous_end;
-        segment->lowest = next->checkpoint.previous_lowest;
-        segment->confs = next->checkpoint.previous_confs;
+        segment->prev_last_index = file->summary.state.last_index;
+        segment->end = next->summary.previous_end;
+        segment->lowest = next->summary.previous_lowest;
+        segment->confs = next->summary.previous_confs;
     }
     if (rc == MS_OK) {
         rc = wal_segments_push(recovery->wal, segment, err);

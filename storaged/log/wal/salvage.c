@@ -30,7 +30,7 @@ static void suspect(struct salvage_reader *reader, uint64_t sequence, uint64_t o
 static int pass_record(struct log_salvage *salvage, const struct wal_record *record,
                        struct ms_err *err)
 {
-    const struct log_state *state = &record->checkpoint.state;
+    const struct log_state *state = &record->summary.state;
 
     switch (record->type) {
     case WAL_RECORD_ENTRY:
@@ -38,7 +38,7 @@ static int pass_record(struct log_salvage *salvage, const struct wal_record *rec
     case WAL_RECORD_CONF:
         return log_salvage_conf(salvage, record->conf.index, record->conf.data,
                                 record->conf.data_bytes, err);
-    case WAL_RECORD_CHECKPOINT:
+    case WAL_RECORD_SUMMARY:
         log_salvage_position(salvage, log_state_end(state));
         log_salvage_hard_state(salvage, &state->hard_state);
         break;
@@ -90,8 +90,7 @@ static int read_batches(struct salvage_reader *reader, struct wal_window *window
     bool follows_batch = true;
     int rc = MS_OK;
 
-    for (uint64_t at = WAL_CHECKPOINT_AT;
-         rc == MS_OK && at + WAL_BLOCK_BYTES <= header->size_bytes;) {
+    for (uint64_t at = WAL_SUMMARY_AT; rc == MS_OK && at + WAL_BLOCK_BYTES <= header->size_bytes;) {
         struct wal_batch batch;
 
         if (wal_scan_batch(window, header, at, &batch, NULL) == MS_OK) {

@@ -77,34 +77,34 @@ int wal_segment_list_names(const char *path, struct wal_segment_list *list, stru
 }
 
 /*
- * Reads the checkpoint record at the start of the segment. If that record is present, the segment
+ * Reads the summary record at the start of the segment. If that record is present, the segment
  * has been written to, and the function sets file->used.
  */
-static int read_checkpoint(struct wal_segment_file *file, struct wal_window *window,
-                           struct ms_err *err)
+static int read_summary(struct wal_segment_file *file, struct wal_window *window,
+                        struct ms_err *err)
 {
     struct ms_err inner = {.status = MS_OK};
     struct wal_batch batch;
     struct wal_record record;
     size_t offset = 0;
-    int rc = wal_scan_batch(window, &file->header, WAL_CHECKPOINT_AT, &batch, &inner);
+    int rc = wal_scan_batch(window, &file->header, WAL_SUMMARY_AT, &batch, &inner);
 
     if (rc == MS_ENOENT) {
         return MS_OK;
     }
     if (rc != MS_OK) {
-        return wal_segment_file_error(file, rc, WAL_CHECKPOINT_AT, &inner, err);
+        return wal_segment_file_error(file, rc, WAL_SUMMARY_AT, &inner, err);
     }
     rc = wal_record_next(batch.payload, batch.payload_bytes, &offset, &record);
-    if (rc != MS_OK || record.type != WAL_RECORD_CHECKPOINT || batch.end != WAL_BATCHES_AT ||
-        (record.checkpoint.previous_sequence != 0 &&
-         record.checkpoint.previous_sequence + 1 != file->header.sequence)) {
-        return wal_segment_error(err, MS_ECORRUPT, file->header.sequence, WAL_CHECKPOINT_AT,
+    if (rc != MS_OK || record.type != WAL_RECORD_SUMMARY || batch.end != WAL_BATCHES_AT ||
+        (record.summary.previous_sequence != 0 &&
+         record.summary.previous_sequence + 1 != file->header.sequence)) {
+        return wal_segment_error(err, MS_ECORRUPT, file->header.sequence, WAL_SUMMARY_AT,
                                  "invalid checkpoint record at the start of the segment");
     }
     file->used = true;
-    file->checkpoint = record.checkpoint;
-    file->checkpoint_number = batch.number;
+    file->summary = record.summary;
+    file->summary_number = batch.number;
     return MS_OK;
 }
 
@@ -123,12 +123,12 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
     }
     /*
      * Drop the cached pages, so that the reads below return what is really on disk. If the sync of
-     * a checkpoint record failed, that record may exist only in the page cache.
+     * a summary record failed, that record may exist only in the page cache.
      */
     (void)posix_fadvise(fd, 0, WAL_BATCHES_AT, POSIX_FADV_DONTNEED);
     rc = wal_window_init(&window, fd, &inner);
     /*
-     * Limit each read to the blocks that hold the header and the checkpoint record. Reading more
+     * Limit each read to the blocks that hold the header and the summary record. Reading more
      * would slow down the listing of many segment files.
      */
     window.chunk_bytes = WAL_BATCHES_AT;
@@ -152,7 +152,7 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
         rc = wal_segment_file_error(file, rc, 0, &inner, err);
     } else {
         file->file_bytes = window.file_bytes;
-        rc = read_checkpoint(file, &window, err);
+        rc = read_summary(file, &window, err);
     }
     wal_window_fini(&window);
     (void)close(fd);

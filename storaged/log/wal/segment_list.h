@@ -1,6 +1,6 @@
 /*
  * Segment list: the segment files found in the WAL directory at startup, with the header and
- * checkpoint record of each.
+ * summary record of each.
  */
 #ifndef METASTORE_STORAGED_LOG_WAL_SEGMENT_LIST_H
 #define METASTORE_STORAGED_LOG_WAL_SEGMENT_LIST_H
@@ -17,9 +17,9 @@
 struct wal_segment_file {
     struct wal_header header;
     uint64_t file_bytes;
-    bool used; /* True if the file has a valid checkpoint record. */
-    uint64_t checkpoint_number;
-    struct wal_segment_checkpoint checkpoint;
+    bool used; /* True if the file has a valid summary record. */
+    uint64_t summary_number;
+    struct wal_segment_summary summary;
 };
 
 struct wal_segment_list {
@@ -41,9 +41,9 @@ int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err)
 int wal_segment_list_names(const char *path, struct wal_segment_list *list, struct ms_err *err);
 
 /*
- * Lists the WAL directory and reads the header and checkpoint record of every segment. `path` and
+ * Lists the WAL directory and reads the header and summary record of every segment. `path` and
  * disk->dir_fd must refer to the same directory. Returns MS_EINVAL for an unexpected file or an
- * unsupported format, and MS_ECORRUPT for a corrupt header or checkpoint record. `err` includes the
+ * unsupported format, and MS_ECORRUPT for a corrupt header or summary record. `err` includes the
  * file name. The caller must free the list even on failure.
  */
 int wal_segment_list_read(const struct wal_disk *disk, const char *path,

@@ -193,8 +193,8 @@ static int hash_new_password(const struct arguments *arguments, char hash[MS_PAS
 {
     struct credentials root;
     int rc = credentials_load_new(&root, "root", arguments, err);
-    const struct ms_auth_bytes password = {(const uint8_t *)root.password,
-                                           strnlen(root.password, sizeof(root.password))};
+    const struct ms_bytes password = {(const uint8_t *)root.password,
+                                      strnlen(root.password, sizeof(root.password))};
 
     if (rc == MS_OK && password.len_bytes > MS_PASSWORD_BYTES_MAX) {
         rc = ms_err_set(err, MS_EUSAGE, 0, "the new password is longer than %d bytes",

@@ -109,7 +109,7 @@ static bool infer_identity(const char *node_dir, struct datadir_info *out)
                               .was_used = true};
     return has_rocks_log || has_rocks_state || layout_has_entry(node_dir, MS_NODE_DIR_WAL) ||
            layout_has_entry(node_dir, MS_NODE_DIR_SNAPSHOTS) ||
-           layout_has_entry(node_dir, MS_NODE_FILE_CHECKPOINT);
+           layout_has_entry(node_dir, MS_NODE_FILE_SHUTDOWN_COPY);
 }
 
 /* Describes the data directory `name` in *request. The caller must close *lock_fd. */

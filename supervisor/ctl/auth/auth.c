@@ -93,7 +93,7 @@ int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
 
 static int grant_root_role(struct client *client, struct ms_err *err)
 {
-    const struct v3_auth_role_add_request add = {.name = V3_TEXT(ROOT)};
+    const struct v3_auth_role_add_request add = {.name = MS_BYTES_LITERAL(ROOT)};
     const struct v3_auth_user_grant_role_request grant = {.user = add.name, .role = add.name};
     const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_ADD, &add, err);
 

@@ -114,7 +114,7 @@ static json_t *permissions_to_json(const struct v3_auth_role_get_response *role)
 
 int auth_show_role(struct command_context *ctx, const char *role, struct ms_err *err)
 {
-    const struct v3_auth_role_get_request request = {.role = v3_text(role)};
+    const struct v3_auth_role_get_request request = {.role = ms_bytes_of_text(role)};
     const int rc = client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET, &request, err);
     const struct v3_auth_role_get_response *response = ctx->client.response.fields;
 

@@ -20,11 +20,12 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_USER_ADD,
-                       &(struct v3_auth_user_add_request){.name = v3_text(new.user),
-                                                          .password = v3_text(new.password),
-                                                          .options = &options},
-                       "User % created", &name, err);
+    return auth_change(
+        ctx, V3_CALL_USER_ADD,
+        &(struct v3_auth_user_add_request){.name = ms_bytes_of_text(new.user),
+                                           .password = ms_bytes_of_text(new.password),
+                                           .options = &options},
+        "User % created", &name, err);
 }
 
 int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
@@ -35,10 +36,11 @@ int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, V3_CALL_USER_CHANGE_PASSWORD,
-                       &(struct v3_auth_user_change_password_request){
-                           .name = v3_text(new.user), .password = v3_text(new.password)},
-                       "Password updated", NULL, err);
+    return auth_change(
+        ctx, V3_CALL_USER_CHANGE_PASSWORD,
+        &(struct v3_auth_user_change_password_request){.name = ms_bytes_of_text(new.user),
+                                                       .password = ms_bytes_of_text(new.password)},
+        "Password updated", NULL, err);
 }
 
 int ctl_user_delete(struct command_context *ctx, struct ms_err *err)
@@ -137,8 +139,8 @@ int ctl_user_grant_role(struct command_context *ctx, struct ms_err *err)
 {
     char *const *operands = ctx->arguments->operands;
     const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
-    const struct v3_auth_user_grant_role_request request = {.user = v3_text(operands[0]),
-                                                            .role = v3_text(operands[1])};
+    const struct v3_auth_user_grant_role_request request = {.user = ms_bytes_of_text(operands[0]),
+                                                            .role = ms_bytes_of_text(operands[1])};
     const int rc = auth_check_names(ctx, 2, err);
 
     if (rc != MS_OK) {
@@ -152,8 +154,8 @@ int ctl_user_revoke_role(struct command_context *ctx, struct ms_err *err)
 {
     char *const *operands = ctx->arguments->operands;
     const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
-    const struct v3_auth_user_revoke_role_request request = {.name = v3_text(operands[0]),
-                                                             .role = v3_text(operands[1])};
+    const struct v3_auth_user_revoke_role_request request = {.name = ms_bytes_of_text(operands[0]),
+                                                             .role = ms_bytes_of_text(operands[1])};
     const int rc = auth_check_names(ctx, 2, err);
 
     if (rc != MS_OK) {

@@ -12,7 +12,7 @@ void client_names_fini(struct client_names *names)
     *names = (struct client_names){.count = 0};
 }
 
-static int copy_names(const struct v3_span *names, size_t count, struct client_names *out,
+static int copy_names(const struct ms_bytes *names, size_t count, struct client_names *out,
                       struct ms_err *err)
 {
     out->at = calloc(count + 1, sizeof(*out->at));
@@ -49,7 +49,7 @@ int client_auth_list(struct client *client, bool is_user, struct client_names *o
 int client_auth_roles_of(struct client *client, const char *user, struct client_names *out,
                          struct ms_err *err)
 {
-    const struct v3_auth_user_get_request request = {.name = v3_text(user)};
+    const struct v3_auth_user_get_request request = {.name = ms_bytes_of_text(user)};
     const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET, &request, err);
     const struct v3_auth_user_get_response *response = client->response.fields;
 

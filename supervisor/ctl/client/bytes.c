@@ -16,14 +16,14 @@ struct bytes bytes_of(const char *text)
     return text != NULL ? (struct bytes){text, strlen(text)} : (struct bytes){"", 0};
 }
 
-struct bytes bytes_of_span(struct v3_span span)
+struct bytes bytes_of_span(struct ms_bytes span)
 {
     return (struct bytes){span.data != NULL ? (const char *)span.data : "", span.len_bytes};
 }
 
-struct v3_span bytes_to_span(struct bytes bytes)
+struct ms_bytes bytes_to_span(struct bytes bytes)
 {
-    return (struct v3_span){(const uint8_t *)bytes.data, bytes.len_bytes};
+    return (struct ms_bytes){(const uint8_t *)bytes.data, bytes.len_bytes};
 }
 
 int bytes_compare(struct bytes left, struct bytes right)

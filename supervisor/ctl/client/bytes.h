@@ -21,10 +21,10 @@ struct bytes {
 struct bytes bytes_of(const char *text);
 
 /* Returns a field of an API message as a byte string. */
-struct bytes bytes_of_span(struct v3_span span);
+struct bytes bytes_of_span(struct ms_bytes span);
 
 /* Returns a byte string as a field of an API message. */
-struct v3_span bytes_to_span(struct bytes bytes);
+struct ms_bytes bytes_to_span(struct bytes bytes);
 
 /* Compares two byte strings in key order. The result has the same sign convention as memcmp(). */
 int bytes_compare(struct bytes left, struct bytes right);

@@ -219,8 +219,9 @@ static int keep_password(struct client *client, struct ms_err *err)
 static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
                   struct ms_err *err)
 {
-    const struct v3_authenticate_request request = {.name = v3_text(client->options.user),
-                                                    .password = v3_text(client->options.password)};
+    const struct v3_authenticate_request request = {.name = ms_bytes_of_text(client->options.user),
+                                                    .password =
+                                                        ms_bytes_of_text(client->options.password)};
     const struct call call = {.kind = kind, .method = V3_CALL_AUTHENTICATE, .request = &request};
     int rc;
 

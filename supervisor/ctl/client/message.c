@@ -74,7 +74,7 @@ void *message_reset(struct message *message, const struct v3_type *type)
 int message_decode(struct message *message, const struct v3_type *type, struct bytes encoded,
                    struct ms_err *err)
 {
-    struct v3_span text = bytes_to_span(encoded);
+    struct ms_bytes text = bytes_to_span(encoded);
     struct ms_err why;
     int rc;
 
@@ -93,7 +93,7 @@ int message_copy(struct message *copy, const struct message *message, struct ms_
     const size_t max_bytes = v3_proto.max_encoded_bytes(type, message->fields);
     uint8_t *data =
         message_reset(copy, type) != NULL ? v3_arena_alloc(&copy->arena, max_bytes + 1) : NULL;
-    struct v3_span encoded = {.data = data};
+    struct ms_bytes encoded = {.data = data};
 
     if (data == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");

@@ -45,6 +45,6 @@ int query_resolve(struct query *query, struct v3_arena *arena, struct ms_err *er
         end_bytes--;
     }
     query->request.range_end =
-        end_bytes > 0 ? (struct v3_span){end, end_bytes} : bytes_to_span(unbounded);
+        end_bytes > 0 ? (struct ms_bytes){end, end_bytes} : bytes_to_span(unbounded);
     return MS_OK;
 }

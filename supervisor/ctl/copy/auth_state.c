@@ -9,9 +9,9 @@
 
 /* ---- reading ---- */
 
-static struct ms_auth_bytes auth_bytes(struct v3_span bytes)
+static struct ms_bytes auth_bytes(struct ms_bytes bytes)
 {
-    return (struct ms_auth_bytes){bytes.data, bytes.len_bytes};
+    return (struct ms_bytes){bytes.data, bytes.len_bytes};
 }
 
 /* Leaves out what metastore cannot store. A download reports that. */
@@ -25,7 +25,7 @@ static int add(struct ms_auth *auth, struct ms_auth_change change, struct ms_err
                : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
-static int list_role(struct client *client, struct v3_span name, struct ms_auth *out,
+static int list_role(struct client *client, struct ms_bytes name, struct ms_auth *out,
                      struct ms_err *err)
 {
     struct ms_auth_change change = {MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
@@ -36,7 +36,8 @@ static int list_role(struct client *client, struct v3_span name, struct ms_auth 
     rc = rc == MS_OK ? add(out, change, err) : rc;
     change.action = MS_AUTH_GRANT_PERMISSION;
     /* The root role allows everything, and the API shows that instead of what is stored. */
-    for (size_t i = 0; rc == MS_OK && !v3_span_equals(name, "root") && i < role->perm.count; i++) {
+    for (size_t i = 0; rc == MS_OK && !ms_bytes_equal_text(name, "root") && i < role->perm.count;
+         i++) {
         change.access = MS_AUTH_READ + (unsigned)role->perm.items[i].perm_type;
         change.argument = auth_bytes(role->perm.items[i].key);
         change.range_end = auth_bytes(role->perm.items[i].range_end);
@@ -45,11 +46,11 @@ static int list_role(struct client *client, struct v3_span name, struct ms_auth 
     return rc;
 }
 
-static int list_user(struct client *client, struct v3_span name, struct ms_auth *out,
+static int list_user(struct client *client, struct ms_bytes name, struct ms_auth *out,
                      struct ms_err *err)
 {
     struct ms_auth_change change = {MS_AUTH_ADD_USER, .name = auth_bytes(name),
-                                    .argument = auth_bytes(v3_text("unknown"))};
+                                    .argument = auth_bytes(ms_bytes_of_text("unknown"))};
     int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
                            &(struct v3_auth_user_get_request){.name = name}, err);
     const struct v3_auth_user_get_response *user = client->response.fields;
@@ -69,7 +70,7 @@ static int list_all(struct client *client, bool is_user, struct ms_auth *out, st
     int rc = client_auth_list(client, is_user, &names, err);
 
     for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
-        rc = (is_user ? list_user : list_role)(client, v3_text(names.at[i]), out, err);
+        rc = (is_user ? list_user : list_role)(client, ms_bytes_of_text(names.at[i]), out, err);
         rc = rc == MS_ENOENT ? MS_OK : rc; /* It has just been deleted. */
     }
     client_names_fini(&names);
@@ -203,7 +204,7 @@ int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_au
 }
 
 /* An attacker may have chosen the word, and an operator will paste it into a shell. */
-static void print_word(struct ms_auth_bytes word)
+static void print_word(struct ms_bytes word)
 {
     (void)fputs(word.len_bytes > 0 ? " " : "", stderr);
     for (size_t i = 0; i < word.len_bytes; i++) {
@@ -231,7 +232,7 @@ void copy_auth_print(const struct ms_auth_change *change)
         [MS_AUTH_GRANT_PERMISSION] = "role grant-permission",
         [MS_AUTH_REVOKE_PERMISSION] = "role revoke-permission"};
     static const char *const accesses[] = {"", " read", " write", " readwrite"};
-    const struct ms_auth_bytes zero = {(const uint8_t *)"", 1};
+    const struct ms_bytes zero = {(const uint8_t *)"", 1};
     const bool is_open = ms_auth_bytes_compare(change->range_end, zero) == 0;
 
     (void)fprintf(stderr, "%s%s%s", commands[change->action], is_open ? " --from-key" : "",

@@ -25,7 +25,7 @@
 
 /* ---- finding the members ---- */
 
-static void copy_text(char *dst, size_t capacity_bytes, struct v3_span text)
+static void copy_text(char *dst, size_t capacity_bytes, struct ms_bytes text)
 {
     (void)snprintf(dst, capacity_bytes, "%.*s", (int)text.len_bytes, bytes_of_span(text).data);
 }
@@ -80,7 +80,7 @@ static bool is_shared(const struct v3_member_list_response *list, const char *ur
 
     for (size_t i = 0; i < list->members.count; i++) {
         for (size_t j = 0; j < list->members.items[i].client_urls.count; j++) {
-            count += v3_span_equals(list->members.items[i].client_urls.items[j], url);
+            count += ms_bytes_equal_text(list->members.items[i].client_urls.items[j], url);
         }
     }
     return count > 1;

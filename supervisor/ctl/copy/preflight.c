@@ -88,8 +88,8 @@ static void check_option(const struct inspection *inspection, const struct etcd_
     number = strtoull(actual + name_bytes, NULL, 10);
     for (int i = 0; i < given->argc; i++) {
         /* The same file can have another path on another machine. */
-        const bool is_file = v3_span_equals(option->name, "tls-client-ca") ||
-                             v3_span_equals(option->name, "tls-client-crl");
+        const bool is_file = ms_bytes_equal_text(option->name, "tls-client-ca") ||
+                             ms_bytes_equal_text(option->name, "tls-client-crl");
 
         if (strncmp(given->argv[i], actual, name_bytes) == 0) {
             if (is_file ? option->value.len_bytes == 0 : strcmp(given->argv[i], actual) != 0) {

@@ -53,7 +53,7 @@ static int send_request(struct copy_sink *sink, struct v3_import_request request
         position.revision = (uint64_t)request.kvs.items[request.kvs.count - 1].mod_revision;
     }
     mirror.epoch = sink->trial == NULL ? sink->epoch : 0;
-    mirror.position = (struct v3_span){encoded, ms_standby_position_encode(&position, encoded)};
+    mirror.position = (struct ms_bytes){encoded, ms_standby_position_encode(&position, encoded)};
     request.floor = sink->compact_revision;
     request.mirror = &mirror;
     /*
@@ -322,7 +322,7 @@ int copy_sink_write_auth(struct copy_sink *sink, const struct ms_auth_change *ch
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     ms_auth_change_encode(change, encoded);
-    mirror.auth_change = (struct v3_span){encoded, ms_auth_change_encoded_bytes(change)};
+    mirror.auth_change = (struct ms_bytes){encoded, ms_auth_change_encoded_bytes(change)};
     sink->position.flags |= MS_STANDBY_COPYING_USERS;
     rc = send_request(sink, request, mirror, err);
     free(encoded);

@@ -182,7 +182,8 @@ int copy_source_auth_revision(const struct copy_source *source, uint64_t *revisi
 int copy_source_auth_state(const struct copy_source *source, uint64_t *revision, bool *is_enabled,
                            struct ms_err *err)
 {
-    const struct v3_authenticate_request nobody = {.name = v3_text("metastorectl-mirror-probe")};
+    const struct v3_authenticate_request nobody = {
+        .name = ms_bytes_of_text("metastorectl-mirror-probe")};
     int rc = copy_source_auth_revision(source, revision, err);
 
     /* Only a source with authentication denies a request. */

@@ -96,9 +96,9 @@ struct pass {
     const char *difference;
 };
 
-static struct ms_auth_bytes auth_text(const char *text)
+static struct ms_bytes auth_text(const char *text)
 {
-    return (struct ms_auth_bytes){(const uint8_t *)text, bytes_of(text).len_bytes};
+    return (struct ms_bytes){(const uint8_t *)text, bytes_of(text).len_bytes};
 }
 
 /* `user` must be from a row, whose hash is a C string. */

@@ -21,7 +21,7 @@ static json_t *with_revision(json_t *fields, const struct client *client)
 
 static int put(struct command_context *ctx, struct bytes value, uint64_t lease, struct ms_err *err)
 {
-    struct v3_put_request request = {.key = v3_text(ctx->arguments->operands[0]),
+    struct v3_put_request request = {.key = ms_bytes_of_text(ctx->arguments->operands[0]),
                                      .value = bytes_to_span(value),
                                      .lease = (int64_t)lease};
     const int rc = command_context_write(

@@ -41,7 +41,8 @@ static unsigned transfers;
 static struct v3_request_op put_number(struct put *put, int64_t number)
 {
     files_path(put->value, sizeof(put->value), "%" PRId64, number);
-    put->request = (struct v3_put_request){.key = v3_text(put->key), .value = v3_text(put->value)};
+    put->request = (struct v3_put_request){.key = ms_bytes_of_text(put->key),
+                                           .value = ms_bytes_of_text(put->value)};
     return (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &put->request};
 }
 
@@ -117,7 +118,7 @@ static void transfer(struct teller *teller, const struct accounts *accounts)
     const int64_t amount = (int64_t)check_random_between(&teller->random, 1, OPENING_BALANCE);
     /* This key has no leading slash, so the watches need not parse its large values. */
     struct v3_put_request ballast = {
-        .key = v3_text("ballast"),
+        .key = ms_bytes_of_text("ballast"),
         .value = {teller->ballast, test_random_below(&teller->random, config.ballast_bytes)}};
     struct put debit;
     struct put credit;
@@ -161,8 +162,8 @@ static void *run_teller(void *ctx)
 
 static void open_accounts(struct teller *teller)
 {
-    struct v3_put_request canary = {.key = v3_text(CONFIG_CANARY_KEY),
-                                    .value = v3_text(CONFIG_CANARY_VALUE)};
+    struct v3_put_request canary = {.key = ms_bytes_of_text(CONFIG_CANARY_KEY),
+                                    .value = ms_bytes_of_text(CONFIG_CANARY_VALUE)};
     struct v3_request_op operations[ACCOUNTS + 2] = {
         [ACCOUNTS] = {.which = V3_REQUEST_PUT, .request_put = &canary}};
     struct put balances[ACCOUNTS];

@@ -76,7 +76,7 @@ static void check_key(struct client *client, const struct record *record)
     } else if (record->lease != 0 &&
                client_lease_get_ttl(client, record->lease, &ttl_s, &err) == MS_OK && ttl_s == 0) {
         range = rpc_call(client, V3_CALL_RANGE,
-                         &(struct v3_range_request){.key = v3_text(record->key.data)});
+                         &(struct v3_range_request){.key = ms_bytes_of_text(record->key.data)});
         check_that(range != NULL && range->count == 0, "a key outlives its lease: %s",
                    record->key.data);
     }

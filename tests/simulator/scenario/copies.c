@@ -109,12 +109,12 @@ bool copies_restore_etcd_snapshot(struct step *step)
     check_that(file != NULL, "cannot create %s", path);
     rpc_init(&client, step->hosts, "root");
     /* The call returns the member's own state, which a linearizable read brings up to date. */
-    is_saved =
-        rpc_call(&client, V3_CALL_RANGE, &(struct v3_range_request){.key = v3_text("/")}) != NULL &&
-        rpc_note(&client, path,
-                 client_download(&client, CLIENT_LOCAL, V3_CALL_SNAPSHOT,
-                                 &(struct v3_snapshot_request){}, save_part, file, &err),
-                 &err);
+    is_saved = rpc_call(&client, V3_CALL_RANGE,
+                        &(struct v3_range_request){.key = ms_bytes_of_text("/")}) != NULL &&
+               rpc_note(&client, path,
+                        client_download(&client, CLIENT_LOCAL, V3_CALL_SNAPSHOT,
+                                        &(struct v3_snapshot_request){}, save_part, file, &err),
+                        &err);
     client_fini(&client);
     check_that(fclose(file) == 0, "cannot write %s", path);
     if (is_saved) {

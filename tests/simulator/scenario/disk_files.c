@@ -162,8 +162,9 @@ static bool change_canary(const char *path)
 
 static bool serves_canary(struct client *client)
 {
-    const struct v3_range_response *range = rpc_call(
-        client, V3_CALL_RANGE, &(struct v3_range_request){.key = v3_text(CONFIG_CANARY_KEY)});
+    const struct v3_range_response *range =
+        rpc_call(client, V3_CALL_RANGE,
+                 &(struct v3_range_request){.key = ms_bytes_of_text(CONFIG_CANARY_KEY)});
 
     return range != NULL && range->kvs.count == 1 &&
            range->kvs.items->value.data[0] == CONFIG_CANARY_VALUE[0];

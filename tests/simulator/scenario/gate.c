@@ -81,8 +81,8 @@ static void *try_other_apis(void *ctx)
     static const char *const users[] = {NULL, "guest", "tester"};
     /* Both reach just beyond the range of "tester". */
     const struct v3_range_request range = {
-        .key = v3_text("/"), .range_end = v3_text("~0"), .serializable = true};
-    const struct v3_put_request put = {.key = v3_text("~")};
+        .key = ms_bytes_of_text("/"), .range_end = ms_bytes_of_text("~0"), .serializable = true};
+    const struct v3_put_request put = {.key = ms_bytes_of_text("~")};
     struct prober *prober = ctx;
     const char *user = users[prober->attempts++ % COUNT_OF(users)];
 

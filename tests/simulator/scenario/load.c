@@ -25,7 +25,7 @@ static bool commit(struct client *client, const struct v3_request_op *operations
     char key[KEY_BYTES];
 
     files_path(key, sizeof(key), "/load/%" PRIx64, lease);
-    marker.key = v3_text(key);
+    marker.key = ms_bytes_of_text(key);
     memcpy(all, operations, count * sizeof(*all));
     all[count] = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &marker};
     return rpc_send_once(client, V3_CALL_TXN,
@@ -67,14 +67,14 @@ bool load_large_values(struct step *step)
 
         files_path(key, sizeof(key), "large/%u/%u", step->number, i);
         put_and_compare(&client,
-                        &(struct v3_put_request){.key = v3_text(key),
+                        &(struct v3_put_request){.key = ms_bytes_of_text(key),
                                                  .value = {(uint8_t *)value, LARGE_BYTES}});
-        (void)commit(
-            &client,
-            &(struct v3_request_op){.which = V3_REQUEST_DELETE_RANGE,
-                                    .request_delete_range =
-                                        &(struct v3_delete_range_request){.key = v3_text(key)}},
-            1, 0);
+        (void)commit(&client,
+                     &(struct v3_request_op){
+                         .which = V3_REQUEST_DELETE_RANGE,
+                         .request_delete_range =
+                             &(struct v3_delete_range_request){.key = ms_bytes_of_text(key)}},
+                     1, 0);
     }
     client_fini(&client);
     return true;
@@ -89,7 +89,7 @@ static bool put_batch(struct client *client, const char *prefix, unsigned batch,
     for (size_t i = 0; i < BATCH_KEYS; i++) {
         files_path(keys[i], KEY_BYTES, "%s%zu.%u", prefix, i, batch);
         puts[i] = (struct v3_put_request){
-            .key = v3_text(keys[i]), .lease = (int64_t)lease, .prev_kv = true};
+            .key = ms_bytes_of_text(keys[i]), .lease = (int64_t)lease, .prev_kv = true};
         operations[i] = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &puts[i]};
     }
     return commit(client, operations, BATCH_KEYS, lease);
@@ -138,8 +138,8 @@ bool load_many_keys(struct step *step)
 
     files_path(prefix, sizeof(prefix), "many/%u/", step->number);
     files_path(end, sizeof(end), "many/%u0", step->number);
-    range.key = v3_text(prefix);
-    range.range_end = v3_text(end);
+    range.key = ms_bytes_of_text(prefix);
+    range.range_end = ms_bytes_of_text(end);
     rpc_init(&client, RPC_ANY_MEMBER, "tester");
     is_known = client_lease_grant(&lease, &client, &err) == MS_OK;
     for (unsigned batch = 0; is_known && batch < BATCHES; batch++) {

@@ -246,7 +246,8 @@ static bool delivers_write(struct rest_watch *watch, const char *key)
     struct client client;
 
     rpc_init(&client, RPC_ANY_MEMBER, "tester");
-    if (rpc_send_once(&client, V3_CALL_PUT, &(struct v3_put_request){.key = v3_text(key)})) {
+    if (rpc_send_once(&client, V3_CALL_PUT,
+                      &(struct v3_put_request){.key = ms_bytes_of_text(key)})) {
         task_note("count: 1 writes after a revocation");
     }
     client_fini(&client);
@@ -255,7 +256,7 @@ static bool delivers_write(struct rest_watch *watch, const char *key)
 
 bool procedure_revoke(struct step *step)
 {
-    const struct v3_range_request request = {.key = v3_text("/bank/0")};
+    const struct v3_range_request request = {.key = ms_bytes_of_text("/bank/0")};
     struct client client;
     struct rest_watch *watch;
     char user[16];

@@ -60,7 +60,7 @@ const void *rpc_call(struct client *client, enum v3_call_id method, const void *
 
 void rpc_await_serving(int host)
 {
-    const struct v3_range_request request = {.key = v3_text("/")};
+    const struct v3_range_request request = {.key = ms_bytes_of_text("/")};
     struct client client;
 
     rpc_init(&client, HOST_BIT(host), "root");

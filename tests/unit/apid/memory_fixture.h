@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/kv/memdb_layout.h"
+#include "common/memdb/layout.h"
 #include "tests/unit/apid/api_fixture.h"
 
 #define MEMORY_APPLIED 9

@@ -3,7 +3,7 @@
  */
 #include "apid/store/store.h"
 
-#include "common/kv/read_txn.h"
+#include "common/read/read_txn.h"
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/apid/memory_fixture.h"
 

@@ -5,9 +5,9 @@
 #ifndef METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
 
-#include "common/kv/events_page.h"
+#include "common/read/events_page.h"
 #include "tests/unit/apid/api_fixture.h"
-#include "tests/unit/common/kv/fake_kv_reader.h"
+#include "tests/unit/common/read/fake_kv_reader.h"
 
 #define PENDING 256
 

@@ -13,9 +13,9 @@ static struct ms_auth auth;
 static size_t records_touched; /* by the last change */
 
 /* Returns the bytes of a C string. */
-static inline struct ms_auth_bytes text(const char *string)
+static inline struct ms_bytes text(const char *string)
 {
-    return (struct ms_auth_bytes){(const uint8_t *)string, strlen(string)};
+    return (struct ms_bytes){(const uint8_t *)string, strlen(string)};
 }
 
 /* Counts a record that a change writes. */

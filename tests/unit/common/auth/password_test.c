@@ -23,7 +23,7 @@ Test(password, a_new_hash_is_salted_argon2id)
 
 Test(password, bcrypt_hashes_are_verified)
 {
-    const struct ms_auth_bytes with_nul = {(const uint8_t *)"secret\0x", 8};
+    const struct ms_bytes with_nul = {(const uint8_t *)"secret\0x", 8};
 
     cr_assert(ms_password_hash_is_supported(text(BCRYPT_OF_SECRET)));
     cr_assert_eq(ms_password_verify(BCRYPT_OF_SECRET, text("secret"), 0), MS_OK);

@@ -8,7 +8,7 @@
 
 TestSuite(state, .init = fixture_init, .fini = fixture_fini);
 
-static enum ms_result_code grant(unsigned access, struct ms_auth_bytes key, const char *end)
+static enum ms_result_code grant(unsigned access, struct ms_bytes key, const char *end)
 {
     return apply_change(&(struct ms_auth_change){.action = MS_AUTH_GRANT_PERMISSION,
                                                  .access = access,
@@ -96,7 +96,7 @@ Test(state, a_full_state_still_allows_logins_and_password_changes)
 
     for (uint32_t i = 0; code == MS_RESULT_OK; i++) {
         memcpy(key, &i, sizeof(i));
-        code = grant(MS_AUTH_READ, (struct ms_auth_bytes){key, sizeof(key)}, "");
+        code = grant(MS_AUTH_READ, (struct ms_bytes){key, sizeof(key)}, "");
     }
     cr_assert_eq(code, MS_RESULT_AUTH_FULL);
     cr_assert_leq(auth.size_bytes, MS_AUTH_STATE_BYTES_MAX);

@@ -15,7 +15,7 @@ static struct v3_arena arena = {.limit_bytes = 1 << 20};
 
 /* Decodes a copy of `text`, so that a sanitizer can detect reads past its end. */
 static inline int decode_span(const struct v3_codec *codec, const struct v3_type *type,
-                              struct v3_span text, void *message)
+                              struct ms_bytes text, void *message)
 {
     uint8_t *copy = v3_arena_alloc(&arena, text.len_bytes);
 
@@ -25,11 +25,11 @@ static inline int decode_span(const struct v3_codec *codec, const struct v3_type
 }
 
 #define READ(codec, type, literal, message) \
-    decode_span((codec), (type), V3_TEXT(literal), (message))
+    decode_span((codec), (type), MS_BYTES_LITERAL(literal), (message))
 
 /* Returns true if `message` encodes to exactly `expected`. */
 static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type *type,
-                              const void *message, struct v3_span expected)
+                              const void *message, struct ms_bytes expected)
 {
     size_t capacity = codec->max_encoded_bytes(type, message);
     uint8_t *text = v3_arena_alloc(&arena, capacity);
@@ -44,7 +44,7 @@ static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type
 }
 
 /* Returns true if `span` equals the string `text`. */
-static inline bool span_is(struct v3_span span, const char *text)
+static inline bool span_is(struct ms_bytes span, const char *text)
 {
     return span.len_bytes == strlen(text) && memcmp(span.data, text, span.len_bytes) == 0;
 }

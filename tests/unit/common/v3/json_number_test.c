@@ -6,9 +6,9 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-static struct v3_span text_of(const char *text)
+static struct ms_bytes text_of(const char *text)
 {
-    return (struct v3_span){(const uint8_t *)text, strlen(text)};
+    return (struct ms_bytes){(const uint8_t *)text, strlen(text)};
 }
 
 Test(v3_json_number, integers_are_exact_in_any_notation)

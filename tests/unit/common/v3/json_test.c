@@ -10,23 +10,24 @@ Test(v3_json, zeros_are_left_out_and_long_numbers_are_strings)
     struct v3_response_header header = {
         .cluster_id = UINT64_MAX, .member_id = 1, .revision = INT64_MIN};
     struct v3_key_value kvs[] = {
-        {.key = V3_TEXT("foo"), .mod_revision = 7, .value = V3_TEXT("\xff\xfe")},
-        {.key = V3_TEXT("b")},
+        {.key = MS_BYTES_LITERAL("foo"), .mod_revision = 7, .value = MS_BYTES_LITERAL("\xff\xfe")},
+        {.key = MS_BYTES_LITERAL("b")},
     };
     struct v3_range_response range = {.header = &header, .more = true};
     struct v3_hash_response hash = {.hash = UINT32_MAX};
 
     cr_assert(encodes_as(&v3_json, &v3_range_response_type, &(struct v3_range_response){0},
-                         V3_TEXT("{}")));
+                         MS_BYTES_LITERAL("{}")));
     range.kvs.items = kvs;
     range.kvs.count = 2;
     cr_assert(encodes_as(
         &v3_json, &v3_range_response_type, &range,
-        V3_TEXT("{\"header\":{\"cluster_id\":\"18446744073709551615\",\"member_id\":\"1\","
-                "\"revision\":\"-9223372036854775808\"},\"kvs\":[{\"key\":\"Zm9v\","
-                "\"mod_revision\":\"7\",\"value\":\"//4=\"},{\"key\":\"Yg==\"}],\"more\":true}")));
-    cr_assert(
-        encodes_as(&v3_json, &v3_hash_response_type, &hash, V3_TEXT("{\"hash\":4294967295}")));
+        MS_BYTES_LITERAL(
+            "{\"header\":{\"cluster_id\":\"18446744073709551615\",\"member_id\":\"1\","
+            "\"revision\":\"-9223372036854775808\"},\"kvs\":[{\"key\":\"Zm9v\","
+            "\"mod_revision\":\"7\",\"value\":\"//4=\"},{\"key\":\"Yg==\"}],\"more\":true}")));
+    cr_assert(encodes_as(&v3_json, &v3_hash_response_type, &hash,
+                         MS_BYTES_LITERAL("{\"hash\":4294967295}")));
 }
 
 Test(v3_json, selected_oneof_case_is_encoded_even_if_zero)
@@ -36,18 +37,21 @@ Test(v3_json, selected_oneof_case_is_encoded_even_if_zero)
     struct v3_put_response put = {.header = &none};
 
     cr_assert(encodes_as(&v3_json, &v3_compare_type, &compare,
-                         V3_TEXT("{\"target\":\"CREATE\",\"create_revision\":\"0\"}")));
-    cr_assert(encodes_as(&v3_json, &v3_put_response_type, &put, V3_TEXT("{\"header\":{}}")));
+                         MS_BYTES_LITERAL("{\"target\":\"CREATE\",\"create_revision\":\"0\"}")));
+    cr_assert(
+        encodes_as(&v3_json, &v3_put_response_type, &put, MS_BYTES_LITERAL("{\"header\":{}}")));
 }
 
 Test(v3_json, text_is_escaped_and_always_utf8)
 {
-    struct v3_watch_response watch = {.cancel_reason = V3_TEXT("\"\\\n\x1f/\xc3\xa9\xff\x7f")};
+    struct v3_watch_response watch = {.cancel_reason =
+                                          MS_BYTES_LITERAL("\"\\\n\x1f/\xc3\xa9\xff\x7f")};
     struct v3_watch_response again;
 
-    cr_assert(encodes_as(
-        &v3_json, &v3_watch_response_type, &watch,
-        V3_TEXT("{\"cancel_reason\":\"\\\"\\\\\\u000a\\u001f/\xc3\xa9\xef\xbf\xbd\x7f\"}")));
+    cr_assert(
+        encodes_as(&v3_json, &v3_watch_response_type, &watch,
+                   MS_BYTES_LITERAL(
+                       "{\"cancel_reason\":\"\\\"\\\\\\u000a\\u001f/\xc3\xa9\xef\xbf\xbd\x7f\"}")));
     cr_assert_eq(READ(&v3_json, &v3_watch_response_type,
                       "{\"cancel_reason\":\"\\\"\\\\\\/\\b\\f\\n\\r\\t\\u00e9\\ud83d\\ude00\"}",
                       &again),
@@ -134,7 +138,7 @@ Test(v3_json, malformed_input_is_rejected)
     struct v3_compare compare;
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        struct v3_span text = {(const uint8_t *)texts[i], strlen(texts[i])};
+        struct ms_bytes text = {(const uint8_t *)texts[i], strlen(texts[i])};
 
         cr_assert_eq(decode_span(&v3_json, &v3_range_request_type, text, &range), MS_EINVAL, "%s",
                      texts[i]);
@@ -149,7 +153,7 @@ Test(v3_json, malformed_input_is_rejected)
 Test(v3_json, one_message_is_decoded_at_a_time)
 {
     struct v3_lease_keep_alive_request lease;
-    struct v3_span text = V3_TEXT(" {\"ID\":1} {\"ID\":2}\n{\"ID\":");
+    struct ms_bytes text = MS_BYTES_LITERAL(" {\"ID\":1} {\"ID\":2}\n{\"ID\":");
 
     for (int64_t id = 1; id <= 2; id++) {
         cr_assert_eq(v3_json.decode(&v3_lease_keep_alive_request_type, &text, &arena, &lease, NULL),
@@ -180,7 +184,7 @@ Test(v3_json, truncated_input_returns_eagain)
     struct v3_txn_request txn;
 
     for (size_t length = 1; length < sizeof(whole); length++) {
-        struct v3_span text = {(const uint8_t *)whole, length};
+        struct ms_bytes text = {(const uint8_t *)whole, length};
 
         cr_assert_eq(decode_span(&v3_json, &v3_txn_request_type, text, &txn),
                      length < sizeof(whole) - 1 ? MS_EAGAIN : MS_OK, "%.*s", (int)length, whole);
@@ -194,7 +198,7 @@ Test(v3_json, depth_has_a_limit)
 
     memset(text + strlen(text), '[', sizeof(text) - strlen(text));
     cr_assert_eq(v3_json.decode(&v3_put_request_type,
-                                &(struct v3_span){(const uint8_t *)text, sizeof(text)}, &arena,
+                                &(struct ms_bytes){(const uint8_t *)text, sizeof(text)}, &arena,
                                 &put, NULL),
                  MS_EFULL);
 }

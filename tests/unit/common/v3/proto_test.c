@@ -19,7 +19,7 @@ static const char txn_bytes[] =
 
 Test(v3_proto, a_transaction_is_read_and_written_as_protoc_does)
 {
-    const struct v3_span text = {(const uint8_t *)txn_bytes, sizeof(txn_bytes) - 1};
+    const struct ms_bytes text = {(const uint8_t *)txn_bytes, sizeof(txn_bytes) - 1};
     struct v3_txn_request txn;
     const struct v3_compare *compare;
     const struct v3_txn_request *inner;
@@ -49,7 +49,7 @@ Test(v3_proto, repeated_numbers_may_be_packed_or_unpacked)
     cr_assert_eq(watch.filters.items[0], V3_FILTER_NODELETE);
     cr_assert_eq(watch.filters.items[1], V3_FILTER_NOPUT);
     cr_assert(encodes_as(&v3_proto, &v3_watch_create_request_type, &watch,
-                         V3_TEXT("\x2a\x03\x01\x00\x01")));
+                         MS_BYTES_LITERAL("\x2a\x03\x01\x00\x01")));
 }
 
 Test(v3_proto, last_duplicate_field_wins_and_messages_merge)
@@ -87,24 +87,25 @@ Test(v3_proto, unknown_fields_are_skipped)
                       &put),
                  MS_OK);
     cr_assert(span_is(put.key, "k"));
-    cr_assert(encodes_as(&v3_proto, &v3_put_request_type, &put, V3_TEXT("\x0a\x01k")));
+    cr_assert(encodes_as(&v3_proto, &v3_put_request_type, &put, MS_BYTES_LITERAL("\x0a\x01k")));
 }
 
 Test(v3_proto, malformed_input_is_rejected)
 {
-    static const struct v3_span texts[] = {
-        V3_TEXT("\x0a"),                                         /* Missing length. */
-        V3_TEXT("\x0a\x02\x61"),                                 /* Length exceeds the input. */
-        V3_TEXT("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"), /* Length of 2^64 - 1. */
-        V3_TEXT("\x08\x01"),                                     /* Key encoded as a varint. */
-        V3_TEXT("\x1a\x01\x61"),                                 /* Lease encoded as bytes. */
-        V3_TEXT("\x18\x80"),                                     /* Truncated varint. */
-        V3_TEXT("\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02"), /* Varint over 64 bits. */
-        V3_TEXT("\x18\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"), /* Varint over 10 bytes. */
-        V3_TEXT("\x00\x01"),                                             /* Field number 0. */
-        V3_TEXT("\x9e\x06"),                                             /* Invalid wire type. */
-        V3_TEXT("\x9b\x06\x08\x01"),                                     /* Unterminated group. */
-        V3_TEXT("\x9c\x06"), /* Group end without a start. */
+    static const struct ms_bytes texts[] = {
+        MS_BYTES_LITERAL("\x0a"),         /* Missing length. */
+        MS_BYTES_LITERAL("\x0a\x02\x61"), /* Length exceeds the input. */
+        MS_BYTES_LITERAL("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"), /* Length of 2^64 - 1. */
+        MS_BYTES_LITERAL("\x08\x01"),     /* Key encoded as a varint. */
+        MS_BYTES_LITERAL("\x1a\x01\x61"), /* Lease encoded as bytes. */
+        MS_BYTES_LITERAL("\x18\x80"),     /* Truncated varint. */
+        MS_BYTES_LITERAL("\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02"), /* Varint over 64 bits. */
+        MS_BYTES_LITERAL(
+            "\x18\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"), /* Varint over 10 bytes. */
+        MS_BYTES_LITERAL("\x00\x01"),                                /* Field number 0. */
+        MS_BYTES_LITERAL("\x9e\x06"),                                /* Invalid wire type. */
+        MS_BYTES_LITERAL("\x9b\x06\x08\x01"),                        /* Unterminated group. */
+        MS_BYTES_LITERAL("\x9c\x06"), /* Group end without a start. */
     };
     struct v3_authenticate_request user;
     struct v3_put_request put;
@@ -123,7 +124,7 @@ Test(v3_proto, depth_and_memory_have_a_limit)
     static uint8_t text[1 << 20];
     struct v3_txn_request txn;
     uint8_t *at = text + sizeof(text);
-    struct v3_span span;
+    struct ms_bytes span;
 
     for (int depth = 1; depth < 100000; depth++) {
         size_t length = (size_t)(text + sizeof(text) - at);
@@ -133,7 +134,7 @@ Test(v3_proto, depth_and_memory_have_a_limit)
         at[2] = (uint8_t)(length >> 7 | 0x80);
         at[1] = (uint8_t)(length | 0x80);
         at[0] = depth % 2 == 1 ? 0x22 : 0x12;
-        span = (struct v3_span){at, (size_t)(text + sizeof(text) - at)};
+        span = (struct ms_bytes){at, (size_t)(text + sizeof(text) - at)};
         if (depth == V3_DEPTH_MAX - 2 || depth == V3_DEPTH_MAX || depth == 99998) {
             cr_assert_eq(v3_proto.decode(&v3_txn_request_type, &span, &arena, &txn, NULL),
                          depth < V3_DEPTH_MAX ? MS_OK : MS_EFULL, "%d", depth);
@@ -143,6 +144,6 @@ Test(v3_proto, depth_and_memory_have_a_limit)
     for (size_t i = 0; i < sizeof(text); i += 2) {
         memcpy(text + i, "\x12", 2);
     }
-    span = (struct v3_span){text, sizeof(text)};
+    span = (struct ms_bytes){text, sizeof(text)};
     cr_assert_eq(v3_proto.decode(&v3_txn_request_type, &span, &arena, &txn, NULL), MS_EFULL);
 }

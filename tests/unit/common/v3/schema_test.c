@@ -27,7 +27,7 @@ static size_t value_bytes(const struct v3_field *field)
         return sizeof(uint32_t);
     case V3_BYTES:
     case V3_STRING:
-        return sizeof(struct v3_span);
+        return sizeof(struct ms_bytes);
     case V3_INT64:
     case V3_UINT64:
     case V3_SUB:
@@ -83,13 +83,13 @@ Test(v3_schema, fields_are_found_by_number_and_by_both_names)
     cr_assert_eq(v3_field_by_number(type, 11), &type->fields[7]);
     cr_assert_null(v3_field_by_number(type, 0));
     cr_assert_null(v3_field_by_number(type, 8));
-    cr_assert_eq(v3_field_by_name(type, V3_TEXT("compact_revision")), &type->fields[4]);
-    cr_assert_eq(v3_field_by_name(type, V3_TEXT("compactRevision")), &type->fields[4]);
-    cr_assert_null(v3_field_by_name(type, V3_TEXT("compactrevision")));
-    cr_assert_null(v3_field_by_name(type, V3_TEXT("compact_revision_")));
-    cr_assert_null(v3_field_by_name(type, V3_TEXT("")));
-    cr_assert_not_null(v3_field_by_name(&v3_lease_grant_request_type, V3_TEXT("TTL")));
-    cr_assert_null(v3_field_by_name(&v3_lease_grant_request_type, V3_TEXT("ttl")));
+    cr_assert_eq(v3_field_by_name(type, MS_BYTES_LITERAL("compact_revision")), &type->fields[4]);
+    cr_assert_eq(v3_field_by_name(type, MS_BYTES_LITERAL("compactRevision")), &type->fields[4]);
+    cr_assert_null(v3_field_by_name(type, MS_BYTES_LITERAL("compactrevision")));
+    cr_assert_null(v3_field_by_name(type, MS_BYTES_LITERAL("compact_revision_")));
+    cr_assert_null(v3_field_by_name(type, MS_BYTES_LITERAL("")));
+    cr_assert_not_null(v3_field_by_name(&v3_lease_grant_request_type, MS_BYTES_LITERAL("TTL")));
+    cr_assert_null(v3_field_by_name(&v3_lease_grant_request_type, MS_BYTES_LITERAL("ttl")));
 }
 
 static const struct v3_call *by_json(const char *path)

@@ -11,7 +11,7 @@
 #include "storaged/log/mark.h"
 #include "storaged/log/wal/format.h"
 #include "storaged/log/wal/wal.h"
-#include "storaged/recovery/corrupt_log.h"
+#include "storaged/startup/corrupt_log.h"
 #include "tests/support/timeouts.h"
 #include "tests/unit/storaged/node/fixture.h"
 

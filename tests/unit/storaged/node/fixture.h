@@ -9,7 +9,7 @@
 
 #include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/kv/memdb_dirs.h"
+#include "common/memdb/dirs.h"
 #include "common/status/metrics_render.h"
 #include "storaged/node/node.h"
 #include "tests/unit/storaged/link_fixture.h"

@@ -6,8 +6,8 @@
 
 #include "common/config/memory_budget.h"
 #include "common/ipc/lease_info.h"
-#include "storaged/apply/lessor.h"
 #include "storaged/node/lease_expiry.h"
+#include "storaged/state_machine/lessor.h"
 #include "tests/unit/storaged/node/fixture.h"
 
 /* Returns the time `ms` milliseconds from now, to simulate the node's clock advancing. */

@@ -34,15 +34,15 @@ static struct v3_file_descriptor describe(const struct v3_file *file)
  * Returns true if a type reference (".package.Name") resolves to `file` itself or to one of its
  * dependencies.
  */
-static bool can_find(const struct v3_file *file, struct v3_span reference)
+static bool can_find(const struct v3_file *file, struct ms_bytes reference)
 {
     const struct v3_file *found;
 
     cr_assert_eq(reference.data[0], '.');
     found = v3_file_by_symbol(
-        (struct v3_span){.data = reference.data + 1, .len_bytes = reference.len_bytes - 1});
+        (struct ms_bytes){.data = reference.data + 1, .len_bytes = reference.len_bytes - 1});
     for (size_t i = 0; found != file && file->dependencies[i] != NULL; i++) {
-        if (v3_file_by_name(v3_text(file->dependencies[i])) == found) {
+        if (v3_file_by_name(ms_bytes_of_text(file->dependencies[i])) == found) {
             return found != NULL;
         }
     }
@@ -92,7 +92,7 @@ Test(v3_descriptor, files_describe_every_call_and_message)
     size_t expected = 0;
 
     for (size_t i = 0; i < NAME_COUNT; i++) {
-        const struct v3_file *file = v3_file_by_name(v3_text(names[i]));
+        const struct v3_file *file = v3_file_by_name(ms_bytes_of_text(names[i]));
         struct v3_file_descriptor described;
 
         cr_assert_not_null(file);
@@ -121,13 +121,13 @@ Test(v3_descriptor, symbols_resolve_to_files)
                                           "google.protobuf.DescriptorProto"};
 
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
-        const struct v3_file *file = v3_file_by_symbol(v3_text(known[i]));
+        const struct v3_file *file = v3_file_by_symbol(ms_bytes_of_text(known[i]));
 
         cr_assert_not_null(file, "%s", known[i]);
         cr_assert_str_eq(file->name, "rpc.proto");
     }
     for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
-        cr_assert_null(v3_file_by_symbol(v3_text(unknown[i])), "%s", unknown[i]);
+        cr_assert_null(v3_file_by_symbol(ms_bytes_of_text(unknown[i])), "%s", unknown[i]);
     }
 }
 
@@ -137,14 +137,15 @@ Test(v3_descriptor, symbols_resolve_to_files)
  */
 Test(v3_descriptor, field_descriptor_matches_protoc)
 {
-    const struct v3_file_descriptor described = describe(v3_file_by_name(V3_TEXT("rpc.proto")));
+    const struct v3_file_descriptor described =
+        describe(v3_file_by_name(MS_BYTES_LITERAL("rpc.proto")));
 
     for (size_t i = 0; i < described.message_type.count; i++) {
         const struct v3_message_descriptor *message = &described.message_type.items[i];
 
         if (span_is(message->name, "Compare")) {
             cr_assert(encodes_as(&v3_proto, &v3_field_descriptor_type, &message->field.items[3],
-                                 V3_TEXT("\n\x07version\x18\x04\x20\x01\x28\x03\x48\0")));
+                                 MS_BYTES_LITERAL("\n\x07version\x18\x04\x20\x01\x28\x03\x48\0")));
             cr_assert(span_is(message->oneof_decl.items[0].name, "target_union"));
             cr_assert_eq(message->enum_type.count, 2);
             return;

@@ -17,7 +17,7 @@ static int decompress(size_t compressed_bytes, size_t max_bytes, uint8_t **out, 
     int rc;
 
     memcpy(copy, compressed, compressed_bytes);
-    rc = v3_gunzip((struct v3_span){.data = copy, .len_bytes = compressed_bytes}, max_bytes, out,
+    rc = v3_gunzip((struct ms_bytes){.data = copy, .len_bytes = compressed_bytes}, max_bytes, out,
                    out_bytes);
     free(copy);
     return rc;

@@ -6,13 +6,13 @@
 
 #include <stdlib.h>
 
-#include "common/kv/outline.h"
+#include "common/read/outline.h"
 #include "common/v3/proto.h"
 #include "tests/unit/common/v3/fixture.h"
 
 Test(operation, negative_numbers_mean_what_they_do_in_etcd)
 {
-    const struct v3_range_request request = {.key = V3_TEXT("a"),
+    const struct v3_range_request request = {.key = MS_BYTES_LITERAL("a"),
                                              .limit = -1,
                                              .revision = -5,
                                              .min_mod_revision = -1,
@@ -29,7 +29,7 @@ Test(operation, negative_numbers_mean_what_they_do_in_etcd)
 
 Test(operation, a_lease_may_be_a_negative_number)
 {
-    const struct v3_put_request request = {.key = V3_TEXT("a"), .lease = -7};
+    const struct v3_put_request request = {.key = MS_BYTES_LITERAL("a"), .lease = -7};
     struct ms_op op;
 
     v3_put_operation(&request, &op);
@@ -38,8 +38,10 @@ Test(operation, a_lease_may_be_a_negative_number)
 
 Test(operation, operand_that_does_not_match_the_target_is_zero)
 {
-    struct v3_compare compare = {
-        .key = V3_TEXT("a"), .target = V3_COMPARE_MOD, .which = V3_OPERAND_VERSION, .version = 3};
+    struct v3_compare compare = {.key = MS_BYTES_LITERAL("a"),
+                                 .target = V3_COMPARE_MOD,
+                                 .which = V3_OPERAND_VERSION,
+                                 .version = 3};
     const struct v3_txn_request request = {.compare = {.items = &compare, .count = 1}};
     struct ms_op op;
 

@@ -7,7 +7,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
-#include "common/kv/memdb.h"
+#include "common/memdb/memdb.h"
 #include "storaged/engine/memory/private.h"
 #include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/store_of_engine.h"

@@ -4,7 +4,7 @@
  */
 #include <dlfcn.h>
 
-#include "common/kv/memdb.h"
+#include "common/memdb/memdb.h"
 #include "storaged/engine/memory/private.h"
 #include "tests/unit/storaged/store_of_engine.h"
 

@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 
 #include "storaged/engine/memory/state_dir.h"
-#include "storaged/recovery/crash_marker.h"
+#include "storaged/startup/crash_marker.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
 struct fixture {
@@ -348,7 +348,7 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
 
 /*
  * Asserts that the existing state is reused if `kept` is true, and discarded otherwise. from_copy
- * says whether the state is expected to be loaded from a shutdown checkpoint.
+ * says whether the state is expected to be loaded from a shutdown copy.
  */
 static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 {
@@ -358,7 +358,7 @@ static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 
     MUST(state_dir_open_existing(dir, &engine, &invalid_reason, err));
     cr_assert_eq(engine != NULL, kept, "%s", invalid_reason);
-    cr_assert_eq(dir->from_checkpoint, from_copy);
+    cr_assert_eq(dir->from_shutdown_copy, from_copy);
     engine_close(engine);
     state_dir_close(dir, true);
     cr_assert_eq(state_files_in(fixture->memory), 0);
@@ -375,7 +375,7 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
     fixture_init(&fixture);
     dir = open_fixture(&fixture);
     MUST(state_dir_reset(dir, &engine, err));
-    MUST(state_dir_checkpoint(dir, engine, 60000, err));
+    MUST(state_dir_write_shutdown_copy(dir, engine, 60000, err));
     engine_close(engine);
     state_dir_close(dir, true);
     expect_kept(&fixture, true, true);

@@ -1,8 +1,8 @@
 /*
  * Tests that counts that use the count index equal the counts of a full scan.
  */
-#include "common/kv/incremental_scan.h"
-#include "common/kv/range.h"
+#include "common/read/incremental_scan.h"
+#include "common/read/range.h"
 #include "storaged/engine/rocks/private.h"
 #include "storaged/engine/source.h"
 #include "tests/unit/storaged/engine_fixture.h"

@@ -7,8 +7,8 @@
 
 #include <xxhash.h>
 
-#include "common/kv/events.h"
-#include "common/kv/range.h"
+#include "common/read/events.h"
+#include "common/read/range.h"
 #include "storaged/engine/source.h"
 #include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/engine/rocks/random_commands.h"

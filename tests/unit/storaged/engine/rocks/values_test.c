@@ -7,7 +7,7 @@
 
 #include "common/base/clock.h"
 #include "storaged/engine/rocks/private.h"
-#include "storaged/rocks/library.h"
+#include "storaged/librocksdb/library.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 static struct store store;

@@ -5,9 +5,9 @@
 #include <poll.h>
 #include <sys/wait.h>
 
+#include "storaged/librocksdb/library.h"
 #include "storaged/log/rocks/log.h"
 #include "storaged/log/rocks/private.h"
-#include "storaged/rocks/library.h"
 #include "tests/support/timeouts.h"
 #include "tests/unit/storaged/store_fixture.h"
 

@@ -228,7 +228,7 @@ Test(wal_recover, flipped_bits_are_reported_with_file_and_offset)
         {1, 8, MS_EINVAL, "0000000000000001.wal, offset 0"},              /* version */
         {1, 24, MS_ECORRUPT, "0000000000000001.wal, offset 0"},           /* salt */
         {2, 40, MS_ECORRUPT, "0000000000000002.wal, offset 0"},           /* header checksum */
-        {1, 4096 + 50, MS_ECORRUPT, "0000000000000001.wal, offset 4096"}, /* checkpoint record */
+        {1, 4096 + 50, MS_ECORRUPT, "0000000000000001.wal, offset 4096"}, /* summary record */
         {2, 4096 + 50, MS_ECORRUPT, "0000000000000002.wal, offset 4096"},
         {1, 8192, MS_ECORRUPT, "0000000000000001.wal, offset 8192"},      /* first batch */
         {1, 8192 + 12, MS_ECORRUPT, "0000000000000001.wal, offset 8192"}, /* batch length */

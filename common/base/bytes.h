@@ -1,0 +1,53 @@
+/*
+ * Byte strings: keys, values, names and other data that may contain any bytes.
+ */
+#ifndef METASTORE_COMMON_BASE_BYTES_H
+#define METASTORE_COMMON_BASE_BYTES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+/* A borrowed byte string without a terminator. `data` may be NULL if len_bytes is 0. */
+struct ms_bytes {
+    const uint8_t *data;
+    size_t len_bytes;
+};
+
+/* The bytes of a string literal, without its terminator. */
+#define MS_BYTES_LITERAL(literal) \
+    ((struct ms_bytes){.data = (const uint8_t *)("" literal), .len_bytes = sizeof(literal) - 1})
+
+/* Borrows len_bytes bytes at `data`. */
+static inline struct ms_bytes ms_bytes_of(const void *data, size_t len_bytes)
+{
+    return (struct ms_bytes){.data = data, .len_bytes = len_bytes};
+}
+
+/* Borrows a C string, without its terminator. */
+static inline struct ms_bytes ms_bytes_of_text(const char *text)
+{
+    return ms_bytes_of(text, strlen(text));
+}
+
+/* Returns the bytes for a function that takes characters and a length. Never returns NULL. */
+static inline const char *ms_bytes_chars(struct ms_bytes bytes)
+{
+    return bytes.data != NULL ? (const char *)bytes.data : "";
+}
+
+/* Returns true if two byte strings have the same content. */
+static inline bool ms_bytes_equal(struct ms_bytes a, struct ms_bytes b)
+{
+    return a.len_bytes == b.len_bytes &&
+           (b.len_bytes == 0 || memcmp(a.data, b.data, b.len_bytes) == 0);
+}
+
+/* Returns true if the bytes equal a C string, without its terminator. */
+static inline bool ms_bytes_equal_text(struct ms_bytes bytes, const char *text)
+{
+    return ms_bytes_equal(bytes, ms_bytes_of_text(text));
+}
+
+#endif

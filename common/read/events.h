@@ -1,0 +1,80 @@
+/*
+ * Reads historical events for a key range, starting at a revision. Watches are served from these
+ * events.
+ *
+ * The code works on any struct ms_kv_reader (common/read/kv_reader.h). Events are returned in pages
+ * of bounded size and cost. A page may end in the middle of a revision, and it reports where the
+ * next page starts.
+ */
+#ifndef METASTORE_COMMON_READ_EVENTS_H
+#define METASTORE_COMMON_READ_EVENTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/base/err.h"
+#include "common/kv/op.h"
+#include "common/read/kv_reader.h"
+
+/*
+ * Limit on the total size of the keys and values in one page of events. The events' previous
+ * key-value pairs have a separate limit of the same size. A page can always hold one event, even if
+ * that event exceeds the limit.
+ */
+#define MS_EVENTS_PAGE_BYTES (256u * 1024u)
+
+/* Maximum number of changes scanned for one page, including those outside the range. */
+#define MS_EVENTS_SCAN_MAX 2000u
+
+struct ms_events_request {
+    struct ms_key_range range;
+    /*
+     * position at which to start: a revision with sub-revision 0, or the `next` field of the
+     * previous page
+     */
+    struct ms_history_pos from;
+    /*
+     * if true, each event includes the key's previous version, unless that version has been
+     * compacted
+     */
+    bool prev_kv;
+    /* Optional filter. Returns true if events for a key in the range should be included. */
+    bool (*filter)(void *ctx, const uint8_t *key, size_t key_bytes);
+};
+
+/* A put or delete event. Its pointers are valid only during the emit callback. */
+struct ms_event {
+    struct ms_kv kv; /* for a delete, only key, mod_revision and sub are set */
+    bool deleted;
+    bool has_prev; /* always false if the event created the key */
+    struct ms_kv prev;
+};
+
+struct ms_events_page {
+    struct ms_history_pos next; /* position at which the next page starts */
+    /*
+     * true if this page ended at a size or scan limit; more events might then be available
+     * immediately
+     */
+    bool more;
+    /* current store revision; if `more` is false, history was scanned up to this revision */
+    uint64_t revision;
+    uint64_t compact_revision; /* oldest revision from which events can be read */
+    raft_index applied;        /* applied index of the store at the time of the read */
+    unsigned scanned;          /* number of changes scanned, including those outside the range */
+};
+
+typedef int ms_event_emit(void *ctx, const struct ms_event *event);
+
+/*
+ * Reads one page of events and calls `emit` for each event, in order. `emit` must not use `reader`.
+ * If emit returns an error, the read stops and returns that error.
+ *
+ * Returns MS_ECOMPACTED if request->from is below out->compact_revision. *out is set on MS_OK and
+ * on MS_ECOMPACTED. May also return MS_ENOMEM or an error from the reader.
+ */
+int ms_events_read(const struct ms_kv_reader *reader, const struct ms_events_request *request,
+                   ms_event_emit *emit, void *ctx, struct ms_events_page *out);
+
+#endif

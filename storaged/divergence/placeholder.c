@@ -1,0 +1,250 @@
+/*
+ * Describes, creates and removes the empty state that stands in for a corrupt one.
+ */
+#include "storaged/divergence/placeholder.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/node/conf_state.h"
+#include "common/node/version.h"
+#include "common/os/file.h"
+#include "storaged/disk/io.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/engine/state_epochs.h"
+#include "storaged/engine/version_record.h"
+
+#define CHECKSUM_BYTES 8
+#define HEADER_BYTES   48
+
+/* ---- the summary ---- */
+
+static int write_summary(const struct ms_config *config, const uint8_t *data, size_t len_bytes,
+                         struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int rc = node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, err);
+    int fd;
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    /* Overwriting needs no free space. */
+    fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+    if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, 0)) {
+        rc = DISK_IO_ERROR(err, "cannot write %s", path);
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
+void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
+{
+    uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
+    struct ms_store_meta meta;
+    struct ms_err err;
+    size_t conf_bytes;
+    uint32_t version;
+
+    /* A new state has no membership yet, and a corrupt one must not spoil the last summary. */
+    if (engine_conf(engine, data + HEADER_BYTES, &conf_bytes, NULL) != MS_OK || conf_bytes == 0 ||
+        version_record_load(engine, &version, NULL) != MS_OK) {
+        return;
+    }
+    engine_meta(engine, &meta);
+    ms_le_put_u64(data + 8, meta.applied);
+    ms_le_put_u64(data + 16, meta.applied_term);
+    ms_le_put_u64(data + 24, meta.revision);
+    ms_le_put_u64(data + 32, meta.compact_revision);
+    ms_le_put_u32(data + 40, version);
+    ms_le_put_u32(data + 44, (uint32_t)conf_bytes);
+    ms_le_put_u64(data,
+                  XXH3_64bits(data + CHECKSUM_BYTES, HEADER_BYTES - CHECKSUM_BYTES + conf_bytes));
+    if (write_summary(config, data, HEADER_BYTES + conf_bytes, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
+    }
+}
+
+void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
+{
+    placeholder_write_summary(config, engine);
+    node_dirs_sync_summary(config->node_dir);
+}
+
+bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
+{
+    uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
+    char path[MS_CONFIG_PATH_BYTES];
+    const int fd = node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, NULL) == MS_OK
+                       ? ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW)
+                       : -1;
+    const ssize_t got = fd < 0 ? -1 : ms_file_read_at(fd, data, sizeof(data), 0);
+    size_t conf_bytes;
+
+    ms_file_close(fd);
+    if (got < HEADER_BYTES) {
+        return false;
+    }
+    conf_bytes = ms_le_get_u32(data + 44);
+    if (conf_bytes > (size_t)got - HEADER_BYTES ||
+        ms_le_get_u64(data) !=
+            XXH3_64bits(data + CHECKSUM_BYTES, HEADER_BYTES - CHECKSUM_BYTES + conf_bytes)) {
+        return false;
+    }
+    *out = (struct engine_snapshot_info){.meta = {.applied = ms_le_get_u64(data + 8),
+                                                  .applied_term = ms_le_get_u64(data + 16),
+                                                  .revision = ms_le_get_u64(data + 24),
+                                                  .compact_revision = ms_le_get_u64(data + 32)},
+                                         .cluster_version = ms_le_get_u32(data + 40),
+                                         .conf_bytes = conf_bytes};
+    memcpy(out->conf, data + HEADER_BYTES, conf_bytes);
+    return true;
+}
+
+/* Returns false if neither the summary nor the newest snapshot fits the log. */
+static bool describe(const struct ms_config *config, struct log_store *log,
+                     const struct snapshot_files *snapshots, struct engine_snapshot_info *out)
+{
+    struct snapshot_file file;
+
+    if (placeholder_read_summary(config, out) &&
+        quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
+        return true;
+    }
+    return snapshot_files_get(snapshots, 0, &file) == MS_OK &&
+           quarantine_fits_log(log, file.index, file.term) &&
+           snapshot_files_info(snapshots, &file, out, NULL) == MS_OK;
+}
+
+int placeholder_describe(const struct ms_config *config, struct log_store *log,
+                         struct snapshot_files *snapshots, struct engine_snapshot_info *out,
+                         struct ms_err *err)
+{
+    struct log_state state;
+    int rc;
+
+    log_store_state(log, &state);
+    rc = snapshot_files_reinstate(snapshots, state.first_index - 1, state.last_index, err);
+    if (rc != MS_OK || describe(config, log, snapshots, out)) {
+        return rc;
+    }
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "the state is corrupt, and so is %s/" MS_NODE_FILE_SUMMARY
+                      ", which its repair needs; replace this member or restore a backup",
+                      config->node_dir);
+}
+
+/* ---- the placeholder ---- */
+
+static bool has_other_voter(const struct engine_snapshot_info *info, node_id self)
+{
+    struct ms_conf_state conf;
+
+    return ms_conf_state_decode(info->conf, info->conf_bytes, &conf) == MS_OK &&
+           ms_conf_state_has_other_voter(&conf, self);
+}
+
+int placeholder_install(struct engine *engine, const struct engine_snapshot_info *info,
+                        struct ms_err *err)
+{
+    struct engine_snapshot_info empty = *info;
+    struct engine_sink sink;
+    int rc = engine_install_begin(engine, &sink, err);
+
+    empty.meta.keys = 0;
+    empty.compacted_to = empty.meta.compact_revision;
+    if (rc == MS_OK) {
+        rc = version_record_export(&sink, info->cluster_version, err);
+    }
+    return rc == MS_OK ? engine_install_finish(engine, &empty, err) : rc;
+}
+
+bool placeholder_is_unnecessary(const struct ms_config *config, struct log_store *log)
+{
+    struct log_state state;
+
+    log_store_state(log, &state);
+    return config->storage == MS_STORAGE_ROCKSDB && state.first_index == 1;
+}
+
+/* Returns why this member's state cannot be repaired, or NULL if it can. */
+static const char *find_obstacle(const struct ms_config *config, struct log_store *log,
+                                 const struct snapshot_files *snapshots)
+{
+    struct engine_snapshot_info info;
+
+    if (placeholder_is_unnecessary(config, log)) {
+        return NULL;
+    }
+    if (!describe(config, log, snapshots, &info)) {
+        return "the file " MS_NODE_FILE_SUMMARY " is missing, corrupt or out of date";
+    }
+    if (!has_other_voter(&info, config->id)) {
+        return "the cluster has no other voter";
+    }
+    return info.cluster_version < MS_CLUSTER_VERSION_2 ? "a repair needs cluster version 2" : NULL;
+}
+
+bool placeholder_is_used(const struct quarantine *quarantine)
+{
+    return quarantine->has_placeholder && quarantine->index == 0;
+}
+
+bool placeholder_begin(const struct ms_config *config, struct log_store *log,
+                       const struct snapshot_files *snapshots, struct quarantine *quarantine,
+                       const struct ms_err *cause)
+{
+    const struct quarantine next = {.is_active = true,
+                                    .has_placeholder = true,
+                                    .is_only_unreadable =
+                                        !quarantine->is_active || quarantine->index != 0,
+                                    .is_unread = quarantine->is_unread,
+                                    .is_copy = quarantine->is_copy};
+    const char *obstacle = placeholder_is_used(quarantine) ? "the placeholder is corrupt too"
+                                                           : find_obstacle(config, log, snapshots);
+    struct ms_err err = {.status = MS_OK};
+
+    if (obstacle != NULL) {
+        ms_log(MS_LOG_ERROR,
+               "the corrupt state cannot be repaired automatically; if the other members have a "
+               "quorum, replace this member; otherwise restore a backup, or recover what is "
+               "readable with `metastorectl restore --salvage`",
+               MS_F_STR("reason", obstacle), MS_F_STR("dir", config->node_dir));
+        return false;
+    }
+    if (quarantine_store(config, &next, &err) != MS_OK) {
+        ms_log_err(MS_LOG_ERROR, "cannot begin the repair of the corrupt state", &err);
+        return false;
+    }
+    *quarantine = next;
+    ms_log_err(MS_LOG_ERROR,
+               "this member's state is corrupt; it stops serving until its files are readable "
+               "again, or it is rebuilt from its log or the leader's snapshot",
+               cause);
+    return true;
+}
+
+int placeholder_remove(const struct ms_config *config, struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    uint64_t newest;
+    int dir_fd;
+    int rc = node_dirs_path(config, NODE_DIR_PLACEHOLDER, path, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
+        return errno == ENOENT ? MS_OK : DISK_IO_ERROR(err, "cannot open %s", path);
+    }
+    rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
+    ms_file_close(dir_fd);
+    return rc == MS_OK && rmdir(path) != 0 ? DISK_IO_ERROR(err, "cannot remove %s", path) : rc;
+}

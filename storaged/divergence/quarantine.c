@@ -1,0 +1,308 @@
+/*
+ * Reads and writes the quarantine file, and saves a diverged state for the operator. quarantine.h
+ * describes the steps and the format.
+ */
+#include "storaged/divergence/quarantine.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/base/le.h"
+#include "common/os/dir.h"
+#include "common/os/file.h"
+#include "storaged/disk/dir.h"
+#include "storaged/disk/io.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/engine/state_epochs.h"
+#include "storaged/snapshot/writer.h"
+
+#define CHECKSUM_OFFSET 24
+#define FILE_BYTES      32
+
+enum {
+    FLAG_STATE_KEPT = 1,
+    FLAG_PLACEHOLDER = 2,
+    FLAG_ONLY_UNREADABLE = 8,
+};
+
+static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_err *err)
+{
+    *out_fd = open(config->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return *out_fd < 0 ? DISK_IO_ERROR(err, "cannot open %s", config->node_dir) : MS_OK;
+}
+
+/* If rc is MS_OK, syncs the node's directory to make its changes durable. Always closes dir_fd. */
+static int sync_and_close(const struct ms_config *config, int dir_fd, int rc, struct ms_err *err)
+{
+    if (rc == MS_OK && fsync(dir_fd) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot fsync %s", config->node_dir);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+/* ---- the quarantine file ---- */
+
+int quarantine_load(const struct ms_config *config, struct quarantine *out, struct ms_err *err)
+{
+    struct quarantine loaded = {.is_active = false};
+    uint8_t bytes[FILE_BYTES];
+    ssize_t len_bytes = 0;
+    int dir_fd;
+    int fd;
+    int rc = open_node_dir(config, &dir_fd, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    loaded.is_copy = faccessat(dir_fd, NODE_FILE_COPIED, F_OK, 0) == 0 || errno != ENOENT;
+    fd = ms_file_open(dir_fd, NODE_FILE_QUARANTINE, O_RDONLY);
+    if (fd >= 0) {
+        loaded.is_active = loaded.is_unread = true;
+        len_bytes = ms_file_read_at(fd, bytes, sizeof(bytes), 0);
+    }
+    if (fd < 0 && errno != ENOENT) {
+        rc = DISK_IO_ERROR(err, "cannot read %s/" NODE_FILE_QUARANTINE, config->node_dir);
+    } else if (len_bytes == FILE_BYTES &&
+               ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
+        loaded.is_state_kept = (ms_le_get_u64(bytes) & FLAG_STATE_KEPT) != 0;
+        loaded.has_placeholder = (ms_le_get_u64(bytes) & FLAG_PLACEHOLDER) != 0;
+        loaded.is_only_unreadable = (ms_le_get_u64(bytes) & FLAG_ONLY_UNREADABLE) != 0;
+        loaded.is_unread = false;
+        loaded.index = ms_le_get_u64(bytes + 8);
+        loaded.term = ms_le_get_u64(bytes + 16);
+    }
+    ms_file_close(fd);
+    ms_file_close(dir_fd);
+    if (rc == MS_OK) {
+        *out = loaded;
+    }
+    return rc;
+}
+
+int quarantine_store(const struct ms_config *config, const struct quarantine *quarantine,
+                     struct ms_err *err)
+{
+    uint8_t bytes[FILE_BYTES];
+    int dir_fd;
+    int rc;
+
+    if (quarantine->is_unread && quarantine->index == 0) {
+        return MS_OK;
+    }
+    rc = open_node_dir(config, &dir_fd, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    ms_le_put_u64(bytes, (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
+                             (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0) |
+                             (quarantine->is_only_unreadable ? FLAG_ONLY_UNREADABLE : 0));
+    ms_le_put_u64(bytes + 8, quarantine->index);
+    ms_le_put_u64(bytes + 16, quarantine->term);
+    ms_le_put_u64(bytes + CHECKSUM_OFFSET, XXH3_64bits(bytes, CHECKSUM_OFFSET));
+    if (!ms_file_replace(dir_fd, NODE_FILE_QUARANTINE, bytes, sizeof(bytes))) {
+        rc = DISK_IO_ERROR(err, "cannot write %s/" NODE_FILE_QUARANTINE, config->node_dir);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int quarantine_end(const struct ms_config *config, struct quarantine *quarantine,
+                   struct ms_err *err)
+{
+    int dir_fd;
+    int rc = open_node_dir(config, &dir_fd, err);
+
+    if (rc == MS_OK && renameat(dir_fd, NODE_FILE_QUARANTINE, dir_fd, NODE_FILE_COPIED) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot rename %s/" NODE_FILE_QUARANTINE, config->node_dir);
+    }
+    rc = sync_and_close(config, dir_fd, rc, err);
+    if (rc == MS_OK) {
+        *quarantine = (struct quarantine){.is_copy = true};
+    }
+    return rc;
+}
+
+int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_err *err)
+{
+    int dir_fd;
+    int rc = open_node_dir(config, &dir_fd, err);
+
+    if (rc == MS_OK && is_copy) {
+        const int fd = openat(dir_fd, NODE_FILE_COPIED, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+
+        if (fd < 0) {
+            rc = DISK_IO_ERROR(err, "cannot create %s/" NODE_FILE_COPIED, config->node_dir);
+        }
+        ms_file_close(fd);
+    } else if (rc == MS_OK && unlinkat(dir_fd, NODE_FILE_COPIED, 0) != 0 && errno != ENOENT) {
+        rc = DISK_IO_ERROR(err, "cannot remove %s/" NODE_FILE_COPIED, config->node_dir);
+    }
+    return sync_and_close(config, dir_fd, rc, err);
+}
+
+bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term)
+{
+    struct log_state state;
+    raft_term found = 0;
+
+    log_store_state(log, &state);
+    if (index == state.snapshot_index) {
+        return term == state.snapshot_term;
+    }
+    return index > state.snapshot_index && log_store_term(log, index, &found, NULL) == MS_OK &&
+           found == term;
+}
+
+/* ---- the diverged state ---- */
+
+/* Context argument for produce_dump(). */
+struct dump {
+    const struct engine *engine;
+    struct engine_snapshot *snapshot;
+};
+
+static int produce_dump(void *ctx, const struct snapshot_output *output, uint64_t *content_bytes,
+                        struct ms_err *err)
+{
+    const struct dump *dump = ctx;
+
+    return snapshot_writer_dump(dump->engine, dump->snapshot, output, content_bytes, err);
+}
+
+static int write_snapshot(const char *path, const struct engine *engine,
+                          struct engine_snapshot *snapshot, const atomic_bool *cancel,
+                          struct ms_err *err)
+{
+    struct snapshot_files *files = NULL;
+    struct dump dump = {.engine = engine, .snapshot = snapshot};
+    struct engine_snapshot_info info;
+    struct snapshot_file file;
+    int rc = snapshot_files_open(path, &files, err);
+
+    if (rc == MS_OK) {
+        engine_snapshot_info(engine, snapshot, &info);
+        file = (struct snapshot_file){.index = info.meta.applied, .term = info.meta.applied_term};
+        rc = snapshot_files_put(files, &file, cancel, produce_dump, &dump, err);
+    }
+    snapshot_files_close(files);
+    return rc;
+}
+
+int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    uint64_t newest;
+    int dir_fd = -1;
+    int rc = node_dirs_path(config, NODE_DIR_DIVERGED, path, err);
+
+    if (rc == MS_OK) {
+        rc = disk_dir_open(path, &dir_fd, err);
+    }
+    if (rc == MS_OK) {
+        rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
+    }
+    if (rc == MS_OK) {
+        rc = ms_dir_remove_files(dir_fd, NULL, path, err);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int quarantine_keep_state(const struct ms_config *config, const struct engine *engine,
+                          struct engine_snapshot *snapshot, uint64_t state_bytes,
+                          const atomic_bool *cancel, struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int dir_fd = -1;
+    int rc = node_dirs_path(config, NODE_DIR_DIVERGED, path, err);
+
+    if (rc == MS_OK) {
+        rc = disk_dir_open(path, &dir_fd, err);
+    }
+    /*
+     * Require free space for twice the size of the state. One half is for the saved copy of the
+     * diverged state, and the other half is for the snapshot that the leader will send.
+     */
+    if (rc == MS_OK && disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
+        rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
+    }
+    if (rc == MS_OK) {
+        rc = write_snapshot(path, engine, snapshot, cancel, err);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int quarantine_keep_file(const struct ms_config *config, const struct snapshot_file *file,
+                         struct ms_err *err)
+{
+    char name[SNAPSHOT_NAME_BYTES];
+    char from[sizeof(NODE_DIR_SNAPSHOTS) + SNAPSHOT_NAME_BYTES];
+    char to[sizeof(NODE_DIR_DIVERGED) + SNAPSHOT_NAME_BYTES];
+    int dir_fd;
+    int rc = open_node_dir(config, &dir_fd, err);
+
+    snapshot_files_name(file, name);
+    (void)snprintf(from, sizeof(from), NODE_DIR_SNAPSHOTS "/%s", name);
+    (void)snprintf(to, sizeof(to), NODE_DIR_DIVERGED "/%s", name);
+    if (rc == MS_OK && linkat(dir_fd, from, dir_fd, to, 0) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot create %s/%s", config->node_dir, to);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int quarantine_keep_database(const struct ms_config *config, const char *path, struct ms_err *err)
+{
+    char to[sizeof(NODE_DIR_DIVERGED) + NAME_MAX + 1];
+    int dir_fd = -1;
+    int rc = quarantine_discard_kept(config, err);
+
+    if (rc == MS_OK) {
+        rc = open_node_dir(config, &dir_fd, err);
+    }
+    (void)snprintf(to, sizeof(to), NODE_DIR_DIVERGED "%s", strrchr(path, '/'));
+    if (rc == MS_OK && renameat(AT_FDCWD, path, dir_fd, to) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot move %s to %s", path, to);
+    }
+    return sync_and_close(config, dir_fd, rc, err);
+}
+
+static int remove_states(int dir_fd, struct ms_err *err)
+{
+    const int fd = openat(dir_fd, NODE_DIR_ROCKS_STATE, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    uint64_t newest;
+    int rc;
+
+    if (fd < 0) {
+        return DISK_IO_ERROR(err, "cannot open %s", NODE_DIR_ROCKS_STATE);
+    }
+    rc = state_epochs_scan(fd, true, 0, &newest, err);
+    if (rc == MS_OK && fsync(fd) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot fsync %s", NODE_DIR_ROCKS_STATE);
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
+int quarantine_move_state(const struct ms_config *config, struct ms_err *err)
+{
+    int dir_fd;
+    int rc = open_node_dir(config, &dir_fd, err);
+
+    if (rc == MS_OK && renameat(dir_fd, NODE_DIR_ROCKS_STATE, dir_fd, NODE_DIR_DIVERGED) != 0) {
+        if (errno == ENOTEMPTY || errno == EEXIST) {
+            rc = remove_states(dir_fd, err);
+        } else if (errno != ENOENT) {
+            rc = DISK_IO_ERROR(err, "cannot rename %s/" NODE_DIR_ROCKS_STATE, config->node_dir);
+        }
+    }
+    return sync_and_close(config, dir_fd, rc, err);
+}

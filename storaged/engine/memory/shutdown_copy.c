@@ -1,0 +1,320 @@
+/*
+ * File format of the shutdown copy: one header block, followed by an unmodified copy of the
+ * engine's file. Numbers are little-endian.
+ *
+ *   offset  bytes
+ *   0       8      "MSIMAGE1"
+ *   8       8      length of the file
+ *   16      8      XXH3-64 of the file
+ *   24      8      id of the data directory
+ *   32      8      XXH3-64 of the header before this field
+ *   4096           the file
+ *
+ * The header is written last, so an interrupted write leaves no valid checkpoint.
+ */
+#include "storaged/engine/memory/shutdown_copy.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/base/clock.h"
+#include "common/base/le.h"
+#include "common/memdb/layout.h"
+#include "common/os/file.h"
+#include "storaged/disk/io.h"
+
+#define MAGIC        UINT64_C(0x314547414d49534d)
+#define HEADER_WORDS 5
+#define HEADER_BYTES (HEADER_WORDS * sizeof(uint64_t))
+#define CONTENT_AT   4096
+#define PART_FILE    "image.part"
+/*
+ * Number of bytes copied at a time, chosen so that the data stays in the CPU cache between hashing
+ * and writing.
+ */
+#define CHUNK_BYTES (UINT64_C(1) << 20)
+
+/*
+ * Writing the shutdown copy has a time limit. Once 1/ESTIMATE_AFTER_DIVISOR of that limit has
+ * passed, the total duration is estimated from the speed so far. The write is abandoned if the
+ * estimate exceeds the limit.
+ */
+#define ESTIMATE_AFTER_DIVISOR 8
+
+struct header {
+    uint64_t len_bytes;
+    uint64_t checksum;
+    uint64_t data_id;
+};
+
+static void encode(const struct header *header, uint8_t dst[HEADER_BYTES])
+{
+    const uint64_t words[HEADER_WORDS - 1] = {MAGIC, header->len_bytes, header->checksum,
+                                              header->data_id};
+
+    for (size_t i = 0; i < HEADER_WORDS - 1; i++) {
+        ms_le_put_u64(dst + i * sizeof(uint64_t), words[i]);
+    }
+    ms_le_put_u64(dst + HEADER_BYTES - sizeof(uint64_t),
+                  XXH3_64bits(dst, HEADER_BYTES - sizeof(uint64_t)));
+}
+
+/* ---- copying ------------------------------------------------------------------------------- */
+
+struct copy {
+    int from;
+    off_t from_at;
+    int to; /* -1 if the data is only read. */
+    off_t to_at;
+    uint64_t len_bytes;
+    uint64_t budget_ms; /* Time limit for the copy, or 0 for no limit. */
+};
+
+static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instant began)
+{
+    uint64_t elapsed_ms = ms_clock_elapsed_ms(began, ms_clock_now());
+
+    return copy->budget_ms != 0 && elapsed_ms > copy->budget_ms / ESTIMATE_AFTER_DIVISOR &&
+           elapsed_ms * (copy->len_bytes / CHUNK_BYTES) > copy->budget_ms * (done / CHUNK_BYTES);
+}
+
+/* Copies the data that `copy` describes, and computes the checksum of the copied bytes. */
+static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *err)
+{
+    struct ms_instant began = ms_clock_now();
+    XXH3_state_t *hash = XXH3_createState();
+    uint8_t *chunk = malloc(CHUNK_BYTES);
+    uint64_t done = 0;
+    int rc = MS_OK;
+
+    if (hash == NULL || chunk == NULL) {
+        rc =
+            ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to copy the shutdown checkpoint");
+        goto out;
+    }
+    (void)XXH3_64bits_reset(hash);
+    while (done < copy->len_bytes) {
+        uint64_t left = copy->len_bytes - done;
+        size_t wanted = left < CHUNK_BYTES ? left : CHUNK_BYTES;
+        ssize_t got = ms_file_read_at(copy->from, chunk, wanted, copy->from_at + (off_t)done);
+
+        if (got != (ssize_t)wanted) {
+            rc = ms_err_set(err, got < 0 ? MS_EIO : MS_ECORRUPT, got < 0 ? errno : 0,
+                            "shutdown checkpoint: cannot read at offset %" PRIu64, done);
+            goto out;
+        }
+        (void)XXH3_64bits_update(hash, chunk, wanted);
+        if (copy->to >= 0 &&
+            !ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
+            rc = DISK_IO_ERROR(err, "shutdown checkpoint: cannot write at offset %" PRIu64, done);
+            goto out;
+        }
+        done += wanted;
+        if (is_too_slow(copy, done, began)) {
+            rc = ms_err_set(err, MS_EAGAIN, 0,
+                            "writing a shutdown checkpoint of %" PRIu64 " bytes would take "
+                            "longer than %" PRIu64 " ms",
+                            copy->len_bytes, copy->budget_ms);
+            goto out;
+        }
+    }
+    *checksum = XXH3_64bits_digest(hash);
+
+out:
+    free(chunk);
+    (void)XXH3_freeState(hash);
+    return rc;
+}
+
+/* ---- writing ------------------------------------------------------------------------------- */
+
+/*
+ * Fails if the checkpoint would use more than half of the free disk space. The remaining space is
+ * left for the Raft log.
+ */
+static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
+{
+    struct statvfs fs;
+
+    if (fstatvfs(fd, &fs) != 0) {
+        return ms_err_set(err, MS_EIO, errno,
+                          "cannot determine free disk space for the shutdown checkpoint");
+    }
+    if ((uint64_t)fs.f_bavail * fs.f_frsize / 2 < len_bytes) {
+        return ms_err_set(err, MS_ENOSPC, 0,
+                          "not enough disk space for a shutdown checkpoint of %" PRIu64 " bytes",
+                          len_bytes);
+    }
+    return MS_OK;
+}
+
+int shutdown_copy_write(const char *path, const struct shutdown_copy_source *source,
+                        struct ms_err *err)
+{
+    struct header header = {.len_bytes = source->len_bytes, .data_id = source->data_id};
+    struct copy copy = {.from = source->fd,
+                        .to_at = CONTENT_AT,
+                        .len_bytes = source->len_bytes,
+                        .budget_ms = source->budget_ms};
+    uint8_t encoded[HEADER_BYTES];
+    int rc;
+
+    (void)unlink(path); /* If unlink() fails, the open() below reports the error. */
+    copy.to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (copy.to < 0) {
+        return DISK_IO_ERROR(err, "cannot create %s", path);
+    }
+    rc = check_space(copy.to, source->len_bytes, err);
+    if (rc == MS_OK) {
+        rc = copy_all(&copy, &header.checksum, err);
+    }
+    if (rc == MS_OK) {
+        encode(&header, encoded);
+        if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
+            rc = DISK_IO_ERROR(err, "cannot write %s", path);
+        }
+    }
+    (void)close(copy.to);
+    if (rc != MS_OK) {
+        /*
+         * If unlink() fails, the partial checkpoint stays on disk. The next startup ignores that
+         * file, because it has no header.
+         */
+        (void)unlink(path);
+    }
+    return rc;
+}
+
+/* ---- reading ------------------------------------------------------------------------------- */
+
+/*
+ * Reads and verifies the checkpoint's header. The caller sets header->data_id to the expected id of
+ * the data directory. This function fills in the other fields.
+ */
+static int read_header(int fd, const char *path, struct header *header, struct ms_err *err)
+{
+    uint8_t found[HEADER_BYTES];
+    uint8_t expected[HEADER_BYTES];
+    ssize_t got = ms_file_read_at(fd, found, sizeof(found), 0);
+
+    if (got < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
+    }
+    if (got == (ssize_t)sizeof(found)) {
+        header->len_bytes = ms_le_get_u64(found + sizeof(uint64_t));
+        header->checksum = ms_le_get_u64(found + 2 * sizeof(uint64_t));
+        if (header->data_id == 0) {
+            header->data_id = ms_le_get_u64(found + 3 * sizeof(uint64_t));
+        }
+        encode(header, expected);
+        if (memcmp(found, expected, sizeof(found)) == 0) {
+            return MS_OK;
+        }
+    }
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "shutdown checkpoint %s is incomplete or belongs to another data directory",
+                      path);
+}
+
+/*
+ * Creates an empty file named `name` in dir_fd. An empty file is also valid as LMDB's lock file,
+ * which LMDB initializes when it opens the environment.
+ */
+static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
+{
+    *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return *out >= 0 ? MS_OK : DISK_IO_ERROR(err, "cannot create %s", name);
+}
+
+static int copy_verified(int from, const struct header *header, int to, struct ms_err *err)
+{
+    const struct copy copy = {
+        .from = from, .from_at = CONTENT_AT, .to = to, .len_bytes = header->len_bytes};
+    uint64_t checksum = 0;
+    const int rc = copy_all(&copy, &checksum, err);
+
+    return rc == MS_OK && checksum != header->checksum
+               ? ms_err_set(err, MS_ECORRUPT, 0,
+                            "the shutdown checkpoint is corrupt: checksum mismatch")
+               : rc;
+}
+
+/*
+ * Copies the checkpoint's contents to a temporary file, and renames the file once its checksum is
+ * verified. An interrupted copy therefore leaves no file that LMDB could open.
+ */
+static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)
+{
+    int to;
+    int rc = create_in(dir_fd, PART_FILE, &to, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = copy_verified(from, header, to, err);
+    if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE);
+    }
+    (void)close(to);
+    return rc;
+}
+
+int shutdown_copy_verify(const char *path, uint64_t data_id, struct ms_err *err)
+{
+    struct header header = {.data_id = data_id};
+    const int from = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    int rc;
+
+    if (from < 0) {
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
+    }
+    rc = read_header(from, path, &header, err);
+    if (rc == MS_OK) {
+        rc = copy_verified(from, &header, -1, err);
+    }
+    (void)close(from);
+    return rc;
+}
+
+int shutdown_copy_read(const char *path, uint64_t data_id, const char *directory,
+                       struct ms_err *err)
+{
+    struct header header = {.data_id = data_id};
+    int from = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    int dir_fd = -1;
+    int lock_fd = -1;
+    int rc;
+
+    if (from < 0) {
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
+    }
+    (void)posix_fadvise(from, 0, 0, POSIX_FADV_SEQUENTIAL);
+    rc = read_header(from, path, &header, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
+        goto out;
+    }
+    rc = create_in(dir_fd, MS_MEMDB_LOCK_FILE, &lock_fd, err);
+    if (rc == MS_OK) {
+        rc = read_content(from, &header, dir_fd, err);
+    }
+
+out:
+    ms_file_close(lock_fd);
+    ms_file_close(dir_fd);
+    (void)close(from);
+    return rc;
+}

@@ -1,0 +1,75 @@
+/*
+ * Chooses between the existing state and the snapshots, without the help of the log.
+ */
+#include "storaged/startup/log_base.h"
+
+#include <string.h>
+
+#include "common/base/log.h"
+
+static int from_snapshots(struct snapshot_files *files, struct engine_snapshot_info *out,
+                          struct ms_err *err)
+{
+    struct snapshot_file file;
+
+    while (snapshot_files_get(files, 0, &file) == MS_OK) {
+        int rc = snapshot_files_info(files, &file, out, err);
+
+        if (!engine_is_corruption(rc, err)) {
+            return rc;
+        }
+        rc = snapshot_files_quarantine(files, &file, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    memset(out, 0, sizeof(*out));
+    return MS_OK;
+}
+
+static int from_engine(const struct state_dir *state_dir, struct engine *engine,
+                       const struct snapshot_files *files, struct engine_snapshot_info *out,
+                       struct ms_err *err)
+{
+    struct engine_snapshot *snapshot = NULL;
+    struct snapshot_file file;
+    struct ms_store_meta meta;
+    int rc;
+
+    engine_meta(engine, &meta);
+    if (meta.applied <= out->meta.applied) {
+        return MS_OK;
+    }
+    rc = engine_snapshot_begin(engine, &snapshot, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (!state_dir->ops->durable) {
+        ms_log(MS_LOG_INFO, "saving the state before the corrupt log is replaced",
+               MS_F_U64("applied", meta.applied));
+        rc = snapshot_files_write(files, engine, snapshot, NULL, &file, err);
+    }
+    if (rc == MS_OK) {
+        engine_snapshot_info(engine, snapshot, out);
+    }
+    engine_snapshot_end(engine, snapshot);
+    return rc;
+}
+
+int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
+                  struct engine_snapshot_info *out, struct ms_err *err)
+{
+    const char *invalid_reason = NULL;
+    struct engine *engine = NULL;
+    int rc = from_snapshots(files, out, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = state_dir_open_existing(state_dir, &engine, &invalid_reason, err);
+    if (rc == MS_OK && engine != NULL) {
+        rc = from_engine(state_dir, engine, files, out, err);
+    }
+    engine_close(engine);
+    return engine_is_corruption(rc, err) ? MS_OK : rc;
+}

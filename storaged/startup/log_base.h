@@ -1,0 +1,21 @@
+/*
+ * Finds the state from which a corrupt Raft log is rebuilt.
+ */
+#ifndef METASTORE_STORAGED_STARTUP_LOG_BASE_H
+#define METASTORE_STORAGED_STARTUP_LOG_BASE_H
+
+#include "common/base/err.h"
+#include "storaged/engine/engine.h"
+#include "storaged/engine/state_dir.h"
+#include "storaged/snapshot/files.h"
+
+/*
+ * Describes the newest of the snapshots and the existing state in *out, or zeroes *out if there is
+ * neither. A state that exists only in memory is first saved as a snapshot, because the new log
+ * will not be able to reproduce it. Corrupt states and snapshots are skipped. Returns MS_ENOSPC,
+ * MS_EIO or MS_ENOMEM on failure.
+ */
+int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
+                  struct engine_snapshot_info *out, struct ms_err *err);
+
+#endif

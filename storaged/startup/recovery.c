@@ -1,0 +1,595 @@
+/*
+ * Startup recovery opens the log first, and then opens or rebuilds the engine to match the log.
+ */
+#include "storaged/startup/recovery.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/config/memory_budget.h"
+#include "common/node/event.h"
+#include "common/node/identity_file.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/placeholder.h"
+#include "storaged/engine/memory/state_dir.h"
+#include "storaged/log/commit_hint.h"
+#include "storaged/startup/corrupt_log.h"
+#include "storaged/startup/crash_marker.h"
+#include "storaged/startup/log_base.h"
+#include "storaged/startup/log_recovery.h"
+#include "storaged/startup/log_reread.h"
+#include "storaged/startup/rebuild.h"
+#include "storaged/startup/replay_log.h"
+#include "storaged/startup/rocks_setup.h"
+
+static void log_progress(void *ctx, raft_index applied, raft_index target)
+{
+    (void)ctx;
+    ms_log(MS_LOG_INFO, "replaying the log", MS_F_U64("applied", applied),
+           MS_F_U64("target", target));
+}
+
+/* ---- opening ------------------------------------------------------------------------------- */
+
+static int open_memory_state_dir(const struct recovery_options *options, struct recovered *out,
+                                 struct ms_err *err)
+{
+    const struct ms_memory_budget budget = ms_memory_budget_of(options->config);
+    const bool must_rebuild = out->quarantine.index != 0 || out->quarantine.has_placeholder;
+    const struct memory_state_dir_options memory = {
+        .memory_dir = options->config->memory_dir,
+        .dir_is_default = strcmp(options->config->memory_dir, MS_CONFIG_MEMORY_DIR) == 0,
+        .node_dir = options->config->node_dir,
+        .data_id = options->data_id,
+        .run_id = options->run_id,
+        .limit_bytes = options->config->memory_limit_bytes,
+        .wanted_bytes = options->config->quota_bytes,
+        .files_bytes_max = budget.engine_files_bytes,
+        .data_bytes_max = budget.engine_data_bytes,
+        .exceeds_memory = out->exceeds_memory,
+        /*
+         * MS_END_CRASHED forces a rebuild, because it makes memory_state_dir_open() ignore both the
+         * existing state and the shutdown copy.
+         */
+        .previous_end = must_rebuild ? MS_END_CRASHED : options->previous_end,
+    };
+    int rc = memory_state_dir_open(&memory, &out->state_dir, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (memory_state_dir_fallback_reason(out->state_dir) != NULL) {
+        ms_log(MS_LOG_WARN,
+               "cannot use the memory directory; storing the memory engine's file "
+               "in the data directory",
+               MS_F_STR("memory_dir", options->config->memory_dir),
+               MS_F_STR("reason", memory_state_dir_fallback_reason(out->state_dir)));
+    }
+    /*
+     * The crash marker tells the next storaged not to reuse the memory engine's file. Normally only
+     * a crash sets the marker. Set it now if the file is just an empty placeholder for a corrupt
+     * state, because a placeholder must never be mistaken for real data.
+     */
+    rc = crash_marker_install(memory_state_dir_marker_fd(out->state_dir), err);
+    return rc == MS_OK && placeholder_is_used(&out->quarantine) ? crash_marker_set(err) : rc;
+}
+
+static int open_state_dir(const struct recovery_options *options, struct recovered *out,
+                          struct ms_err *err)
+{
+    const bool uses_placeholder = placeholder_is_used(&out->quarantine);
+    char path[MS_CONFIG_PATH_BYTES];
+    int rc;
+
+    if (options->config->storage == MS_STORAGE_MEMORY) {
+        return open_memory_state_dir(options, out, err);
+    }
+    rc = node_dirs_path(options->config,
+                        uses_placeholder ? NODE_DIR_PLACEHOLDER : NODE_DIR_ROCKS_STATE, path, err);
+    if (rc == MS_OK && !out->quarantine.has_placeholder) {
+        rc = placeholder_remove(options->config, err);
+    }
+    if (rc == MS_OK && out->quarantine.index != 0) {
+        rc = quarantine_move_state(options->config, err);
+    }
+    return rc == MS_OK ? rocks_setup_open_state_dir(options->config, path, &out->state_dir, err)
+                       : rc;
+}
+
+/*
+ * Turns the snapshot that the leader sent to repair this member's state into a regular snapshot
+ * file. If that snapshot is missing or no longer matches the log, the member stays in quarantine
+ * (it serves no clients) and later asks for another snapshot.
+ */
+static int adopt_repair_snapshot(struct recovered *out, struct ms_err *err)
+{
+    struct quarantine *quarantine = &out->quarantine;
+    struct snapshot_file file;
+
+    if (!quarantine_fits_log(out->store, quarantine->index, quarantine->term) ||
+        !received_files_have(out->received, quarantine->index, quarantine->term, NULL)) {
+        quarantine->index = 0;
+        return MS_OK;
+    }
+    return received_files_adopt(out->received, quarantine->index, quarantine->term, &file, err);
+}
+
+/*
+ * Completes the repair of a diverged member, after its state was rebuilt from the leader's
+ * snapshot. Ends the quarantine, which kept the member from serving clients.
+ */
+static int finish_repair(const struct recovery_options *options, struct recovered *out,
+                         struct ms_err *err)
+{
+    const raft_index index = out->quarantine.index;
+    int rc = quarantine_end(options->config, &out->quarantine, err);
+
+    if (rc == MS_OK) {
+        const struct ms_node_event event = {
+            .kind = MS_EVENT_QUARANTINE, .cause = "repaired", .member = options->config->id};
+
+        ms_event_record(
+            &event,
+            "the quarantine of member %ju ended: its state was replaced with the leader's snapshot",
+            (uintmax_t)event.member);
+        ms_log(MS_LOG_WARN, "replaced the diverged state with the leader's snapshot",
+               MS_F_U64("index", index));
+        rc = placeholder_remove(options->config, err);
+    }
+    return rc;
+}
+
+/*
+ * Ends a quarantine by discarding the corrupt state and the snapshots that were taken of it. The
+ * state is then rebuilt from the log, which must be complete.
+ */
+static int repair_from_log(const struct ms_config *config, struct recovered *out,
+                           struct ms_err *err)
+{
+    int rc = out->quarantine.is_state_kept ? MS_OK : quarantine_discard_kept(config, err);
+
+    if (rc == MS_OK) {
+        rc = quarantine_move_state(config, err);
+    }
+    if (rc == MS_OK) {
+        rc = snapshot_files_trim(out->files, UINT64_MAX, true, err);
+    }
+    return rc == MS_OK ? quarantine_end(config, &out->quarantine, err) : rc;
+}
+
+/*
+ * Opens the snapshot directory. If the log's snapshot was received from another node and still has
+ * its temporary name, first renames it to a regular snapshot file.
+ */
+static int open_snapshots(const struct recovery_options *options, struct recovered *out,
+                          struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    struct log_state state;
+    int rc = node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err);
+
+    log_store_state(out->store, &state);
+    if (rc == MS_OK) {
+        rc = received_files_open(path, state.snapshot_index, state.snapshot_term, &out->received,
+                                 err);
+    }
+    if (rc == MS_OK && out->quarantine.index != 0) {
+        rc = adopt_repair_snapshot(out, err);
+    }
+    if (rc == MS_OK) {
+        rc = snapshot_files_open(path, &out->files, err);
+    }
+    if (rc == MS_OK && out->quarantine.index != 0) {
+        /*
+         * This member's state has diverged and is being repaired from the leader's snapshot. Remove
+         * all older snapshots, because they may contain the diverged data. A rebuild must never use
+         * them.
+         */
+        rc = snapshot_files_trim(out->files, out->quarantine.index + 1, true, err);
+    }
+    return rc;
+}
+
+static void keep_corrupt_state(const void *config, const char *path)
+{
+    struct ms_err err;
+
+    if (quarantine_keep_database(config, path, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot save a copy of the corrupt state", &err);
+    }
+}
+
+static void keep_state_with_log(const void *config, const char *path)
+{
+    if (!corrupt_log_keep_state(config, path)) {
+        keep_corrupt_state(config, path);
+    }
+}
+
+static int open_engine(const struct recovery_options *options, struct recovered *out,
+                       struct rebuild_result *result, struct ms_err *err)
+{
+    const bool uses_placeholder = placeholder_is_used(&out->quarantine);
+    /* The WAL has preallocated space for a new term even on a full disk. */
+    const bool is_log_full = options->config->raft_log == MS_RAFT_LOG_ROCKSDB &&
+                             log_store_space(out->store, NULL) == MS_LOG_SPACE_FULL;
+    struct engine_snapshot_info lost = {.conf_bytes = 0};
+    struct rebuild_log log;
+    const struct rebuild_options rebuild = {
+        .state_dir = out->state_dir,
+        .snapshots = out->files,
+        .log = &log,
+        .progress = log_progress,
+        .is_stopped = options->is_stopped,
+        .ctx = options->ctx,
+        .keep = out->mark.record.loss.end.index != 0 && !out->quarantine.is_active
+                    ? keep_state_with_log
+                    : keep_corrupt_state,
+        .keep_ctx = options->config,
+        .placeholder = uses_placeholder ? &lost : NULL,
+        .full_log = is_log_full && !uses_placeholder ? out->store : NULL,
+        .self = options->config->id,
+    };
+    bool is_unreadable = false;
+    raft_index hinted;
+    int rc = uses_placeholder
+                 ? placeholder_describe(options->config, out->store, out->files, &lost, err)
+                 : MS_OK;
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    hinted = commit_hint_index(commit_hint_read(options->config->node_dir, options->data_id),
+                               out->store);
+    rc = replay_log_init(&log, out->store, MAX(options->applying, hinted), &is_unreadable, err);
+    if (rc == MS_OK) {
+        rc = rebuild_open(&rebuild, result, err);
+        replay_log_fini(&log);
+    }
+    result->is_log_corrupt |= rc != MS_OK && is_unreadable;
+    if (rc == MS_OK) {
+        out->engine = result->engine;
+        out->apply = result->apply;
+    }
+    return rc;
+}
+
+/*
+ * Fails if the log is empty although the data directory has been used before, and the log mark does
+ * not know why. Starting with an empty log would then lose acknowledged writes and Raft votes.
+ */
+static int check_log_not_lost(const struct recovery_options *options,
+                              const struct recovered *recovered, struct ms_err *err)
+{
+    struct log_state state;
+
+    log_store_state(recovered->store, &state);
+    if (!options->data_was_used || state.last_index > 0 || state.snapshot_index > 0 ||
+        recovered->mark.record.loss.end.index != 0) {
+        return MS_OK;
+    }
+    return ms_err_set(
+        err, MS_ECORRUPT, 0,
+        "data directory %s has been used, but its log is empty; restore the log files, or move "
+        "the whole directory away to start with no data",
+        options->config->node_dir);
+}
+
+/*
+ * Removes the shutdown copy (the copy of the memory engine's data saved at shutdown). A
+ * checkpoint is valid only for the first startup after it was written.
+ */
+static void remove_shutdown_copy(const struct recovery_options *options)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    if (node_dirs_path(options->config, NODE_FILE_SHUTDOWN_COPY, path, NULL) == MS_OK &&
+        unlink(path) != 0 && errno != ENOENT && errno != EROFS) {
+        ms_log(MS_LOG_WARN, "cannot remove the obsolete shutdown checkpoint",
+               MS_F_STR("file", path), MS_F_STR("error", strerror(errno)));
+    }
+}
+
+/*
+ * Returns true if the state is too large for shared memory, or leaves too little free memory for
+ * deleting keys. This can happen if the memory limit was lowered, or if the log contains a large
+ * delete. rc is the result of open_engine().
+ */
+static bool exceeds_memory(const struct recovery_options *options,
+                           const struct recovered *recovered, const struct rebuild_result *result,
+                           int rc)
+{
+    const uint64_t max_bytes = ms_memory_budget_of(options->config).engine_files_bytes;
+    struct engine_stats stats;
+
+    if (options->config->storage != MS_STORAGE_MEMORY ||
+        memory_state_dir_fallback_reason(recovered->state_dir) != NULL) {
+        return false;
+    }
+    if (rc != MS_OK) {
+        return rc == MS_ENOSPC;
+    }
+    engine_stats(recovered->engine, &stats);
+    return max_bytes != 0 && (!result->reused || recovered->state_dir->from_shutdown_copy) &&
+           stats.file_bytes > max_bytes / 4 * 3;
+}
+
+/* Closes the state and recovers it again. The state directory is chosen again and may change. */
+static int reopen_state(const struct recovery_options *options, struct recovered *recovered,
+                        struct rebuild_result *result, struct ms_err *err)
+{
+    int rc;
+
+    apply_destroy(recovered->apply);
+    engine_close(recovered->engine);
+    state_dir_close(recovered->state_dir, true);
+    recovered->apply = NULL;
+    recovered->engine = NULL;
+    recovered->state_dir = NULL;
+    *result = (struct rebuild_result){0};
+    rc = open_state_dir(options, recovered, err);
+    return rc == MS_OK ? open_engine(options, recovered, result, err) : rc;
+}
+
+/*
+ * Recovers the key-value state. Reopens it if it does not fit in memory, or if it is lost and a
+ * placeholder must stand in for it.
+ */
+static int open_state(const struct recovery_options *options, struct recovered *recovered,
+                      struct rebuild_result *result, struct ms_err *err)
+{
+    int rc = open_engine(options, recovered, result, err);
+
+    /*
+     * If the state is too large for memory, reopen it with the memory engine's file on disk. The
+     * kernel can then evict the file's pages.
+     */
+    recovered->exceeds_memory = exceeds_memory(options, recovered, result, rc);
+    if (recovered->exceeds_memory) {
+        rc = reopen_state(options, recovered, result, err);
+    }
+    if (result->is_lost && placeholder_begin(options->config, recovered->store, recovered->files,
+                                             &recovered->quarantine, err)) {
+        rc = reopen_state(options, recovered, result, err);
+    }
+    return rc;
+}
+
+/* Closes everything but the log. `stopped` is as in recovery_close(). */
+static void close_state(struct recovered *recovered, bool stopped)
+{
+    apply_destroy(recovered->apply);
+    engine_close(recovered->engine);
+    snapshot_files_close(recovered->files);
+    received_files_close(recovered->received);
+    state_dir_close(recovered->state_dir, stopped);
+    recovered->apply = NULL;
+    recovered->engine = NULL;
+    recovered->files = NULL;
+    recovered->received = NULL;
+    recovered->state_dir = NULL;
+}
+
+/* Replaces the corrupt log, which must not be open, and opens the new one. */
+static int rebuild_log(const struct recovery_options *options, struct recovered *recovered,
+                       const struct ms_err *corruption, struct ms_err *err)
+{
+    struct engine_snapshot_info *base = malloc(sizeof(*base));
+    struct snapshot_files *files = NULL;
+    char path[MS_CONFIG_PATH_BYTES];
+    struct ms_err again;
+    int rc;
+
+    if (base == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while rebuilding the log");
+    }
+    rc = node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err);
+    if (rc == MS_OK) {
+        rc = snapshot_files_open(path, &files, err);
+    }
+    if (rc == MS_OK) {
+        rc = open_state_dir(options, recovered, err);
+    }
+    if (rc == MS_OK) {
+        rc = log_base_find(recovered->state_dir, files, base, err);
+    }
+    if (rc == MS_OK) {
+        rc = log_recovery_rebuild(options->config, &recovered->mark, base, corruption, err);
+    }
+    close_state(recovered, false);
+    snapshot_files_close(files);
+    free(base);
+    if (rc == MS_OK) {
+        rc = log_recovery_open(options->config, false, &recovered->mark, &recovered->store, &again,
+                               err);
+    }
+    return rc == MS_OK && recovered->store == NULL
+               ? ms_err_set(err, again.status, 0, "%s", again.text)
+               : rc;
+}
+
+/* Opens the snapshots and the state, to match the log. */
+static int open_rest(const struct recovery_options *options, struct recovered *recovered,
+                     struct rebuild_result *result, struct ms_err *err)
+{
+    int rc = check_log_not_lost(options, recovered, err);
+
+    if (rc == MS_OK && recovered->quarantine.is_active) {
+        /*
+         * A repair is pending. Open the snapshots before the state directory, to confirm that the
+         * leader's snapshot is usable before the diverged state is discarded.
+         */
+        rc = open_snapshots(options, recovered, err);
+    }
+    if (rc == MS_OK && placeholder_is_used(&recovered->quarantine) &&
+        placeholder_is_unnecessary(options->config, recovered->store)) {
+        rc = repair_from_log(options->config, recovered, err);
+    }
+    if (rc == MS_OK) {
+        rc = open_state_dir(options, recovered, err);
+    }
+    if (rc == MS_OK && recovered->files == NULL) {
+        rc = open_snapshots(options, recovered, err);
+    }
+    if (rc == MS_OK) {
+        rc = open_state(options, recovered, result, err);
+    }
+    return rc;
+}
+
+static int open_all(const struct recovery_options *options, struct recovered *recovered,
+                    struct rebuild_result *result, struct ms_err *err)
+{
+    /* A mark is not exact after a power failure, until one storaged has completed its recovery. */
+    const bool must_verify = options->previous_end == MS_END_NONE || !recovered->mark.is_exact ||
+                             ms_log_loss_is_pending(&recovered->mark.record.loss);
+    struct ms_err corruption = {.status = MS_OK};
+    int rc = quarantine_load(options->config, &recovered->quarantine, err);
+
+    if (rc == MS_OK) {
+        rc = log_reread_restore(options->config, &recovered->mark, err);
+    }
+    if (rc == MS_OK) {
+        rc = log_recovery_open(options->config, must_verify, &recovered->mark, &recovered->store,
+                               &corruption, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (recovered->store != NULL) {
+        rc = open_rest(options, recovered, result, err);
+        if (!result->is_log_corrupt) {
+            return rc;
+        }
+        /* The log is behind the state, or has corruption that only these reads have reached. */
+        corruption = *err;
+        close_state(recovered, false);
+        log_store_destroy(recovered->store);
+        recovered->store = NULL;
+    }
+    rc = rebuild_log(options, recovered, &corruption, err);
+    return rc == MS_OK ? open_rest(options, recovered, result, err) : rc;
+}
+
+/* Lets the log mark follow the log, now that recovery has accepted it. */
+static int start_mark(const struct recovery_options *options, struct recovered *recovered,
+                      struct ms_err *err)
+{
+    uint8_t conf[MS_CONF_STATE_BYTES_MAX];
+    struct log_state state;
+    size_t conf_bytes = 0;
+    const int rc = engine_conf(recovered->engine, conf, &conf_bytes, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    log_mark_set_conf(&recovered->mark, options->config->id, conf, conf_bytes);
+    log_store_state(recovered->store, &state);
+    return log_mark_start(&recovered->mark, &state, err);
+}
+
+int recovery_open(const struct recovery_options *options, struct recovered *out, struct ms_err *err)
+{
+    struct ms_instant begin = ms_clock_now();
+    struct recovered recovered = {0};
+    struct rebuild_result result = {0};
+    struct ms_store_meta meta;
+    struct log_state state;
+    struct ms_err cause;
+    int rc = log_mark_load(options->config->node_dir, options->data_id, &recovered.mark, err);
+
+    if (rc == MS_OK) {
+        rc = open_all(options, &recovered, &result, err);
+    }
+    if (rc == MS_OK) {
+        rc = start_mark(options, &recovered, err);
+    }
+    if (rc == MS_OK) {
+        /*
+         * Record the cluster version of the recovered state in the data directory's identity file.
+         * The file may lack that version if the installation of a snapshot was interrupted.
+         */
+        rc = ms_identity_file_require_version(options->config->node_dir,
+                                              apply_cluster_version(recovered.apply), err);
+    }
+    if (rc == MS_OK) {
+        remove_shutdown_copy(options);
+    }
+    if (rc == MS_OK && recovered.quarantine.index != 0) {
+        rc = finish_repair(options, &recovered, err);
+    }
+    if (rc == MS_OK && !recovered.quarantine.is_active &&
+        snapshot_files_remove_checkpoints(recovered.files, &cause) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot remove an installed checkpoint", &cause);
+    }
+    if (rc != MS_OK) {
+        /*
+         * If the state was too large for memory and now does not fit on disk either, delete its
+         * file from the disk. The next startup then tries memory again, which helps if the operator
+         * has added memory.
+         */
+        recovery_close(&recovered, recovered.exceeds_memory && rc == MS_ENOSPC);
+        return rc;
+    }
+    if (result.corruption.status != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "skipped a corrupt state or snapshot and recovered from older data",
+                   &result.corruption);
+    }
+    log_store_state(recovered.store, &state);
+    engine_meta(recovered.engine, &meta);
+    ms_log(MS_LOG_INFO, "storage recovered",
+           MS_F_STR("engine", !result.reused                            ? "rebuilt"
+                              : recovered.state_dir->from_shutdown_copy ? "checkpoint"
+                                                                        : "reused"),
+           MS_F_STR("reason", result.invalid_reason != NULL ? result.invalid_reason
+                                                            : "the previous state is valid"),
+           MS_F_U64("snapshot_index", state.snapshot_index), MS_F_U64("replayed", result.entries),
+           MS_F_U64("applied", meta.applied), MS_F_U64("first_index", state.first_index),
+           MS_F_U64("last_index", state.last_index),
+           MS_F_U64("duration_ms", ms_clock_elapsed_ms(begin, ms_clock_now())));
+    if (!recovered.quarantine.has_placeholder) {
+        placeholder_save_summary(options->config, recovered.engine);
+    }
+    recovered.has_unread_snapshot = result.reused && options->previous_end == MS_END_NONE &&
+                                    options->config->storage == MS_STORAGE_MEMORY;
+    *out = recovered;
+    return MS_OK;
+}
+
+void recovery_write_shutdown_copy(const struct recovered *recovered, uint64_t budget_ms)
+{
+    struct ms_instant began = ms_clock_now();
+    struct ms_err err = {.status = MS_OK};
+    int rc;
+
+    if (recovered->quarantine.has_placeholder) {
+        /*
+         * Write no checkpoint. The member's state is corrupt, and the engine holds only an empty
+         * placeholder. That placeholder must never be mistaken for the member's real state.
+         */
+        return;
+    }
+    rc = state_dir_write_shutdown_copy(recovered->state_dir, recovered->engine, budget_ms, &err);
+    if (rc == MS_OK) {
+        ms_log(MS_LOG_DEBUG, "shutdown checkpoint complete",
+               MS_F_U64("duration_ms", ms_clock_elapsed_ms(began, ms_clock_now())));
+    } else {
+        ms_log_err(MS_LOG_INFO,
+                   "shutdown checkpoint not written; the next start will replay the log", &err);
+    }
+}
+
+void recovery_close(struct recovered *recovered, bool stopped)
+{
+    close_state(recovered, stopped);
+    log_store_destroy(recovered->store);
+    log_mark_close(&recovered->mark);
+    memset(recovered, 0, sizeof(*recovered));
+}

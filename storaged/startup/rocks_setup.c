@@ -1,0 +1,230 @@
+/*
+ * Translates the node's configuration into RocksDB options, and RocksDB's statistics into metrics.
+ */
+#include "storaged/startup/rocks_setup.h"
+
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/statvfs.h>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/config/memory_budget.h"
+#include "common/memdb/dirs.h"
+#include "storaged/disk/dir.h"
+#include "storaged/engine/rocks/engine.h"
+#include "storaged/engine/rocks/state_dir.h"
+#include "storaged/log/rocks/log.h"
+
+/*
+ * Normal minimum of the disk space reserve, measured in RocksDB write buffers: two for each of the
+ * two large column families.
+ */
+#define RESERVE_BUFFERS 4
+
+/* The disk space reserve is limited to 1/RESERVE_DISK_SHARE of the disk's size. */
+#define RESERVE_DISK_SHARE 8
+
+/* Time between two checks for free space. It also limits how often storaged restarts for it. */
+#define SHORTAGE_CHECK_MS 2000
+
+/*
+ * RocksDB cannot open a database for writing on a full disk. The database is then opened as on a
+ * read-only disk, and stays so for the life of the process.
+ */
+static struct shortage {
+    char directory[PATH_MAX]; /* empty if the database is open for writing */
+    uint64_t needed_bytes;    /* the free space at which to try again */
+    struct ms_instant check_at;
+} log_shortage, state_shortage;
+
+static bool avoids_state_disk;
+
+static void note_shortage(struct shortage *shortage, const char *directory, uint64_t reserve_bytes)
+{
+    ms_log(MS_LOG_ERROR, "the disk is full; this node only serves reads until space is freed",
+           MS_F_STR("dir", directory), MS_F_U64("needed_bytes", reserve_bytes / 2));
+    (void)snprintf(shortage->directory, sizeof(shortage->directory), "%s", directory);
+    shortage->needed_bytes = reserve_bytes / 2;
+    shortage->check_at = ms_clock_add_ms(ms_clock_now(), SHORTAGE_CHECK_MS);
+}
+
+static bool has_ended(struct shortage *shortage, struct ms_instant now)
+{
+    struct statvfs fs;
+
+    if (shortage->directory[0] == '\0' || now.ns < shortage->check_at.ns) {
+        return false;
+    }
+    shortage->check_at = ms_clock_add_ms(now, SHORTAGE_CHECK_MS);
+    return statvfs(shortage->directory, &fs) == 0 &&
+           (uint64_t)fs.f_bavail * fs.f_frsize >= shortage->needed_bytes;
+}
+
+bool rocks_setup_has_space_again(struct ms_instant now)
+{
+    return has_ended(&log_shortage, now) || has_ended(&state_shortage, now);
+}
+
+void rocks_setup_avoid_state_disk(void)
+{
+    avoids_state_disk = true;
+}
+
+/*
+ * Returns the disk space reserve to use for `directory`: wanted_bytes, or less if the disk is
+ * small. The directory does not need to exist yet.
+ */
+static uint64_t reserve_for(const char *directory, uint64_t wanted_bytes)
+{
+    char path[PATH_MAX];
+    struct statvfs fs;
+    uint64_t share;
+
+    (void)snprintf(path, sizeof(path), "%s", directory);
+    if (statvfs(path, &fs) != 0 && statvfs(dirname(path), &fs) != 0) {
+        return wanted_bytes;
+    }
+    share = (uint64_t)fs.f_blocks * fs.f_frsize / RESERVE_DISK_SHARE;
+    return share > 0 && share < wanted_bytes ? share : wanted_bytes;
+}
+
+int rocks_setup_open_log(const struct ms_config *config, const char *directory,
+                         struct log_store **out, struct ms_err *err)
+{
+    struct rocks_log_options options = {
+        .directory = directory,
+        .batch_bytes = rocks_log_batch_bytes_for(config->max_request_bytes),
+        .reserve_bytes = reserve_for(directory, ROCKS_LOG_RESERVE_BYTES),
+        .buffer_bytes_max = ms_memory_budget_of(config).rocks_log_buffer_bytes,
+        .background_jobs = ROCKS_LOG_JOBS,
+        .read_only = disk_dir_is_read_only(directory),
+    };
+    int rc = rocks_log_open(&options, out, err);
+
+    log_shortage.directory[0] = '\0';
+    if (rc == MS_ENOSPC && !options.read_only) {
+        options.read_only = true;
+        /* Keep the first error. Any other would be taken for corruption. */
+        if (rocks_log_open(&options, out, NULL) != MS_OK) {
+            return rc;
+        }
+        note_shortage(&log_shortage, directory, options.reserve_bytes);
+        return MS_OK;
+    }
+    if (!options.read_only) {
+        return rc;
+    }
+    ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
+           MS_F_STR("dir", directory));
+    /*
+     * MS_EUNAVAILABLE means that the log ends with a torn write. The write could be truncated if
+     * the disk were writable, so report this as a disk problem (MS_EIO).
+     */
+    return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
+}
+
+int rocks_setup_read_log(const char *directory, struct log_salvage *salvage, struct ms_err *err)
+{
+    return rocks_log_salvage_read(directory, salvage, err);
+}
+
+/* Converts the value of the compression option to enum rocks_compression. */
+static enum rocks_compression compression_of(uint32_t option)
+{
+    switch ((enum ms_rocksdb_compression)option) {
+    case MS_ROCKSDB_NO_COMPRESSION:
+        return ROCKS_PLAIN;
+    case MS_ROCKSDB_LZ4:
+        return ROCKS_LZ4;
+    case MS_ROCKSDB_ZSTD:
+        break;
+    }
+    return ROCKS_ZSTD;
+}
+
+static struct rocks_tuning tuning_of(const struct ms_config *config)
+{
+    const struct ms_memory_budget budget = ms_memory_budget_of(config);
+
+    return (struct rocks_tuning){
+        .cache_bytes = budget.rocks_cache_bytes,
+        .write_buffer_bytes = budget.rocks_write_buffer_bytes,
+        .background_jobs = (unsigned)config->rocks_background_jobs,
+        .bloom_bits = (unsigned)config->rocks_bloom_bits,
+        .compression = compression_of(config->rocks_compression),
+    };
+}
+
+int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
+                               struct state_dir **out, struct ms_err *err)
+{
+    struct rocks_engine_options options;
+    struct ms_memdb_dirs dirs;
+    uint64_t buffers = tuning_of(config).write_buffer_bytes * RESERVE_BUFFERS;
+
+    rocks_engine_defaults(NULL, &options);
+    options.tuning = tuning_of(config);
+    options.batch_bytes_max = ms_memory_budget_of(config).rocks_batch_bytes;
+    options.reserve_bytes = reserve_for(
+        directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
+    if (avoids_state_disk) {
+        note_shortage(&state_shortage, directory, options.reserve_bytes);
+    }
+    if (avoids_state_disk || disk_dir_is_read_only(directory)) {
+        ms_memdb_dirs_init(&dirs, config->memory_dir, config->node_dir);
+        ms_memdb_dirs_create(&dirs, MS_MEMDB_PRIMARY);
+        options.overlay_dir = dirs.state[MS_MEMDB_PRIMARY];
+    }
+    return rocks_state_dir_open(directory, &options, out, err);
+}
+
+int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err)
+{
+    const struct rocks_tuning tuning = tuning_of(config);
+
+    return rocks_engine_retune(engine, &tuning, err);
+}
+
+/*
+ * Adds to a metric the amount by which a counter has grown since the last update. If the counter
+ * has decreased, the engine was replaced and the counter restarted from 0.
+ */
+static void add_growth(struct ms_metrics *metrics, enum ms_metric metric, uint64_t now,
+                       uint64_t *reported)
+{
+    ms_metrics_add(metrics, metric, now >= *reported ? now - *reported : now);
+    *reported = now;
+}
+
+void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
+                                struct ms_metrics *metrics)
+{
+    struct engine_stats durable;
+    struct rocks_engine_key_cache keys;
+    struct rocks_stats stats;
+
+    rocks_engine_key_cache(engine, &keys);
+    rocks_engine_library_stats(engine, &stats);
+    engine_stats(engine, &durable);
+    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_HITS, stats.cache_hits, &reported->cache_hits);
+    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_MISSES, stats.cache_misses,
+               &reported->cache_misses);
+    add_growth(metrics, MS_METRIC_ROCKSDB_KEY_HITS, keys.hits, &reported->key_hits);
+    add_growth(metrics, MS_METRIC_ROCKSDB_KEY_MISSES, keys.misses, &reported->key_misses);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_KEY_BYTES, keys.bytes);
+    add_growth(metrics, MS_METRIC_ROCKSDB_FLUSHES, rocks_engine_flushes(engine),
+               &reported->flushes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_CACHE_BYTES, stats.cache_bytes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_MEMTABLE_BYTES, stats.write_buffer_bytes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_TABLE_BYTES, stats.table_bytes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_SST_BYTES, stats.file_bytes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_FLUSHED_INDEX, durable.durable_applied);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_RUNNING_FLUSHES, stats.running_flushes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_RUNNING_COMPACTIONS, stats.running_compactions);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_PENDING_BYTES, stats.pending_compaction_bytes);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_STOPPED, stats.writes_stopped);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_CONVERTING, rocks_engine_is_converting(engine));
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_ERRORS, stats.background_errors);
+}

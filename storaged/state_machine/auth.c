@@ -1,0 +1,215 @@
+/*
+ * Stores the auth state (common/auth/state.h) in the engine, and authorizes every command before it
+ * is executed. Commands are authorized when they are applied, not when they are proposed. As a
+ * result, revoking a permission takes effect at the same log index on all members.
+ */
+#include "common/auth/decide.h"
+#include "common/base/be.h"
+#include "storaged/state_machine/private.h"
+
+_Static_assert(ENGINE_RECORD_AUTH == MS_AUTH_RECORD_TAG, "apid looks up the header record by name");
+
+/* ---- storage ---- */
+
+static int load_failed(int rc, struct ms_err *err)
+{
+    return ms_err_set(err, rc, 0, "cannot load the users and roles: %s", ms_status_text(rc));
+}
+
+static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    const int rc = name_bytes == MS_AUTH_RECORD_NAME_BYTES
+                       ? ms_auth_load_record(ctx, ms_be_get_u32(name + 1), value, value_bytes)
+                       : MS_ECORRUPT;
+
+    return rc == MS_OK ? MS_OK : load_failed(rc, err);
+}
+
+int apply_auth_load(struct apply *apply, struct ms_err *err)
+{
+    static const uint8_t tag = ENGINE_RECORD_AUTH;
+    int rc;
+
+    ms_auth_init(&apply->auth);
+    rc = engine_records_with_prefix(apply->engine, &tag, 1, load_record, &apply->auth, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = ms_auth_load_finish(&apply->auth);
+    return rc == MS_OK ? MS_OK : load_failed(rc, err);
+}
+
+const struct ms_auth *apply_auth(const struct apply *apply)
+{
+    return &apply->auth;
+}
+
+static int put_record(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes)
+{
+    const struct apply_step *step = ctx;
+    uint8_t name[MS_AUTH_RECORD_NAME_BYTES] = {ENGINE_RECORD_AUTH};
+
+    ms_be_put_u32(name + 1, id);
+    return engine_record_put(step->apply->engine, name, sizeof(name), value, value_bytes,
+                             step->err);
+}
+
+static int remove_record(void *ctx, uint32_t id)
+{
+    const struct apply_step *step = ctx;
+    uint8_t name[MS_AUTH_RECORD_NAME_BYTES] = {ENGINE_RECORD_AUTH};
+
+    ms_be_put_u32(name + 1, id);
+    return engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
+}
+
+/* ---- changes ---- */
+
+static struct ms_auth_change change_of(const struct apply_step *step)
+{
+    struct ms_auth_change change = {0};
+
+    /* This cannot fail, because apply_check_understood() has decoded the change before. */
+    (void)ms_auth_change_decode(step->command->body, step->command->body_bytes, &change);
+    return change;
+}
+
+void apply_auth_estimate(const struct apply_step *step, struct engine_batch_size *batch_size)
+{
+    const struct ms_auth_change change = change_of(step);
+
+    *batch_size = (struct engine_batch_size){
+        .operations = ms_auth_count_affected(&step->apply->auth, &change),
+        .bytes = MS_AUTH_HEADER_BYTES};
+}
+
+int apply_auth_change(struct apply_step *step, const struct ms_auth_change *change)
+{
+    const struct ms_auth_records records = {
+        .put = put_record, .remove = remove_record, .ctx = step};
+    enum ms_result_code code;
+    const int rc = ms_auth_apply(&step->apply->auth, change, step->index, &records, &code);
+
+    step->outcome.code = code;
+    return rc == MS_ENOMEM ? ms_err_set(step->err, rc, 0, "out of memory changing a user or role")
+                           : rc;
+}
+
+int apply_auth_command(struct apply_step *step)
+{
+    const struct ms_auth_change change = change_of(step);
+
+    return apply_auth_change(step, &change);
+}
+
+/* ---- authorization ---- */
+
+struct lease_check {
+    struct apply_step *step;
+    bool is_committed; /* true if the engine has no uncommitted changes */
+    int status;
+};
+
+static bool check_leased_key(void *ctx, const struct ms_kv *kv)
+{
+    const struct ms_op put = {.kind = MS_OP_PUT,
+                              .range = {.key = kv->key, .key_bytes = kv->key_bytes}};
+    const struct ms_auth_request request = {.need = MS_NEED_OP, .op = &put};
+    struct lease_check *check = ctx;
+    struct apply *apply = check->step->apply;
+    struct ms_auth_decision decision;
+
+    apply->keys_visited++;
+    check->status = ms_auth_decide(&apply->auth, check->step->command->user, &request, &decision);
+    if (check->status == MS_OK && decision.code != MS_RESULT_OK) {
+        check->status = MS_EPERM;
+    }
+    return check->status == MS_OK;
+}
+
+/*
+ * Checks that the user may write all keys of a lease. A positive result is cached in the lease.
+ * Without the cache, attaching n keys to one lease would take O(n^2) time.
+ */
+static int check_lease(void *ctx, uint64_t id)
+{
+    static const struct ms_history_pos first;
+    struct lease_check *check = ctx;
+    struct apply *apply = check->step->apply;
+    const struct lease *lease = lease_table_find(apply->lease_table, id);
+    const struct lease_writer writer = {.user = check->step->command->user,
+                                        .auth_revision = (uint32_t)apply->auth.revision};
+    int rc;
+
+    if (lease == NULL || (lease->writer.user == writer.user &&
+                          lease->writer.auth_revision == writer.auth_revision)) {
+        return MS_OK;
+    }
+    if (!check->is_committed) {
+        return MS_EAGAIN;
+    }
+    rc = lease_table_keys(apply->engine, id, &first, check_leased_key, check, check->step->err);
+    rc = rc != MS_OK ? rc : check->status;
+    if (rc == MS_OK) {
+        lease_table_set_writer(apply->lease_table, id, writer);
+    }
+    return rc;
+}
+
+bool apply_may_renew(struct apply *apply, uint32_t user, uint64_t lease)
+{
+    const struct ms_command command = {
+        .kind = MS_COMMAND_LEASE_RENEW, .user = user, .lease.lease = lease};
+    struct apply_step step = {.apply = apply, .command = &command};
+    struct lease_check check = {.step = &step, .is_committed = false}; /* uses only the cache */
+    const struct ms_auth_request request = {
+        .need = MS_NEED_COMMAND, .command = &command, .check_lease = check_lease, .ctx = &check};
+    struct ms_auth_decision decision;
+
+    return ms_auth_decide(&apply->auth, user, &request, &decision) == MS_OK &&
+           decision.code == MS_RESULT_OK;
+}
+
+void apply_auth_on_attach(const struct apply_step *step, uint64_t id)
+{
+    struct lease_table *leases = step->apply->lease_table;
+    const struct lease *lease = step->apply->auth.is_enabled ? lease_table_find(leases, id) : NULL;
+
+    if (lease != NULL && lease->writer.user != step->command->user) {
+        lease_table_set_writer(leases, id, (struct lease_writer){.user = MS_USER_ANONYMOUS});
+    }
+}
+
+int apply_authorize(struct apply_step *step, bool is_committed)
+{
+    const struct ms_command *command = step->command;
+    struct apply *apply = step->apply;
+    struct lease_check check = {.step = step, .is_committed = is_committed};
+    struct ms_auth_request request = {.need = MS_NEED_COMMAND,
+                                      .command = command,
+                                      .op = apply->tree.ops,
+                                      .check_lease = check_lease,
+                                      .ctx = &check};
+    /* Only the node itself proposes commands without a client ID, for example to expire a lease. */
+    const uint32_t user = command->id.client_id == 0 ? MS_USER_SYSTEM : command->user;
+    struct ms_auth_decision decision;
+    int rc;
+
+    if (command->kind == MS_COMMAND_OP) {
+        step->outcome.code = apply_op_decode(apply, command);
+        if (step->outcome.code != MS_RESULT_OK) {
+            return MS_OK;
+        }
+    }
+    rc = ms_auth_decide(&apply->auth, user, &request, &decision);
+    step->outcome.code = decision.code;
+    if (rc == MS_OK && decision.key.len_bytes > 0) {
+        step->body_offset = apply->bodies.used;
+        step->body_bytes = decision.key.len_bytes;
+        apply->bodies.limit = apply->bodies.used + decision.key.len_bytes;
+        rc = ms_result_bytes(&apply->bodies, decision.key.data, decision.key.len_bytes);
+    }
+    return rc == MS_ENOMEM ? ms_err_set(step->err, rc, 0, "out of memory authorizing a command")
+                           : rc;
+}

@@ -1,0 +1,391 @@
+/*
+ * Applies one command: detects a retry, checks that the command is allowed, executes it, and builds
+ * its result. private.h explains point commands and range commands.
+ *
+ * A command must take effect only once, even if its client retries it. The outcome of each command
+ * that has an operation id is therefore recorded in the client's session (sessions.h). A retry is
+ * not executed, and returns the recorded outcome.
+ */
+#include "storaged/state_machine/private.h"
+
+/* ---- execution ---- */
+
+static void do_compact(struct apply_step *step)
+{
+    uint64_t revision = step->command->revision;
+
+    if (revision > step->meta->revision) {
+        step->outcome.code = MS_RESULT_FUTURE_REVISION;
+    } else if (revision <= step->meta->compact_revision) {
+        step->outcome.code = MS_RESULT_COMPACTED;
+    } else {
+        step->meta->compact_revision = revision;
+        history_size_drop(&step->apply->history_size, revision);
+    }
+}
+
+/* Computes the current operation's changes and result without modifying the store. */
+static int plan_op(struct apply_step *step, bool in_batch)
+{
+    const struct apply_view view = {
+        .apply = step->apply, .in_batch = in_batch, .before = *step->meta, .err = step->err};
+    int rc;
+
+    step->body_offset = step->apply->bodies.used;
+    rc = apply_plan_op(&view);
+    step->outcome.code = step->apply->plan.code;
+    step->body_bytes = step->apply->bodies.used - step->body_offset;
+    return rc;
+}
+
+static int do_op(struct apply_step *step)
+{
+    int rc = MS_OK;
+
+    step->outcome.code = apply_op_decode(step->apply, step->command);
+    if (step->outcome.code == MS_RESULT_OK) {
+        rc = plan_op(step, true);
+    }
+    return rc == MS_OK && step->outcome.code == MS_RESULT_OK ? apply_execute_plan(step) : rc;
+}
+
+static int dispatch_command(struct apply_step *step)
+{
+    int rc = MS_OK;
+
+    switch (step->command->kind) {
+    case MS_COMMAND_PUT:
+    case MS_COMMAND_DELETE:
+        rc = apply_key_command(step);
+        break;
+    case MS_COMMAND_COMPACT:
+        do_compact(step);
+        break;
+    case MS_COMMAND_OP:
+        rc = do_op(step);
+        break;
+    case MS_COMMAND_LEASE_GRANT:
+    case MS_COMMAND_LEASE_REVOKE:
+    case MS_COMMAND_LEASE_RENEW:
+    case MS_COMMAND_LEASE_EXPIRE:
+    case MS_COMMAND_LEASE_CHECKPOINT:
+        rc = apply_lease_command(step);
+        break;
+    case MS_COMMAND_ALARM:
+        rc = apply_alarm_command(step);
+        break;
+    case MS_COMMAND_STATE_CHECK:
+        rc = apply_state_check_command(step);
+        break;
+    case MS_COMMAND_CLUSTER_VERSION:
+        rc = apply_cluster_version_command(step);
+        break;
+    case MS_COMMAND_TIMESTAMP:
+        timeline_advance(&step->apply->timeline, step->index, step->command->time_ms);
+        rc = timeline_store(&step->apply->timeline, step->apply->engine, step->err);
+        break;
+    case MS_COMMAND_AUTH:
+        rc = apply_auth_command(step);
+        break;
+    case MS_COMMAND_IMPORT: /* always applied by apply_range_command() */
+        step->outcome.code = MS_RESULT_INVALID;
+        break;
+    }
+    return rc;
+}
+
+/*
+ * Sets the result code in `step` if a missing permission, an alarm or the standby role forbids the
+ * command. Returns the errors of apply_authorize().
+ */
+static int check_command(struct apply_step *step, bool is_committed)
+{
+    const int rc = step->apply->auth.is_enabled ? apply_authorize(step, is_committed) : MS_OK;
+
+    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK && !apply_alarms_reject(step) &&
+        step->apply->standby.role == MS_STANDBY_ACTIVE && apply_standby_forbids(step)) {
+        step->outcome.code = MS_RESULT_STANDBY;
+    }
+    return rc;
+}
+
+/*
+ * Checks and executes a point command that is not a retry, in the open engine batch. is_committed
+ * must be true if that batch is still empty.
+ */
+static int do_command(struct apply_step *step, bool is_committed)
+{
+    int rc;
+
+    step->body_offset = step->apply->bodies.used;
+    rc = check_command(step, is_committed);
+    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK) {
+        rc = dispatch_command(step);
+    }
+    step->outcome.revision = step->meta->revision;
+    return rc;
+}
+
+/* ---- deduplication ---- */
+
+static bool has_id(const struct ms_command *command)
+{
+    return command->id.client_id != 0 || command->id.seq != 0;
+}
+
+/*
+ * Records the command's outcome in its client's session, so that a retry of the command can be
+ * recognized.
+ */
+static int record_outcome(struct apply_step *step, bool duplicate)
+{
+    const struct sessions_entry entry = {
+        .id = step->command->id,
+        .ack_seq = step->command->ack_seq,
+        .log_index = step->index,
+        .outcome = step->outcome,
+        .body = duplicate ? NULL : step->apply->bodies.data + step->body_offset,
+        .body_bytes = duplicate ? 0 : step->body_bytes,
+    };
+
+    return sessions_record(step->apply->sessions, step->apply->engine, &entry, step->err);
+}
+
+/*
+ * Recomputes the result of a retried operation whose original result was too large to store. The
+ * operation is evaluated at the revision that the store had just before the operation first ran.
+ * Sets *code to MS_RESULT_BODY_LOST if that revision has been compacted.
+ */
+static int recompute_result(struct apply_step *step, enum ms_result_code *code)
+{
+    struct apply *apply = step->apply;
+    uint64_t before = step->outcome.revision - ((step->outcome.flags & OUTCOME_WROTE) != 0);
+    const struct apply_view view = {
+        .apply = apply,
+        .is_replay = true,
+        .at = before,
+        .before = {.revision = before, .compact_revision = step->meta->compact_revision},
+        .err = step->err};
+    int rc;
+
+    *code = MS_RESULT_BODY_LOST;
+    if (before < step->meta->compact_revision ||
+        apply_op_decode(apply, step->command) != MS_RESULT_OK) {
+        return MS_OK;
+    }
+    rc = apply_plan_op(&view);
+    if (rc == MS_OK && apply->plan.code == MS_RESULT_OK) {
+        *code = step->outcome.code;
+    }
+    return rc;
+}
+
+/*
+ * Builds the result for a retry of an operation that was already executed. The stored result is
+ * read from the engine's committed state, not from the open batch.
+ */
+static int load_duplicate_result(struct apply_step *step, struct apply_result *result)
+{
+    struct apply *apply = step->apply;
+    int rc = MS_OK;
+
+    result->code = step->outcome.code;
+    step->body_offset = apply->bodies.used;
+    if ((step->outcome.flags & OUTCOME_BODY_STORED) != 0) {
+        apply->bodies.limit = apply->bodies.used + SESSIONS_BODY_MAX;
+        rc = sessions_body(apply->engine, step->command->id, &apply->bodies, step->err);
+        if (rc == MS_ENOENT) {
+            rc = ms_err_set(step->err, MS_ECORRUPT, 0, "the body of a stored result is missing");
+        }
+    } else if ((step->outcome.flags & OUTCOME_BODY_OMITTED) != 0 && result->code == MS_RESULT_OK) {
+        /*
+         * Recompute the result only if the operation succeeded. Recomputing a denied operation
+         * would reveal keys that the user may not read.
+         */
+        result->code = MS_RESULT_BODY_LOST;
+        rc = step->command->kind == MS_COMMAND_OP ? recompute_result(step, &result->code) : MS_OK;
+    }
+    step->body_bytes = apply->bodies.used - step->body_offset;
+    return rc;
+}
+
+/* The result of checking whether a command is a retry of an earlier command. */
+struct dedup {
+    bool has_result; /* true if the command has an operation id and therefore produces a result */
+    /* true if the command was already executed; apply_step.outcome then holds its outcome */
+    bool duplicate;
+    /* true if the command's outcome is no longer stored (see SESSIONS_FORGOTTEN) */
+    bool forgotten;
+    /*
+     * true if the result must be read from the engine's committed state, so the open engine batch
+     * must be committed first
+     */
+    bool needs_commit;
+};
+
+/* Looks up the command in its client's session. For a retry, also sets step->outcome. */
+static struct dedup check_duplicate(struct apply_step *step)
+{
+    struct dedup dedup = {.has_result = has_id(step->command)};
+
+    if (!dedup.has_result) {
+        return dedup;
+    }
+    switch (sessions_find(step->apply->sessions, step->command->id, &step->outcome)) {
+    case SESSIONS_FORGOTTEN:
+        dedup.forgotten = true;
+        break;
+    case SESSIONS_DUPLICATE:
+        dedup.duplicate = true;
+        dedup.needs_commit =
+            (step->outcome.flags & (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)) != 0;
+        break;
+    case SESSIONS_NEW:
+        break;
+    }
+    return dedup;
+}
+
+/*
+ * Sets the id, revision, size and duplicate flag of *result. apply_entries() sets result->body
+ * later, because the buffer that holds the encoded results might still be reallocated.
+ */
+static void fill_result(const struct apply_step *step, const struct dedup *dedup,
+                        struct apply_result *result)
+{
+    result->id = step->command->id;
+    result->duplicate = dedup->duplicate || dedup->forgotten;
+    result->body_bytes = step->body_bytes;
+    if (dedup->forgotten) {
+        result->code = MS_RESULT_ALREADY_ACKED;
+        result->revision = step->meta->revision;
+    } else {
+        result->revision = step->outcome.revision;
+    }
+    step->apply->counters.duplicates += result->duplicate;
+}
+
+/* ---- point commands and range commands ---- */
+
+int apply_point_command(struct apply_step *step, bool first, struct apply_result *result,
+                        bool *has_result)
+{
+    struct dedup dedup = check_duplicate(step);
+    int rc = MS_OK;
+
+    if (dedup.needs_commit && !first) {
+        return MS_EAGAIN;
+    }
+    *has_result = dedup.has_result;
+    if (dedup.duplicate) {
+        rc = load_duplicate_result(step, result);
+    } else if (!dedup.forgotten) {
+        rc = do_command(step, first);
+        result->code = step->outcome.code;
+    }
+    if (rc == MS_OK && dedup.has_result && !dedup.forgotten) {
+        rc = record_outcome(step, dedup.duplicate);
+    }
+    if (dedup.has_result) {
+        fill_result(step, &dedup, result);
+    }
+    return rc;
+}
+
+/*
+ * Checks and plans a range command that is not a retry. The command is an operation, an auth
+ * change, an import or a lease revocation. Sets the result code in `step`, and sets *batch_size to
+ * the size of the engine batch that the command needs.
+ */
+static int plan_range_command(struct apply_step *step, struct engine_batch_size *batch_size)
+{
+    int rc = check_command(step, true);
+
+    if (rc != MS_OK || step->outcome.code != MS_RESULT_OK) {
+        return rc;
+    }
+    if (step->command->kind == MS_COMMAND_AUTH) {
+        apply_auth_estimate(step, batch_size);
+        return MS_OK;
+    }
+    if (step->command->kind == MS_COMMAND_IMPORT) {
+        return apply_import_estimate(step, batch_size);
+    }
+    if (step->command->kind != MS_COMMAND_OP) {
+        return apply_revoke_estimate(step, batch_size);
+    }
+    step->outcome.code = apply_op_decode(step->apply, step->command);
+    rc = step->outcome.code == MS_RESULT_OK ? plan_op(step, false) : MS_OK;
+    *batch_size = step->apply->plan.batch_size;
+    return rc;
+}
+
+/* Executes a command that plan_range_command() has accepted, in the open engine batch. */
+static int execute_range_command(struct apply_step *step)
+{
+    if (step->command->kind == MS_COMMAND_AUTH) {
+        return apply_auth_command(step);
+    }
+    if (step->command->kind == MS_COMMAND_IMPORT) {
+        return apply_import(step);
+    }
+    return step->command->kind == MS_COMMAND_OP ? apply_execute_plan(step) : apply_revoke(step);
+}
+
+int apply_range_command(struct apply *apply, const struct apply_entry *entry,
+                        struct apply_result *result, bool *has_result, struct ms_err *err)
+{
+    struct engine_batch_size batch_size = {0};
+    struct ms_store_meta meta;
+    struct ms_command command;
+    struct apply_step step = {
+        .apply = apply, .index = entry->index, .command = &command, .meta = &meta, .err = err};
+    size_t bodies_before = apply->bodies.used;
+    struct dedup dedup;
+    int rc = MS_OK;
+
+    apply->entry_term = entry->term;
+    engine_meta(apply->engine, &meta);
+    *result = (struct apply_result){.committed_ns = entry->committed_ns};
+    /* Decoding cannot fail, because the caller has already decoded this entry. */
+    (void)ms_command_decode(entry->data, entry->len_bytes, &command);
+    dedup = check_duplicate(&step);
+    if (dedup.duplicate) {
+        rc = load_duplicate_result(&step, result);
+    } else if (!dedup.forgotten) {
+        rc = plan_range_command(&step, &batch_size);
+    }
+    batch_size.touches_keys_once |= command.kind != MS_COMMAND_IMPORT;
+    batch_size.operations += 2;
+    batch_size.bytes += entry->len_bytes + SESSIONS_BODY_MAX;
+    if (rc == MS_OK) {
+        rc = engine_begin(apply->engine, &batch_size, err);
+    }
+    if (rc != MS_OK) {
+        apply->bodies.used = bodies_before;
+        return rc;
+    }
+    meta.applied = entry->index;
+    meta.applied_term = entry->term;
+    if (!dedup.duplicate && !dedup.forgotten) {
+        if (step.outcome.code == MS_RESULT_OK) {
+            rc = execute_range_command(&step);
+        }
+        result->code = step.outcome.code;
+        step.outcome.revision = meta.revision;
+    }
+    if (rc == MS_OK && dedup.has_result && !dedup.forgotten) {
+        rc = record_outcome(&step, dedup.duplicate);
+    }
+    if (rc == MS_OK) {
+        rc = apply_commit(apply, &meta, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    *has_result = dedup.has_result;
+    if (dedup.has_result) {
+        fill_result(&step, &dedup, result);
+    }
+    return MS_OK;
+}

@@ -1,0 +1,77 @@
+/*
+ * Applies MS_COMMAND_IMPORT, which common/kv/import.h describes.
+ */
+#include "common/kv/import.h"
+
+#include <sys/param.h>
+
+#include "storaged/state_machine/private.h"
+#include "storaged/state_machine/sessions.h"
+
+_Static_assert(MS_IMPORT_NUMBER_MAX < SESSIONS_REVISION_MAX / 4,
+               "the revision must be able to grow after an import");
+
+static enum ms_result_code check_leases(const struct lease_table *leases, struct ms_import import)
+{
+    size_t count = lease_table_count(leases);
+
+    /* The history that a mirror writes names leases that have ended. */
+    for (uint32_t i = 0; import.mirror.action == MS_MIRROR_NONE && i < import.key_count; i++) {
+        const uint64_t id = ms_import_next_key(&import).lease;
+        const struct lease *lease = id != 0 ? lease_table_find(leases, id) : NULL;
+
+        /*
+         * An imported key may not use another key's private lease. That lease ends with its own
+         * key, which could happen before the imported key is attached.
+         */
+        if (id != 0 && (lease == NULL || lease->is_key_owned)) {
+            return MS_RESULT_LEASE_NOT_FOUND;
+        }
+    }
+    for (uint32_t i = 0; i < import.lease_count; i++) {
+        const struct ms_import_lease lease = ms_import_next_lease(&import);
+        const bool exists = lease_table_find(leases, lease.id) != NULL;
+
+        if (lease.action == MS_IMPORT_RENEW && !exists) {
+            return MS_RESULT_LEASE_NOT_FOUND;
+        }
+        count += lease.action == MS_IMPORT_GRANT && !exists;
+    }
+    return count > LEASES_MAX ? MS_RESULT_TOO_MANY_LEASES : MS_RESULT_OK;
+}
+
+int apply_import_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
+{
+    const struct ms_command *command = step->command;
+    struct ms_import import;
+    int rc;
+
+    step->outcome.code = ms_import_decode(command->body, command->body_bytes, &import);
+    if (step->outcome.code != MS_RESULT_OK) {
+        return MS_OK;
+    }
+    /*
+     * Allow 3 extra operations per key: detaching the key from its old lease, ending that lease,
+     * and attaching the key to a new lease. Attaching also needs extra bytes, because it stores a
+     * second copy of the key.
+     */
+    *batch_size = (struct engine_batch_size){
+        .operations = 4 * (size_t)import.key_count + import.lease_count,
+        .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
+        .touches_keys_once = import.mirror.action == MS_MIRROR_NONE || import.mirror.part > 0};
+    rc = apply_standby_estimate(step, &import, batch_size);
+    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK) {
+        step->outcome.code = check_leases(step->apply->lease_table, import);
+    }
+    return rc;
+}
+
+int apply_import(struct apply_step *step)
+{
+    struct ms_import import;
+
+    /* cannot fail: apply_import_estimate() has validated the batch */
+    (void)ms_import_decode(step->command->body, step->command->body_bytes, &import);
+    return import.mirror.action == MS_MIRROR_NONE ? apply_import_batch(step, &import)
+                                                  : apply_standby_action(step, &import);
+}

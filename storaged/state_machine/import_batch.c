@@ -1,0 +1,242 @@
+/*
+ * Writes the keys and leases of an import batch, for an import and for a standby alike.
+ *
+ * Keys that must become visible together but do not fit in one log entry are split into parts,
+ * which are staged: each part's command body is stored as a metadata record. The record's name is
+ * ENGINE_RECORD_STAGED followed by the big-endian part number. The last part writes all keys in one
+ * revision.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/be.h"
+#include "common/kv/import.h"
+#include "storaged/state_machine/private.h"
+
+#define PART_NAME_BYTES 5
+
+/* ---- keys and leases ---- */
+
+/* Writes one change. *next_sub is the first free sub-revision of the store's present revision. */
+static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t *next_sub)
+{
+    const bool has_revision = kv->mod_revision != 0;
+    struct engine_change change = {.kv = *kv, .tombstone = kv->version == 0};
+    struct ms_kv old;
+    const int rc =
+        engine_find_without_value(step->apply->engine, kv->key, kv->key_bytes, &old, step->err);
+
+    /* A seed has the deletions at the compact revision, but not the keys that they delete. */
+    if (rc != MS_OK && (rc != MS_ENOENT || (change.tombstone && !has_revision))) {
+        return rc == MS_ENOENT ? MS_OK : rc;
+    }
+    /* The engines take version 1 to mean a new key, so the version of an existing key must rise. */
+    if (rc == MS_OK && !change.tombstone) {
+        change.kv.version = MAX(kv->version, old.version + 1);
+    }
+    if (!has_revision) {
+        change.kv.mod_revision = step->meta->revision + (*next_sub == 0);
+    }
+    change.sub = change.kv.mod_revision == step->meta->revision ? *next_sub : 0;
+    *next_sub = change.sub + 1;
+    step->meta->revision = change.kv.mod_revision;
+    step->outcome.flags |= OUTCOME_WROTE;
+    return apply_change(step, &change, rc == MS_OK ? &old : NULL);
+}
+
+static bool note_key(void *ctx, const struct ms_kv *kv)
+{
+    (void)kv;
+    *(bool *)ctx = true;
+    return false;
+}
+
+static int import_lease(struct apply_step *step, const struct ms_import_lease *wanted)
+{
+    static const struct ms_history_pos first;
+    struct lease_table *leases = step->apply->lease_table;
+    struct engine *engine = step->apply->engine;
+    const struct lease lease = {.node = {.id = wanted->id},
+                                .ttl_s = wanted->ttl_s,
+                                .remaining_s = wanted->hold_s > wanted->ttl_s ? wanted->hold_s : 0,
+                                .renewal_index = step->index};
+    bool has_keys = false;
+    int rc;
+
+    if (lease_table_find(leases, wanted->id) == NULL) {
+        return wanted->action == MS_IMPORT_REMOVE
+                   ? MS_OK
+                   : lease_table_grant(leases, engine, &lease, step->err);
+    }
+    if (wanted->action != MS_IMPORT_REMOVE) {
+        return lease_table_replace(leases, engine, &lease, step->err);
+    }
+    rc = lease_table_keys(engine, wanted->id, &first, note_key, &has_keys, step->err);
+    return rc == MS_OK && !has_keys ? lease_table_revoke(leases, engine, wanted->id, step->err)
+                                    : rc;
+}
+
+static int import_keys(struct apply_step *step, struct ms_import import, uint32_t *sub)
+{
+    int rc = MS_OK;
+
+    for (uint32_t i = 0; rc == MS_OK && i < import.key_count; i++) {
+        const struct ms_kv kv = ms_import_next_key(&import);
+
+        rc = import_key(step, &kv, sub);
+    }
+    return rc;
+}
+
+/* ---- staged keys ---- */
+
+/* A part of an import, loaded from its ENGINE_RECORD_STAGED record. The caller frees `body`. */
+struct part {
+    uint8_t *body;
+    struct ms_import import;
+};
+
+static void name_part(uint32_t number, uint8_t name[PART_NAME_BYTES])
+{
+    name[0] = ENGINE_RECORD_STAGED;
+    ms_be_put_u32(name + 1, number);
+}
+
+static int copy_part(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    struct part *part = ctx;
+
+    (void)name;
+    if (name_bytes != PART_NAME_BYTES || value_bytes == 0) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "a record of staged keys is invalid");
+    }
+    part->body = malloc(value_bytes);
+    if (part->body == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory reading staged keys");
+    }
+    memcpy(part->body, value, value_bytes);
+    return ms_import_decode(part->body, value_bytes, &part->import) == MS_RESULT_OK
+               ? MS_OK
+               : ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a record of staged keys");
+}
+
+static int read_part(const struct apply_step *step, uint32_t number, struct part *part)
+{
+    uint8_t name[PART_NAME_BYTES];
+    int rc;
+
+    name_part(number, name);
+    *part = (struct part){.body = NULL};
+    rc = engine_records_with_prefix(step->apply->engine, name, sizeof(name), copy_part, part,
+                                    step->err);
+    return rc == MS_OK && part->import.key_count == 0
+               ? ms_err_set(step->err, MS_ECORRUPT, 0, "a record of staged keys is missing")
+               : rc;
+}
+
+int apply_staged_check_order(struct apply_step *step, struct ms_import import)
+{
+    const struct ms_kv first = ms_import_next_key(&import);
+    struct ms_kv last = {.key = NULL};
+    struct part previous;
+    const int rc = read_part(step, import.mirror.part - 1, &previous);
+
+    for (uint32_t i = 0; rc == MS_OK && i < previous.import.key_count; i++) {
+        last = ms_import_next_key(&previous.import);
+    }
+    if (rc == MS_OK &&
+        (last.mod_revision != first.mod_revision ||
+         ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0)) {
+        step->outcome.code = MS_RESULT_INVALID;
+    }
+    free(previous.body);
+    return rc;
+}
+
+uint64_t apply_staged_bytes(const struct apply_step *step, const struct ms_import *import)
+{
+    return (uint64_t)(step->command->body + step->command->body_bytes - import->next);
+}
+
+int apply_staged_add(struct apply_step *step, const struct ms_import *import)
+{
+    struct ms_standby *standby = &step->apply->standby;
+    uint8_t name[PART_NAME_BYTES];
+
+    name_part(standby->staged_parts++, name);
+    standby->staged_keys += import->key_count;
+    standby->staged_bytes += apply_staged_bytes(step, import);
+    return engine_record_put(step->apply->engine, name, sizeof(name), step->command->body,
+                             step->command->body_bytes, step->err);
+}
+
+int apply_staged_discard(struct apply_step *step)
+{
+    struct ms_standby *standby = &step->apply->standby;
+    uint8_t name[PART_NAME_BYTES];
+    int rc = MS_OK;
+
+    for (uint32_t number = 0; rc == MS_OK && number < standby->staged_parts; number++) {
+        name_part(number, name);
+        rc = engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
+    }
+    standby->staged_parts = 0;
+    standby->staged_keys = 0;
+    standby->staged_bytes = 0;
+    return rc;
+}
+
+/* Writes the staged keys, if any, and discards their records. */
+static int write_staged(struct apply_step *step, uint32_t *sub)
+{
+    int rc = MS_OK;
+
+    for (uint32_t number = 0; rc == MS_OK && number < step->apply->standby.staged_parts; number++) {
+        struct part part;
+
+        rc = read_part(step, number, &part);
+        if (rc == MS_OK) {
+            rc = import_keys(step, part.import, sub);
+        }
+        free(part.body);
+    }
+    return rc == MS_OK ? apply_staged_discard(step) : rc;
+}
+
+/* ---- the batch ---- */
+
+void apply_import_raise(struct apply_step *step, uint64_t floor)
+{
+    struct ms_store_meta *meta = step->meta;
+
+    if (meta->compact_revision < floor) {
+        meta->revision = MAX(meta->revision, floor);
+        meta->compact_revision = floor;
+        history_size_drop(&step->apply->history_size, floor);
+    }
+}
+
+int apply_import_batch(struct apply_step *step, const struct ms_import *import)
+{
+    struct ms_import leases = *import;
+    uint32_t sub = 0;
+    int rc = MS_OK;
+
+    if (import->mirror.action == MS_MIRROR_NONE) {
+        apply_import_raise(step, import->floor);
+    }
+    for (uint32_t i = 0; rc == MS_OK && i < leases.lease_count; i++) {
+        const struct ms_import_lease lease = ms_import_next_lease(&leases);
+
+        rc = import_lease(step, &lease);
+    }
+    rc = rc == MS_OK ? write_staged(step, &sub) : rc;
+    rc = rc == MS_OK ? import_keys(step, *import, &sub) : rc;
+    if (import->mirror.action == MS_MIRROR_WRITE && import->lease_count == 0) {
+        step->meta->revision = MAX(step->meta->revision, import->mirror.position.revision);
+        apply_import_raise(step, MIN(import->floor, step->meta->revision));
+    }
+    return rc;
+}

@@ -1,0 +1,375 @@
+#include "storaged/state_machine/revision_bump.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/array.h"
+#include "common/base/be.h"
+#include "common/base/le.h"
+#include "common/kv/revision_jump.h"
+#include "storaged/state_machine/private.h"
+
+/* The step from a last term that is itself a clock reading, and is ahead of this clock: one day. */
+#define TERM_STEP UINT64_C(86400000)
+
+#define FORMAT_2_BYTES 17
+
+/* ---- the first term ---- */
+
+raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term)
+{
+    const uint64_t now = ms_revision_clock_ms(wall_ms);
+
+    if (now > last_term) {
+        return now;
+    }
+    return ms_revision_by_clock(last_term, 0) != 0 ? last_term + TERM_STEP : last_term;
+}
+
+bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup)
+{
+    const uint64_t now = ms_revision_clock_ms(wall_ms);
+
+    return now > backup->applied_term &&
+           ms_revision_by_clock(now, backup->revision) > backup->revision;
+}
+
+/* ---- records ---- */
+
+struct revision_bump_record revision_bump_encode(const struct revision_bump *bump)
+{
+    const bool has_unconfirmed = bump->confirmed_index != 0;
+    struct revision_bump_record record = {
+        .name = {ENGINE_RECORD_RESTORED},
+        .name_bytes = bump->follows_another ? REVISION_BUMP_NAME_BYTES_MAX : 1,
+        .value_bytes = has_unconfirmed ? REVISION_BUMP_VALUE_BYTES_MAX : FORMAT_2_BYTES};
+
+    ms_be_put_u64(record.name + 1, bump->last_term);
+    ms_le_put_u64(record.value, bump->last_term);
+    record.value[8] = has_unconfirmed ? 3 : 2;
+    ms_le_put_u64(record.value + 9, bump->min_revision);
+    ms_le_put_u64(record.value + 17, bump->confirmed_index);
+    ms_le_put_u64(record.value + 25, bump->confirmed_revision);
+    return record;
+}
+
+int revision_bump_decode(size_t name_bytes, const uint8_t *value, size_t value_bytes,
+                         struct revision_bump *out, struct ms_err *err)
+{
+    const bool is_format_2 = value_bytes == FORMAT_2_BYTES && value[8] == 2;
+    const bool is_format_3 = value_bytes == REVISION_BUMP_VALUE_BYTES_MAX && value[8] == 3;
+
+    if ((name_bytes != 1 && name_bytes != REVISION_BUMP_NAME_BYTES_MAX) ||
+        !(is_format_2 || is_format_3)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the restore marker record");
+    }
+    *out =
+        (struct revision_bump){.last_term = ms_le_get_u64(value),
+                               .follows_another = name_bytes > 1,
+                               .min_revision = ms_le_get_u64(value + 9),
+                               .confirmed_index = is_format_3 ? ms_le_get_u64(value + 17) : 0,
+                               .confirmed_revision = is_format_3 ? ms_le_get_u64(value + 25) : 0};
+    return MS_OK;
+}
+
+/* The first two bumps that are pending. */
+struct pending {
+    struct revision_bump bumps[2];
+    size_t count;
+};
+
+static int add_pending(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    struct pending *pending = ctx;
+
+    (void)name;
+    return pending->count < 2 ? revision_bump_decode(name_bytes, value, value_bytes,
+                                                     &pending->bumps[pending->count++], err)
+                              : MS_OK;
+}
+
+static int read_pending(struct engine *engine, struct pending *out, struct ms_err *err)
+{
+    static const uint8_t prefix[] = {ENGINE_RECORD_RESTORED};
+
+    *out = (struct pending){.count = 0};
+    return engine_records_with_prefix(engine, prefix, sizeof(prefix), add_pending, out, err);
+}
+
+int apply_revision_bump_load(struct apply *apply, struct ms_err *err)
+{
+    struct pending pending;
+    const int rc = read_pending(apply->engine, &pending, err);
+
+    apply->has_bump = pending.count > 0;
+    apply->bump = pending.bumps[0];
+    return rc;
+}
+
+static int confirm_revision(struct apply *apply, uint64_t revision, struct ms_err *err)
+{
+    struct revision_bump_record record;
+
+    apply->bump.confirmed_revision = revision;
+    record = revision_bump_encode(&apply->bump);
+    return engine_record_put(apply->engine, record.name, record.name_bytes, record.value,
+                             record.value_bytes, err);
+}
+
+int apply_revision_bump_store(struct apply *apply, const struct ms_store_meta *meta,
+                              struct ms_err *err)
+{
+    return apply->has_bump && meta->applied <= apply->bump.confirmed_index
+               ? confirm_revision(apply, meta->revision, err)
+               : MS_OK;
+}
+
+/* ---- keys that unconfirmed entries have changed ---- */
+
+struct rewrite {
+    uint64_t confirmed_revision;
+    struct ms_kv *keys; /* This struct owns their keys and values. */
+    size_t count;
+    size_t capacity;
+    bool is_out_of_memory;
+    /* The revisions of `keys` that are above confirmed_revision, sorted and without duplicates. */
+    uint64_t *revisions;
+    size_t revision_count;
+    struct engine_batch_size batch_size;
+};
+
+static const uint8_t *copy_bytes(struct rewrite *rewrite, const uint8_t *data, size_t len_bytes)
+{
+    uint8_t *copy = malloc(len_bytes + 1);
+
+    if (copy != NULL && len_bytes > 0) {
+        memcpy(copy, data, len_bytes);
+    }
+    rewrite->is_out_of_memory |= copy == NULL;
+    return copy;
+}
+
+static void free_key(const struct ms_kv *kv)
+{
+    free((void *)(uintptr_t)kv->key);
+    free((void *)(uintptr_t)kv->value);
+}
+
+static bool note_key(void *ctx, const struct ms_kv *kv)
+{
+    struct rewrite *rewrite = ctx;
+
+    if (kv->mod_revision <= rewrite->confirmed_revision) {
+        return true;
+    }
+    if (MS_ARRAY_RESERVE(&rewrite->keys, &rewrite->capacity, rewrite->count + 1) != MS_OK) {
+        rewrite->is_out_of_memory = true;
+        return false;
+    }
+    rewrite->keys[rewrite->count++] =
+        (struct ms_kv){.key = copy_bytes(rewrite, kv->key, kv->key_bytes),
+                       .key_bytes = kv->key_bytes,
+                       .mod_revision = kv->mod_revision};
+    return !rewrite->is_out_of_memory;
+}
+
+static bool note_change(void *ctx, const struct ms_change *change)
+{
+    return change->tombstone || note_key(ctx, &change->kv);
+}
+
+/* Completes the noted keys, and drops the versions that a later change has replaced. */
+static int load_keys(struct engine *engine, struct rewrite *rewrite, struct ms_err *err)
+{
+    size_t kept = 0;
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < rewrite->count; i++) {
+        const struct ms_kv noted = rewrite->keys[i];
+        struct ms_kv kv;
+        const int found =
+            rc == MS_OK ? engine_get(engine, noted.key, noted.key_bytes, 0, &kv, err) : rc;
+
+        if (found == MS_OK && kv.mod_revision == noted.mod_revision) {
+            kv.key = noted.key;
+            kv.value = copy_bytes(rewrite, kv.value, kv.value_bytes);
+            rewrite->keys[kept++] = kv;
+            /* A key is detached from its lease, deleted, written and attached. */
+            rewrite->batch_size.operations += 4;
+            rewrite->batch_size.bytes += 3 * kv.key_bytes + kv.value_bytes;
+        } else {
+            free_key(&noted);
+            rc = found == MS_ENOENT ? MS_OK : found;
+        }
+    }
+    rewrite->count = kept;
+    return rc;
+}
+
+static int compare_positions(const void *left, const void *right)
+{
+    const struct ms_kv *a = left;
+    const struct ms_kv *b = right;
+    const int order = ms_array_compare_u64(&a->mod_revision, &b->mod_revision);
+
+    return order != 0 ? order : (a->sub > b->sub) - (a->sub < b->sub);
+}
+
+static void sort_revisions(struct rewrite *rewrite)
+{
+    uint64_t *revisions = reallocarray(NULL, 2 * rewrite->count, sizeof(*revisions));
+    uint64_t last = rewrite->confirmed_revision;
+
+    rewrite->revisions = revisions;
+    if (revisions == NULL) {
+        rewrite->is_out_of_memory = true;
+        return;
+    }
+    qsort(rewrite->keys, rewrite->count, sizeof(*rewrite->keys), compare_positions);
+    for (size_t i = 0; i < rewrite->count; i++) {
+        revisions[2 * i] = rewrite->keys[i].create_revision;
+        revisions[2 * i + 1] = rewrite->keys[i].mod_revision;
+    }
+    qsort(revisions, 2 * rewrite->count, sizeof(*revisions), ms_array_compare_u64);
+    for (size_t i = 0; i < 2 * rewrite->count; i++) {
+        if (revisions[i] > last) {
+            last = revisions[i];
+            revisions[rewrite->revision_count++] = last;
+        }
+    }
+}
+
+static int plan_rewrite(struct engine *engine, const struct ms_store_meta *meta,
+                        struct rewrite *rewrite, struct ms_err *err)
+{
+    const struct ms_history_pos from = {.revision = rewrite->confirmed_revision + 1};
+    const struct ms_scan all = {.keys_only = true};
+    /* An unconfirmed entry can have compacted the history. */
+    int rc = meta->compact_revision < from.revision
+                 ? engine_history(engine, &from, note_change, rewrite, err)
+                 : engine_range(engine, &all, note_key, rewrite, err);
+
+    if (rc == MS_OK && !rewrite->is_out_of_memory) {
+        rc = load_keys(engine, rewrite, err);
+    }
+    if (rc == MS_OK && rewrite->count > 0) {
+        sort_revisions(rewrite);
+    }
+    return rc == MS_OK && rewrite->is_out_of_memory
+               ? ms_err_set(err, MS_ENOMEM, 0, "out of memory while renumbering restored keys")
+               : rc;
+}
+
+/*
+ * Returns the new number of a revision. The new numbers are consecutive from `first`. Adding a
+ * constant instead would repeat any jump between them, and put the store far ahead of the clock.
+ */
+static uint64_t renumber(const struct rewrite *rewrite, uint64_t first, uint64_t revision)
+{
+    const uint64_t *found = bsearch(&revision, rewrite->revisions, rewrite->revision_count,
+                                    sizeof(revision), ms_array_compare_u64);
+
+    return found != NULL ? first + (uint64_t)(found - rewrite->revisions) : revision;
+}
+
+/* Deletes the keys and creates them again, because a plain put could not keep their versions. */
+static int write_again(struct apply_step *step, const struct rewrite *rewrite)
+{
+    const uint64_t deleted_at = step->meta->revision + 1;
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < rewrite->count; i++) {
+        struct ms_kv old = rewrite->keys[i];
+        const struct engine_change deletion = {
+            .kv = {.key = old.key, .key_bytes = old.key_bytes, .mod_revision = deleted_at},
+            .sub = (uint32_t)i,
+            .tombstone = true};
+
+        /* apply_change() would also end a lease that was granted for this key alone. */
+        rc = old.lease != 0 ? lease_table_detach(step->apply->engine, &old, step->err) : MS_OK;
+        old.lease = 0;
+        rc = rc == MS_OK ? apply_change(step, &deletion, &old) : rc;
+    }
+    for (size_t i = 0; rc == MS_OK && i < rewrite->count; i++) {
+        struct engine_change change = {.kv = rewrite->keys[i], .sub = rewrite->keys[i].sub};
+
+        change.kv.create_revision = renumber(rewrite, deleted_at + 1, change.kv.create_revision);
+        change.kv.mod_revision = renumber(rewrite, deleted_at + 1, change.kv.mod_revision);
+        step->meta->revision = change.kv.mod_revision;
+        rc = apply_change(step, &change, NULL);
+    }
+    return rc;
+}
+
+/* ---- the bump ---- */
+
+bool apply_has_pending_bump(const struct apply *apply)
+{
+    return apply->has_bump;
+}
+
+bool apply_has_unconfirmed_writes(const struct apply *apply)
+{
+    return apply->has_bump && apply->bump.confirmed_index != 0;
+}
+
+bool apply_revision_bump_is_due(const struct apply *apply, const struct apply_entry *entry)
+{
+    return apply->has_bump && entry->type == MS_ENTRY_NORMAL && entry->len_bytes == 0 &&
+           entry->term > apply->bump.last_term;
+}
+
+/* Replaces the bump that has taken place with the next one, if there is one. */
+static int advance(struct apply *apply, const struct pending *pending, uint64_t old_revision,
+                   struct ms_err *err)
+{
+    const struct revision_bump_record done = revision_bump_encode(&apply->bump);
+    const int rc = engine_record_remove(apply->engine, done.name, done.name_bytes, err);
+
+    apply->has_bump = pending->count > 1;
+    apply->bump = pending->bumps[1];
+    return rc == MS_OK && apply->has_bump ? confirm_revision(apply, old_revision, err) : rc;
+}
+
+int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
+                        struct ms_store_meta *meta, struct ms_err *err)
+{
+    static const struct ms_command by_nobody = {.user = MS_USER_ANONYMOUS};
+    struct rewrite rewrite = {.confirmed_revision = apply->bump.confirmed_revision,
+                              .batch_size = {.operations = 2}};
+    struct apply_step step = {
+        .apply = apply, .index = entry->index, .command = &by_nobody, .meta = meta, .err = err};
+    struct pending pending;
+    uint64_t old_revision;
+    int rc = read_pending(apply->engine, &pending, err);
+
+    engine_meta(apply->engine, meta);
+    old_revision = meta->revision;
+    if (rc == MS_OK && apply->bump.confirmed_index != 0) {
+        rc = plan_rewrite(apply->engine, meta, &rewrite, err);
+    }
+    if (rc == MS_OK) {
+        rc = engine_begin(apply->engine, &rewrite.batch_size, err);
+    }
+    if (rc == MS_OK) {
+        meta->revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
+        rc = write_again(&step, &rewrite);
+    }
+    if (rc == MS_OK) {
+        rc = advance(apply, &pending, old_revision, err);
+    }
+    if (rc == MS_OK) {
+        meta->applied = entry->index;
+        meta->applied_term = entry->term;
+        meta->compact_revision = meta->revision;
+        history_size_drop(&apply->history_size, meta->compact_revision);
+    }
+    for (size_t i = 0; i < rewrite.count; i++) {
+        free_key(&rewrite.keys[i]);
+    }
+    free(rewrite.keys);
+    free(rewrite.revisions);
+    return rc;
+}

@@ -1,0 +1,309 @@
+/*
+ * Stores the client sessions, which hold the outcomes of recent operations, in the engine's
+ * metadata records. sessions.h documents the format.
+ */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "common/base/be.h"
+#include "common/base/le.h"
+#include "storaged/state_machine/sessions_private.h"
+
+#define SLOTS_OFFSET 16
+
+#define CODE_BITS 5
+#define CODE_MASK ((1u << CODE_BITS) - 1)
+
+/*
+ * An outcome has CODE_BITS bits for its result code, which is enough only for codes below
+ * LOW_CODES. Any other code is stored as (code - LOW_CODES), and is marked with the flags
+ * HIGH_CODE_FLAGS. No other outcome has that combination of flags.
+ */
+#define LOW_CODES       CODE_MASK
+#define HIGH_CODE_FLAGS (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)
+_Static_assert(MS_RESULT_CODE_MAX < 2 * LOW_CODES, "every result code must fit in CODE_BITS");
+
+/* ---- outcome encoding ---- */
+
+uint64_t session_slot_encode(struct op_outcome outcome)
+{
+    const bool is_high = outcome.code >= LOW_CODES;
+    const uint64_t flags = is_high ? HIGH_CODE_FLAGS : outcome.flags;
+
+    assert(outcome.revision <= SESSIONS_REVISION_MAX && (!is_high || outcome.flags == 0));
+    return outcome.revision << 8 | flags << CODE_BITS | (outcome.code % LOW_CODES + 1);
+}
+
+struct op_outcome session_slot_decode(uint64_t slot)
+{
+    const unsigned flags = (unsigned)(slot & 0xff) >> CODE_BITS;
+    const bool is_high = (flags & HIGH_CODE_FLAGS) == HIGH_CODE_FLAGS;
+
+    return (struct op_outcome){
+        .revision = slot >> 8,
+        .code = (enum ms_result_code)((slot & CODE_MASK) - 1 + (is_high ? LOW_CODES : 0)),
+        .flags = is_high ? 0 : flags};
+}
+
+static bool slot_is_valid(uint64_t slot)
+{
+    return slot == 0 ||
+           ((slot & CODE_MASK) != 0 && session_slot_decode(slot).code <= MS_RESULT_CODE_MAX);
+}
+
+static bool has_body(uint64_t slot)
+{
+    return slot != 0 && (session_slot_decode(slot).flags & OUTCOME_BODY_STORED) != 0;
+}
+
+/* ---- record names ---- */
+
+static void encode_name(enum engine_record_tag tag, uint64_t client_id, uint64_t number,
+                        uint8_t dst[SESSIONS_NAME_BYTES])
+{
+    dst[0] = (uint8_t)tag;
+    ms_be_put_u64(dst + 1, client_id);
+    ms_be_put_u64(dst + 9, number);
+}
+
+static struct session_chunk_name decode_name(const uint8_t name[SESSIONS_NAME_BYTES])
+{
+    return (struct session_chunk_name){ms_be_get_u64(name + 1), ms_be_get_u64(name + 9)};
+}
+
+/* ---- bodies -------------------------------------------------------------------------------- */
+
+int session_bodies_remove(struct session *session, struct session_chunk *chunk,
+                          struct engine *engine, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < SESSIONS_CHUNK && chunk->body_bytes > 0 && rc == MS_OK; i++) {
+        uint8_t name[SESSIONS_NAME_BYTES];
+
+        if (has_body(chunk->slots[i])) {
+            encode_name(ENGINE_RECORD_BODY, session->client_id, chunk->number * SESSIONS_CHUNK + i,
+                        name);
+            rc = engine_record_remove(engine, name, sizeof(name), err);
+        }
+    }
+    session->body_bytes -= chunk->body_bytes;
+    chunk->body_bytes = 0;
+    return rc;
+}
+
+struct body_copy {
+    struct ms_result_writer *out;
+    bool found;
+};
+
+static int copy_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    struct body_copy *copy = ctx;
+
+    (void)name;
+    if (name_bytes != SESSIONS_NAME_BYTES) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "client session record for a stored response has an invalid name");
+    }
+    copy->found = true;
+    return ms_result_bytes(copy->out, value, value_bytes);
+}
+
+int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_writer *out,
+                  struct ms_err *err)
+{
+    struct body_copy copy = {.out = out};
+    uint8_t name[SESSIONS_NAME_BYTES];
+    int rc;
+
+    encode_name(ENGINE_RECORD_BODY, id.client_id, id.seq, name);
+    rc = engine_records_with_prefix(engine, name, sizeof(name), copy_body, &copy, err);
+    return rc == MS_OK && !copy.found ? MS_ENOENT : rc;
+}
+
+int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
+                       const struct sessions_entry *entry, unsigned *flags, struct ms_err *err)
+{
+    uint8_t name[SESSIONS_NAME_BYTES];
+
+    if (entry->body_bytes == 0) {
+        return MS_OK;
+    }
+    if (entry->body_bytes > SESSIONS_BODY_MAX ||
+        session->body_bytes + entry->body_bytes > SESSIONS_BODIES_BYTES_MAX) {
+        *flags |= OUTCOME_BODY_OMITTED;
+        return MS_OK;
+    }
+    *flags |= OUTCOME_BODY_STORED;
+    session->body_bytes += entry->body_bytes;
+    chunk->body_bytes += entry->body_bytes;
+    encode_name(ENGINE_RECORD_BODY, entry->id.client_id, entry->id.seq, name);
+    return engine_record_put(engine, name, sizeof(name), entry->body, entry->body_bytes, err);
+}
+
+/* ---- chunks -------------------------------------------------------------------------------- */
+
+static void encode_chunk(const struct session_chunk *chunk, uint8_t dst[SESSIONS_VALUE_BYTES])
+{
+    ms_le_put_u64(dst, chunk->last_index);
+    ms_le_put_u64(dst + 8, chunk->watermark);
+    for (size_t i = 0; i < SESSIONS_CHUNK; i++) {
+        ms_le_put_u64(dst + SLOTS_OFFSET + 8 * i, chunk->slots[i]);
+    }
+}
+
+int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_err *err)
+{
+    for (size_t i = 0; i < sessions->changed_count; i++) {
+        struct session_chunk_name changed = sessions->changed[i];
+        struct session *session = sessions_get(sessions, changed.client_id);
+        struct session_chunk *chunk =
+            session == NULL ? NULL : session_chunk(session, changed.number);
+        uint8_t name[SESSIONS_NAME_BYTES];
+        uint8_t value[SESSIONS_VALUE_BYTES];
+        int rc;
+
+        encode_name(ENGINE_RECORD_SESSION, changed.client_id, changed.number, name);
+        if (chunk != NULL) {
+            encode_chunk(chunk, value);
+            chunk->dirty = false;
+            rc = engine_record_put(engine, name, sizeof(name), value, sizeof(value), err);
+        } else {
+            rc = engine_record_remove(engine, name, sizeof(name), err);
+        }
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    sessions->changed_count = 0;
+    return MS_OK;
+}
+
+static int corrupt(struct ms_err *err, uint64_t client_id, const char *what)
+{
+    return ms_err_set(err, MS_ECORRUPT, 0, "corrupt session of client %016llx: %s",
+                      (unsigned long long)client_id, what);
+}
+
+static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
+                      const uint8_t *value, struct ms_err *err)
+{
+    struct session *session = sessions_get(sessions, name.client_id);
+    struct session_chunk *chunk = calloc(1, sizeof(*chunk));
+
+    if (chunk == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
+    }
+    chunk->number = name.number;
+    chunk->last_index = ms_le_get_u64(value);
+    chunk->watermark = ms_le_get_u64(value + 8);
+    for (size_t i = 0; i < SESSIONS_CHUNK; i++) {
+        chunk->slots[i] = ms_le_get_u64(value + SLOTS_OFFSET + 8 * i);
+        if (!slot_is_valid(chunk->slots[i])) {
+            free(chunk);
+            return corrupt(err, name.client_id, "unknown result code");
+        }
+    }
+    if (session == NULL) {
+        session = sessions->count == SESSIONS_MAX ? NULL : calloc(1, sizeof(*session));
+        if (session == NULL) {
+            free(chunk);
+            return sessions->count == SESSIONS_MAX
+                       ? corrupt(err, name.client_id, "too many sessions")
+                       : ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
+        }
+        session->client_id = name.client_id;
+        sessions_insert(sessions, session);
+    }
+    if (*session_chunk_ref(session, name.number) != NULL) {
+        free(chunk);
+        return corrupt(err, name.client_id, "chunk numbers are too far apart");
+    }
+    *session_chunk_ref(session, name.number) = chunk;
+    if (chunk->number > session->newest) {
+        session->newest = chunk->number;
+    }
+    if (chunk->last_index > session->last_index) {
+        session->last_index = chunk->last_index;
+    }
+    if (chunk->watermark > session->watermark) {
+        session->watermark = chunk->watermark;
+    }
+    return MS_OK;
+}
+
+static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    struct sessions *sessions = ctx;
+
+    if (name_bytes != SESSIONS_NAME_BYTES || value_bytes != SESSIONS_VALUE_BYTES) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "a session record has an invalid length");
+    }
+    return load_chunk(sessions, decode_name(name), value, err);
+}
+
+/*
+ * Adds the size of a stored operation result to two totals: that of its session, and that of its
+ * chunk (the group of consecutive outcomes that it belongs to). The chunks must already be loaded.
+ */
+static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    const struct sessions *sessions = ctx;
+    struct session_chunk *chunk = NULL;
+    struct session *session;
+    /*
+     * The decoded record name. In a record that holds one operation's result, at.number is the
+     * operation's sequence number and not a chunk number.
+     */
+    struct session_chunk_name at;
+
+    (void)value;
+    if (name_bytes != SESSIONS_NAME_BYTES || value_bytes == 0 || value_bytes > SESSIONS_BODY_MAX) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "a response stored in a client session has an invalid length");
+    }
+    at = decode_name(name);
+    session = sessions_get(sessions, at.client_id);
+    if (session != NULL) {
+        chunk = session_chunk(session, at.number / SESSIONS_CHUNK);
+    }
+    if (chunk == NULL || !has_body(chunk->slots[at.number % SESSIONS_CHUNK])) {
+        return corrupt(err, at.client_id, "a result body has no matching outcome");
+    }
+    chunk->body_bytes += value_bytes;
+    session->body_bytes += value_bytes;
+    return MS_OK;
+}
+
+int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_err *err)
+{
+    static const uint8_t tags[] = {ENGINE_RECORD_SESSION, ENGINE_RECORD_BODY};
+    int rc;
+
+    assert(sessions->count == 0);
+    rc = engine_records_with_prefix(engine, &tags[0], 1, load_record, sessions, err);
+    if (rc == MS_OK) {
+        rc = engine_records_with_prefix(engine, &tags[1], 1, load_body, sessions, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    for (size_t i = 0; i < sessions->count; i++) {
+        const struct session *session = sessions->list[i];
+        uint64_t first = session->watermark / SESSIONS_CHUNK;
+
+        for (size_t k = 0; k < SESSIONS_CHUNKS_MAX; k++) {
+            const struct session_chunk *chunk = session->chunks[k];
+
+            if (chunk != NULL &&
+                (chunk->number < first || chunk->number - first >= SESSIONS_CHUNKS_MAX)) {
+                return corrupt(err, session->client_id, "a chunk is outside the retained range");
+            }
+        }
+    }
+    return MS_OK;
+}
