@@ -120,7 +120,6 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
 {
     struct http_options http_options = *http;
     struct store_options store_options = *store;
-    int rc;
 
     http_options.on_request = on_request;
     http_options.wants_stream = wants_stream;
@@ -128,38 +127,26 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     http_options.on_credentials = on_credentials;
     http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;
     http_options.ctx = apid;
-    rc = http_create(&http_options, &apid->http, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(http_create(&http_options, &apid->http, err));
     store_options.loop =
         (struct store_loop){.watch = watch, .unwatch = unwatch, .loop = apid->http};
-    rc = store_create(&store_options, &apid->store, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = watch_create(&(struct watch_options){.store = apid->store,
-                                              .metrics = store->metrics,
-                                              .status_page = store->status_page,
-                                              .own_status = store->own_status,
-                                              .progress_ms = watches->progress_ms,
-                                              .bytes_max = watches->bytes_max,
-                                              .catch_up_bytes_max = watches->catch_up_bytes_max,
-                                              .has_capacity = streams_have_space,
-                                              .on_sending = count_events,
-                                              .ctx = apid},
-                      &apid->watches, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(store_create(&store_options, &apid->store, err));
+    MS_TRY(watch_create(&(struct watch_options){.store = apid->store,
+                                                .metrics = store->metrics,
+                                                .status_page = store->status_page,
+                                                .own_status = store->own_status,
+                                                .progress_ms = watches->progress_ms,
+                                                .bytes_max = watches->bytes_max,
+                                                .catch_up_bytes_max = watches->catch_up_bytes_max,
+                                                .has_capacity = streams_have_space,
+                                                .on_sending = count_events,
+                                                .ctx = apid},
+                        &apid->watches, err));
     apid->auth_options.store = apid->store;
     apid->auth_options.http = apid->http;
     apid->auth_options.metrics = store->metrics;
     apid->auth_options.status_page = store->status_page;
-    rc = auth_create(&apid->auth_options, &apid->auth, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(auth_create(&apid->auth_options, &apid->auth, err));
     apid->slow_log = (struct slow_log){.metrics = store->metrics, .auth = apid->auth};
     slow_log_set_threshold(&apid->slow_log, 0);
     apid->activity = (struct activity){.auth = apid->auth, .store = apid->store};

@@ -238,12 +238,10 @@ static int map_apply_times(struct process *process, struct ms_err *err)
     if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_CRASHED) {
         return ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
     }
-    rc = ms_shm_create("metastore-apply-times", sizeof(struct apply_times), "", 0, &fd, err);
-    if (rc == MS_OK) {
-        ms_worker_store_fd(process->worker, MS_STORED_APPLY_TIMES, fd);
-        rc = ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
-        (void)close(fd);
-    }
+    MS_TRY(ms_shm_create("metastore-apply-times", sizeof(struct apply_times), "", 0, &fd, err));
+    ms_worker_store_fd(process->worker, MS_STORED_APPLY_TIMES, fd);
+    rc = ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
+    (void)close(fd);
     return rc;
 }
 

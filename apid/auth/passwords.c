@@ -549,11 +549,8 @@ int passwords_verify(struct passwords *passwords, struct password_job *job)
 {
     const uint64_t id = queue_id(passwords, &job->attempt);
     struct login_queue *queue = find_queue(passwords, id);
-    const int rc = queue != NULL ? MS_OK : create_queue(passwords, &job->attempt, id, &queue);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(queue != NULL ? MS_OK : create_queue(passwords, &job->attempt, id, &queue));
     job->queue = queue;
     ms_queue_append(&queue->jobs, &job->node);
     if (!queue->is_active) {

@@ -48,26 +48,22 @@ static int send_end(struct store *store)
 {
     const struct ms_backup_end end = {.request =
                                           store->backups_ended[store->backups_ended_count - 1]};
-    int rc = ms_link_send(&store->storaged.link, MS_IPC_BACKUP_END, &end);
 
-    if (rc == MS_OK) {
-        store->backups_ended_count--;
-        store->backups_count--;
-    }
-    return rc;
+    MS_TRY(ms_link_send(&store->storaged.link, MS_IPC_BACKUP_END, &end));
+    store->backups_ended_count--;
+    store->backups_count--;
+    return MS_OK;
 }
 
 static int send_read(struct store *store, struct store_backup *backup)
 {
     const struct ms_backup_read read = {
         .request = backup->request_id, .offset = backup->offset, .format = backup->format};
-    int rc = ms_link_send(&store->storaged.link, MS_IPC_BACKUP_READ, &read);
 
-    if (rc == MS_OK) {
-        ms_queue_remove(&backup->node);
-        ms_queue_append(&store->backups_sent, &backup->node);
-    }
-    return rc;
+    MS_TRY(ms_link_send(&store->storaged.link, MS_IPC_BACKUP_READ, &read));
+    ms_queue_remove(&backup->node);
+    ms_queue_append(&store->backups_sent, &backup->node);
+    return MS_OK;
 }
 
 void backups_send(struct store *store)

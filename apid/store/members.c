@@ -51,13 +51,11 @@ static int send_one(struct store *store, struct store_member_change *change)
                                            .deadline_ns = change->call.deadline.ns,
                                            .id = change->id,
                                            .operation = change->operation};
-    int rc = ms_link_send_payload(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body,
-                                  change->peer_url, change->peer_url_bytes);
 
-    if (rc == MS_OK) {
-        change->request_id = ++store->last_change;
-    }
-    return rc;
+    MS_TRY(ms_link_send_payload(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body, change->peer_url,
+                                change->peer_url_bytes));
+    change->request_id = ++store->last_change;
+    return MS_OK;
 }
 
 void members_send(struct store *store)

@@ -266,7 +266,6 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     void *fixed;
     void *payload;
     struct ms_command alarm;
-    int rc;
 
     if (proposal->exceeds_quota) {
         alarm = quota_alarm_command(store, command);
@@ -275,11 +274,8 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     command->id =
         (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->inflight.seq};
     command->ack_seq = inflight_ack(&store->proposals);
-    rc = ms_link_begin(&store->raftd.link, MS_IPC_PROPOSE, ms_command_encoded_bytes(command),
-                       &fixed, &payload);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_link_begin(&store->raftd.link, MS_IPC_PROPOSE, ms_command_encoded_bytes(command),
+                         &fixed, &payload));
     body = fixed;
     body->id = command->id;
     body->deadline_ns = proposal->call.deadline.ns;

@@ -41,12 +41,10 @@ int read_result_finish_body(const struct store_read_request *req, enum ms_result
                             const struct ms_result_writer *body)
 {
     struct ms_op_result op;
-    int rc = code == MS_RESULT_OK ? ms_op_result_decode(body->data, body->used, &op) : MS_OK;
 
-    if (rc == MS_OK) {
-        read_result_finish(req, code, code == MS_RESULT_OK ? &op : NULL);
-    }
-    return rc;
+    MS_TRY(code == MS_RESULT_OK ? ms_op_result_decode(body->data, body->used, &op) : MS_OK);
+    read_result_finish(req, code, code == MS_RESULT_OK ? &op : NULL);
+    return MS_OK;
 }
 
 void read_result_finish_history(const struct store_read_request *req, int rc,

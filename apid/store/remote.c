@@ -44,18 +44,15 @@ static int send_get(struct ms_link *link, const struct store_read_request *req)
 static int send_op(struct ms_link *link, struct ms_store_read *body, const struct ms_op *op)
 {
     void *payload;
-    int rc;
 
     body->kind = MS_STORE_READ_OP;
     body->op.page_bytes = op->kind == MS_OP_RANGE ? op->get.page_bytes : 0;
     body->op.bytes_max = op->read.bytes_max;
     body->op.is_outline = op->read.is_outline;
-    rc = ms_link_begin_payload(link, MS_IPC_STORE_READ, body, ms_op_encoded_bytes(op), &payload);
-    if (rc == MS_OK) {
-        ms_op_encode(op, payload);
-        ms_link_commit(link);
-    }
-    return rc;
+    MS_TRY(ms_link_begin_payload(link, MS_IPC_STORE_READ, body, ms_op_encoded_bytes(op), &payload));
+    ms_op_encode(op, payload);
+    ms_link_commit(link);
+    return MS_OK;
 }
 
 static int send_events(struct ms_link *link, struct ms_store_read *body,
@@ -63,23 +60,20 @@ static int send_events(struct ms_link *link, struct ms_store_read *body,
 {
     const struct ms_key_range *range = &request->range;
     void *payload;
-    int rc;
 
     body->kind = MS_STORE_READ_EVENTS;
     body->events.from_revision = request->from.revision;
     body->events.from_sub = request->from.sub;
     body->events.key_bytes = (uint32_t)range->key_bytes;
     body->events.prev_kv = request->prev_kv;
-    rc = ms_link_begin_payload(link, MS_IPC_STORE_READ, body, range->key_bytes + range->end_bytes,
-                               &payload);
-    if (rc == MS_OK) {
-        memcpy(payload, range->key, range->key_bytes);
-        if (range->end_bytes > 0) {
-            memcpy((uint8_t *)payload + range->key_bytes, range->end, range->end_bytes);
-        }
-        ms_link_commit(link);
+    MS_TRY(ms_link_begin_payload(link, MS_IPC_STORE_READ, body, range->key_bytes + range->end_bytes,
+                                 &payload));
+    memcpy(payload, range->key, range->key_bytes);
+    if (range->end_bytes > 0) {
+        memcpy((uint8_t *)payload + range->key_bytes, range->end, range->end_bytes);
     }
-    return rc;
+    ms_link_commit(link);
+    return MS_OK;
 }
 
 static int send_read(struct ms_link *link, const struct store_read_request *req)

@@ -86,10 +86,7 @@ int view_meta(struct view *view, struct ms_store_meta *out)
     if (view->in_transaction || has_current_transaction(view)) {
         return ms_memdb_read_meta(view->read, out);
     }
-    rc = ms_memdb_read_begin(view->read);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_memdb_read_begin(view->read));
     rc = ms_memdb_read_meta(view->read, out);
     ms_memdb_read_end(view->read);
     return rc;
@@ -138,10 +135,10 @@ static int read_op(struct view *view, const struct store_read_request *req, size
 {
     const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     enum ms_result_code code;
-    int rc =
-        ms_read_scheduler_try(&view->scheduler, &reader, req->op, &view->result, &code, read_bytes);
 
-    return rc == MS_OK ? read_result_finish_body(req, code, &view->result) : rc;
+    MS_TRY(ms_read_scheduler_try(&view->scheduler, &reader, req->op, &view->result, &code,
+                                 read_bytes));
+    return read_result_finish_body(req, code, &view->result);
 }
 
 /* ---- transactions ---- */
@@ -192,12 +189,9 @@ static int begin_read(struct view *view)
 
 int view_check_auth(struct view *view)
 {
-    const int rc = begin_read(view);
-
-    if (rc == MS_OK) {
-        ms_memdb_read_end(view->read);
-    }
-    return rc;
+    MS_TRY(begin_read(view));
+    ms_memdb_read_end(view->read);
+    return MS_OK;
 }
 
 int view_step(struct view *view, struct ms_long_read *read)

@@ -204,18 +204,16 @@ static int check_op(struct check *check, const struct ms_op *op);
 
 static int check_txn(struct check *check, const struct ms_op *op)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; rc == MS_OK && i < op->txn.compare_count; i++) {
-        rc = check_range(check, &op->txn.compares[i].range, MS_AUTH_READ);
+    for (size_t i = 0; i < op->txn.compare_count; i++) {
+        MS_TRY(check_range(check, &op->txn.compares[i].range, MS_AUTH_READ));
     }
-    for (size_t i = 0; rc == MS_OK && i < op->txn.success.count; i++) {
-        rc = check_op(check, &op->txn.success.ops[i]);
+    for (size_t i = 0; i < op->txn.success.count; i++) {
+        MS_TRY(check_op(check, &op->txn.success.ops[i]));
     }
-    for (size_t i = 0; rc == MS_OK && i < op->txn.failure.count; i++) {
-        rc = check_op(check, &op->txn.failure.ops[i]);
+    for (size_t i = 0; i < op->txn.failure.count; i++) {
+        MS_TRY(check_op(check, &op->txn.failure.ops[i]));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int check_op(struct check *check, const struct ms_op *op)

@@ -114,11 +114,8 @@ bool ms_password_hash_is_supported(struct ms_bytes hash)
 static int verify_bcrypt(const char *hash, struct ms_bytes password)
 {
     char computed[MS_PASSWORD_HASH_BYTES];
-    const int rc = run_bcrypt(hash, password, computed);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(run_bcrypt(hash, password, computed));
     return sodium_memcmp(computed, hash, BCRYPT_HASH_BYTES) == 0 && !has_nul(password) ? MS_OK
                                                                                        : MS_EPERM;
 }

@@ -293,16 +293,12 @@ int ms_auth_decode(struct ms_auth *auth, const uint8_t *data, size_t len_bytes)
 {
     while (len_bytes > 0) {
         size_t value_bytes;
-        int rc;
 
         if (len_bytes < FRAME_BYTES || ms_le_get_u32(data + 4) > len_bytes - FRAME_BYTES) {
             return MS_ECORRUPT;
         }
         value_bytes = ms_le_get_u32(data + 4);
-        rc = ms_auth_load_record(auth, ms_le_get_u32(data), data + FRAME_BYTES, value_bytes);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(ms_auth_load_record(auth, ms_le_get_u32(data), data + FRAME_BYTES, value_bytes));
         data += FRAME_BYTES + value_bytes;
         len_bytes -= FRAME_BYTES + value_bytes;
     }

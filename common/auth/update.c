@@ -205,7 +205,6 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
     const struct ms_auth_change value = row_of(change);
     const bool exists = ms_auth_find_exact(auth, &value) != NULL;
     uint8_t header[MS_AUTH_HEADER_BYTES];
-    int rc;
 
     *code =
         removes_root(auth, change) ? MS_RESULT_INVALID_AUTH_CHANGE : check(auth, change, exists);
@@ -217,16 +216,13 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
         return MS_OK;
     }
     ms_auth_drop_grants(auth);
-    rc = remove_rows(auth, change, records);
-    if (rc == MS_OK && adds_row(change)) {
+    MS_TRY(remove_rows(auth, change, records));
+    if (adds_row(change)) {
         const struct ms_auth_row *row = ms_auth_insert(auth, &value);
 
-        rc = row == NULL ? MS_ENOMEM
-                         : records->put(records->ctx, (uint32_t)row->node.id, row->encoded,
-                                        row->encoded_bytes);
-    }
-    if (rc != MS_OK) {
-        return rc;
+        MS_TRY(row == NULL ? MS_ENOMEM
+                           : records->put(records->ctx, (uint32_t)row->node.id, row->encoded,
+                                          row->encoded_bytes));
     }
     auth->index = index;
     /* In etcd, neither enabling authentication nor logging in increases the auth revision. */

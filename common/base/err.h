@@ -40,6 +40,24 @@ enum ms_status {
 #undef MS_STATUS_ENUM
 };
 
+/* Evaluates a status, and returns it from the calling function unless it is MS_OK. */
+#define MS_TRY(status)                   \
+    do {                                 \
+        const int try_status = (status); \
+        if (try_status != MS_OK) {       \
+            return try_status;           \
+        }                                \
+    } while (0)
+
+/* Stores a status in the caller's `rc`, and jumps to the cleanup at `label` unless it is MS_OK. */
+#define MS_TRY_GOTO(label, status) \
+    do {                           \
+        rc = (status);             \
+        if (rc != MS_OK) {         \
+            goto label;            \
+        }                          \
+    } while (0)
+
 #define MS_ERR_TEXT_BYTES 512
 
 struct ms_err {

@@ -90,11 +90,8 @@ int ms_config_own_urls(const struct ms_config *config, char dst[static MS_PEER_U
     }
     for (uint64_t i = 0; i < count; i++) {
         struct ms_config_member member;
-        const int rc = ms_config_member_at(config, i, &member);
 
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(ms_config_member_at(config, i, &member));
         if (member.id == config->id || (i + 1 == count && config->join && !config->finds_id)) {
             memcpy(dst, member.peer_urls, strlen(member.peer_urls) + 1);
             return MS_OK;
@@ -106,11 +103,8 @@ int ms_config_own_urls(const struct ms_config *config, char dst[static MS_PEER_U
 int ms_config_own_url(const struct ms_config *config, char *dst, size_t dst_bytes)
 {
     char urls[MS_PEER_URL_BYTES];
-    const int rc = ms_config_own_urls(config, urls);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_config_own_urls(config, urls));
     urls[strcspn(urls, ",")] = '\0';
     if (strlen(urls) >= dst_bytes) {
         return MS_EINVAL;

@@ -158,13 +158,12 @@ static int list_self(const struct ms_config *config, struct entries *out, struct
     const char *name = ms_config_name(config);
     const char *urls = config->advertise_peer_urls;
     struct ms_peer_url url;
-    int rc = MS_OK;
 
     urls = urls[0] != '\0' ? urls : MS_CONFIG_PEER_URL;
-    while (rc == MS_OK && ms_peer_urls_next(&urls, &url)) {
-        rc = add_url(out, name, strlen(name), url.text, err);
+    while (ms_peer_urls_next(&urls, &url)) {
+        MS_TRY(add_url(out, name, strlen(name), url.text, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- DNS SRV discovery ---- */
@@ -272,10 +271,7 @@ int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err)
     if (config->discovery_srv[0] == '\0' || config->initial_cluster[0] != '\0') {
         return MS_OK;
     }
-    rc = query_service(config, is_tls, list, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(query_service(config, is_tls, list, err));
     /* Some servers fail a query for a name that they do not know, so do not depend on this one. */
     rc = query_service(config, !is_tls, list, &other);
     if (rc == MS_EINVAL) {
@@ -285,18 +281,15 @@ int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err)
         ms_log_err(MS_LOG_WARN, "assuming that all members use the same URL scheme", &other);
     }
     memcpy(config->initial_cluster, list, sizeof(list));
-    rc = parse(config, &entries, err);
-    if (rc == MS_OK &&
-        find_entry(&entries, ms_config_name(config), strlen(ms_config_name(config))) == NULL) {
-        rc = ms_err_set(
+    MS_TRY(parse(config, &entries, err));
+    if (find_entry(&entries, ms_config_name(config), strlen(ms_config_name(config))) == NULL) {
+        return ms_err_set(
             err, MS_ENOENT, 0,
             "option --discovery-srv: no SRV record in %s leads to this node's peer URL %s; add one, or correct --advertise-peer-urls",
             config->discovery_srv, config->advertise_peer_urls);
     }
-    if (rc == MS_OK) {
-        ms_log(MS_LOG_INFO, "found the members in DNS", MS_F_STR("members", list));
-    }
-    return rc;
+    ms_log(MS_LOG_INFO, "found the members in DNS", MS_F_STR("members", list));
+    return MS_OK;
 }
 
 /* ---- numbering ---- */

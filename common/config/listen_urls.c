@@ -161,7 +161,6 @@ int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err)
         {"listen-peer-urls", config->listen_peer_urls, ms_config_peers_use_tls(config),
          "--cluster-key-file, --peer-tls-cert or --peer-auto-tls"},
     };
-    int rc = MS_OK;
 
     if (config->listen_client_urls[0] != '\0' &&
         (strcmp(config->listen, MS_DEFAULT_LISTEN) != 0 ||
@@ -169,8 +168,8 @@ int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0,
                           "option --listen-client-urls cannot be used with --listen or --port");
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(options) / sizeof(options[0]); i++) {
-        rc = check_list(&options[i], err);
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        MS_TRY(check_list(&options[i], err));
     }
-    return rc == MS_OK ? check_takeover_hosts(config->takeover_client_urls, err) : rc;
+    return check_takeover_hosts(config->takeover_client_urls, err);
 }

@@ -89,27 +89,12 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
         return ms_err_set(err, MS_EINVAL, 0, "unknown link kind %" PRIu32, info->kind);
     }
     name = kinds[info->kind].ring_name;
-    rc = ms_ring_create(name, &spec, &left[MS_LINK_FD_IN], err);
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc = ms_ring_create(name, &spec, &left[MS_LINK_FD_OUT], err);
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc = create_doorbell(&left[MS_LINK_FD_DOORBELL], err);
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc = create_doorbell(&left[MS_LINK_FD_PEER], err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, ms_ring_create(name, &spec, &left[MS_LINK_FD_IN], err));
+    MS_TRY_GOTO(out, ms_ring_create(name, &spec, &left[MS_LINK_FD_OUT], err));
+    MS_TRY_GOTO(out, create_doorbell(&left[MS_LINK_FD_DOORBELL], err));
+    MS_TRY_GOTO(out, create_doorbell(&left[MS_LINK_FD_PEER], err));
     for (size_t i = 0; i < MS_LINK_FD_COUNT; i++) {
-        rc = duplicate(left[i], &right[opposite[i]], err);
-        if (rc != MS_OK) {
-            goto out;
-        }
+        MS_TRY_GOTO(out, duplicate(left[i], &right[opposite[i]], err));
     }
     memcpy(left_fds, left, sizeof(left));
     memcpy(right_fds, right, sizeof(right));
@@ -154,15 +139,10 @@ int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum m
                         ms_role_name(self_role), info->peer_role);
         goto out;
     }
-    rc = ms_ring_attach(fds[MS_LINK_FD_IN], MS_RING_CONSUMER, info->generation, &attached.in, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc =
-        ms_ring_attach(fds[MS_LINK_FD_OUT], MS_RING_PRODUCER, info->generation, &attached.out, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, ms_ring_attach(fds[MS_LINK_FD_IN], MS_RING_CONSUMER, info->generation,
+                                    &attached.in, err));
+    MS_TRY_GOTO(out, ms_ring_attach(fds[MS_LINK_FD_OUT], MS_RING_PRODUCER, info->generation,
+                                    &attached.out, err));
     attached.doorbell_fd = fds[MS_LINK_FD_DOORBELL];
     attached.peer_fd = fds[MS_LINK_FD_PEER];
     fds[MS_LINK_FD_DOORBELL] = -1;

@@ -457,7 +457,6 @@ int ms_memdb_walker_seek(struct ms_memdb_walker *walker, const uint8_t *key, siz
     static const uint8_t first[1] = {0};
     uint8_t scratch[MS_MEMDB_LMDB_KEY_MAX];
     MDB_val part;
-    int rc;
 
     assert(key_bytes <= MS_KEY_BYTES_MAX);
     walker->depth = 0;
@@ -488,10 +487,9 @@ int ms_memdb_walker_seek(struct ms_memdb_walker *walker, const uint8_t *key, siz
             return MS_ECORRUPT;
         }
     }
-    rc = seek_part(walker, &part);
-    if (rc == MS_OK && after && walker->key_bytes == key_bytes &&
-        memcmp(walker->key, key, key_bytes) == 0) {
-        rc = ms_memdb_walker_next(walker);
+    MS_TRY(seek_part(walker, &part));
+    if (after && walker->key_bytes == key_bytes && memcmp(walker->key, key, key_bytes) == 0) {
+        MS_TRY(ms_memdb_walker_next(walker));
     }
-    return rc;
+    return MS_OK;
 }

@@ -154,10 +154,7 @@ int ms_memdb_attach(MDB_env *env, struct ms_memdb **out, struct ms_err *err)
                         "memory engine: cannot begin a read transaction: %s", mdb_strerror(code));
         goto out;
     }
-    rc = ms_memdb_open_dbs(db, txn, false, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, ms_memdb_open_dbs(db, txn, false, err));
     rc = ms_memdb_load_meta(db, txn, &meta);
     if (rc != MS_OK) {
         (void)ms_err_set(err, rc, 0, "memory engine: %s",
@@ -195,12 +192,10 @@ int ms_memdb_open(const char *directory, struct ms_memdb **out, struct ms_err *e
 {
     struct ms_memdb *db = NULL;
     MDB_env *env = NULL;
-    int rc = ms_memdb_check_files(directory, err);
+    int rc;
     int code;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_memdb_check_files(directory, err));
     code = mdb_env_create(&env);
     if (code == MDB_SUCCESS) {
         code = mdb_env_set_maxdbs(env, MS_MEMDB_DBS);
@@ -216,10 +211,7 @@ int ms_memdb_open(const char *directory, struct ms_memdb **out, struct ms_err *e
                         directory, mdb_strerror(code));
         goto out;
     }
-    rc = ms_memdb_attach(env, &db, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, ms_memdb_attach(env, &db, err));
     db->borrowed = false;
     *out = db;
     env = NULL;
@@ -411,13 +403,8 @@ int ms_memdb_read_record(struct ms_memdb_read *read, const uint8_t *name, size_t
 
 int ms_memdb_read_meta(struct ms_memdb_read *read, struct ms_store_meta *out)
 {
-    int rc;
-
     assert(read->begun);
-    rc = ensure_meta(read);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ensure_meta(read));
     *out = (struct ms_store_meta){
         .applied = read->meta.applied,
         .applied_term = read->meta.applied_term,
@@ -431,15 +418,10 @@ int ms_memdb_read_meta(struct ms_memdb_read *read, struct ms_store_meta *out)
 /* Returns MS_OK if revision is readable, MS_EINVAL if it is in the future, or MS_ECOMPACTED. */
 static int check_revision(struct ms_memdb_read *read, uint64_t revision)
 {
-    int rc;
-
     if (revision == 0) {
         return MS_OK;
     }
-    rc = ensure_meta(read);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ensure_meta(read));
     if (revision > read->meta.revision) {
         return MS_EINVAL;
     }
@@ -451,26 +433,21 @@ int ms_memdb_get(struct ms_memdb_read *read, const uint8_t *key, size_t key_byte
 {
     struct ms_memdb_rev rev;
     MDB_cursor *at;
-    int rc;
 
     assert(read->begun);
     if (key_bytes == 0 || key_bytes > MS_KEY_BYTES_MAX) {
         return MS_EINVAL;
     }
-    rc = check_revision(read, revision);
-    if (rc == MS_OK && key_bytes > MS_MEMDB_ROOT_CHUNK) {
-        rc = ensure_branches_cursor(read);
+    MS_TRY(check_revision(read, revision));
+    if (key_bytes > MS_MEMDB_ROOT_CHUNK) {
+        MS_TRY(ensure_branches_cursor(read));
     }
-    if (rc == MS_OK) {
-        rc = ms_memdb_find_key(&read->cursors, key, key_bytes, &at);
+    MS_TRY(ms_memdb_find_key(&read->cursors, key, key_bytes, &at));
+    MS_TRY(ms_memdb_rev_at(at, revision, &rev));
+    if (rev.tombstone) {
+        return MS_ENOENT;
     }
-    if (rc == MS_OK) {
-        rc = ms_memdb_rev_at(at, revision, &rev);
-    }
-    if (rc == MS_OK && rev.tombstone) {
-        rc = MS_ENOENT;
-    }
-    return rc == MS_OK ? ms_memdb_load_change(&read->cursors, &rev, key, key_bytes, out) : rc;
+    return ms_memdb_load_change(&read->cursors, &rev, key, key_bytes, out);
 }
 
 /*
@@ -559,13 +536,9 @@ int ms_memdb_history(struct ms_memdb_read *read, const struct ms_history_pos *fr
     MDB_val key = {ms_memdb_history_key(&rev, name), name};
     MDB_val value;
     int code;
-    int rc;
 
     assert(read->begun);
-    rc = ensure_meta(read);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ensure_meta(read));
     if (from->revision < read->meta.compact_revision ||
         (read->meta.compacted_to > 0 && from->revision <= read->meta.compacted_to)) {
         return MS_ECOMPACTED;

@@ -71,7 +71,6 @@ int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *em
     has_kv = ms_kv_list_next(&list, &kv);
     while (has_kv) {
         struct ms_event event = {.kv = kv, .deleted = kv.version == 0};
-        int rc;
 
         has_kv = ms_kv_list_next(&list, &kv);
         if (has_kv && kv.mod_revision < event.kv.mod_revision) {
@@ -79,10 +78,7 @@ int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *em
             event.prev = kv;
             has_kv = ms_kv_list_next(&list, &kv);
         }
-        rc = emit(ctx, &event);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(emit(ctx, &event));
     }
     *out = (struct ms_events_page){
         .next = {.revision = header.next_revision, .sub = header.next_sub},

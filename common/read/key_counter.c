@@ -194,21 +194,18 @@ int ms_key_counter_run(struct ms_key_counter *counter, const struct ms_kv_reader
                        uint64_t *keys)
 {
     const struct ms_key_counter_options *options = &counter->options;
-    int rc = counter->current == NULL ? begin(counter, reader) : MS_OK;
 
-    while (rc == MS_OK && counter->current->scan_count > 0) {
+    MS_TRY(counter->current == NULL ? begin(counter, reader) : MS_OK);
+    while (counter->current->scan_count > 0) {
         struct tally *tally = counter->current;
         const struct ms_scan scan = tally->scans[tally->scan_count - 1];
 
-        rc = reader->walk(reader->ctx, &scan, on_key, counter);
-        if (rc == MS_OK && counter->turn_left > 0) {
+        MS_TRY(reader->walk(reader->ctx, &scan, on_key, counter));
+        if (counter->turn_left > 0) {
             tally->scan_count--;
-        } else if (rc == MS_OK) {
+        } else {
             next_turn(counter);
         }
-    }
-    if (rc != MS_OK) {
-        return rc;
     }
     if (counter->current == &counter->direct) {
         *keys = options->counted + counter->direct.keys;

@@ -443,15 +443,11 @@ int ms_range_reader_run(struct ms_range_reader *reader, const struct ms_kv_reade
         return MS_ECOMPACTED;
     }
     query->summary.revision = meta.revision;
-    rc = ms_key_range_is_single(&op->range) ? read_single(query) : read_range(reader);
-    if (rc == MS_OK) {
-        rc = query->rc;
-    }
-    if (rc == MS_OK) {
-        query->summary.more = query->matched > query->summary.emitted;
-        *out = query->summary;
-    }
-    return rc;
+    MS_TRY(ms_key_range_is_single(&op->range) ? read_single(query) : read_range(reader));
+    MS_TRY(query->rc);
+    query->summary.more = query->matched > query->summary.emitted;
+    *out = query->summary;
+    return MS_OK;
 }
 
 int ms_range_read(const struct ms_kv_reader *kv_reader, const struct ms_op *op, ms_range_emit *emit,

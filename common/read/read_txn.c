@@ -230,7 +230,6 @@ static int read_range(const struct query *query, const struct ms_op *op,
 {
     struct ms_op_reader *reader = query->reader;
     struct ms_range_summary found;
-    int rc;
 
     if (reader->range == NULL) {
         reader->range = begin_range(reader, op);
@@ -238,19 +237,17 @@ static int read_range(const struct query *query, const struct ms_op *op,
     if (reader->range == NULL) {
         return MS_ENOMEM;
     }
-    rc = ms_range_reader_run(reader->range, query->kv_reader, &found);
-    if (rc == MS_OK) {
-        ms_range_reader_destroy(reader->range);
-        reader->range = NULL;
-        out->flags = found.more ? MS_OP_RESULT_MORE : 0;
-        out->keys = found.count;
-        out->count = found.emitted;
-    }
-    if (rc == MS_OK && reader->is_outline) {
+    MS_TRY(ms_range_reader_run(reader->range, query->kv_reader, &found));
+    ms_range_reader_destroy(reader->range);
+    reader->range = NULL;
+    out->flags = found.more ? MS_OP_RESULT_MORE : 0;
+    out->keys = found.count;
+    out->count = found.emitted;
+    if (reader->is_outline) {
         out->count = 1 + (ms_range_is_sorted(op) ? found.emitted : 0);
-        rc = ms_outline_write_totals(reader->writer, &reader->outline);
+        MS_TRY(ms_outline_write_totals(reader->writer, &reader->outline));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int read_op(const struct query *query, const struct ms_op *op, size_t depth);
@@ -265,21 +262,14 @@ static int read_txn(const struct query *query, const struct ms_op *op, size_t de
     assert(depth < MS_TXN_DEPTH_MAX);
     for (; level->compares < op->txn.compare_count && !level->compare_failed; level->compares++) {
         bool holds = false;
-        int rc = read_compare(query->kv_reader, &query->reader->has_compared,
-                              &op->txn.compares[level->compares], &holds);
 
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(read_compare(query->kv_reader, &query->reader->has_compared,
+                            &op->txn.compares[level->compares], &holds));
         level->compare_failed = !holds;
     }
     list = level->compare_failed ? &op->txn.failure : &op->txn.success;
     for (; level->ops < list->count; level->ops++) {
-        int rc = read_op(query, &list->ops[level->ops], depth + 1);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(read_op(query, &list->ops[level->ops], depth + 1));
     }
     out->flags = level->compare_failed ? 0 : MS_OP_RESULT_SUCCEEDED;
     out->count = list->count;

@@ -34,9 +34,9 @@ static int add_item(const struct scan *scan, const struct ms_kv *kv, size_t size
                     bool is_history)
 {
     const struct item_header header = {(uint32_t)size_bytes, (uint16_t)kv->key_bytes, is_history};
-    const int rc = ms_result_bytes(scan->page, (const uint8_t *)&header, sizeof(header));
 
-    return rc == MS_OK ? ms_result_bytes(scan->page, kv->key, kv->key_bytes) : rc;
+    MS_TRY(ms_result_bytes(scan->page, (const uint8_t *)&header, sizeof(header)));
+    return ms_result_bytes(scan->page, kv->key, kv->key_bytes);
 }
 
 static int on_event(void *ctx, const struct ms_event *event)
@@ -102,26 +102,25 @@ static int read_keys(const struct ms_kv_reader *reader, struct scan *scan)
                                   .prefix_bytes = start.prefix_bytes,
                                   .without_values = true,
                                   .include_deleted = true};
-    int rc;
 
     scan->cursor->phase = MS_SIZE_DONE;
-    rc = reader->walk(reader->ctx, &range, on_key, scan);
-    return rc == MS_OK ? scan->status : rc;
+    MS_TRY(reader->walk(reader->ctx, &range, on_key, scan));
+    return scan->status;
 }
 
 int ms_size_scan_read(const struct ms_kv_reader *reader, struct ms_size_cursor *cursor,
                       struct ms_result_writer *page)
 {
     struct scan scan = {.cursor = cursor, .page = page};
-    int rc;
 
     if (cursor->key_bytes > MS_KEY_BYTES_MAX || cursor->prefix_bytes > cursor->key_bytes) {
         return MS_EPROTO;
     }
     page->used = 0;
     page->limit = MS_RESULT_BODY_MAX;
-    rc = cursor->phase == MS_SIZE_HISTORY ? read_history(reader, &scan) : read_keys(reader, &scan);
-    return rc == MS_OK ? ms_result_bytes(page, (const uint8_t *)cursor, sizeof(*cursor)) : rc;
+    MS_TRY(cursor->phase == MS_SIZE_HISTORY ? read_history(reader, &scan)
+                                            : read_keys(reader, &scan));
+    return ms_result_bytes(page, (const uint8_t *)cursor, sizeof(*cursor));
 }
 
 int ms_size_scan_add(struct ms_usage *usage, const uint8_t *page, size_t page_bytes,

@@ -287,16 +287,12 @@ int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listen
     struct sock_filter instructions[BPF_MAXINSNS];
     struct sock_fprog program = {.filter = instructions};
     const uint32_t action = SECCOMP_RET_USER_NOTIF;
-    int rc;
 
     /* Ask the kernel first, because libseccomp fails without giving a reason. */
     if (syscall(SYS_seccomp, SECCOMP_GET_ACTION_AVAIL, 0, &action) != 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot use seccomp filters" SECCOMP_HINT);
     }
-    rc = compile(role, has_unix_peers, &program, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(compile(role, has_unix_peers, &program, err));
     /*
      * By default, older kernels enable a slow Spectre mitigation for every process that uses
      * seccomp. SPEC_ALLOW prevents that.

@@ -34,12 +34,10 @@ int ms_event_page_create(int *out_fd, struct ms_err *err)
 int ms_event_page_map(int fd, bool writable, struct ms_event_page **out, struct ms_err *err)
 {
     void *memory;
-    const int rc = ms_shm_map(fd, sizeof(**out), writable, &memory, err);
 
-    if (rc == MS_OK) {
-        *out = memory;
-    }
-    return rc;
+    MS_TRY(ms_shm_map(fd, sizeof(**out), writable, &memory, err));
+    *out = memory;
+    return MS_OK;
 }
 
 void ms_event_page_unmap(struct ms_event_page *page)

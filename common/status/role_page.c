@@ -43,16 +43,12 @@ int ms_role_page_map(const struct ms_role_page_kind *kind, enum ms_role writer,
 {
     struct ms_shm_part parts[MS_ROLE_COUNT];
     void *page;
-    int rc;
 
     for (int role = 0; role < MS_ROLE_COUNT; role++) {
         parts[role] = (struct ms_shm_part){
             .fd = fds[role], .writable = writer == MS_EVERY_ROLE || role == (int)writer};
     }
-    rc = ms_shm_map_parts(parts, MS_ROLE_COUNT, MS_ROLE_PART_BYTES, &page, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_shm_map_parts(parts, MS_ROLE_COUNT, MS_ROLE_PART_BYTES, &page, err));
     /* A plain read is enough, because the number was written before the memfd was shared. */
     if (memcmp(page, &kind->magic, sizeof(kind->magic)) != 0) {
         ms_role_page_unmap(page);

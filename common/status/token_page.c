@@ -23,12 +23,10 @@ int ms_token_page_create(int *out_fd, struct ms_err *err)
 int ms_token_page_map(int fd, struct ms_token_page **out, struct ms_err *err)
 {
     void *memory;
-    const int rc = ms_shm_map(fd, sizeof(**out), true, &memory, err);
 
-    if (rc == MS_OK) {
-        *out = memory;
-    }
-    return rc;
+    MS_TRY(ms_shm_map(fd, sizeof(**out), true, &memory, err));
+    *out = memory;
+    return MS_OK;
 }
 
 void ms_token_page_unmap(struct ms_token_page *page)

@@ -278,11 +278,11 @@ static int use_trust(SSL_CTX *context, const struct ms_tls_bundle *bundle, SSL_C
     if (rc != MS_OK || bundle->files[MS_TLS_CRL].len_bytes == 0) {
         return rc;
     }
-    rc = use_crls(context, bundle, err);
-    if (rc == MS_OK && !ms_tls_mark_revoked_cas(SSL_CTX_get_cert_store(context))) {
-        rc = file_error(bundle, MS_TLS_CRL, err);
+    MS_TRY(use_crls(context, bundle, err));
+    if (!ms_tls_mark_revoked_cas(SSL_CTX_get_cert_store(context))) {
+        MS_TRY(file_error(bundle, MS_TLS_CRL, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int verify_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle *bundle,
@@ -290,11 +290,13 @@ static int verify_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle 
 {
     const int if_missing =
         bundle->settings->allows_no_certificate != 0 ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
-    int rc = use_trust(context, bundle, accepting, err);
+    int rc;
 
-    if (rc == MS_OK && !ms_tls_allow_names(context, bundle->settings->allowed_names)) {
+    MS_TRY_GOTO(out, use_trust(context, bundle, accepting, err));
+    if (!ms_tls_allow_names(context, bundle->settings->allowed_names)) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "cannot create a TLS context: out of memory");
     }
+out:
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | if_missing, NULL);
     SSL_CTX_set_cert_verify_callback(context, ms_tls_verify, NULL);
     /*
@@ -383,24 +385,23 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
         accepting != NULL && bundle->files[MS_TLS_CLIENT_CERT].len_bytes > 0 ? MS_TLS_CLIENT_CERT
                                                                              : MS_TLS_CERT;
     const bool has_certificate = bundle->files[own].len_bytes > 0;
-    int rc;
 
     SSL_CTX_set_min_proto_version(context, only_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION);
     SSL_CTX_set_max_proto_version(context, bundle->settings->no_tls_1_3 ? TLS1_2_VERSION : 0);
     SSL_CTX_set_options(context, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION |
                                      SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
-    rc = use_cipher_suites(context, bundle->settings, err);
-    if (rc == MS_OK && has_certificate) {
-        rc = use_certificates(context, bundle, own, add_to_chain, err);
+    MS_TRY(use_cipher_suites(context, bundle->settings, err));
+    if (has_certificate) {
+        MS_TRY(use_certificates(context, bundle, own, add_to_chain, err));
     }
-    if (rc == MS_OK && has_certificate) {
-        rc = use_key(context, bundle, own, err);
+    if (has_certificate) {
+        MS_TRY(use_key(context, bundle, own, err));
     }
-    if (rc == MS_OK && verify == MS_TLS_VERIFY_PEER && bundle->files[MS_TLS_CA].len_bytes > 0) {
-        rc = verify_peer_certificate(context, bundle, accepting, err);
+    if (verify == MS_TLS_VERIFY_PEER && bundle->files[MS_TLS_CA].len_bytes > 0) {
+        MS_TRY(verify_peer_certificate(context, bundle, accepting, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX *accepting, SSL_CTX **out,
@@ -408,11 +409,9 @@ static int create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX *accepting, 
 {
     struct ms_tls_bundle bundle;
     SSL_CTX *context;
-    int rc = ms_tls_bundle_map(bundle_fd, &bundle, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_tls_bundle_map(bundle_fd, &bundle, err));
     ERR_clear_error();
     context = SSL_CTX_new(TLS_method());
     if (context == NULL) {

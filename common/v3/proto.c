@@ -229,7 +229,6 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
         const struct v3_field *field;
         unsigned wire_type;
         uint64_t number;
-        int rc;
 
         if (!read_tag(reader, &number, &wire_type)) {
             return reject(reader, type, "invalid field number");
@@ -241,10 +240,7 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
             }
             continue;
         }
-        rc = read_field(reader, type, field, wire_type, message);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(read_field(reader, type, field, wire_type, message));
     }
     return MS_OK;
 }
@@ -257,14 +253,11 @@ static int decode(const struct v3_type *type, struct ms_bytes *text, struct v3_a
                             .arena = arena,
                             .err = err,
                             .depth = 1};
-    int rc;
 
     memset(message, 0, type->struct_bytes);
-    rc = read_message(&reader, type, message);
-    if (rc == MS_OK) {
-        *text = (struct ms_bytes){.data = reader.end};
-    }
-    return rc;
+    MS_TRY(read_message(&reader, type, message));
+    *text = (struct ms_bytes){.data = reader.end};
+    return MS_OK;
 }
 
 /* ---- reading without a schema --------------------------------------------------------------- */

@@ -60,9 +60,8 @@ static int make_voter(struct tracker *tracker, node_id id, raft_index last_index
     struct progress *progress = tracker_find(tracker, id);
 
     if (progress == NULL) {
-        int rc = add_peer(tracker, id, last_index, false);
-
-        return rc != MS_OK ? rc : core_ids_add(&tracker->conf.voters, id);
+        MS_TRY(add_peer(tracker, id, last_index, false));
+        return core_ids_add(&tracker->conf.voters, id);
     }
     progress->is_learner = false;
     core_ids_remove(&tracker->conf.learners, id);
@@ -82,9 +81,8 @@ static int make_learner(struct tracker *tracker, node_id id, raft_index last_ind
     struct progress *progress = tracker_find(tracker, id);
 
     if (progress == NULL) {
-        int rc = add_peer(tracker, id, last_index, true);
-
-        return rc != MS_OK ? rc : core_ids_add(&tracker->conf.learners, id);
+        MS_TRY(add_peer(tracker, id, last_index, true));
+        return core_ids_add(&tracker->conf.learners, id);
     }
     if (progress->is_learner) {
         return MS_OK;
@@ -164,16 +162,12 @@ int confchange_simple(struct tracker *tracker, raft_index last_index,
                       const struct raft_change *changes, size_t count, const char **reason)
 {
     struct raft_ids before = tracker->conf.voters;
-    int rc;
 
     if (is_joint(tracker)) {
         *reason = "can't apply simple config change in joint config";
         return MS_EINVAL;
     }
-    rc = apply_changes(tracker, last_index, changes, count, reason);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(apply_changes(tracker, last_index, changes, count, reason));
     /*
      * Reject a change of more than one voter, because the old and new majorities might then not
      * overlap (Raft thesis 4.1).
@@ -188,8 +182,6 @@ int confchange_simple(struct tracker *tracker, raft_index last_index,
 int confchange_enter_joint(struct tracker *tracker, raft_index last_index, bool auto_leave,
                            const struct raft_change *changes, size_t count, const char **reason)
 {
-    int rc;
-
     if (is_joint(tracker)) {
         *reason = "config is already joint";
         return MS_EINVAL;
@@ -199,10 +191,7 @@ int confchange_enter_joint(struct tracker *tracker, raft_index last_index, bool 
         return MS_EINVAL;
     }
     tracker->conf.voters_outgoing = tracker->conf.voters;
-    rc = apply_changes(tracker, last_index, changes, count, reason);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(apply_changes(tracker, last_index, changes, count, reason));
     tracker->conf.auto_leave = auto_leave;
     return MS_OK;
 }
@@ -291,11 +280,8 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 {
     for (size_t i = 0; i < ids->count; i++) {
         struct raft_change change = {.type = type, .id = ids->ids[i]};
-        int rc = confchange_simple(tracker, last_index, &change, 1, reason);
 
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(confchange_simple(tracker, last_index, &change, 1, reason));
     }
     return MS_OK;
 }
@@ -326,8 +312,6 @@ static int enter_incoming(struct tracker *tracker, raft_index last_index,
 int confchange_restore(struct tracker *tracker, raft_index last_index,
                        const struct raft_conf_state *conf, const char **reason)
 {
-    int rc;
-
     assert(tracker->count == 0);
     if (!ids_valid(&conf->voters) || !ids_valid(&conf->voters_outgoing) ||
         !ids_valid(&conf->learners) || !ids_valid(&conf->learners_next)) {
@@ -336,18 +320,11 @@ int confchange_restore(struct tracker *tracker, raft_index last_index,
     }
     memset(&tracker->conf, 0, sizeof(tracker->conf));
     if (conf->voters_outgoing.count > 0) {
-        rc = apply_each(tracker, last_index, RAFT_ADD_VOTER, &conf->voters_outgoing, reason);
-        if (rc == MS_OK) {
-            rc = enter_incoming(tracker, last_index, conf, reason);
-        }
+        MS_TRY(apply_each(tracker, last_index, RAFT_ADD_VOTER, &conf->voters_outgoing, reason));
+        MS_TRY(enter_incoming(tracker, last_index, conf, reason));
     } else {
-        rc = apply_each(tracker, last_index, RAFT_ADD_VOTER, &conf->voters, reason);
-        if (rc == MS_OK) {
-            rc = apply_each(tracker, last_index, RAFT_ADD_LEARNER, &conf->learners, reason);
-        }
-    }
-    if (rc != MS_OK) {
-        return rc;
+        MS_TRY(apply_each(tracker, last_index, RAFT_ADD_VOTER, &conf->voters, reason));
+        MS_TRY(apply_each(tracker, last_index, RAFT_ADD_LEARNER, &conf->learners, reason));
     }
     if (!same_members(&conf->voters, &tracker->conf.voters) ||
         !same_members(&conf->voters_outgoing, &tracker->conf.voters_outgoing) ||

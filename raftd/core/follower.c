@@ -169,12 +169,8 @@ static int forward_proposal(struct raft *raft, const struct raft_message *messag
     if (message->entries.block != NULL) {
         entries = raft_slice_ref(&message->entries);
     } else {
-        int rc = raft_slice_create(&raft->options.alloc, message->entries.entries,
-                                   message->entries.count, &entries);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(raft_slice_create(&raft->options.alloc, message->entries.entries,
+                                 message->entries.count, &entries));
     }
     core_outbox_forward(raft, message, raft->lead, &entries);
     return MS_OK;

@@ -114,11 +114,9 @@ int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *cha
 {
     const char *reason = "";
     struct tracker next;
-    int rc = core_reserve(raft, 0, false);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(core_reserve(raft, 0, false));
     next = raft->tracker;
     rc = confchange_apply(&next, raftlog_last_index(&raft->log), change, &reason);
     if (rc != MS_OK) {
@@ -129,14 +127,9 @@ int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *cha
      * Reserve more space in the message queue. core_reserve() sized the queue for the current
      * members, but the new configuration might have more members.
      */
-    rc = core_list_reserve(&raft->options.alloc, &raft->messages,
-                           3 * next.count + raft->reads.count);
-    if (rc == MS_OK) {
-        rc = reserve_windows(raft, &next);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(core_list_reserve(&raft->options.alloc, &raft->messages,
+                             3 * next.count + raft->reads.count));
+    MS_TRY(reserve_windows(raft, &next));
     core_member_switch(raft, &next);
     if (conf != NULL) {
         *conf = raft->tracker.conf;

@@ -200,22 +200,19 @@ static int reserve_ready(struct raft *raft, struct message_list *responses)
 {
     const struct raft_alloc *alloc = &raft->options.alloc;
     size_t moved = raft->after_append.count;
-    int rc;
 
     if (!raft->options.async_storage) {
         /* The caller must call raft_advance() after each raft_ready(). */
         assert(raft->on_advance.count == 0);
-        rc = core_list_reserve(alloc, &raft->messages, moved);
-        return rc != MS_OK ? rc : core_list_reserve(alloc, &raft->on_advance, moved + 2);
+        MS_TRY(core_list_reserve(alloc, &raft->messages, moved));
+        return core_list_reserve(alloc, &raft->on_advance, moved + 2);
     }
-    rc = core_list_reserve(alloc, &raft->messages, 2);
-    if (rc == MS_OK) {
-        rc = core_list_reserve(alloc, &raft->after_append, 1);
+    MS_TRY(core_list_reserve(alloc, &raft->messages, 2));
+    MS_TRY(core_list_reserve(alloc, &raft->after_append, 1));
+    if (raftlog_has_committed(&raft->log, false)) {
+        MS_TRY(core_list_reserve(alloc, responses, 1));
     }
-    if (rc == MS_OK && raftlog_has_committed(&raft->log, false)) {
-        rc = core_list_reserve(alloc, responses, 1);
-    }
-    return rc;
+    return MS_OK;
 }
 
 int raft_ready(struct raft *raft, struct raft_ready *out)
@@ -279,11 +276,8 @@ int raft_advance(struct raft *raft)
     assert(!raft->options.async_storage);
     while (raft->advanced < raft->on_advance.count) {
         struct raft_message *message = &raft->on_advance.items[raft->advanced];
-        int rc = core_reserve(raft, 0, false);
 
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(core_reserve(raft, 0, false));
         (void)core_step_event(raft, message); /* Locally generated messages are never rejected. */
         raft_message_release(&raft->options.alloc, message);
         raft->advanced++;

@@ -59,11 +59,7 @@ int core_ids_union(const struct raft_ids *a, const struct raft_ids *b, struct ra
     struct raft_ids all = *a;
 
     for (size_t i = 0; i < b->count; i++) {
-        int rc = core_ids_add(&all, b->ids[i]);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(core_ids_add(&all, b->ids[i]));
     }
     *out = all;
     return MS_OK;

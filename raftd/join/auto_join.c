@@ -368,11 +368,7 @@ static int run(struct auto_join *join, const struct auto_join_fds *fds)
     const uint64_t listen_ms = peers_redial_ms(join->transport.peers);
 
     for (size_t i = 0; i < fds->listener_count; i++) {
-        const int rc = peers_add_listener(join->transport.peers, fds->listeners[i], join->err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(peers_add_listener(join->transport.peers, fds->listeners[i], join->err));
     }
     join->listed_count = join->transport.contact_count;
     uv_update_time(&join->transport.loop);
@@ -403,11 +399,9 @@ int auto_join_run(struct ms_offline_request *request, const struct auto_join_fds
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "this node has no peer URL");
     }
-    rc = lookup_transport_init(&join.transport, config, &events, fds->bundle, err);
-    if (rc == MS_OK) {
-        rc = run(&join, fds);
-        *next_step = join.next_step;
-        lookup_transport_fini(&join.transport);
-    }
+    MS_TRY(lookup_transport_init(&join.transport, config, &events, fds->bundle, err));
+    rc = run(&join, fds);
+    *next_step = join.next_step;
+    lookup_transport_fini(&join.transport);
     return rc;
 }

@@ -102,10 +102,7 @@ int lookup_run(struct ms_config *config, int bundle_fd, struct ms_err *err)
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "this node has no peer URL");
     }
-    rc = lookup_transport_init(&lookup.transport, config, &events, bundle_fd, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(lookup_transport_init(&lookup.transport, config, &events, bundle_fd, err));
     lookup.rc = ms_err_set(err, MS_ETIMEDOUT, 0,
                            "cannot join: no other member in --initial-cluster responded; check "
                            "that the cluster is running, and see the warnings above");

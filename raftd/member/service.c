@@ -416,13 +416,9 @@ int member_service_handle_control(struct member_service *service, node_id from,
     struct member_peer_response peer_response;
     struct member_outcome outcome;
     struct request *request;
-    int rc;
 
     if (kind == PEERS_CONTROL_MEMBER_REQUEST) {
-        rc = member_codec_decode_request(data, len_bytes, &peer_request);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(member_codec_decode_request(data, len_bytes, &peer_request));
         member_leader_refresh(&service->leader, now);
         member_leader_decide(&service->leader, from, &peer_request, service->applied, &outcome);
         if (outcome.code != MS_MEMBER_OK || outcome.index != 0) {
@@ -430,10 +426,7 @@ int member_service_handle_control(struct member_service *service, node_id from,
         }
         return MS_OK;
     }
-    rc = member_codec_decode_response(data, len_bytes, &peer_response);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(member_codec_decode_response(data, len_bytes, &peer_response));
     request = find_request(service, &peer_response.id);
     if (request == NULL || request->sent_to != from || request->attempt != peer_response.attempt ||
         request->sent_term == 0 || request->done_index != 0) {

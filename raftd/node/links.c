@@ -96,11 +96,9 @@ static void link_failed(struct raftd_links *links, uint32_t doorbell, int rc)
 static int handle_entries(struct raftd_links *links, const struct ms_ipc_message *message)
 {
     struct log_reader_result response;
-    int rc = log_reader_handle(&links->storage->reader, message, &response);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(log_reader_handle(&links->storage->reader, message, &response));
     if (!raftd_has_core(links->env)) {
         /*
          * During startup, raftd requests only entries that have not been applied. Such entries

@@ -41,17 +41,15 @@ static void reset_to_snapshot(struct ready_handler *handler, const struct raft_s
 
 static int append(struct ready_handler *handler, struct raft_message *message)
 {
-    int rc;
-
     if (message->snapshot != NULL) {
         reset_to_snapshot(handler, message->snapshot);
     }
     if (message->snapshot != NULL || message->entries.count > 0) {
         admission_set_bootstrapping(handler->admission, false);
     }
-    rc = entry_store_append(&handler->storage->store, message->entries.entries,
-                            message->entries.count);
-    return rc != MS_OK ? rc : log_client_append(&handler->storage->log, message, handler->env->now);
+    MS_TRY(entry_store_append(&handler->storage->store, message->entries.entries,
+                              message->entries.count));
+    return log_client_append(&handler->storage->log, message, handler->env->now);
 }
 
 /*

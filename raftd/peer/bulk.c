@@ -116,14 +116,12 @@ int peer_bulk_on_part(struct peer_connection *connection, const struct peer_fram
 {
     struct peer_compressor *compressor = &connection->peers->compressor;
     size_t len_bytes = 0;
-    int rc;
 
     if (frame->type == PEER_FRAME_PART) {
         return peer_frame_feed(&connection->parts, frame->payload, frame->len_bytes);
     }
-    rc = peer_decompress(compressor, frame->payload, frame->len_bytes, &len_bytes);
-    return rc == MS_OK ? peer_frame_feed(&connection->parts, compressor->decompressed, len_bytes)
-                       : rc;
+    MS_TRY(peer_decompress(compressor, frame->payload, frame->len_bytes, &len_bytes));
+    return peer_frame_feed(&connection->parts, compressor->decompressed, len_bytes);
 }
 
 /* ---- progress ---- */

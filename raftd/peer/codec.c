@@ -182,25 +182,24 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
 {
     const struct raft_slice *entries = &message->entries;
     uint8_t header[PEER_CODEC_MESSAGE_BYTES];
-    int rc;
 
     assert(peer_codec_is_sendable(message->type) && message->snapshot == NULL &&
            message->response_count == 0);
 
     put_header(message, header);
-    rc = peer_queue_copy(queue, header, sizeof(header));
-    for (size_t i = 0; rc == MS_OK && i < entries->count; i++) {
+    MS_TRY(peer_queue_copy(queue, header, sizeof(header)));
+    for (size_t i = 0; i < entries->count; i++) {
         uint8_t row[PEER_CODEC_ENTRY_BYTES];
 
         put_entry(&entries->entries[i], row);
-        rc = peer_queue_copy(queue, row, sizeof(row));
+        MS_TRY(peer_queue_copy(queue, row, sizeof(row)));
     }
-    for (size_t i = 0; rc == MS_OK && i < entries->count; i++) {
+    for (size_t i = 0; i < entries->count; i++) {
         const struct raft_entry *entry = &entries->entries[i];
 
-        rc = peer_queue_borrow(queue, entry->data, entry->len_bytes, entry->owner);
+        MS_TRY(peer_queue_borrow(queue, entry->data, entry->len_bytes, entry->owner));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Decodes the fixed header of a message, and stores its entry count in *count. */
@@ -299,20 +298,16 @@ static int get_entries(const struct raft_alloc *alloc, const uint8_t *rows, uint
     if (owner == NULL && len_bytes > 0) {
         uint8_t *copied;
 
-        rc = raft_buffer_create(alloc, len_bytes, &copy, &copied);
-        if (rc != MS_OK) {
-            goto out;
-        }
+        MS_TRY_GOTO(out, raft_buffer_create(alloc, len_bytes, &copy, &copied));
         memcpy(copied, data, len_bytes);
         data = copied;
         owner = copy;
     }
-    for (uint32_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = get_entry(rows + (size_t)i * PEER_CODEC_ENTRY_BYTES, &data, &left, owner, &entries[i]);
+    for (uint32_t i = 0; i < count; i++) {
+        MS_TRY_GOTO(out, get_entry(rows + (size_t)i * PEER_CODEC_ENTRY_BYTES, &data, &left, owner,
+                                   &entries[i]));
     }
-    if (rc == MS_OK) {
-        rc = left == 0 ? raft_slice_create(alloc, entries, count, out) : MS_EPROTO;
-    }
+    rc = left == 0 ? raft_slice_create(alloc, entries, count, out) : MS_EPROTO;
 
 out:
     raft_buffer_release(copy);
@@ -327,26 +322,19 @@ int peer_codec_get_message(const struct raft_alloc *alloc, const uint8_t *bytes,
     struct raft_message message;
     uint32_t count;
     size_t rest;
-    int rc;
 
     if (len_bytes < PEER_CODEC_MESSAGE_BYTES) {
         return MS_EPROTO;
     }
-    rc = get_header(bytes, from, to, &message, &count);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(get_header(bytes, from, to, &message, &count));
     rest = len_bytes - PEER_CODEC_MESSAGE_BYTES;
     if (!peer_codec_is_sendable(message.type) || count > rest / PEER_CODEC_ENTRY_BYTES ||
         (count == 0 && rest > 0)) {
         return MS_EPROTO;
     }
     if (count > 0) {
-        rc = get_entries(alloc, bytes + PEER_CODEC_MESSAGE_BYTES, count,
-                         rest - (size_t)count * PEER_CODEC_ENTRY_BYTES, owner, &message.entries);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(get_entries(alloc, bytes + PEER_CODEC_MESSAGE_BYTES, count,
+                           rest - (size_t)count * PEER_CODEC_ENTRY_BYTES, owner, &message.entries));
     }
     *out = message;
     return MS_OK;

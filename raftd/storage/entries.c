@@ -68,7 +68,6 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
     size_t payload_bytes = 0;
     uint8_t *dst;
     void *payload;
-    int rc;
 
     if (count == 1) {
         return send_one(link, type, body, entries);
@@ -76,10 +75,7 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
     for (size_t i = 0; i < count; i++) {
         payload_bytes += ms_entry_bytes(entries[i].len_bytes);
     }
-    rc = ms_link_begin_payload(link, type, body, payload_bytes, &payload);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_link_begin_payload(link, type, body, payload_bytes, &payload));
     dst = payload;
     for (size_t i = 0; i < count; i++) {
         const struct ms_ipc_entry header = header_of(&entries[i]);
@@ -110,10 +106,7 @@ int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_
         *out = (struct raft_slice){0};
         return MS_OK;
     }
-    rc = raft_buffer_create(alloc, payload_bytes, &buffer, &copy);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, raft_buffer_create(alloc, payload_bytes, &buffer, &copy));
     /* Copy the payload before parsing it, because storaged can modify the shared ring. */
     memcpy(copy, payload, payload_bytes);
     walk = (struct ms_entries){.payload = copy, .payload_bytes = payload_bytes};

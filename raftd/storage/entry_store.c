@@ -106,17 +106,12 @@ static int reserve(struct entry_store *store, size_t extra)
 
 int entry_store_append(struct entry_store *store, const struct raft_entry *entries, size_t count)
 {
-    int rc;
-
     if (count == 0) {
         return MS_OK;
     }
     assert(entries[0].index > store->applied);
     assert(entries[0].index <= entry_store_last_index(store) + 1);
-    rc = reserve(store, count);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(reserve(store, count));
     truncate_after(store, entries[0].index - 1);
     for (size_t i = 0; i < count; i++) {
         uint64_t cost = cost_of(&entries[i]);

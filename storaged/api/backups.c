@@ -241,11 +241,8 @@ static int send_chunk(struct api_backup *backup, struct ms_link *link, size_t av
                                           .offset = backup->offset,
                                           .size_bytes = export_stream_size_bytes(backup->stream)};
     void *payload;
-    const int rc = ms_link_begin_payload(link, MS_IPC_BACKUP_CHUNK, &chunk, len_bytes, &payload);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_link_begin_payload(link, MS_IPC_BACKUP_CHUNK, &chunk, len_bytes, &payload));
     export_stream_read(backup->stream, payload, len_bytes);
     ms_link_commit(link);
     backup->chunk_requested = false;
@@ -262,31 +259,26 @@ static int respond(struct api_backup *backup, struct ms_link *link)
     const struct ms_backup_read read = {.request = backup->request, .offset = backup->offset};
     const size_t available_bytes =
         backup->is_streaming ? export_stream_available_bytes(backup->stream) : 0;
-    int rc;
 
     if (backup->status == MS_OK) {
         return available_bytes > 0 ? send_chunk(backup, link, available_bytes) : MS_OK;
     }
-    rc = send_error(link, &read, backup->status);
-    if (rc == MS_OK) {
-        end_backup(backup);
-    }
-    return rc;
+    MS_TRY(send_error(link, &read, backup->status));
+    end_backup(backup);
+    return MS_OK;
 }
 
 int api_backups_send_pending(struct api_backups *backups, struct ms_link *link)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; rc == MS_OK && i < API_BACKUPS_MAX; i++) {
+    for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
         struct api_backup *backup = &backups->list[i];
 
         if (backup->is_active && backup->chunk_requested &&
             backup->instance == link->info.peer_instance) {
-            rc = respond(backup, link);
+            MS_TRY(respond(backup, link));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message *message,

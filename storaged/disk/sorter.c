@@ -265,23 +265,19 @@ static int write_run(struct sorter *sorter, struct ms_err *err)
 
     if (sorter->run_count == RUNS_MAX) {
         rc = ms_err_set(err, MS_EFULL, 0, "there are too many items to sort");
+        goto out;
     } else if (MS_ARRAY_RESERVE(&sorter->runs, &sorter->run_capacity, sorter->run_count + 1) !=
                MS_OK) {
-        rc = out_of_memory(err);
+        MS_TRY_GOTO(out, out_of_memory(err));
     } else if (sorter->fd < 0) {
-        rc = open_file(sorter, err);
+        MS_TRY_GOTO(out, open_file(sorter, err));
     }
-    if (rc == MS_OK) {
-        rc = check_space(sorter, start + 2 * (uint64_t)sorter->used_bytes, err);
-    }
-    if (rc == MS_OK) {
-        sort_buffer(sorter);
-        rc = write_records(sorter, start, err);
-    }
-    if (rc == MS_OK) {
-        sorter->runs[sorter->run_count++] =
-            (struct run){.start = start, .end = start + sorter->used_bytes};
-    }
+    MS_TRY_GOTO(out, check_space(sorter, start + 2 * (uint64_t)sorter->used_bytes, err));
+    sort_buffer(sorter);
+    MS_TRY_GOTO(out, write_records(sorter, start, err));
+    sorter->runs[sorter->run_count++] =
+        (struct run){.start = start, .end = start + sorter->used_bytes};
+out:
     sorter->used_bytes = 0;
     sorter->entry_count = 0;
     return rc;
@@ -363,14 +359,10 @@ static int start_merge(struct sorter *sorter, struct ms_err *err)
     }
     for (size_t i = 0; i < sorter->run_count; i++) {
         struct run *run = &sorter->runs[i];
-        int rc;
 
         run->window = sorter->buffer + i * sorter->window_bytes;
         run->offset = run->window_offset = run->window_end = run->start;
-        rc = load_record(sorter, run, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(load_record(sorter, run, err));
         run->node.key = prefix_of(current_record(run));
         if (ms_heap_add(&sorter->heap, &run->node) != MS_OK) {
             return out_of_memory(err);
@@ -381,43 +373,33 @@ static int start_merge(struct sorter *sorter, struct ms_err *err)
 
 int sorter_rewind(struct sorter *sorter, struct ms_err *err)
 {
-    int rc;
-
     sorter->returned = 0;
     if (sorter->run_count == 0) {
         sort_buffer(sorter);
         return MS_OK;
     }
-    rc = sorter->entry_count > 0 ? write_run(sorter, err) : MS_OK;
-    return rc == MS_OK ? start_merge(sorter, err) : rc;
+    MS_TRY(sorter->entry_count > 0 ? write_run(sorter, err) : MS_OK);
+    return start_merge(sorter, err);
 }
 
 /* Moves a run to its next record, or removes it from the heap if it has none. */
 static int advance(struct sorter *sorter, struct run *run, struct ms_err *err)
 {
-    int rc;
-
     if (run->offset + size_of(current_record(run)) == run->end) {
         ms_heap_remove(&sorter->heap, &run->node);
         return MS_OK;
     }
     run->offset += size_of(current_record(run));
-    rc = load_record(sorter, run, err);
-    if (rc == MS_OK) {
-        ms_heap_set_key(&sorter->heap, &run->node, prefix_of(current_record(run)));
-    }
-    return rc;
+    MS_TRY(load_record(sorter, run, err));
+    ms_heap_set_key(&sorter->heap, &run->node, prefix_of(current_record(run)));
+    return MS_OK;
 }
 
 int sorter_next(struct sorter *sorter, struct sorter_item *out, struct ms_err *err)
 {
-    int rc = yield_space(sorter, err);
-
-    if (rc == MS_OK && sorter->returned > 0 && sorter->heap.count > 0) {
-        rc = advance(sorter, (struct run *)ms_heap_first(&sorter->heap), err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(yield_space(sorter, err));
+    if (sorter->returned > 0 && sorter->heap.count > 0) {
+        MS_TRY(advance(sorter, (struct run *)ms_heap_first(&sorter->heap), err));
     }
     if (sorter->heap.count > 0) {
         *out = item_of(current_record((const struct run *)ms_heap_first(&sorter->heap)));

@@ -4,14 +4,15 @@
  *
  * A check begins with a log entry. When a member applies that entry, it opens an engine snapshot
  * and hashes the snapshot on a background thread. Later entries are applied in the meantime. Each
- * member reports its hash in another log entry, and apply/state_check.h compares the hashes.
+ * member reports its hash in another log entry, and state_machine/state_check.h compares the
+ * hashes.
  *
  * A member acts on the result of a check only if the current storaged process computed a hash for
  * that check. Otherwise an old result could start a repair when the log is replayed or a backup is
  * restored.
  *
  * Between checks, the checker publishes this member's running hash and compares it with the others'
- * (repair/running_check.h).
+ * (divergence/running_check.h).
  */
 #ifndef METASTORE_STORAGED_DIVERGENCE_CHECKER_H
 #define METASTORE_STORAGED_DIVERGENCE_CHECKER_H

@@ -184,13 +184,13 @@ static int write_snapshot(const char *path, const struct engine *engine,
     struct dump dump = {.engine = engine, .snapshot = snapshot};
     struct engine_snapshot_info info;
     struct snapshot_file file;
-    int rc = snapshot_files_open(path, &files, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        engine_snapshot_info(engine, snapshot, &info);
-        file = (struct snapshot_file){.index = info.meta.applied, .term = info.meta.applied_term};
-        rc = snapshot_files_put(files, &file, cancel, produce_dump, &dump, err);
-    }
+    MS_TRY_GOTO(out, snapshot_files_open(path, &files, err));
+    engine_snapshot_info(engine, snapshot, &info);
+    file = (struct snapshot_file){.index = info.meta.applied, .term = info.meta.applied_term};
+    rc = snapshot_files_put(files, &file, cancel, produce_dump, &dump, err);
+out:
     snapshot_files_close(files);
     return rc;
 }
@@ -200,17 +200,13 @@ int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err)
     char path[MS_CONFIG_PATH_BYTES];
     uint64_t newest;
     int dir_fd = -1;
-    int rc = node_dirs_path(config, NODE_DIR_DIVERGED, path, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = disk_dir_open(path, &dir_fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_dir_remove_files(dir_fd, NULL, path, err);
-    }
+    MS_TRY_GOTO(out, node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
+    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
+    MS_TRY_GOTO(out, state_epochs_scan(dir_fd, true, 0, &newest, err));
+    rc = ms_dir_remove_files(dir_fd, NULL, path, err);
+out:
     ms_file_close(dir_fd);
     return rc;
 }
@@ -221,21 +217,20 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
 {
     char path[MS_CONFIG_PATH_BYTES];
     int dir_fd = -1;
-    int rc = node_dirs_path(config, NODE_DIR_DIVERGED, path, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = disk_dir_open(path, &dir_fd, err);
-    }
+    MS_TRY_GOTO(out, node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
+    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
     /*
      * Require free space for twice the size of the state. One half is for the saved copy of the
      * diverged state, and the other half is for the snapshot that the leader will send.
      */
-    if (rc == MS_OK && disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
+    if (disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
         rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = write_snapshot(path, engine, snapshot, cancel, err);
-    }
+    rc = write_snapshot(path, engine, snapshot, cancel, err);
+out:
     ms_file_close(dir_fd);
     return rc;
 }
@@ -284,10 +279,11 @@ static int remove_states(int dir_fd, struct ms_err *err)
     if (fd < 0) {
         return DISK_IO_ERROR(err, "cannot open %s", NODE_DIR_ROCKS_STATE);
     }
-    rc = state_epochs_scan(fd, true, 0, &newest, err);
-    if (rc == MS_OK && fsync(fd) != 0) {
+    MS_TRY_GOTO(out, state_epochs_scan(fd, true, 0, &newest, err));
+    if (fsync(fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot fsync %s", NODE_DIR_ROCKS_STATE);
     }
+out:
     ms_file_close(fd);
     return rc;
 }

@@ -27,8 +27,8 @@ struct repair {
     bool needs_no_copy; /* true if no copy of the diverged state must be written */
     /*
      * The corrupt snapshot file to save for the operator. It is set if an empty state
-     * (repair/placeholder.h) stands in for the corrupt state during a repair. corrupt_file.index
-     * is 0 if there is no such file.
+     * (divergence/placeholder.h) stands in for the corrupt state during a repair.
+     * corrupt_file.index is 0 if there is no such file.
      */
     struct snapshot_file corrupt_file;
     int status;
@@ -202,7 +202,7 @@ bool repair_begin_unreadable(struct repair *repair, const struct ms_err *err)
 
 /*
  * Records which snapshot from the leader will repair this member's diverged state, and makes
- * storaged exit. The record is kept in the quarantine file (repair/quarantine.h). The next
+ * storaged exit. The record is kept in the quarantine file (divergence/quarantine.h). The next
  * storaged process installs the snapshot.
  */
 static int restart_from(struct repair *repair, const struct snapshot_file *file, struct ms_err *err)
@@ -241,7 +241,7 @@ static int restart_from(struct repair *repair, const struct snapshot_file *file,
  * snapshot before it can take part in that check.
  *
  * The snapshot cannot bias that check, because the hash of a member that has just received a
- * snapshot does not count as evidence (see apply/state_check.h).
+ * snapshot does not count as evidence (see state_machine/state_check.h).
  */
 static bool is_wrong(const struct repair *repair)
 {

@@ -1,7 +1,7 @@
 /*
  * Repairs a member whose state has diverged from the majority. The repair ends with a restart that
  * rebuilds the state from the leader's snapshot. This module covers the steps before that restart;
- * repair/quarantine.h lists all steps.
+ * divergence/quarantine.h lists all steps.
  *
  * During the repair, the member is in quarantine and serves no clients. It still takes part in
  * Raft, because its log is intact and a quorum may need its vote. It also keeps applying entries,

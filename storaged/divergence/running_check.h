@@ -1,6 +1,6 @@
 /*
  * Compares this member's running hash (common/kv/running_hash.h) with those that the other members
- * report. The majority is determined as in a state check (apply/state_check.h).
+ * report. The majority is determined as in a state check (state_machine/state_check.h).
  */
 #ifndef METASTORE_STORAGED_DIVERGENCE_RUNNING_CHECK_H
 #define METASTORE_STORAGED_DIVERGENCE_RUNNING_CHECK_H

@@ -40,12 +40,10 @@ int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
 int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err)
 {
     uint64_t epoch;
-    int rc = state_epochs_create(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err);
 
-    if (rc == MS_OK) {
-        epoch_location(state_dir, epoch, out);
-    }
-    return rc;
+    MS_TRY(state_epochs_create(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err));
+    epoch_location(state_dir, epoch, out);
+    return MS_OK;
 }
 
 int state_dir_create_engine(const struct state_dir *state_dir,
@@ -73,15 +71,10 @@ int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err)
 int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err)
 {
     struct state_location location;
-    int rc = state_dir->is_incomplete ? state_dir_remove(state_dir, state_dir->in_use.epoch, err)
-                                      : MS_OK;
 
-    if (rc == MS_OK) {
-        rc = state_dir_new_epoch(state_dir, &location, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(state_dir->is_incomplete ? state_dir_remove(state_dir, state_dir->in_use.epoch, err)
+                                    : MS_OK);
+    MS_TRY(state_dir_new_epoch(state_dir, &location, err));
     state_dir->is_incomplete = false;
     state_dir->from_shutdown_copy = false;
     (void)state_dir_switch(state_dir, &location);
@@ -90,9 +83,9 @@ int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_
          * an in-memory engine never reuses the previous copy of the key-value state, so free that
          * copy now
          */
-        rc = state_dir_remove_unused(state_dir, err);
+        MS_TRY(state_dir_remove_unused(state_dir, err));
     }
-    return rc == MS_OK ? state_dir_create_engine(state_dir, &location, out, err) : rc;
+    return state_dir_create_engine(state_dir, &location, out, err);
 }
 
 int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err)

@@ -87,11 +87,8 @@ static int read_meta(int fd, uint64_t offset, struct bolt_reader *out, uint64_t 
 {
     uint8_t page[META_PAGE_BYTES];
     const uint8_t *meta = page + BOLT_PAGE_HEADER_BYTES;
-    const int rc = read_exactly(fd, page, sizeof(page), offset, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_exactly(fd, page, sizeof(page), offset, err));
     if (ms_le_get_u32(meta + BOLT_META_MAGIC_AT) != BOLT_MAGIC ||
         ms_le_get_u64(meta + BOLT_META_CHECKSUM_AT) != bolt_meta_checksum(meta)) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -121,18 +118,13 @@ int bolt_reader_init(struct bolt_reader *reader, int fd, uint64_t size_bytes, st
     struct bolt_reader metas[BOLT_META_PAGES] = {{0}};
     uint64_t txids[BOLT_META_PAGES] = {0};
     const struct bolt_reader *newest;
+
     /*
      * Both meta pages must be valid. bbolt itself accepts a file with only one valid meta page. If
      * that page is the older one, the last transaction is silently lost.
      */
-    int rc = read_meta(fd, 0, &metas[0], &txids[0], err);
-
-    if (rc == MS_OK) {
-        rc = read_meta(fd, metas[0].page_bytes, &metas[1], &txids[1], err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_meta(fd, 0, &metas[0], &txids[0], err));
+    MS_TRY(read_meta(fd, metas[0].page_bytes, &metas[1], &txids[1], err));
     newest = &metas[txids[1] > txids[0]];
     if (newest->pages > size_bytes / newest->page_bytes || size_bytes % newest->page_bytes != 0) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -199,11 +191,10 @@ static int visit_element(struct scan *scan, const struct node *node, size_t at, 
     if (item == NULL) {
         return out_of_memory(scan->err);
     }
-    rc = read_exactly(scan->reader->fd, item, item_bytes,
-                      node->page * scan->reader->page_bytes + start, scan->err);
-    if (rc == MS_OK) {
-        rc = visit_item(scan, node, (struct ms_bytes){item, key_bytes}, value_bytes);
-    }
+    MS_TRY_GOTO(out, read_exactly(scan->reader->fd, item, item_bytes,
+                                  node->page * scan->reader->page_bytes + start, scan->err));
+    rc = visit_item(scan, node, (struct ms_bytes){item, key_bytes}, value_bytes);
+out:
     free(item);
     return rc;
 }
@@ -220,7 +211,6 @@ static int visit_node(struct scan *scan, const struct node *node, unsigned depth
     const size_t count = ms_le_get_u16(node->head.data + BOLT_PAGE_COUNT_AT);
     const size_t elements_end = BOLT_PAGE_HEADER_BYTES + count * BOLT_ELEMENT_BYTES;
     uint64_t items_end = elements_end;
-    int rc = MS_OK;
 
     if (flags != BOLT_PAGE_LEAF && (flags != BOLT_PAGE_BRANCH || node->page == 0)) {
         return corrupt_page(scan, node->page, "is neither a branch nor a leaf");
@@ -228,14 +218,13 @@ static int visit_node(struct scan *scan, const struct node *node, unsigned depth
     if (elements_end > node->head.len_bytes || (flags == BOLT_PAGE_BRANCH && count == 0)) {
         return corrupt_page(scan, node->page, "has an impossible number of elements");
     }
-    for (size_t at = BOLT_PAGE_HEADER_BYTES; rc == MS_OK && at < elements_end;
-         at += BOLT_ELEMENT_BYTES) {
-        rc = flags == BOLT_PAGE_LEAF
-                 ? visit_element(scan, node, at, &items_end)
-                 : visit_page(scan, ms_le_get_u64(node->head.data + at + BOLT_BRANCH_CHILD_AT),
-                              depth + 1);
+    for (size_t at = BOLT_PAGE_HEADER_BYTES; at < elements_end; at += BOLT_ELEMENT_BYTES) {
+        MS_TRY(flags == BOLT_PAGE_LEAF
+                   ? visit_element(scan, node, at, &items_end)
+                   : visit_page(scan, ms_le_get_u64(node->head.data + at + BOLT_BRANCH_CHILD_AT),
+                                depth + 1));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Validates the header of a page, and marks the page and its overflow pages as visited. */
@@ -265,19 +254,13 @@ static int read_node(struct scan *scan, struct node *node, uint8_t **buffer)
     const uint64_t offset = node->page * page_bytes;
     size_t head_bytes;
     uint8_t *head;
-    int rc;
 
     *buffer = malloc(page_bytes);
     if (*buffer == NULL) {
         return out_of_memory(scan->err);
     }
-    rc = read_exactly(scan->reader->fd, *buffer, page_bytes, offset, scan->err);
-    if (rc == MS_OK) {
-        rc = claim_pages(scan, node->page, *buffer);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_exactly(scan->reader->fd, *buffer, page_bytes, offset, scan->err));
+    MS_TRY(claim_pages(scan, node->page, *buffer));
     node->size_bytes = ((uint64_t)ms_le_get_u32(*buffer + BOLT_PAGE_OVERFLOW_AT) + 1) * page_bytes;
     head_bytes = MIN(node->size_bytes, HEAD_BYTES_MAX);
     head = realloc(*buffer, head_bytes);
@@ -302,10 +285,9 @@ static int visit_page(struct scan *scan, uint64_t page, unsigned depth)
     if (depth > DEPTH_MAX) {
         return corrupt_page(scan, page, "is nested too deeply");
     }
-    rc = read_node(scan, &node, &buffer);
-    if (rc == MS_OK) {
-        rc = visit_node(scan, &node, depth);
-    }
+    MS_TRY_GOTO(out, read_node(scan, &node, &buffer));
+    rc = visit_node(scan, &node, depth);
+out:
     free(buffer);
     return rc;
 }
@@ -368,8 +350,8 @@ int bolt_reader_scan(const struct bolt_reader *reader, const char *bucket, bool 
     init_scan(&search->bucket, reader, visited, err);
     search->bucket.visit = visit;
     search->bucket.ctx = ctx;
-    rc = visit_page(&search->root, reader->root, 0);
-    if (rc == MS_OK && is_required && !search->is_found) {
+    MS_TRY_GOTO(out, visit_page(&search->root, reader->root, 0));
+    if (is_required && !search->is_found) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
                         "the bucket \"%s\", which every etcd database has, is missing", bucket);
     }

@@ -99,7 +99,6 @@ static int write_fixed_page(struct bolt_writer *writer, struct ms_err *err)
     uint8_t page[BOLT_PAGE_HEADER_BYTES + BOLT_META_BYTES] = {0};
     uint8_t *meta = page + BOLT_PAGE_HEADER_BYTES;
     const bool is_meta = writer->next_page != FREELIST_PAGE;
-    int rc;
 
     ms_le_put_u64(page + BOLT_PAGE_ID_AT, writer->next_page);
     ms_le_put_u16(page + BOLT_PAGE_FLAGS_AT, is_meta ? BOLT_PAGE_META : BOLT_PAGE_FREELIST);
@@ -113,8 +112,8 @@ static int write_fixed_page(struct bolt_writer *writer, struct ms_err *err)
         ms_le_put_u64(meta + BOLT_META_TXID_AT, writer->next_page);
         ms_le_put_u64(meta + BOLT_META_CHECKSUM_AT, bolt_meta_checksum(meta));
     }
-    rc = emit(writer, page, sizeof(page), err);
-    return rc == MS_OK ? end_page(writer, sizeof(page), err) : rc;
+    MS_TRY(emit(writer, page, sizeof(page), err));
+    return end_page(writer, sizeof(page), err);
 }
 
 /* Returns the size of the keys and values of the node's first `count` elements. */
@@ -239,13 +238,12 @@ static int end_tree(struct bolt_writer *writer, uint64_t *root_page, struct ms_e
     struct node *node = writer->levels;
     int rc = MS_OK;
 
-    for (; rc == MS_OK && node[1].count > 0; node++) {
-        rc = flush(writer, node, err);
+    for (; node[1].count > 0; node++) {
+        MS_TRY_GOTO(out, flush(writer, node, err));
     }
-    if (rc == MS_OK) {
-        *root_page = writer->next_page;
-        rc = write_page(writer, node, node->count, err);
-    }
+    *root_page = writer->next_page;
+    rc = write_page(writer, node, node->count, err);
+out:
     node->count = 0;
     node->data_bytes = 0;
     return rc;
@@ -265,16 +263,15 @@ int bolt_writer_put(struct bolt_writer *writer, const void *key, size_t key_byte
                                     .value_bytes = (uint32_t)value_bytes};
     const size_t added_bytes = BOLT_ELEMENT_BYTES + key_bytes + value_bytes;
     struct node *leaf = writer->levels;
-    int rc = MS_OK;
 
     assert(key_bytes > 0 && key_bytes <= BOLT_WRITER_KEY_BYTES_MAX && value_bytes <= INT32_MAX);
     if (!follows_last_key(leaf, key, key_bytes)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the keys of a bbolt bucket are not in order");
     }
     if (leaf->count > 0 && page_bytes_of(leaf, leaf->count) + added_bytes > LEAF_BYTES) {
-        rc = flush(writer, leaf, err);
+        MS_TRY(flush(writer, leaf, err));
     }
-    return rc == MS_OK ? append(leaf, element, key, value, err) : rc;
+    return append(leaf, element, key, value, err);
 }
 
 /* ---- buckets and the file ---- */
@@ -305,17 +302,16 @@ int bolt_writer_finish(struct bolt_writer *writer, struct ms_err *err)
     }
     qsort(writer->buckets, writer->bucket_count, sizeof(*writer->buckets), compare_buckets);
     writer->leaf_flags = BOLT_LEAF_BUCKET;
-    for (size_t i = 0; i < writer->bucket_count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < writer->bucket_count; i++) {
         const struct bucket *bucket = &writer->buckets[i];
         uint8_t header[BOLT_BUCKET_HEADER_BYTES] = {0};
 
         ms_le_put_u64(header, bucket->root_page);
-        rc = bolt_writer_put(writer, bucket->name, strlen(bucket->name), header, sizeof(header),
-                             err);
+        MS_TRY_GOTO(out, bolt_writer_put(writer, bucket->name, strlen(bucket->name), header,
+                                         sizeof(header), err));
     }
-    if (rc == MS_OK) {
-        rc = end_tree(writer, &writer->layout->root_page, err);
-    }
+    rc = end_tree(writer, &writer->layout->root_page, err);
+out:
     writer->layout->pages = writer->next_page;
     return rc;
 }

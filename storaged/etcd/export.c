@@ -159,11 +159,8 @@ static int on_change(void *ctx, const struct engine_change *change, struct ms_er
     struct message *message = &exporter->message;
     const struct ms_kv *kv = &change->kv;
     uint8_t key[ETCD_REVISION_BYTES + 1] = {[ETCD_REVISION_BYTES] = ETCD_TOMBSTONE_MARK};
-    const int rc = end_leases(exporter, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(end_leases(exporter, err));
     exporter->last_revision = kv->mod_revision;
     encode_revision(kv->mod_revision, change->sub, key);
     add_bytes(message, ETCD_KV_KEY, (struct ms_bytes){kv->key, kv->key_bytes});
@@ -190,13 +187,12 @@ static int end_keys(struct exporter *exporter, struct ms_err *err)
 {
     const struct engine_change marker = {.kv.mod_revision = exporter->info.meta.revision,
                                          .tombstone = true};
-    int rc = end_leases(exporter, err);
 
-    if (rc == MS_OK && marker.kv.mod_revision > 1 &&
-        marker.kv.mod_revision > exporter->last_revision) {
-        rc = on_change(exporter, &marker, err);
+    MS_TRY(end_leases(exporter, err));
+    if (marker.kv.mod_revision > 1 && marker.kv.mod_revision > exporter->last_revision) {
+        MS_TRY(on_change(exporter, &marker, err));
     }
-    return rc == MS_OK ? bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_KEY, err) : rc;
+    return bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_KEY, err);
 }
 
 /* ---- users and roles ---- */
@@ -275,15 +271,14 @@ static int write_rows(struct exporter *exporter, enum ms_auth_action action,
                       const char *bucket, struct ms_err *err)
 {
     const struct ms_auth_rows rows = ms_auth_all(&exporter->auth, action);
-    int rc = MS_OK;
 
-    for (size_t i = 0; i < rows.count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < rows.count; i++) {
         const struct ms_auth_change *row = &rows.items[i]->value;
 
         encode(exporter, row);
-        rc = put_message(exporter, row->name.data, row->name.len_bytes, err);
+        MS_TRY(put_message(exporter, row->name.data, row->name.len_bytes, err));
     }
-    return rc == MS_OK ? bolt_writer_end_bucket(exporter->writer, bucket, err) : rc;
+    return bolt_writer_end_bucket(exporter->writer, bucket, err);
 }
 
 static int put_named(struct exporter *exporter, const char *name, const uint8_t *value,
@@ -309,18 +304,11 @@ static int write_auth(struct exporter *exporter, struct ms_err *err)
     if (rc != MS_OK) {
         return auth_failed(rc, err);
     }
-    rc = put_named(exporter, ETCD_AUTH_ENABLED, &is_enabled, sizeof(is_enabled), err);
-    if (rc == MS_OK) {
-        rc = put_integer(exporter, ETCD_AUTH_REVISION, exporter->auth.revision, err);
-    }
-    if (rc == MS_OK) {
-        rc = bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_AUTH, err);
-    }
-    if (rc == MS_OK) {
-        rc = write_rows(exporter, MS_AUTH_ADD_USER, encode_user, ETCD_BUCKET_USERS, err);
-    }
-    return rc == MS_OK ? write_rows(exporter, MS_AUTH_ADD_ROLE, encode_role, ETCD_BUCKET_ROLES, err)
-                       : rc;
+    MS_TRY(put_named(exporter, ETCD_AUTH_ENABLED, &is_enabled, sizeof(is_enabled), err));
+    MS_TRY(put_integer(exporter, ETCD_AUTH_REVISION, exporter->auth.revision, err));
+    MS_TRY(bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_AUTH, err));
+    MS_TRY(write_rows(exporter, MS_AUTH_ADD_USER, encode_user, ETCD_BUCKET_USERS, err));
+    return write_rows(exporter, MS_AUTH_ADD_ROLE, encode_role, ETCD_BUCKET_ROLES, err);
 }
 
 /* ---- the whole snapshot ---- */
@@ -402,13 +390,10 @@ int etcd_export(const struct snapshot_input *input, const struct snapshot_output
     summary->argon2_names[0] = '\0';
     exporter->summary = summary;
     ms_auth_init(&exporter->auth);
-    rc = snapshot_reader_create(input, &reader, err);
-    if (rc == MS_OK) {
-        rc = bolt_writer_create(output, &summary->layout, &exporter->writer, err);
-    }
-    if (rc == MS_OK) {
-        rc = convert(exporter, reader, err);
-    }
+    MS_TRY_GOTO(out, snapshot_reader_create(input, &reader, err));
+    MS_TRY_GOTO(out, bolt_writer_create(output, &summary->layout, &exporter->writer, err));
+    rc = convert(exporter, reader, err);
+out:
     snapshot_reader_destroy(reader);
     bolt_writer_destroy(exporter->writer);
     ms_auth_fini(&exporter->auth);

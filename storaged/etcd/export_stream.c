@@ -101,11 +101,8 @@ static int convert(struct export_stream *stream)
 {
     const struct snapshot_output output = {.write = produce, .ctx = stream};
     struct etcd_export_summary summary;
-    int rc = run_pass(stream, NULL, &summary);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(run_pass(stream, NULL, &summary));
     if (summary.argon2_users > 0) {
         ms_log(
             MS_LOG_WARN,
@@ -114,36 +111,31 @@ static int convert(struct export_stream *stream)
             MS_F_U64("count", summary.argon2_users), MS_F_STR("users", summary.argon2_names));
     }
     stream->size_bytes = summary.layout.pages * BOLT_PAGE_BYTES;
-    rc = run_pass(stream, &output, &summary);
-    if (rc == MS_OK) {
-        publish(stream);
-    }
-    return rc;
+    MS_TRY(run_pass(stream, &output, &summary));
+    publish(stream);
+    return MS_OK;
 }
 
 static int copy(struct export_stream *stream)
 {
     uint8_t part[READ_BYTES];
     struct stat st;
-    int rc = MS_OK;
 
     if (fstat(stream->fd, &st) != 0) {
         return ms_err_set(&stream->err, MS_EIO, errno, "cannot get the size of the snapshot");
     }
     stream->size_bytes = (uint64_t)st.st_size;
-    while (rc == MS_OK && stream->produced_bytes < stream->size_bytes) {
+    while (stream->produced_bytes < stream->size_bytes) {
         const size_t len_bytes = MIN(sizeof(part), stream->size_bytes - stream->produced_bytes);
         const ssize_t got =
             ms_file_read_at(stream->fd, part, len_bytes, (off_t)stream->produced_bytes);
 
-        rc = got == (ssize_t)len_bytes ? produce(stream, part, len_bytes, &stream->err)
-                                       : ms_err_set(&stream->err, MS_EIO, got < 0 ? errno : 0,
-                                                    "cannot read all of the snapshot");
+        MS_TRY(got == (ssize_t)len_bytes ? produce(stream, part, len_bytes, &stream->err)
+                                         : ms_err_set(&stream->err, MS_EIO, got < 0 ? errno : 0,
+                                                      "cannot read all of the snapshot"));
     }
-    if (rc == MS_OK) {
-        publish(stream);
-    }
-    return rc;
+    publish(stream);
+    return MS_OK;
 }
 
 static void run(void *ctx)

@@ -197,16 +197,15 @@ static int on_user(void *ctx, struct ms_bytes name, struct ms_bytes message, str
 {
     struct reading *reading = ctx;
     struct v3_proto_field field;
-    int rc;
 
     begin_item(reading, "user", name);
-    rc = add_user(reading, name, message, err);
-    while (rc == MS_OK && v3_proto_next_field(&message, &field)) {
+    MS_TRY(add_user(reading, name, message, err));
+    while (v3_proto_next_field(&message, &field)) {
         if (field.number == ETCD_USER_ROLES) {
-            rc = grant_role(reading, name, field.bytes, err);
+            MS_TRY(grant_role(reading, name, field.bytes, err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- the whole state ---- */
@@ -270,7 +269,6 @@ int etcd_auth_export(const struct etcd_auth *auth, raft_index index, const struc
 {
     const struct ms_auth *state = &auth->state;
     uint8_t header[MS_AUTH_HEADER_BYTES];
-    int rc;
 
     if (state->count == 0 && auth->revision <= state->revision) {
         return MS_OK;
@@ -278,15 +276,15 @@ int etcd_auth_export(const struct etcd_auth *auth, raft_index index, const struc
     ms_le_put_u64(header, index);
     ms_le_put_u64(header + 8, auth->revision != 0 ? auth->revision : state->revision);
     ms_le_put_u64(header + 16, state->next_id);
-    rc = export_record(sink, MS_AUTH_HEADER_ID, header, sizeof(header), err);
-    for (uint32_t id = MS_AUTH_HEADER_ID + 1; rc == MS_OK && id < state->next_id; id++) {
+    MS_TRY(export_record(sink, MS_AUTH_HEADER_ID, header, sizeof(header), err));
+    for (uint32_t id = MS_AUTH_HEADER_ID + 1; id < state->next_id; id++) {
         const struct ms_id_node *node = ms_hash_table_find_id(&state->by_id, id);
 
         if (node != NULL) {
             const struct ms_auth_row *row = MS_CONTAINER_OF(node, struct ms_auth_row, node);
 
-            rc = export_record(sink, id, row->encoded, row->encoded_bytes, err);
+            MS_TRY(export_record(sink, id, row->encoded, row->encoded_bytes, err));
         }
     }
-    return rc;
+    return MS_OK;
 }

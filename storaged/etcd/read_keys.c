@@ -119,11 +119,8 @@ static int collect_lease(void *ctx, struct ms_bytes name, struct ms_bytes messag
 {
     struct etcd_keys *keys = ctx;
     struct lease lease = {.ttl_s = 0};
-    const int rc = decode_lease(name, message, &lease, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(decode_lease(name, message, &lease, err));
     if (keys->lease_count == LEASES_MAX) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "there are more than %d leases, which is the limit of metastore; revoke "
@@ -418,19 +415,15 @@ static int classify_version(void *ctx, struct ms_bytes key, struct ms_bytes valu
  */
 static int classify_all(struct etcd_keys *keys, struct ms_err *err)
 {
-    int rc;
-
     sorter_destroy(keys->attachments);
     keys->attachments = NULL;
     keys->meta.keys = 0;
     keys->orphans = 0;
     memset(keys->bins, 0, sizeof(keys->bins));
     begin_scan(keys);
-    rc = create_sorter(keys, &keys->attachments, err);
-    if (rc == MS_OK) {
-        rc = scan_sorted(keys->versions, classify_version, keys, err);
-    }
-    return rc == MS_OK ? classify(keys, NULL, err) : rc;
+    MS_TRY(create_sorter(keys, &keys->attachments, err));
+    MS_TRY(scan_sorted(keys->versions, classify_version, keys, err));
+    return classify(keys, NULL, err);
 }
 
 static int flush_revs(struct etcd_keys *keys, struct ms_err *err)
@@ -466,17 +459,10 @@ static int export_version(void *ctx, struct ms_bytes key, struct ms_bytes value,
 static int collect(struct etcd_keys *keys, struct ms_err *err)
 {
     const struct etcd_keys_options *options = &keys->options;
-    int rc = bolt_reader_scan(options->bolt, ETCD_BUCKET_LEASE, false, collect_lease, keys, err);
 
-    if (rc == MS_OK) {
-        rc = create_sorter(keys, &keys->versions, err);
-    }
-    if (rc == MS_OK) {
-        rc = bolt_reader_scan(options->bolt, ETCD_BUCKET_KEY, true, collect_change, keys, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(bolt_reader_scan(options->bolt, ETCD_BUCKET_LEASE, false, collect_lease, keys, err));
+    MS_TRY(create_sorter(keys, &keys->versions, err));
+    MS_TRY(bolt_reader_scan(options->bolt, ETCD_BUCKET_KEY, true, collect_change, keys, err));
     keys->change_bytes = keys->done_bytes;
     keys->meta.revision = MAX(MAX(keys->last_change.revision, keys->meta.compact_revision), 1);
     keys->dropped = calloc(keys->changes / CHAR_BIT + 1, 1);
@@ -558,26 +544,14 @@ static int export_history_size(const struct etcd_keys *keys, struct ms_err *err)
 int etcd_keys_export(struct etcd_keys *keys, const struct engine_sink *sink, struct ms_err *err)
 {
     const struct bolt_reader *bolt = keys->options.bolt;
-    int rc;
 
     keys->sink = sink;
-    rc = scan_sorted(keys->attachments, export_attachment, keys, err);
-    if (rc == MS_OK) {
-        rc = bolt_reader_scan(bolt, ETCD_BUCKET_LEASE, false, export_lease, keys, err);
-    }
-    if (rc == MS_OK) {
-        rc = export_history_size(keys, err);
-    }
-    if (rc == MS_OK) {
-        begin_scan(keys);
-        rc = scan_sorted(keys->versions, export_version, keys, err);
-    }
-    if (rc == MS_OK) {
-        rc = flush_revs(keys, err);
-    }
-    if (rc == MS_OK) {
-        begin_scan(keys);
-        rc = bolt_reader_scan(bolt, ETCD_BUCKET_KEY, true, export_change, keys, err);
-    }
-    return rc;
+    MS_TRY(scan_sorted(keys->attachments, export_attachment, keys, err));
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_LEASE, false, export_lease, keys, err));
+    MS_TRY(export_history_size(keys, err));
+    begin_scan(keys);
+    MS_TRY(scan_sorted(keys->versions, export_version, keys, err));
+    MS_TRY(flush_revs(keys, err));
+    begin_scan(keys);
+    return bolt_reader_scan(bolt, ETCD_BUCKET_KEY, true, export_change, keys, err);
 }

@@ -96,18 +96,21 @@ static int verify_sha256(const struct reader *reader, uint64_t size_bytes, struc
     uint8_t stored[ETCD_SNAPSHOT_SHA256_BYTES];
     uint8_t computed[EVP_MAX_MD_SIZE];
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
-    int rc = sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
-                 ? hash_file(reader, size_bytes, sum, err)
-                 : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    int rc;
 
-    if (rc == MS_OK && (EVP_DigestFinal_ex(sum, computed, NULL) != 1 ||
-                        ms_file_read_at(reader->fd, stored, sizeof(stored), (off_t)size_bytes) !=
-                            (ssize_t)sizeof(stored))) {
+    MS_TRY_GOTO(out, sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
+                         ? hash_file(reader, size_bytes, sum, err)
+                         : ms_err_set(err, MS_ENOMEM, 0, "out of memory"));
+    if (EVP_DigestFinal_ex(sum, computed, NULL) != 1 ||
+        ms_file_read_at(reader->fd, stored, sizeof(stored), (off_t)size_bytes) !=
+            (ssize_t)sizeof(stored)) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot read the SHA-256 checksum");
+        goto out;
     }
-    if (rc == MS_OK && memcmp(computed, stored, sizeof(stored)) != 0) {
+    if (memcmp(computed, stored, sizeof(stored)) != 0) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "SHA-256 checksum mismatch");
     }
+out:
     EVP_MD_CTX_free(sum);
     return rc;
 }
@@ -256,27 +259,16 @@ static int read_metadata(struct reader *reader, struct ms_err *err)
     const struct bolt_reader *bolt = &reader->bolt;
     const struct ms_auth *auth = &reader->auth.state;
     struct ms_store_meta *meta = &reader->info.meta;
+
     /*
      * Check etcd's storage version first, because a newer etcd may encode the other records
      * differently.
      */
-    int rc = bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_version, NULL, err);
-
-    if (rc == MS_OK) {
-        rc = bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_meta, reader, err);
-    }
-    if (rc == MS_OK) {
-        rc = bolt_reader_scan(bolt, ETCD_BUCKET_ALARM, false, on_alarm, reader, err);
-    }
-    if (rc == MS_OK) {
-        rc = etcd_members_read(bolt, &reader->summary.members, err);
-    }
-    if (rc == MS_OK) {
-        rc = etcd_auth_read(bolt, &reader->options->events, &reader->auth, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_version, NULL, err));
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_meta, reader, err));
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_ALARM, false, on_alarm, reader, err));
+    MS_TRY(etcd_members_read(bolt, &reader->summary.members, err));
+    MS_TRY(etcd_auth_read(bolt, &reader->options->events, &reader->auth, err));
     meta->applied = MAX(reader->database.consistent_index, 1);
     meta->applied_term = MAX(meta->applied_term, 1);
     reader->database.has_auth = auth->is_enabled;
@@ -290,15 +282,15 @@ static int read_metadata(struct reader *reader, struct ms_err *err)
 static int check_wal_owner(const struct reader *reader, uint64_t member_id, struct ms_err *err)
 {
     bool is_found;
-    const int rc = etcd_members_find(&reader->bolt, member_id, &is_found, err);
 
-    if (rc == MS_OK && !is_found) {
+    MS_TRY(etcd_members_find(&reader->bolt, member_id, &is_found, err));
+    if (!is_found) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "the WAL in %s belongs to the member %" PRIx64 ", which is not in this "
                           "cluster; set --etcd-wal-dir to the --wal-dir of this member",
                           reader->options->wal_dir, member_id);
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -351,22 +343,15 @@ static int export_items(struct reader *reader, const struct engine_sink *next, s
 {
     struct content_verifier *verifier = NULL;
     struct engine_sink sink;
-    int rc = content_verifier_create(next, &verifier, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(content_verifier_create(next, &verifier, err));
     content_verifier_sink(verifier, &sink);
-    rc = etcd_auth_export(&reader->auth, reader->info.meta.applied, &sink, err);
-    if (rc == MS_OK) {
-        rc = version_record_export(&sink, reader->info.cluster_version, err);
-    }
-    if (rc == MS_OK) {
-        rc = etcd_keys_export(reader->keys, &sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = content_verifier_finish(verifier, &reader->info, err);
-    }
+    MS_TRY_GOTO(out, etcd_auth_export(&reader->auth, reader->info.meta.applied, &sink, err));
+    MS_TRY_GOTO(out, version_record_export(&sink, reader->info.cluster_version, err));
+    MS_TRY_GOTO(out, etcd_keys_export(reader->keys, &sink, err));
+    rc = content_verifier_finish(verifier, &reader->info, err);
+out:
     content_verifier_destroy(verifier);
     return rc;
 }
@@ -376,20 +361,16 @@ static int write_snapshot(struct reader *reader, struct ms_err *err)
     struct snapshot_writer *writer = NULL;
     struct engine_sink sink;
     uint64_t content_bytes;
-    int rc = snapshot_writer_create(reader->options->output, &writer, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        snapshot_writer_disable_compression(writer);
-        rc = snapshot_writer_begin(writer, &reader->info, ENGINE_NAME, err);
-    }
-    if (rc == MS_OK) {
-        snapshot_writer_sink(writer, &sink);
-        rc = export_items(reader, &sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_writer_finish(writer, &content_bytes, err);
-        reader->summary.digest = snapshot_writer_digest(writer);
-    }
+    MS_TRY_GOTO(out, snapshot_writer_create(reader->options->output, &writer, err));
+    snapshot_writer_disable_compression(writer);
+    MS_TRY_GOTO(out, snapshot_writer_begin(writer, &reader->info, ENGINE_NAME, err));
+    snapshot_writer_sink(writer, &sink);
+    MS_TRY_GOTO(out, export_items(reader, &sink, err));
+    rc = snapshot_writer_finish(writer, &content_bytes, err);
+    reader->summary.digest = snapshot_writer_digest(writer);
+out:
     snapshot_writer_destroy(writer);
     return rc;
 }
@@ -402,20 +383,13 @@ static int convert(struct reader *reader, struct ms_err *err)
                                            .scratch_dir = options->scratch_dir,
                                            .sort_bytes = options->sort_bytes};
     struct engine_snapshot_info *info = &reader->info;
-    int rc = open_database(reader, err);
 
-    if (rc == MS_OK) {
-        rc = read_metadata(reader, err);
+    MS_TRY(open_database(reader, err));
+    MS_TRY(read_metadata(reader, err));
+    if (!reader->summary.is_snapshot) {
+        MS_TRY(check_member(reader, err));
     }
-    if (rc == MS_OK && !reader->summary.is_snapshot) {
-        rc = check_member(reader, err);
-    }
-    if (rc == MS_OK) {
-        rc = etcd_keys_create(&keys, &info->meta, &reader->keys, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(etcd_keys_create(&keys, &info->meta, &reader->keys, err));
     /* metastore supports users and roles from its cluster version 2 on. */
     info->cluster_version = MS_CLUSTER_VERSION_2;
     /* Subtract 1, because a watch can start at the compact revision and needs its deletions. */

@@ -475,38 +475,24 @@ int rocks_open(const struct rocks_options *options, struct rocks **out, struct m
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB database");
     }
     if (!options->must_exist && !options->read_only) {
-        rc = disk_dir_open(options->directory, NULL, err);
-        if (rc != MS_OK) {
-            goto out;
-        }
+        MS_TRY_GOTO(out, disk_dir_open(options->directory, NULL, err));
     }
     db->writes_files = !options->read_only && options->overlay_dir == NULL;
-    rc = disk_dir_check(options->directory, err);
-    if (rc == MS_OK && db->writes_files) {
-        rc = check_space(options, err);
+    MS_TRY_GOTO(out, disk_dir_check(options->directory, err));
+    if (db->writes_files) {
+        MS_TRY_GOTO(out, check_space(options, err));
     }
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc = rocks_library_load(&db->lib, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, rocks_library_load(&db->lib, err));
     db->cache = create_block_cache(db, options->tuning.cache_bytes);
-    rc = database_options(db, options, err);
-    if (rc == MS_OK && options->wal_dir != NULL) {
+    MS_TRY_GOTO(out, database_options(db, options, err));
+    if (options->wal_dir != NULL) {
         db->lib.options_set_wal_dir(db->options, options->wal_dir);
     }
-    for (size_t i = 0; i < options->cf_count && rc == MS_OK; i++) {
-        rc = cf_options(db, options, &options->cfs[i], &db->cf_options[i], err);
+    for (size_t i = 0; i < options->cf_count; i++) {
+        MS_TRY_GOTO(out, cf_options(db, options, &options->cfs[i], &db->cf_options[i], err));
     }
-    if (rc == MS_OK) {
-        rc = options->overlay_dir != NULL ? open_in_overlay(db, options, err)
-                                          : open_with_repair(db, options, err);
-    }
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, options->overlay_dir != NULL ? open_in_overlay(db, options, err)
+                                                  : open_with_repair(db, options, err));
     db->write = db->lib.writeoptions_create();
     db->lib.writeoptions_set_sync(db->write, options->durability == ROCKS_SYNCED_WRITES);
     db->lib.writeoptions_disable_WAL(db->write, options->durability == ROCKS_ATOMIC_FLUSHES);
@@ -589,14 +575,10 @@ int rocks_retune(struct rocks *db, const struct rocks_tuning *tuning, struct ms_
     (void)snprintf(number, sizeof(number), "%llu", (unsigned long long)tuning->write_buffer_bytes);
     for (size_t i = 0; i < db->cf_count; i++) {
         char *text = NULL;
-        int rc;
 
         db->lib.set_options_cf(db->db, db->cfs[i], sizeof(names) / sizeof(names[0]), names, values,
                                &text);
-        rc = rocks_library_result(db, "cannot change options", text, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(rocks_library_result(db, "cannot change options", text, err));
     }
     db->lib.cache_set_capacity(db->cache, tuning->cache_bytes);
     return MS_OK;

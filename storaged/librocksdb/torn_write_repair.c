@@ -440,18 +440,13 @@ static int find_and_truncate(const char *directory, enum rocks_torn_write_rule r
     if (dir_fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
     }
-    rc = newest_log(dir_fd, out->log, err);
-    if (rc == MS_OK) {
-        rc = examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, truncates ? KEPT_LOG : NULL,
-                     &out->is_corrupt, err);
-    }
-    if (rc == MS_OK) {
-        rc = current_manifest(dir_fd, out->manifest, err);
-    }
-    if (rc == MS_OK) {
-        rc = examine(dir_fd, out->manifest, rule, truncates ? KEPT_MANIFEST : NULL,
-                     &out->is_corrupt, err);
-    }
+    MS_TRY_GOTO(out, newest_log(dir_fd, out->log, err));
+    MS_TRY_GOTO(out, examine(dir_fd, out->log, ROCKS_TORN_WRITE_SINGLE, truncates ? KEPT_LOG : NULL,
+                             &out->is_corrupt, err));
+    MS_TRY_GOTO(out, current_manifest(dir_fd, out->manifest, err));
+    rc = examine(dir_fd, out->manifest, rule, truncates ? KEPT_MANIFEST : NULL, &out->is_corrupt,
+                 err);
+out:
     (void)close(dir_fd);
     return rc;
 }

@@ -75,9 +75,7 @@ static int decode_chunk(struct append_staging *staging)
  */
 static int require_versions(const struct append_staging *staging, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; i < staging->chunk_count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < staging->chunk_count; i++) {
         const struct log_entry *entry = &staging->chunk[i];
         struct ms_command command;
 
@@ -86,11 +84,11 @@ static int require_versions(const struct append_staging *staging, struct ms_err 
             ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK &&
             command.kind == MS_COMMAND_CLUSTER_VERSION &&
             command.cluster_version <= ms_version_cluster_max()) {
-            rc = ms_identity_file_require_version(staging->node_dir,
-                                                  (uint32_t)command.cluster_version, err);
+            MS_TRY(ms_identity_file_require_version(staging->node_dir,
+                                                    (uint32_t)command.cluster_version, err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int stage_append(struct append_staging *staging, struct log_store *store, struct ms_err *err)
@@ -99,20 +97,15 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
 
     for (;;) {
         const struct ms_hard_state *hard_state;
-        int rc = staging->has_chunk ? MS_OK : decode_chunk(staging);
 
-        if (rc == MS_OK) {
-            rc = require_versions(staging, err);
-        }
-        if (rc == MS_OK && staging->chunk_count > 0) {
+        MS_TRY(staging->has_chunk ? MS_OK : decode_chunk(staging));
+        MS_TRY(require_versions(staging, err));
+        if (staging->chunk_count > 0) {
             const struct log_entry *first = &staging->chunk[0];
 
-            rc = log_mark_prepare(
+            MS_TRY(log_mark_prepare(
                 staging->mark, (struct ms_log_position){.term = first->term, .index = first->index},
-                err);
-        }
-        if (rc != MS_OK) {
-            return rc;
+                err));
         }
         /*
          * Pass the hard state to the log store only with the last chunk of entries, because its
@@ -120,10 +113,7 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
          */
         hard_state =
             staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;
-        rc = log_store_append(store, staging->chunk, staging->chunk_count, hard_state, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(log_store_append(store, staging->chunk, staging->chunk_count, hard_state, err));
         staging->has_chunk = false;
         if (staging->entries_left == 0) {
             staging->ends_repair |= append->ends_repair != 0;
@@ -180,19 +170,15 @@ static int stage_conf(const struct append_staging *staging, struct log_store *st
 int append_staging_stage(struct append_staging *staging, struct log_store *store,
                          struct ms_err *err)
 {
-    int rc;
-
     if (staging->message.type == MS_IPC_LOG_APPEND) {
-        rc = stage_append(staging, store, err);
+        MS_TRY(stage_append(staging, store, err));
     } else if (staging->message.type == MS_IPC_LOG_SNAPSHOT) {
-        rc = stage_snapshot(staging, store, err);
+        MS_TRY(stage_snapshot(staging, store, err));
     } else {
-        rc = stage_conf(staging, store, err);
+        MS_TRY(stage_conf(staging, store, err));
     }
-    if (rc == MS_OK) {
-        staging->busy = false;
-    }
-    return rc;
+    staging->busy = false;
+    return MS_OK;
 }
 
 int append_staging_synced(struct append_staging *staging, struct log_store *store,
@@ -201,17 +187,14 @@ int append_staging_synced(struct append_staging *staging, struct log_store *stor
     const struct ms_node_event event = {
         .kind = MS_EVENT_QUARANTINE, .cause = "log_repaired", .member = staging->self};
     struct log_state state;
-    int rc;
 
     log_store_state(store, &state);
     if (!staging->ends_repair) {
         return log_mark_advance(staging->mark, &state, err);
     }
     staging->ends_repair = false;
-    rc = log_mark_end_repair(staging->mark, &state, err);
-    if (rc == MS_OK) {
-        ms_log(MS_LOG_INFO, "the Raft log is repaired", MS_F_U64("last_index", state.last_index));
-        ms_event_record(&event, "the Raft log of member %ju is repaired", (uintmax_t)staging->self);
-    }
-    return rc;
+    MS_TRY(log_mark_end_repair(staging->mark, &state, err));
+    ms_log(MS_LOG_INFO, "the Raft log is repaired", MS_F_U64("last_index", state.last_index));
+    ms_event_record(&event, "the Raft log of member %ju is repaired", (uintmax_t)staging->self);
+    return MS_OK;
 }

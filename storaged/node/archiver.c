@@ -98,12 +98,9 @@ static int start(struct archiver *archiver, struct ms_err *err)
     const struct ms_store_meta *meta = applier_meta(archiver->options.applier);
     const struct apply *apply = applier_state_machine(archiver->options.applier);
     struct engine_snapshot_info *info = &archiver->info;
-    const int rc =
-        engine_conf(applier_engine(archiver->options.applier), info->conf, &info->conf_bytes, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(
+        engine_conf(applier_engine(archiver->options.applier), info->conf, &info->conf_bytes, err));
     archiver->fd = ms_file_open_temporary(archiver->options.config->node_dir);
     if (archiver->fd < 0) {
         return DISK_IO_ERROR(err, "cannot create an archive segment in the data directory");

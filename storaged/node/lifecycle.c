@@ -130,52 +130,30 @@ static int create_parts(struct store_node *node, struct ms_err *err)
         .engine = node->parts.engine,
         .apply = node->parts.apply,
     };
-    int rc = snapshot_outgoing_create(node->parts.files, &node->out, err);
 
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, snapshot_outgoing_fd(node->out), NODE_EVENT_REVERIFY,
-                               err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_incoming_create(node->parts.received, &node->in, err);
-    }
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, snapshot_incoming_fd(node->in), NODE_EVENT_RECEIVED,
-                               err);
-    }
-    if (rc == MS_OK) {
-        rc = installer_create(&installer, &node->installer, err);
-    }
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, installer_fd(node->installer), NODE_EVENT_INSTALLED,
-                               err);
-    }
-    if (rc == MS_OK) {
-        rc = log_thread_start(&log, &node->log, err);
-    }
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, log_thread_fd(node->log), NODE_EVENT_LOG, err);
-    }
-    if (rc == MS_OK) {
-        applier.out = node->out;
-        applier.in = node->in;
-        rc = applier_create(&applier, &node->applier, err);
-    }
-    if (rc == MS_OK) {
-        leases.applier = node->applier;
-        rc = lease_expiry_create(&leases, &node->leases, err);
-    }
-    if (rc == MS_OK) {
-        checkpointer.applier = node->applier;
-        checkpointer.out = node->out;
-        checkpointer.log = node->log;
-        rc = checkpointer_create(&checkpointer, &node->checkpointer, err);
-    }
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, checkpointer_fd(node->checkpointer),
-                               NODE_EVENT_SNAPSHOT, err);
-    }
-    return rc == MS_OK ? create_archiver(node, err) : rc;
+    MS_TRY(snapshot_outgoing_create(node->parts.files, &node->out, err));
+    MS_TRY(node_events_watch(node->epoll_fd, snapshot_outgoing_fd(node->out), NODE_EVENT_REVERIFY,
+                             err));
+    MS_TRY(snapshot_incoming_create(node->parts.received, &node->in, err));
+    MS_TRY(node_events_watch(node->epoll_fd, snapshot_incoming_fd(node->in), NODE_EVENT_RECEIVED,
+                             err));
+    MS_TRY(installer_create(&installer, &node->installer, err));
+    MS_TRY(node_events_watch(node->epoll_fd, installer_fd(node->installer), NODE_EVENT_INSTALLED,
+                             err));
+    MS_TRY(log_thread_start(&log, &node->log, err));
+    MS_TRY(node_events_watch(node->epoll_fd, log_thread_fd(node->log), NODE_EVENT_LOG, err));
+    applier.out = node->out;
+    applier.in = node->in;
+    MS_TRY(applier_create(&applier, &node->applier, err));
+    leases.applier = node->applier;
+    MS_TRY(lease_expiry_create(&leases, &node->leases, err));
+    checkpointer.applier = node->applier;
+    checkpointer.out = node->out;
+    checkpointer.log = node->log;
+    MS_TRY(checkpointer_create(&checkpointer, &node->checkpointer, err));
+    MS_TRY(node_events_watch(node->epoll_fd, checkpointer_fd(node->checkpointer),
+                             NODE_EVENT_SNAPSHOT, err));
+    return create_archiver(node, err);
 }
 
 /* Initializes the modules that own no resources and only connect those of create_parts(). */
@@ -229,23 +207,14 @@ static int create_check_and_repair(struct store_node *node, struct ms_err *err)
                                     .in = node->in,
                                     .has_lost_entries =
                                         node->parts.mark.record.loss.end.index != 0};
-    int rc = checker_create(&checker, &node->checker, err);
 
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, checker_fd(node->checker), NODE_EVENT_HASHED, err);
-    }
-    if (rc == MS_OK) {
-        repair.checker = node->checker;
-        rc = repair_create(&repair, &node->repair, err);
-    }
-    if (rc == MS_OK) {
-        rc = node_events_watch(node->epoll_fd, repair_fd(node->repair), NODE_EVENT_STATE_KEPT, err);
-    }
-    if (rc == MS_OK) {
-        rc = log_reread_init(&node->log_reread, node->options.config, &node->parts.mark,
-                             node->options.page, err);
-    }
-    return rc;
+    MS_TRY(checker_create(&checker, &node->checker, err));
+    MS_TRY(node_events_watch(node->epoll_fd, checker_fd(node->checker), NODE_EVENT_HASHED, err));
+    repair.checker = node->checker;
+    MS_TRY(repair_create(&repair, &node->repair, err));
+    MS_TRY(node_events_watch(node->epoll_fd, repair_fd(node->repair), NODE_EVENT_STATE_KEPT, err));
+    return log_reread_init(&node->log_reread, node->options.config, &node->parts.mark,
+                           node->options.page, err);
 }
 
 int store_node_create(const struct store_node_options *options, struct store_node **out,
@@ -288,28 +257,17 @@ int store_node_create(const struct store_node_options *options, struct store_nod
     if (ms_status_page_read(options->page, false, &status) == MS_OK) {
         recovery.applying = status.applying;
     }
-    rc = recovery_open(&recovery, &node->parts, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, recovery_open(&recovery, &node->parts, err));
     node->api.engine_info = engine_info_of(&node->parts, node->options.config->id);
     node->api.reads.engine = node->parts.engine;
     node->api.reads.serves_keys = engine_needs_ipc_reads(node->parts.engine);
-    rc = create_parts(node, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, create_parts(node, err));
     connect_parts(node);
     if (options->previous_end == MS_END_CRASHED) {
         node->suspect_until = ms_clock_add_ms(ms_clock_now(), SUSPECT_MS);
     }
-    rc = create_check_and_repair(node, err);
-    if (rc == MS_OK) {
-        rc = state_reread_init(&node->state_reread, &recovery, &node->parts, err);
-    }
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, create_check_and_repair(node, err));
+    MS_TRY_GOTO(out, state_reread_init(&node->state_reread, &recovery, &node->parts, err));
     node_enforce_restrictions(node);
     if (node->parts.has_unread_snapshot) {
         snapshot_outgoing_scrub(node->out);

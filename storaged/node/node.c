@@ -319,7 +319,7 @@ static int check_engine_space(struct store_node *node, struct ms_err *err)
 
 /* ---- main iteration ---- */
 
-/* Makes storaged restart with its state, and rebuild the log (recovery/log_recovery.h). */
+/* Makes storaged restart with its state, and rebuild the log (startup/log_recovery.h). */
 static int fail_for_corrupt_log(struct store_node *node, int rc)
 {
     node->is_log_corrupt = true;
@@ -466,26 +466,14 @@ int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err
 {
     bool were_initialized;
     bool more = false;
-    int rc = process_events(node, now, &more, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = run_applier(node, &more, err);
-    }
-    if (rc == MS_OK) {
-        rc = run_install(node, &more, err);
-    }
-    if (rc == MS_OK) {
-        rc = activate_raftd_links(node, &more, err);
-    }
-    if (rc == MS_OK) {
-        rc = run_quota(node, now, &more, err);
-    }
-    if (rc == MS_OK) {
-        rc = run_check_and_repair(node, now, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(process_events(node, now, &more, err));
+    MS_TRY(run_applier(node, &more, err));
+    MS_TRY(run_install(node, &more, err));
+    MS_TRY(activate_raftd_links(node, &more, err));
+    MS_TRY(run_quota(node, now, &more, err));
+    MS_TRY(run_check_and_repair(node, now, err));
     rc = lease_expiry_run(node->leases, now, err);
     if (rc != MS_OK) {
         return node_fail(node, MS_EXIT_INTERNAL, rc);
@@ -511,10 +499,7 @@ int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err
      * Physical compaction, which removes compacted history from the engine, runs last so that it
      * does not delay responses.
      */
-    rc = compact(node, &more, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(compact(node, &more, err));
     if (more || !applier_prepare_sleep(node->applier) || !api_links_prepare_sleep(&node->api)) {
         return MS_EAGAIN;
     }

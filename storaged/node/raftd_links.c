@@ -64,11 +64,9 @@ int raftd_links_activate(struct raftd_links *links, struct ms_err *err)
 {
     struct log_thread_link log;
     struct ms_link apply;
-    int rc = engine_conf(applier_engine(links->applier), log.conf, &log.conf_bytes, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_conf(applier_engine(links->applier), log.conf, &log.conf_bytes, err));
     log.link = links->next_log;
     ms_link_init_closed(&links->next_log);
     rc = log_thread_take_link(links->log, &log);

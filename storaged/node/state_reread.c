@@ -109,11 +109,8 @@ static int end_quarantine(const struct ms_config *config, struct ms_err *err)
     const struct ms_node_event event = {
         .kind = MS_EVENT_QUARANTINE, .cause = "repaired", .member = config->id};
     struct quarantine ended; /* This process holds the placeholder, and must stay in quarantine. */
-    const int rc = quarantine_end(config, &ended, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(quarantine_end(config, &ended, err));
     ms_event_record(&event, "the quarantine of member %ju ended: its files are readable again",
                     (uintmax_t)config->id);
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "the state is readable again; restarting to use it");

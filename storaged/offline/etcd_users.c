@@ -53,16 +53,17 @@ int etcd_users_extract(int fd, const struct check_events *events, struct ms_err 
     const off_t size = lseek(fd, 0, SEEK_END);
     struct etcd_auth auth = {.revision = 0};
     struct bolt_reader bolt;
-    int rc = size >= ETCD_SNAPSHOT_SHA256_BYTES
-                 ? bolt_reader_init(&bolt, fd, (uint64_t)size - ETCD_SNAPSHOT_SHA256_BYTES, err)
-                 : ms_err_set(err, MS_ECORRUPT, 0, "the snapshot is truncated");
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = etcd_auth_read(&bolt, &read_events, &auth, err);
-    }
-    if (rc == MS_OK && !write_state(fd, &auth.state)) {
+    MS_TRY_GOTO(out,
+                size >= ETCD_SNAPSHOT_SHA256_BYTES
+                    ? bolt_reader_init(&bolt, fd, (uint64_t)size - ETCD_SNAPSHOT_SHA256_BYTES, err)
+                    : ms_err_set(err, MS_ECORRUPT, 0, "the snapshot is truncated"));
+    MS_TRY_GOTO(out, etcd_auth_read(&bolt, &read_events, &auth, err));
+    if (!write_state(fd, &auth.state)) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot write the temporary file");
     }
+out:
     ms_auth_fini(&auth.state);
     return rc;
 }

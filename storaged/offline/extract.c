@@ -136,14 +136,12 @@ int extract_write(const struct extract_source *source, int fd, struct ms_err *er
     struct extract extract = {.source = source, .fd = fd};
     const struct snapshot_output output = {.write = write_out, .ctx = &extract};
     uint64_t content_bytes;
-    int rc = snapshot_writer_create(&output, &extract.writer, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = write_content(&extract, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_writer_finish(extract.writer, &content_bytes, err);
-    }
+    MS_TRY_GOTO(out, snapshot_writer_create(&output, &extract.writer, err));
+    MS_TRY_GOTO(out, write_content(&extract, err));
+    rc = snapshot_writer_finish(extract.writer, &content_bytes, err);
+out:
     snapshot_writer_destroy(extract.writer);
     return rc;
 }
@@ -164,13 +162,14 @@ static int check_complete(const struct check *check, struct ms_err *err)
                           "state covers the earlier entries",
                           node_dir, check->state.first_index);
     }
-    rc = corrupt_log_sources_add(&known, check->options->config, err);
-    if (rc == MS_OK && (check->min_last_index > check->state.last_index ||
-                        ms_log_position_before(log_state_end(&check->state), known.stored))) {
+    MS_TRY_GOTO(out, corrupt_log_sources_add(&known, check->options->config, err));
+    if (check->min_last_index > check->state.last_index ||
+        ms_log_position_before(log_state_end(&check->state), known.stored)) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
                         "the log in %s has lost the entries after index %" PRIu64, node_dir,
                         check->state.last_index);
     }
+out:
     corrupt_log_sources_fini(&known);
     return rc;
 }

@@ -87,12 +87,10 @@ int from_etcd_run(const struct ms_offline_request *request, int fd,
         .sort_bytes = ETCD_READ_SORT_BYTES,
         .output = fd >= 0 ? &output : NULL,
         .events = {on_warning, on_progress, &conversion}};
-    const int rc = request->work == MS_OFFLINE_EXTRACT_SEED
-                       ? write_seed(options, request->target.revision, fd, out, err)
-                       : etcd_reader_run(&options, out, err);
 
-    if (rc == MS_OK) {
-        describe(out, events);
-    }
-    return rc;
+    MS_TRY(request->work == MS_OFFLINE_EXTRACT_SEED
+               ? write_seed(options, request->target.revision, fd, out, err)
+               : etcd_reader_run(&options, out, err));
+    describe(out, events);
+    return MS_OK;
 }

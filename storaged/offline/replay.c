@@ -118,13 +118,12 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
 {
     struct pass *pass = ctx;
     struct snapshot_log_suffix_entry found;
-    int rc;
 
     if (!snapshot_log_suffix_is_record(name)) {
         return MS_OK;
     }
-    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err);
-    if (rc == MS_OK && found.entry.index == pass->index + 1) {
+    MS_TRY(snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err));
+    if (found.entry.index == pass->index + 1) {
         const uint64_t time_ms = timeline_time_of(found.entry.data, found.entry.data_bytes);
 
         pass->index++;
@@ -132,7 +131,7 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
             timeline_advance(&pass->computed, pass->index, time_ms);
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Entries are applied one at a time, because only applying one reveals its revision. */
@@ -236,12 +235,12 @@ int replay_end(struct replay *replay, int fd, struct ms_err *err)
     const struct snapshot_output output = {.write = write_out, .ctx = &pass};
     struct engine_snapshot *snapshot = NULL;
     uint64_t content_bytes;
-    int rc = engine_snapshot_begin(replay->engine, &snapshot, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = snapshot_writer_run(replay->engine, snapshot, NULL, &output, &content_bytes, err);
-        engine_snapshot_end(replay->engine, snapshot);
-    }
+    MS_TRY_GOTO(out, engine_snapshot_begin(replay->engine, &snapshot, err));
+    rc = snapshot_writer_run(replay->engine, snapshot, NULL, &output, &content_bytes, err);
+    engine_snapshot_end(replay->engine, snapshot);
+out:
     replay_fini(replay);
     return rc;
 }

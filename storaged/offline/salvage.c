@@ -189,13 +189,11 @@ static int identify_by_corrupt_log(struct directory *directory, size_t first,
                                                 .source_count = logs->count - first,
                                                 .target_index_max = BOOTSTRAP_ENTRIES};
     struct scratch_log log;
-    const int rc = build_log(options, scratch_dir, &log, err);
 
-    if (rc == MS_OK) {
-        identify_by_log(directory, log.store);
-        close_log(&log);
-    }
-    return rc;
+    MS_TRY(build_log(options, scratch_dir, &log, err));
+    identify_by_log(directory, log.store);
+    close_log(&log);
+    return MS_OK;
 }
 
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,
@@ -279,11 +277,9 @@ int salvage_write(struct salvage *salvage, const char *scratch_dir,
                                     .events = events};
     struct ms_log_position *stored = &salvage->result.stored;
     struct scratch_log log;
-    int rc = build_log(options, scratch_dir, &log, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(build_log(options, scratch_dir, &log, err));
     *stored = ms_log_position_max(log.result.end,
                                   ms_log_position_max(log.result.source_end, salvage->logs.stored));
     stored->index = MAX(stored->index, salvage->seen_index);

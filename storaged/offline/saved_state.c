@@ -66,27 +66,20 @@ static int read_content(struct engine *engine, const atomic_bool *cancel,
     struct content_verifier *verifier = NULL;
     struct engine_sink next = {.ctx = NULL};
     struct engine_sink sink;
-    int rc = engine_snapshot_begin(engine, &snapshot, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_snapshot_begin(engine, &snapshot, err));
     engine_snapshot_info(engine, snapshot, &summary->info);
     (void)snprintf(summary->engine_name, sizeof(summary->engine_name), "%s", engine->ops->name);
     if (options->on_header != NULL) {
-        rc = options->on_header(options->ctx, summary, &next, err);
+        MS_TRY_GOTO(out, options->on_header(options->ctx, summary, &next, err));
     }
-    if (rc == MS_OK) {
-        rc = content_verifier_create(&next, &verifier, err);
-    }
-    if (rc == MS_OK) {
-        content_verifier_set_cancel(verifier, cancel);
-        content_verifier_sink(verifier, &sink);
-        rc = engine_snapshot_export(engine, snapshot, &sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = content_verifier_finish(verifier, &summary->info, err);
-    }
+    MS_TRY_GOTO(out, content_verifier_create(&next, &verifier, err));
+    content_verifier_set_cancel(verifier, cancel);
+    content_verifier_sink(verifier, &sink);
+    MS_TRY_GOTO(out, engine_snapshot_export(engine, snapshot, &sink, err));
+    rc = content_verifier_finish(verifier, &summary->info, err);
+out:
     content_verifier_destroy(verifier);
     engine_snapshot_end(engine, snapshot);
     return rc;
@@ -130,18 +123,12 @@ static int read_checkpoint(const struct saved_state *state,
         return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s",
                           state->path);
     }
-    rc = saved_state_make_scratch(state->scratch_dir, directory, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = shutdown_copy_read(state->path, state->data_id, directory, err);
-    if (rc == MS_OK) {
-        rc = memory_engine_open(directory, (uint64_t)file.st_size + CHECKPOINT_SLACK_BYTES, &engine,
-                                err);
-    }
-    if (rc == MS_OK) {
-        rc = read_content(engine, state->cancel, options, summary, err);
-    }
+    MS_TRY(saved_state_make_scratch(state->scratch_dir, directory, err));
+    MS_TRY_GOTO(out, shutdown_copy_read(state->path, state->data_id, directory, err));
+    MS_TRY_GOTO(out, memory_engine_open(directory, (uint64_t)file.st_size + CHECKPOINT_SLACK_BYTES,
+                                        &engine, err));
+    rc = read_content(engine, state->cancel, options, summary, err);
+out:
     engine_close(engine);
     saved_state_remove_scratch(directory);
     return rc;

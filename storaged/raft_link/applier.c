@@ -264,12 +264,8 @@ static int send_results(struct applier *applier)
         ms_status_set(&applier->options.status->revision, applier_meta(applier)->revision);
     }
     while (applier->result_next < applier->result_count) {
-        int rc =
-            api_links_send_result(applier->options.api, &applier->results[applier->result_next]);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(
+            api_links_send_result(applier->options.api, &applier->results[applier->result_next]));
         applier->result_next++;
     }
     return send_pending_to_raftd(applier);

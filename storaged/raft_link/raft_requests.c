@@ -65,7 +65,6 @@ bool raft_requests_has_pending(const struct raft_requests *requests)
 
 int raft_requests_send_pending(struct raft_requests *requests, struct ms_link *link)
 {
-    int rc = snapshot_outgoing_send_opened(requests->out, link);
-
-    return rc == MS_OK ? snapshot_incoming_send_progress(requests->in, link) : rc;
+    MS_TRY(snapshot_outgoing_send_opened(requests->out, link));
+    return snapshot_incoming_send_progress(requests->in, link);
 }

@@ -47,7 +47,6 @@ static int add_entry(struct applier *applier, const struct ms_ipc_entry *entry, 
     uint8_t header[MS_COMMAND_HEADER_BYTES];
     size_t copy_bytes = entry->len_bytes;
     uint8_t *copy;
-    int rc;
 
     if (entry->type == MS_ENTRY_NORMAL && entry->len_bytes >= APPLIER_ZERO_COPY_BYTES) {
         memcpy(header, data, sizeof(header));
@@ -56,10 +55,7 @@ static int add_entry(struct applier *applier, const struct ms_ipc_entry *entry, 
             copy_bytes = entry->len_bytes;
         }
     }
-    rc = reserve_batch_data(applier, copy_bytes);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(reserve_batch_data(applier, copy_bytes));
     copy = applier->data + applier->data_bytes;
     memcpy(copy, data, copy_bytes);
     if (copy_bytes < entry->len_bytes) {

@@ -105,13 +105,15 @@ static int write_up_to(struct suffix_writer *suffix_writer, struct log_store *lo
 {
     int rc = MS_OK;
 
-    while (rc == MS_OK && suffix_writer->next <= last) {
+    while (suffix_writer->next <= last) {
         const struct log_store_range range = {
             .low = suffix_writer->next, .high = last + 1, .max_bytes = READ_BYTES};
 
-        rc = log_store_entries(log, &range, write_entry, suffix_writer, suffix_writer->err);
-        rc = rc == MS_OK ? suffix_writer->status : rc;
+        MS_TRY_GOTO(out,
+                    log_store_entries(log, &range, write_entry, suffix_writer, suffix_writer->err));
+        MS_TRY_GOTO(out, suffix_writer->status);
     }
+out:
     free(suffix_writer->value);
     return rc;
 }
@@ -161,22 +163,18 @@ static int skip_first_entry(struct log_store *log, struct engine_snapshot_info *
     const struct log_store_range range = {.low = 1, .high = 2, .max_bytes = 1};
     struct log_entry first = {.index = 0};
     struct log_state state;
-    int rc;
 
     log_store_state(log, &state);
     if (state.last_index == 0) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "nothing to back up: the log is empty");
     }
-    rc = log_store_entries(log, &range, copy_first_entry, &first, err);
-    if (rc == MS_OK && first.type == MS_ENTRY_NORMAL && first.data_bytes > 0) {
-        rc =
-            ms_err_set(err, MS_ECORRUPT, 0, "the first log entry is unexpectedly a client command");
+    MS_TRY(log_store_entries(log, &range, copy_first_entry, &first, err));
+    if (first.type == MS_ENTRY_NORMAL && first.data_bytes > 0) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the first log entry is unexpectedly a client command");
     }
-    if (rc == MS_OK) {
-        info->meta =
-            (struct ms_store_meta){.applied = 1, .applied_term = first.term, .revision = 1};
-    }
-    return rc;
+    info->meta = (struct ms_store_meta){.applied = 1, .applied_term = first.term, .revision = 1};
+    return MS_OK;
 }
 
 struct version_scan {

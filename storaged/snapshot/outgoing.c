@@ -480,7 +480,6 @@ static int send_opened(struct snapshot_outgoing *out, struct session *session, s
     bool is_open = session->state == SESSION_OPEN;
     size_t conf_bytes = is_open ? session->conf_bytes : 0;
     struct ms_snap_opened opened = {.session = session->id, .status = session->status};
-    int rc;
 
     if (is_open) {
         opened.status = MS_OK;
@@ -488,25 +487,23 @@ static int send_opened(struct snapshot_outgoing *out, struct session *session, s
         opened.term = session->file.term;
         opened.size_bytes = session->file.size_bytes;
     }
-    rc = ms_link_send_payload(link, MS_IPC_SNAP_OPENED, &opened, session->conf, conf_bytes);
-    if (rc == MS_OK && is_open) {
+    MS_TRY(ms_link_send_payload(link, MS_IPC_SNAP_OPENED, &opened, session->conf, conf_bytes));
+    if (is_open) {
         session->due = false;
-    } else if (rc == MS_OK) {
+    } else {
         free_session(out, session);
     }
-    return rc;
+    return MS_OK;
 }
 
 int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link *link)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX && rc == MS_OK; i++) {
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         if (session_is_due(&out->sessions[i])) {
-            rc = send_opened(out, &out->sessions[i], link);
+            MS_TRY(send_opened(out, &out->sessions[i], link));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_read *message,
@@ -517,7 +514,6 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
     size_t len_bytes = 0;
     void *body;
     void *payload;
-    int rc;
 
     if (session == NULL || session->state != SESSION_OPEN) {
         data.status = MS_ENOENT;
@@ -532,22 +528,20 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
 
         len_bytes = message->len_bytes < rest ? message->len_bytes : rest;
     }
-    rc = ms_link_begin(link, MS_IPC_SNAP_DATA, len_bytes, &body, &payload);
-    if (rc == MS_OK && len_bytes > 0) {
+    MS_TRY(ms_link_begin(link, MS_IPC_SNAP_DATA, len_bytes, &body, &payload));
+    if (len_bytes > 0) {
         if (ms_file_read_at(session->fd, payload, len_bytes, (off_t)message->offset) !=
             (ssize_t)len_bytes) {
             data.status = MS_EIO;
             suspect(out, session);
-            rc = ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload);
+            MS_TRY(ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload));
         } else {
             (void)posix_fadvise(session->fd, (off_t)(message->offset + len_bytes), READ_AHEAD_BYTES,
                                 /* posix_fadvise() is only a hint, so its errors are ignored. */
                                 POSIX_FADV_WILLNEED);
         }
     }
-    if (rc == MS_OK) {
-        memcpy(body, &data, sizeof(data));
-        ms_link_commit(link);
-    }
-    return rc;
+    memcpy(body, &data, sizeof(data));
+    ms_link_commit(link);
+    return MS_OK;
 }

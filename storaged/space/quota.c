@@ -98,11 +98,7 @@ int quota_run(struct quota *quota, struct ms_instant now, bool *more, struct ms_
     uint64_t size_bytes;
 
     if (!live->is_complete) {
-        const int rc = live_size_count_step(live, applier_engine(quota->options.applier), err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(live_size_count_step(live, applier_engine(quota->options.applier), err));
         *more = *more || !live->is_complete;
     }
     if (is_replaying(quota)) {

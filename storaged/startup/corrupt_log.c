@@ -128,17 +128,14 @@ static int keep_in(const struct ms_config *config, const char *to, const struct 
 {
     char from[MS_CONFIG_PATH_BYTES];
     int to_fd = -1;
-    int rc = node_dirs_path(config, corrupt_log_store_name(config), from, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = disk_dir_open(to, &to_fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_dir_remove_files(to_fd, NULL, to, err); /* Left by an interrupted attempt. */
-    }
-    if (rc == MS_OK) {
-        rc = transfer_files(from, how, to_fd, err);
-    }
+    MS_TRY_GOTO(out, node_dirs_path(config, corrupt_log_store_name(config), from, err));
+    MS_TRY_GOTO(out, disk_dir_open(to, &to_fd, err));
+    MS_TRY_GOTO(out,
+                ms_dir_remove_files(to_fd, NULL, to, err)); /* Left by an interrupted attempt. */
+    rc = transfer_files(from, how, to_fd, err);
+out:
     ms_file_close(to_fd);
     return rc;
 }
@@ -184,20 +181,19 @@ int corrupt_log_replace(const struct ms_config *config, const char *kept, struct
 {
     char path[MS_CONFIG_PATH_BYTES];
     int dir_fd = -1;
-    int rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = disk_dir_open(path, &dir_fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_dir_remove_files(dir_fd, is_store_file, path, err);
-    }
-    if (rc == MS_OK && fsync(dir_fd) != 0) {
+    MS_TRY_GOTO(out, node_dirs_path(config, corrupt_log_store_name(config), path, err));
+    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
+    MS_TRY_GOTO(out, ms_dir_remove_files(dir_fd, is_store_file, path, err));
+    if (fsync(dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync %s", path);
+        goto out;
     }
-    if (rc == MS_OK && kept != NULL) {
+    if (kept != NULL) {
         rc = transfer_files(kept, &(struct transfer){.needs_all = true}, dir_fd, err);
     }
+out:
     ms_file_close(dir_fd);
     return rc;
 }

@@ -35,26 +35,20 @@ static int build(struct installer *installer, struct ms_err *err)
 {
     const struct installer_options *options = &installer->options;
     struct installer_outcome *outcome = &installer->outcome;
-    int rc = received_files_adopt(options->received, outcome->file.index, outcome->file.term,
-                                  &outcome->file, err);
 
-    if (rc == MS_OK) {
-        rc = state_dir_create_engine(options->state_dir, &outcome->location, &outcome->engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_files_load(options->files, &outcome->file, outcome->engine,
-                                 &installer->thread.cancel, &installer->info, err);
-    }
-    if (rc == MS_OK) {
-        placeholder_save_summary(options->config, outcome->engine);
-        rc = apply_create(outcome->engine, &outcome->apply, err);
-    }
-    if (rc == MS_OK && installer->info.is_checkpoint && !installer->keeps_file) {
+    MS_TRY(received_files_adopt(options->received, outcome->file.index, outcome->file.term,
+                                &outcome->file, err));
+    MS_TRY(state_dir_create_engine(options->state_dir, &outcome->location, &outcome->engine, err));
+    MS_TRY(snapshot_files_load(options->files, &outcome->file, outcome->engine,
+                               &installer->thread.cancel, &installer->info, err));
+    placeholder_save_summary(options->config, outcome->engine);
+    MS_TRY(apply_create(outcome->engine, &outcome->apply, err));
+    if (installer->info.is_checkpoint && !installer->keeps_file) {
         outcome->is_file_deleted = true;
         /* The new state is durable. If the file remains, the next start removes it. */
         (void)snapshot_files_unlink(options->files, &outcome->file, NULL);
     }
-    return rc;
+    return MS_OK;
 }
 
 static void run_build(struct installer *installer)
@@ -126,19 +120,15 @@ bool installer_is_busy(const struct installer *installer)
 int installer_start(struct installer *installer, raft_index index, raft_term term,
                     struct ms_err *err)
 {
-    int rc;
-
     assert(!installer->thread.busy);
     memset(&installer->outcome, 0, sizeof(installer->outcome));
     installer->outcome.file = (struct snapshot_file){.index = index, .term = term};
     installer->destroys_old = false;
     installer->keeps_file =
         installer->options.quarantine != NULL && installer->options.quarantine->is_active;
-    rc = state_dir_new_epoch(installer->options.state_dir, &installer->outcome.location, err);
-    if (rc == MS_OK) {
-        ms_work_thread_start(&installer->thread);
-    }
-    return rc;
+    MS_TRY(state_dir_new_epoch(installer->options.state_dir, &installer->outcome.location, err));
+    ms_work_thread_start(&installer->thread);
+    return MS_OK;
 }
 
 int installer_collect(struct installer *installer, struct installer_outcome *out)

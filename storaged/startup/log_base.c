@@ -18,10 +18,7 @@ static int from_snapshots(struct snapshot_files *files, struct engine_snapshot_i
         if (!engine_is_corruption(rc, err)) {
             return rc;
         }
-        rc = snapshot_files_quarantine(files, &file, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(snapshot_files_quarantine(files, &file, err));
     }
     memset(out, 0, sizeof(*out));
     return MS_OK;

@@ -65,11 +65,8 @@ static int verify_wal(const char *path, const struct log_mark *mark, struct log_
     struct log_store *store = NULL;
     struct wal_report report;
     struct log_state state;
-    const int rc = wal_open(&options, &store, &report, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_open(&options, &store, &report, err));
     log_store_state(store, &state);
     log_store_destroy(store);
     out->end = log_state_end(&state);
@@ -113,18 +110,13 @@ int log_recovery_verify(const struct ms_config *config, const char *path,
                         const struct log_mark *mark, struct log_verification *out,
                         struct ms_err *err)
 {
-    int rc = MS_OK;
-
     *out = (struct log_verification){0};
     if ((mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0) {
         return ms_err_set(err, MS_ECORRUPT, 0, "an earlier read of %s has failed", path);
     }
     if (access(path, F_OK) == 0 || errno != ENOENT) {
-        rc = is_in_rocks(config) ? verify_rocks(path, mark, out, err)
-                                 : verify_wal(path, mark, out, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+        MS_TRY(is_in_rocks(config) ? verify_rocks(path, mark, out, err)
+                                   : verify_wal(path, mark, out, err));
     }
     if (out->has_invalid_tail && !out->is_tail_torn && !mark->is_exact) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -178,15 +170,15 @@ static int open_store(const struct ms_config *config, const char *path,
 static int check_kind(const struct ms_config *config, const char *path, struct ms_err *err)
 {
     char other[MS_CONFIG_PATH_BYTES];
-    const int rc =
-        node_dirs_path(config, is_in_rocks(config) ? NODE_DIR_WAL : NODE_DIR_ROCKS_LOG, other, err);
 
-    if (rc == MS_OK && access(path, F_OK) != 0 && access(other, F_OK) == 0) {
+    MS_TRY(node_dirs_path(config, is_in_rocks(config) ? NODE_DIR_WAL : NODE_DIR_ROCKS_LOG, other,
+                          err));
+    if (access(path, F_OK) != 0 && access(other, F_OK) == 0) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "found an existing log in %s; this node was created with --raft-log %s",
                           other, is_in_rocks(config) ? "wal" : "rocksdb");
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -230,7 +222,6 @@ static int restore_vote(struct log_store *store, const struct log_mark *mark, st
 {
     struct log_state state;
     struct ms_hard_state *hard = &state.hard_state;
-    int rc;
 
     log_store_state(store, &state);
     if (mark->record.term < hard->term ||
@@ -242,8 +233,8 @@ static int restore_vote(struct log_store *store, const struct log_mark *mark, st
     hard->term = mark->record.term;
     hard->vote = mark->record.vote;
     log_store_reserve(store, 0);
-    rc = log_store_append(store, NULL, 0, hard, err);
-    return rc == MS_OK ? log_salvage_sync(store, err) : rc;
+    MS_TRY(log_store_append(store, NULL, 0, hard, err));
+    return log_salvage_sync(store, err);
 }
 
 /* Like log_recovery_verify(), but believes a failure only if a second reading confirms it. */
@@ -477,15 +468,10 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     struct log_salvage_result salvaged;
     struct ms_log_loss loss;
     bool is_vote_safe;
-    int rc = is_kept ? corrupt_log_path(config, mark->record.generation, path, err)
-                     : log_path(config, path, err);
 
-    if (rc == MS_OK) {
-        rc = log_salvage_run(&options, &salvaged, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(is_kept ? corrupt_log_path(config, mark->record.generation, path, err)
+                   : log_path(config, path, err));
+    MS_TRY(log_salvage_run(&options, &salvaged, err));
     if (salvaged.corruption.status != MS_OK && (mark->record.flags & LOG_MARK_CORRUPT) != 0) {
         corruption = &salvaged.corruption;
     } else if (salvaged.corruption.status == MS_OK && corruption->status == MS_EIO) {
@@ -497,22 +483,14 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     if (!is_vote_safe || (loss.end.index != 0 && (mark->record.flags & LOG_MARK_HAS_PEERS) == 0)) {
         return reject(is_vote_safe, &salvaged, corruption, err);
     }
-    rc = is_kept ? MS_OK : corrupt_log_keep(config, mark, NULL, loss.end.index != 0, err);
-    if (rc == MS_OK) {
-        mark->record.loss = loss;
-        log_mark_set_flag(mark, LOG_MARK_REBUILDING, true);
-        /* An exact mark stays exact, even if the power fails before the log is in use again. */
-        log_mark_set_flag(mark, LOG_MARK_CLOSED, mark->is_exact);
-        rc = log_mark_sync(mark, err);
-    }
-    if (rc == MS_OK) {
-        rc = corrupt_log_path(config, mark->record.generation, path, err);
-    }
-    if (rc == MS_OK) {
-        rc = replace_store(config, mark, base, &options, &salvaged, err);
-    }
-    if (rc == MS_OK) {
-        report(config, mark, path, corruption);
-    }
-    return rc;
+    MS_TRY(is_kept ? MS_OK : corrupt_log_keep(config, mark, NULL, loss.end.index != 0, err));
+    mark->record.loss = loss;
+    log_mark_set_flag(mark, LOG_MARK_REBUILDING, true);
+    /* An exact mark stays exact, even if the power fails before the log is in use again. */
+    log_mark_set_flag(mark, LOG_MARK_CLOSED, mark->is_exact);
+    MS_TRY(log_mark_sync(mark, err));
+    MS_TRY(corrupt_log_path(config, mark->record.generation, path, err));
+    MS_TRY(replace_store(config, mark, base, &options, &salvaged, err));
+    report(config, mark, path, corruption);
+    return MS_OK;
 }

@@ -72,33 +72,22 @@ static int put_back(const struct ms_config *config, struct log_mark *mark, const
 {
     const struct ms_node_event event = {
         .kind = MS_EVENT_QUARANTINE, .cause = "repaired", .member = config->id};
-    int rc;
 
     /* The mark stays exact, so that the next start repeats this even after a power failure. */
     log_mark_set_flag(mark, LOG_MARK_CLOSED, true);
-    rc = log_mark_sync(mark, err);
-    if (rc == MS_OK) {
-        rc = corrupt_log_replace(config, kept, err);
-    }
+    MS_TRY(log_mark_sync(mark, err));
+    MS_TRY(corrupt_log_replace(config, kept, err));
     /* If the log has moved to another file system, the files were copied, perhaps wrongly. */
-    if (rc == MS_OK && !includes(log, end)) {
-        rc = ms_err_set(err, MS_EIO, 0, "%s became unreadable while it was put back", kept);
+    if (!includes(log, end)) {
+        return ms_err_set(err, MS_EIO, 0, "%s became unreadable while it was put back", kept);
     }
-    if (rc == MS_OK) {
-        rc = corrupt_log_restore_state(config, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(corrupt_log_restore_state(config, err));
     mark->record.end = end;
     mark->record.loss = (struct ms_log_loss){0};
     mark->record.generation++; /* raftd must read the log again. */
     log_mark_set_flag(mark, LOG_MARK_CORRUPT, false);
     log_mark_set_flag(mark, LOG_MARK_REBUILDING, false);
-    rc = log_mark_sync(mark, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(log_mark_sync(mark, err));
     corrupt_log_discard(config);
     ms_log_plain(MS_LOG_WARN, "the Raft log is readable again, and has lost nothing");
     ms_event_record(&event, "the Raft log of member %ju is readable again, and has lost nothing",

@@ -257,10 +257,7 @@ static int apply_confs(struct apply *apply, const struct rebuild_log *log, struc
             return ms_err_set(err, rc, 0, "cannot read the configuration of entry %llu",
                               (unsigned long long)work->entries[i].index);
         }
-        rc = apply_conf(apply, work->entries[i].index, work->conf, len_bytes, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(apply_conf(apply, work->entries[i].index, work->conf, len_bytes, err));
     }
     return MS_OK;
 }
@@ -406,18 +403,16 @@ static int build(const struct rebuild_options *options, struct rebuild_result *r
     const struct state_location old = dir->in_use;
     const bool has_old = dir->ops->durable && old.epoch != 0 && !dir->is_incomplete;
     const bool is_corrupt = result->corruption.status != MS_OK;
-    int rc = check_log_reaches(options, result, err);
 
-    if (rc == MS_OK) {
-        rc = options->placeholder != NULL ? from_placeholder(options, result, err)
-                                          : from_snapshots(options, result, err);
-    }
+    MS_TRY(check_log_reaches(options, result, err));
+    MS_TRY(options->placeholder != NULL ? from_placeholder(options, result, err)
+                                        : from_snapshots(options, result, err));
     /* A valid state may be older than the log if a snapshot was being installed. */
-    if (rc == MS_OK && has_old && options->keep != NULL &&
+    if (has_old && options->keep != NULL &&
         (is_corrupt || result->snapshot_index < options->log->snapshot_index)) {
         options->keep(options->keep_ctx, old.path);
     }
-    return rc == MS_OK ? start(options, result, err) : rc;
+    return start(options, result, err);
 }
 
 int rebuild_open(const struct rebuild_options *options, struct rebuild_result *out,

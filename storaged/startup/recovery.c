@@ -86,21 +86,20 @@ static int open_state_dir(const struct recovery_options *options, struct recover
 {
     const bool uses_placeholder = placeholder_is_used(&out->quarantine);
     char path[MS_CONFIG_PATH_BYTES];
-    int rc;
 
     if (options->config->storage == MS_STORAGE_MEMORY) {
         return open_memory_state_dir(options, out, err);
     }
-    rc = node_dirs_path(options->config,
-                        uses_placeholder ? NODE_DIR_PLACEHOLDER : NODE_DIR_ROCKS_STATE, path, err);
-    if (rc == MS_OK && !out->quarantine.has_placeholder) {
-        rc = placeholder_remove(options->config, err);
+    MS_TRY(node_dirs_path(options->config,
+                          uses_placeholder ? NODE_DIR_PLACEHOLDER : NODE_DIR_ROCKS_STATE, path,
+                          err));
+    if (!out->quarantine.has_placeholder) {
+        MS_TRY(placeholder_remove(options->config, err));
     }
-    if (rc == MS_OK && out->quarantine.index != 0) {
-        rc = quarantine_move_state(options->config, err);
+    if (out->quarantine.index != 0) {
+        MS_TRY(quarantine_move_state(options->config, err));
     }
-    return rc == MS_OK ? rocks_setup_open_state_dir(options->config, path, &out->state_dir, err)
-                       : rc;
+    return rocks_setup_open_state_dir(options->config, path, &out->state_dir, err);
 }
 
 /*
@@ -153,15 +152,10 @@ static int finish_repair(const struct recovery_options *options, struct recovere
 static int repair_from_log(const struct ms_config *config, struct recovered *out,
                            struct ms_err *err)
 {
-    int rc = out->quarantine.is_state_kept ? MS_OK : quarantine_discard_kept(config, err);
-
-    if (rc == MS_OK) {
-        rc = quarantine_move_state(config, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_files_trim(out->files, UINT64_MAX, true, err);
-    }
-    return rc == MS_OK ? quarantine_end(config, &out->quarantine, err) : rc;
+    MS_TRY(out->quarantine.is_state_kept ? MS_OK : quarantine_discard_kept(config, err));
+    MS_TRY(quarantine_move_state(config, err));
+    MS_TRY(snapshot_files_trim(out->files, UINT64_MAX, true, err));
+    return quarantine_end(config, &out->quarantine, err);
 }
 
 /*
@@ -325,8 +319,6 @@ static bool exceeds_memory(const struct recovery_options *options,
 static int reopen_state(const struct recovery_options *options, struct recovered *recovered,
                         struct rebuild_result *result, struct ms_err *err)
 {
-    int rc;
-
     apply_destroy(recovered->apply);
     engine_close(recovered->engine);
     state_dir_close(recovered->state_dir, true);
@@ -334,8 +326,8 @@ static int reopen_state(const struct recovery_options *options, struct recovered
     recovered->engine = NULL;
     recovered->state_dir = NULL;
     *result = (struct rebuild_result){0};
-    rc = open_state_dir(options, recovered, err);
-    return rc == MS_OK ? open_engine(options, recovered, result, err) : rc;
+    MS_TRY(open_state_dir(options, recovered, err));
+    return open_engine(options, recovered, result, err);
 }
 
 /*
@@ -419,29 +411,23 @@ static int rebuild_log(const struct recovery_options *options, struct recovered 
 static int open_rest(const struct recovery_options *options, struct recovered *recovered,
                      struct rebuild_result *result, struct ms_err *err)
 {
-    int rc = check_log_not_lost(options, recovered, err);
-
-    if (rc == MS_OK && recovered->quarantine.is_active) {
+    MS_TRY(check_log_not_lost(options, recovered, err));
+    if (recovered->quarantine.is_active) {
         /*
          * A repair is pending. Open the snapshots before the state directory, to confirm that the
          * leader's snapshot is usable before the diverged state is discarded.
          */
-        rc = open_snapshots(options, recovered, err);
+        MS_TRY(open_snapshots(options, recovered, err));
     }
-    if (rc == MS_OK && placeholder_is_used(&recovered->quarantine) &&
+    if (placeholder_is_used(&recovered->quarantine) &&
         placeholder_is_unnecessary(options->config, recovered->store)) {
-        rc = repair_from_log(options->config, recovered, err);
+        MS_TRY(repair_from_log(options->config, recovered, err));
     }
-    if (rc == MS_OK) {
-        rc = open_state_dir(options, recovered, err);
+    MS_TRY(open_state_dir(options, recovered, err));
+    if (recovered->files == NULL) {
+        MS_TRY(open_snapshots(options, recovered, err));
     }
-    if (rc == MS_OK && recovered->files == NULL) {
-        rc = open_snapshots(options, recovered, err);
-    }
-    if (rc == MS_OK) {
-        rc = open_state(options, recovered, result, err);
-    }
-    return rc;
+    return open_state(options, recovered, result, err);
 }
 
 static int open_all(const struct recovery_options *options, struct recovered *recovered,
@@ -451,18 +437,12 @@ static int open_all(const struct recovery_options *options, struct recovered *re
     const bool must_verify = options->previous_end == MS_END_NONE || !recovered->mark.is_exact ||
                              ms_log_loss_is_pending(&recovered->mark.record.loss);
     struct ms_err corruption = {.status = MS_OK};
-    int rc = quarantine_load(options->config, &recovered->quarantine, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = log_reread_restore(options->config, &recovered->mark, err);
-    }
-    if (rc == MS_OK) {
-        rc = log_recovery_open(options->config, must_verify, &recovered->mark, &recovered->store,
-                               &corruption, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(quarantine_load(options->config, &recovered->quarantine, err));
+    MS_TRY(log_reread_restore(options->config, &recovered->mark, err));
+    MS_TRY(log_recovery_open(options->config, must_verify, &recovered->mark, &recovered->store,
+                             &corruption, err));
     if (recovered->store != NULL) {
         rc = open_rest(options, recovered, result, err);
         if (!result->is_log_corrupt) {
@@ -474,8 +454,8 @@ static int open_all(const struct recovery_options *options, struct recovered *re
         log_store_destroy(recovered->store);
         recovered->store = NULL;
     }
-    rc = rebuild_log(options, recovered, &corruption, err);
-    return rc == MS_OK ? open_rest(options, recovered, result, err) : rc;
+    MS_TRY(rebuild_log(options, recovered, &corruption, err));
+    return open_rest(options, recovered, result, err);
 }
 
 /* Lets the log mark follow the log, now that recovery has accepted it. */
@@ -485,11 +465,8 @@ static int start_mark(const struct recovery_options *options, struct recovered *
     uint8_t conf[MS_CONF_STATE_BYTES_MAX];
     struct log_state state;
     size_t conf_bytes = 0;
-    const int rc = engine_conf(recovered->engine, conf, &conf_bytes, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_conf(recovered->engine, conf, &conf_bytes, err));
     log_mark_set_conf(&recovered->mark, options->config->id, conf, conf_bytes);
     log_store_state(recovered->store, &state);
     return log_mark_start(&recovered->mark, &state, err);

@@ -73,20 +73,18 @@ static int replay_read(void *ctx, raft_index low, raft_index high, size_t max_by
 {
     struct log_store_range range = {.low = low, .high = high, .max_bytes = max_bytes};
     struct replay *replay = ctx;
-    int rc;
 
     replay->used = 0;
     replay->entries = entries;
     replay->count = 0;
     replay->count_max = *count;
-    rc = note_status(replay, log_store_entries(replay->store, &range, replay_visit, replay, err));
-    if (rc == MS_OK && replay->failed) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory replaying entry %" PRIu64, low);
+    MS_TRY(
+        note_status(replay, log_store_entries(replay->store, &range, replay_visit, replay, err)));
+    if (replay->failed) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory replaying entry %" PRIu64, low);
     }
-    if (rc == MS_OK) {
-        *count = replay->count;
-    }
-    return rc;
+    *count = replay->count;
+    return MS_OK;
 }
 
 static int replay_term(void *ctx, raft_index index, raft_term *out)

@@ -133,7 +133,6 @@ static int activate(struct apply_step *step)
 {
     struct apply_alarms *alarms = &step->apply->alarms;
     size_t at = find(step);
-    int rc = MS_OK;
 
     if (step->command->alarm.kind == MS_ALARM_ANY) {
         return MS_OK;
@@ -145,9 +144,9 @@ static int activate(struct apply_step *step)
     if (at == alarms->count) {
         alarms->items[alarms->count++] = step->command->alarm;
         apply_events_on_alarm(step, &step->command->alarm, true);
-        rc = store(step);
+        MS_TRY(store(step));
     }
-    return rc == MS_OK ? return_command_alarm(step) : rc;
+    return return_command_alarm(step);
 }
 
 /* Deactivates an alarm. The result is empty if the alarm was not active. */
@@ -158,17 +157,13 @@ static int deactivate(struct apply_step *step)
                              state_check_has_alarm(&step->apply->check, alarm->member);
     struct apply_alarms *alarms = &step->apply->alarms;
     size_t at = find(step);
-    int rc;
 
     if (is_of_check || at < alarms->count) {
         apply_events_on_alarm(step, alarm, false);
     }
     if (is_of_check) {
         state_check_disarm(&step->apply->check, alarm->member);
-        rc = apply_state_check_store(step);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(apply_state_check_store(step));
     }
     if (at == alarms->count) {
         return is_of_check ? return_command_alarm(step) : MS_OK;
@@ -176,8 +171,8 @@ static int deactivate(struct apply_step *step)
     alarms->count--;
     memmove(&alarms->items[at], &alarms->items[at + 1],
             (alarms->count - at) * sizeof(alarms->items[0]));
-    rc = store(step);
-    return rc == MS_OK ? return_command_alarm(step) : rc;
+    MS_TRY(store(step));
+    return return_command_alarm(step);
 }
 
 static int list(struct apply_step *step)

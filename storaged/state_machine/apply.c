@@ -109,36 +109,28 @@ void apply_publish_standby(struct apply *apply, struct ms_storaged_status *out, 
 
 int apply_commit(struct apply *apply, const struct ms_store_meta *meta, struct ms_err *err)
 {
-    int rc = sessions_flush(apply->sessions, apply->engine, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = history_size_store(&apply->history_size, apply->engine, err);
-    }
+    MS_TRY_GOTO(out, sessions_flush(apply->sessions, apply->engine, err));
+    MS_TRY_GOTO(out, history_size_store(&apply->history_size, apply->engine, err));
     /*
      * Store the live size only from cluster version 2 on. At version 1, an older release might open
      * this state and change keys without updating the stored size.
      */
-    if (rc == MS_OK && apply->cluster_version >= MS_CLUSTER_VERSION_2) {
-        rc = live_size_store(&apply->live_size, apply->engine, err);
+    if (apply->cluster_version >= MS_CLUSTER_VERSION_2) {
+        MS_TRY_GOTO(out, live_size_store(&apply->live_size, apply->engine, err));
     }
-    if (rc == MS_OK) {
-        rc = apply_revision_bump_store(apply, meta, err);
-    }
-    if (rc == MS_OK) {
-        rc = apply_conf_store(apply, meta->applied, err);
-    }
-    if (rc == MS_OK && apply->status != NULL) {
+    MS_TRY_GOTO(out, apply_revision_bump_store(apply, meta, err));
+    MS_TRY_GOTO(out, apply_conf_store(apply, meta->applied, err));
+    if (apply->status != NULL) {
         apply_publish_standby(apply, apply->status, meta->applied);
     }
-    if (rc == MS_OK) {
-        rc = engine_commit(apply->engine, meta, err);
-    }
-    if (rc == MS_OK) {
-        apply_conf_drop(apply, meta->applied);
-    }
-    if (rc == MS_OK && apply->check_began && apply->on_check != NULL) {
+    MS_TRY_GOTO(out, engine_commit(apply->engine, meta, err));
+    apply_conf_drop(apply, meta->applied);
+    if (apply->check_began && apply->on_check != NULL) {
         apply->on_check(apply->on_check_ctx);
     }
+out:
     apply->check_began = false;
     return rc;
 }

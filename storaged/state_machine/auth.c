@@ -140,7 +140,6 @@ static int check_lease(void *ctx, uint64_t id)
     const struct lease *lease = lease_table_find(apply->lease_table, id);
     const struct lease_writer writer = {.user = check->step->command->user,
                                         .auth_revision = (uint32_t)apply->auth.revision};
-    int rc;
 
     if (lease == NULL || (lease->writer.user == writer.user &&
                           lease->writer.auth_revision == writer.auth_revision)) {
@@ -149,12 +148,10 @@ static int check_lease(void *ctx, uint64_t id)
     if (!check->is_committed) {
         return MS_EAGAIN;
     }
-    rc = lease_table_keys(apply->engine, id, &first, check_leased_key, check, check->step->err);
-    rc = rc != MS_OK ? rc : check->status;
-    if (rc == MS_OK) {
-        lease_table_set_writer(apply->lease_table, id, writer);
-    }
-    return rc;
+    MS_TRY(lease_table_keys(apply->engine, id, &first, check_leased_key, check, check->step->err));
+    MS_TRY(check->status);
+    lease_table_set_writer(apply->lease_table, id, writer);
+    return MS_OK;
 }
 
 bool apply_may_renew(struct apply *apply, uint32_t user, uint64_t lease)

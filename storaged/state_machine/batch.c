@@ -95,9 +95,9 @@ struct work {
 static int bump_revision(struct apply *apply, const struct apply_entry *entry, struct ms_err *err)
 {
     struct ms_store_meta meta;
-    const int rc = apply_revision_bump(apply, entry, &meta, err);
 
-    return rc == MS_OK ? apply_commit(apply, &meta, err) : rc;
+    MS_TRY(apply_revision_bump(apply, entry, &meta, err));
+    return apply_commit(apply, &meta, err);
 }
 
 /* Applies the next entry, a range command or a revision bump, in an engine batch of its own. */
@@ -105,17 +105,15 @@ static int apply_alone(struct apply *apply, struct work *work)
 {
     const struct apply_entry *entry = &work->entries[work->done];
     bool has_result = false;
-    const int rc = apply_revision_bump_is_due(apply, entry)
-                       ? bump_revision(apply, entry, work->err)
-                       : apply_range_command(apply, entry, &work->results[*work->result_count],
-                                             &has_result, work->err);
 
-    if (rc == MS_OK) {
-        ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);
-        *work->result_count += has_result;
-        work->done++;
-    }
-    return rc;
+    MS_TRY(apply_revision_bump_is_due(apply, entry)
+               ? bump_revision(apply, entry, work->err)
+               : apply_range_command(apply, entry, &work->results[*work->result_count], &has_result,
+                                     work->err));
+    ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);
+    *work->result_count += has_result;
+    work->done++;
+    return MS_OK;
 }
 
 /*
@@ -131,10 +129,7 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
     int rc;
 
     engine_meta(apply->engine, &meta);
-    rc = engine_begin(apply->engine, batch_size, work->err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_begin(apply->engine, batch_size, work->err));
     for (; taken < max && apply->bodies.used < APPLY_BODIES_BYTES && !apply->check_began; taken++) {
         const struct apply_entry *entry = &work->entries[work->done + taken];
         struct apply_result *result = &work->results[*work->result_count + written];
@@ -163,10 +158,7 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
         ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);
         written += has_result;
     }
-    rc = apply_commit(apply, &meta, work->err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(apply_commit(apply, &meta, work->err));
     *work->result_count += written;
     work->done += taken;
     return MS_OK;

@@ -11,10 +11,8 @@
 
 int apply_cluster_version_load(struct apply *apply, struct ms_err *err)
 {
-    int rc = version_record_load(apply->engine, &apply->cluster_version, err);
-
-    return rc == MS_OK ? ms_version_check_cluster(apply->cluster_version, "the stored state", err)
-                       : rc;
+    MS_TRY(version_record_load(apply->engine, &apply->cluster_version, err));
+    return ms_version_check_cluster(apply->cluster_version, "the stored state", err);
 }
 
 uint32_t apply_cluster_version(const struct apply *apply)

@@ -100,13 +100,12 @@ static int dispatch_command(struct apply_step *step)
  */
 static int check_command(struct apply_step *step, bool is_committed)
 {
-    const int rc = step->apply->auth.is_enabled ? apply_authorize(step, is_committed) : MS_OK;
-
-    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK && !apply_alarms_reject(step) &&
+    MS_TRY(step->apply->auth.is_enabled ? apply_authorize(step, is_committed) : MS_OK);
+    if (step->outcome.code == MS_RESULT_OK && !apply_alarms_reject(step) &&
         step->apply->standby.role == MS_STANDBY_ACTIVE && apply_standby_forbids(step)) {
         step->outcome.code = MS_RESULT_STANDBY;
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -118,10 +117,11 @@ static int do_command(struct apply_step *step, bool is_committed)
     int rc;
 
     step->body_offset = step->apply->bodies.used;
-    rc = check_command(step, is_committed);
-    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK) {
+    MS_TRY_GOTO(out, check_command(step, is_committed));
+    if (step->outcome.code == MS_RESULT_OK) {
         rc = dispatch_command(step);
     }
+out:
     step->outcome.revision = step->meta->revision;
     return rc;
 }
@@ -166,18 +166,17 @@ static int recompute_result(struct apply_step *step, enum ms_result_code *code)
         .at = before,
         .before = {.revision = before, .compact_revision = step->meta->compact_revision},
         .err = step->err};
-    int rc;
 
     *code = MS_RESULT_BODY_LOST;
     if (before < step->meta->compact_revision ||
         apply_op_decode(apply, step->command) != MS_RESULT_OK) {
         return MS_OK;
     }
-    rc = apply_plan_op(&view);
-    if (rc == MS_OK && apply->plan.code == MS_RESULT_OK) {
+    MS_TRY(apply_plan_op(&view));
+    if (apply->plan.code == MS_RESULT_OK) {
         *code = step->outcome.code;
     }
-    return rc;
+    return MS_OK;
 }
 
 /*

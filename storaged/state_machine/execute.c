@@ -28,12 +28,11 @@ static int change(struct execution *execution, const struct ms_kv *kv, bool tomb
 static int do_put(struct execution *execution, const struct apply_effect *effect)
 {
     struct ms_kv kv = effect->kv;
-    int rc = MS_OK;
 
     if ((effect->op->flags & MS_OP_OWN_LEASE) != 0) {
-        rc = apply_grant_key_lease(execution->step, effect->op->put.lease, &kv.lease);
+        MS_TRY(apply_grant_key_lease(execution->step, effect->op->put.lease, &kv.lease));
     }
-    return rc == MS_OK ? change(execution, &kv, false, effect->existed ? &effect->old : NULL) : rc;
+    return change(execution, &kv, false, effect->existed ? &effect->old : NULL);
 }
 
 static int delete_key(struct execution *execution, const struct ms_kv *old)
@@ -99,9 +98,7 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
 static int delete_collected(struct execution *execution, const struct key_batch *key_batch,
                             struct ms_kv *last)
 {
-    int rc = MS_OK;
-
-    for (size_t at = 0; at < key_batch->used && rc == MS_OK;) {
+    for (size_t at = 0; at < key_batch->used;) {
         struct key_header key_header;
 
         memcpy(&key_header, key_batch->keys + at, sizeof(key_header));
@@ -112,9 +109,9 @@ static int delete_collected(struct execution *execution, const struct key_batch 
                                .mod_revision = key_header.mod_revision,
                                .sub = key_header.sub};
         at += sizeof(key_header) + key_header.key_bytes;
-        rc = delete_key(execution, last);
+        MS_TRY(delete_key(execution, last));
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -177,14 +174,14 @@ int apply_delete_leased_keys(struct apply_step *step, const struct ms_scan *boun
     struct execution execution = {.step = step, .revision = step->meta->revision + 1};
     struct key_batch key_batch = {
         .lease = step->command->lease.lease, .wanted = count, .keys = step->apply->keys};
-    int rc = delete_selected(&execution, *bounds, &key_batch);
 
-    if (rc == MS_OK && key_batch.wanted > 0) {
+    MS_TRY(delete_selected(&execution, *bounds, &key_batch));
+    if (key_batch.wanted > 0) {
         return ms_err_set(
             step->err, MS_ECORRUPT, 0, "%llu keys that are attached to lease %llx are missing",
             (unsigned long long)key_batch.wanted, (unsigned long long)key_batch.lease);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int do_delete(struct execution *execution, const struct apply_effect *effect,
@@ -204,18 +201,17 @@ int apply_execute_plan(struct apply_step *step)
 {
     const struct apply_plan *plan = &step->apply->plan;
     struct execution execution = {.step = step, .revision = step->meta->revision + 1};
-    int rc = MS_OK;
 
     assert(plan->code == MS_RESULT_OK);
-    for (size_t i = 0; i < plan->effect_count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < plan->effect_count; i++) {
         const struct apply_effect *effect = &plan->effects[i];
 
-        rc = effect->op->kind == MS_OP_PUT ? do_put(&execution, effect)
-                                           : do_delete(&execution, effect, i);
+        MS_TRY(effect->op->kind == MS_OP_PUT ? do_put(&execution, effect)
+                                             : do_delete(&execution, effect, i));
     }
-    if (rc == MS_OK && plan->effect_count > 0) {
+    if (plan->effect_count > 0) {
         step->meta->revision = execution.revision;
         step->outcome.flags |= OUTCOME_WROTE;
     }
-    return rc;
+    return MS_OK;
 }

@@ -73,13 +73,15 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
 
     if (history_size->open_changed) {
         put_bucket(value, &history_size->open);
-        rc = engine_record_put(engine, open_name, sizeof(open_name), value, BUCKET_BYTES, err);
+        MS_TRY_GOTO(
+            out, engine_record_put(engine, open_name, sizeof(open_name), value, BUCKET_BYTES, err));
     }
-    if (rc == MS_OK && history_size->buckets_changed) {
+    if (history_size->buckets_changed) {
         put_closed_buckets(value, history_size);
         rc = engine_record_put(engine, buckets_name, sizeof(buckets_name), value,
                                history_size->count * BUCKET_BYTES, err);
     }
+out:
     history_size->open_changed = false;
     history_size->buckets_changed = false;
     return rc;

@@ -44,7 +44,6 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
 {
     const struct ms_command *command = step->command;
     struct ms_import import;
-    int rc;
 
     step->outcome.code = ms_import_decode(command->body, command->body_bytes, &import);
     if (step->outcome.code != MS_RESULT_OK) {
@@ -59,11 +58,11 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
         .operations = 4 * (size_t)import.key_count + import.lease_count,
         .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
         .touches_keys_once = import.mirror.action == MS_MIRROR_NONE || import.mirror.part > 0};
-    rc = apply_standby_estimate(step, &import, batch_size);
-    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK) {
+    MS_TRY(apply_standby_estimate(step, &import, batch_size));
+    if (step->outcome.code == MS_RESULT_OK) {
         step->outcome.code = check_leases(step->apply->lease_table, import);
     }
-    return rc;
+    return MS_OK;
 }
 
 int apply_import(struct apply_step *step)

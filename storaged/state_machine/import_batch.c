@@ -79,14 +79,12 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
 
 static int import_keys(struct apply_step *step, struct ms_import import, uint32_t *sub)
 {
-    int rc = MS_OK;
-
-    for (uint32_t i = 0; rc == MS_OK && i < import.key_count; i++) {
+    for (uint32_t i = 0; i < import.key_count; i++) {
         const struct ms_kv kv = ms_import_next_key(&import);
 
-        rc = import_key(step, &kv, sub);
+        MS_TRY(import_key(step, &kv, sub));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- staged keys ---- */
@@ -178,10 +176,11 @@ int apply_staged_discard(struct apply_step *step)
     uint8_t name[PART_NAME_BYTES];
     int rc = MS_OK;
 
-    for (uint32_t number = 0; rc == MS_OK && number < standby->staged_parts; number++) {
+    for (uint32_t number = 0; number < standby->staged_parts; number++) {
         name_part(number, name);
-        rc = engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
+        MS_TRY_GOTO(out, engine_record_remove(step->apply->engine, name, sizeof(name), step->err));
     }
+out:
     standby->staged_parts = 0;
     standby->staged_keys = 0;
     standby->staged_bytes = 0;

@@ -82,12 +82,10 @@ static int do_put(struct apply_step *step, const struct ms_kv *current)
                 .version = current == NULL ? 1 : current->version + 1,
             },
     };
-    int rc = apply_change(step, &change, current);
 
-    if (rc == MS_OK) {
-        step->meta->revision = revision;
-    }
-    return rc;
+    MS_TRY(apply_change(step, &change, current));
+    step->meta->revision = revision;
+    return MS_OK;
 }
 
 static int do_delete(struct apply_step *step, const struct ms_kv *current)
@@ -101,12 +99,10 @@ static int do_delete(struct apply_step *step, const struct ms_kv *current)
             },
         .tombstone = true,
     };
-    int rc = apply_change(step, &change, current);
 
-    if (rc == MS_OK) {
-        step->meta->revision++;
-    }
-    return rc;
+    MS_TRY(apply_change(step, &change, current));
+    step->meta->revision++;
+    return MS_OK;
 }
 
 int apply_key_command(struct apply_step *step)

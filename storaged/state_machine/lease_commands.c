@@ -50,7 +50,6 @@ static int grant(struct apply_step *step)
     struct lease_table *leases = step->apply->lease_table;
     struct lease lease = {
         .node = {.id = wanted->lease}, .ttl_s = wanted->ttl_s, .renewal_index = step->index};
-    int rc;
 
     if (wanted->ttl_s == 0 || wanted->ttl_s > MS_LEASE_TTL_MAX_S) {
         step->outcome.code = MS_RESULT_LEASE_TTL;
@@ -67,8 +66,8 @@ static int grant(struct apply_step *step)
     if (lease.node.id == 0) {
         lease.node.id = choose_id(step);
     }
-    rc = lease_table_grant(leases, step->apply->engine, &lease, step->err);
-    return rc == MS_OK ? add_result(step, lease.node.id, lease.ttl_s) : rc;
+    MS_TRY(lease_table_grant(leases, step->apply->engine, &lease, step->err));
+    return add_result(step, lease.node.id, lease.ttl_s);
 }
 
 int apply_grant_key_lease(struct apply_step *step, uint64_t ttl_s, uint64_t *id)
@@ -95,24 +94,22 @@ static int renew(struct apply_step *step)
 {
     uint64_t id = step->command->lease.lease;
     const struct lease *lease = lease_table_find(step->apply->lease_table, id);
-    int rc;
 
     if (lease == NULL) {
         step->outcome.code = MS_RESULT_LEASE_NOT_FOUND;
         return MS_OK;
     }
-    rc = lease_table_renew(step->apply->lease_table, step->apply->engine, id, step->index,
-                           step->err);
-    return rc == MS_OK ? add_result(step, id, lease->ttl_s) : rc;
+    MS_TRY(lease_table_renew(step->apply->lease_table, step->apply->engine, id, step->index,
+                             step->err));
+    return add_result(step, id, lease->ttl_s);
 }
 
 static int checkpoint(struct apply_step *step)
 {
     struct apply *apply = step->apply;
     size_t count = ms_command_checkpoint_count(step->command);
-    int rc = MS_OK;
 
-    for (size_t i = 0; i < count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct ms_lease_checkpoint at;
         const struct lease *lease;
 
@@ -120,11 +117,11 @@ static int checkpoint(struct apply_step *step)
         lease = lease_table_find(apply->lease_table, at.lease);
         if (lease != NULL && lease->renewal_index == at.renewal_index &&
             at.remaining_s <= lease_table_lifetime_s(lease)) {
-            rc = lease_table_checkpoint(apply->lease_table, apply->engine, at.lease, at.remaining_s,
-                                        step->err);
+            MS_TRY(lease_table_checkpoint(apply->lease_table, apply->engine, at.lease,
+                                          at.remaining_s, step->err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int apply_lease_command(struct apply_step *step)

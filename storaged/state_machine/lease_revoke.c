@@ -156,16 +156,14 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
  */
 static int detach_all(struct apply_step *step, const struct attached_keys *keys)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; i < keys->count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < keys->count; i++) {
         const struct ms_kv kv = {.lease = step->command->lease.lease,
                                  .mod_revision = keys->items[i].mod_revision,
                                  .sub = keys->items[i].sub};
 
-        rc = lease_table_detach(step->apply->engine, &kv, step->err);
+        MS_TRY(lease_table_detach(step->apply->engine, &kv, step->err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int delete_keys(struct apply_step *step, uint32_t *deleted)
@@ -200,15 +198,13 @@ static int delete_keys(struct apply_step *step, uint32_t *deleted)
 int apply_revoke(struct apply_step *step)
 {
     uint32_t deleted = 0;
-    int rc = delete_keys(step, &deleted);
 
-    if (rc == MS_OK) {
-        rc = lease_table_revoke(step->apply->lease_table, step->apply->engine,
-                                step->command->lease.lease, step->err);
-    }
-    if (rc == MS_OK && deleted > 0) {
+    MS_TRY(delete_keys(step, &deleted));
+    MS_TRY(lease_table_revoke(step->apply->lease_table, step->apply->engine,
+                              step->command->lease.lease, step->err));
+    if (deleted > 0) {
         step->meta->revision++;
         step->outcome.flags |= OUTCOME_WROTE;
     }
-    return rc;
+    return MS_OK;
 }

@@ -175,11 +175,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     struct lease_table *lease_table = ctx;
     struct lease decoded;
     struct lease *lease;
-    int rc = lease_table_decode_record(name, name_bytes, value, value_bytes, &decoded, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(lease_table_decode_record(name, name_bytes, value, value_bytes, &decoded, err));
     if (lease_table->by_id.count == LEASES_MAX) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "the store contains more than the maximum number of leases");

@@ -98,13 +98,11 @@ int live_size_count_step(struct live_size *size, struct engine *engine, struct m
                                  .without_values = true,
                                  .include_deleted = true};
     struct count_step step = {.bytes = 0};
-    const int rc = engine_range(engine, &scan, count_key, &step, err);
 
-    if (rc == MS_OK) {
-        size->bytes += step.bytes;
-        size->is_complete = step.last_bytes == 0;
-        size->last_bytes = step.last_bytes;
-        memcpy(size->last, step.last, step.last_bytes);
-    }
-    return rc;
+    MS_TRY(engine_range(engine, &scan, count_key, &step, err));
+    size->bytes += step.bytes;
+    size->is_complete = step.last_bytes == 0;
+    size->last_bytes = step.last_bytes;
+    memcpy(size->last, step.last, step.last_bytes);
+    return MS_OK;
 }

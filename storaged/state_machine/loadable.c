@@ -46,11 +46,8 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
 {
     struct last_name *last = ctx;
     struct lease lease;
-    int rc = content_check_record(name, name_bytes, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(content_check_record(name, name_bytes, err));
     if (ms_key_compare(name, name_bytes, last->data, last->len_bytes) <= 0) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the metadata records are not in order");
     }

@@ -229,19 +229,15 @@ static int plan_put(const struct apply_view *view, const struct ms_op *op)
     if (current == NULL && (op->flags & (MS_OP_IGNORE_VALUE | MS_OP_IGNORE_LEASE)) != 0) {
         return reject(view, MS_RESULT_KEY_NOT_FOUND);
     }
-    rc = check_write(view, ms_result_begin(bodies, MS_OP_PUT, &at));
-    if (rc == MS_OK && current != NULL && (op->flags & MS_OP_PREV_KV) != 0) {
+    MS_TRY(check_write(view, ms_result_begin(bodies, MS_OP_PUT, &at)));
+    if (current != NULL && (op->flags & MS_OP_PREV_KV) != 0) {
         summary.flags = MS_OP_RESULT_PREV_KV;
-        rc = check_write(view, ms_result_kv(bodies, current));
+        MS_TRY(check_write(view, ms_result_kv(bodies, current)));
     }
-    if (rc == MS_OK) {
-        rc = add_put(view, op, current);
-    }
-    if (rc == MS_OK) {
-        summary.revision = planned_revision(view);
-        ms_result_end(bodies, at, &summary);
-    }
-    return rc;
+    MS_TRY(add_put(view, op, current));
+    summary.revision = planned_revision(view);
+    ms_result_end(bodies, at, &summary);
+    return MS_OK;
 }
 
 /* ---- delete range --------------------------------------------------------------------------- */
@@ -298,14 +294,9 @@ static int plan_delete(const struct apply_view *view, const struct ms_op *op)
         .view = view, .returns_kvs = (op->flags & MS_OP_PREV_KV) != 0, .rc = MS_OK};
     struct apply_effect effect = {.op = op};
     size_t at = 0;
-    int rc = check_write(view, ms_result_begin(bodies, MS_OP_DELETE_RANGE, &at));
 
-    if (rc == MS_OK) {
-        rc = find_deleted(view, op, &delete_scan, &effect);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_write(view, ms_result_begin(bodies, MS_OP_DELETE_RANGE, &at)));
+    MS_TRY(find_deleted(view, op, &delete_scan, &effect));
     if (delete_scan.keys > 0) {
         effect.deleted = delete_scan.keys;
         plan->effects[plan->effect_count++] = effect;
@@ -335,7 +326,6 @@ static int plan_range(const struct apply_view *view, const struct ms_op *op)
     struct ms_result_writer *bodies = &view->apply->bodies;
     struct ms_range_summary found;
     size_t at = 0;
-    int rc;
 
     if (op->get.revision > view->before.revision) {
         return reject(view, MS_RESULT_FUTURE_REVISION);
@@ -343,18 +333,14 @@ static int plan_range(const struct apply_view *view, const struct ms_op *op)
     if (op->get.revision != 0 && op->get.revision < view->before.compact_revision) {
         return reject(view, MS_RESULT_COMPACTED);
     }
-    rc = check_write(view, ms_result_begin(bodies, MS_OP_RANGE, &at));
-    if (rc == MS_OK) {
-        rc = ms_range_read(&source, op, append_kv, (void *)(uintptr_t)view, &found);
-    }
-    if (rc == MS_OK) {
-        ms_result_end(bodies, at,
-                      &(struct ms_result_summary){.flags = found.more ? MS_OP_RESULT_MORE : 0,
-                                                  .revision = planned_revision(view),
-                                                  .keys = found.count,
-                                                  .count = found.emitted});
-    }
-    return rc;
+    MS_TRY(check_write(view, ms_result_begin(bodies, MS_OP_RANGE, &at)));
+    MS_TRY(ms_range_read(&source, op, append_kv, (void *)(uintptr_t)view, &found));
+    ms_result_end(bodies, at,
+                  &(struct ms_result_summary){.flags = found.more ? MS_OP_RESULT_MORE : 0,
+                                              .revision = planned_revision(view),
+                                              .keys = found.count,
+                                              .count = found.emitted});
+    return MS_OK;
 }
 
 /* ---- transactions and dispatch ---- */
@@ -367,18 +353,16 @@ static int plan_txn(const struct apply_view *view, const struct ms_op *op, size_
     bool taken = view->apply->plan.taken[(*decided)++];
     const struct ms_op_list *list = taken ? &op->txn.success : &op->txn.failure;
     size_t at = 0;
-    int rc = check_write(view, ms_result_begin(bodies, MS_OP_TXN, &at));
 
-    for (size_t i = 0; i < list->count && rc == MS_OK; i++) {
-        rc = plan_op(view, &list->ops[i], decided);
+    MS_TRY(check_write(view, ms_result_begin(bodies, MS_OP_TXN, &at)));
+    for (size_t i = 0; i < list->count; i++) {
+        MS_TRY(plan_op(view, &list->ops[i], decided));
     }
-    if (rc == MS_OK) {
-        ms_result_end(bodies, at,
-                      &(struct ms_result_summary){.flags = taken ? MS_OP_RESULT_SUCCEEDED : 0,
-                                                  .revision = planned_revision(view),
-                                                  .count = list->count});
-    }
-    return rc;
+    ms_result_end(bodies, at,
+                  &(struct ms_result_summary){.flags = taken ? MS_OP_RESULT_SUCCEEDED : 0,
+                                              .revision = planned_revision(view),
+                                              .count = list->count});
+    return MS_OK;
 }
 
 static int plan_op(const struct apply_view *view, const struct ms_op *op, size_t *decided)

@@ -78,15 +78,16 @@ int session_bodies_remove(struct session *session, struct session_chunk *chunk,
 {
     int rc = MS_OK;
 
-    for (size_t i = 0; i < SESSIONS_CHUNK && chunk->body_bytes > 0 && rc == MS_OK; i++) {
+    for (size_t i = 0; i < SESSIONS_CHUNK && chunk->body_bytes > 0; i++) {
         uint8_t name[SESSIONS_NAME_BYTES];
 
         if (has_body(chunk->slots[i])) {
             encode_name(ENGINE_RECORD_BODY, session->client_id, chunk->number * SESSIONS_CHUNK + i,
                         name);
-            rc = engine_record_remove(engine, name, sizeof(name), err);
+            MS_TRY_GOTO(out, engine_record_remove(engine, name, sizeof(name), err));
         }
     }
+out:
     session->body_bytes -= chunk->body_bytes;
     chunk->body_bytes = 0;
     return rc;
@@ -163,18 +164,14 @@ int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_e
             session == NULL ? NULL : session_chunk(session, changed.number);
         uint8_t name[SESSIONS_NAME_BYTES];
         uint8_t value[SESSIONS_VALUE_BYTES];
-        int rc;
 
         encode_name(ENGINE_RECORD_SESSION, changed.client_id, changed.number, name);
         if (chunk != NULL) {
             encode_chunk(chunk, value);
             chunk->dirty = false;
-            rc = engine_record_put(engine, name, sizeof(name), value, sizeof(value), err);
+            MS_TRY(engine_record_put(engine, name, sizeof(name), value, sizeof(value), err));
         } else {
-            rc = engine_record_remove(engine, name, sizeof(name), err);
-        }
-        if (rc != MS_OK) {
-            return rc;
+            MS_TRY(engine_record_remove(engine, name, sizeof(name), err));
         }
     }
     sessions->changed_count = 0;
@@ -282,16 +279,10 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_err *err)
 {
     static const uint8_t tags[] = {ENGINE_RECORD_SESSION, ENGINE_RECORD_BODY};
-    int rc;
 
     assert(sessions->count == 0);
-    rc = engine_records_with_prefix(engine, &tags[0], 1, load_record, sessions, err);
-    if (rc == MS_OK) {
-        rc = engine_records_with_prefix(engine, &tags[1], 1, load_body, sessions, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_records_with_prefix(engine, &tags[0], 1, load_record, sessions, err));
+    MS_TRY(engine_records_with_prefix(engine, &tags[1], 1, load_body, sessions, err));
     for (size_t i = 0; i < sessions->count; i++) {
         const struct session *session = sessions->list[i];
         uint64_t first = session->watermark / SESSIONS_CHUNK;

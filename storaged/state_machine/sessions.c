@@ -62,9 +62,10 @@ static int raise_watermark(struct sessions *sessions, struct session *session, u
     if (end > session->newest) {
         end = session->newest + 1;
     }
-    for (; number < end && rc == MS_OK; number++) {
-        rc = drop_chunk(sessions, session, number, engine, err);
+    for (; number < end; number++) {
+        MS_TRY_GOTO(out, drop_chunk(sessions, session, number, engine, err));
     }
+out:
     session->watermark = watermark;
     return rc;
 }
@@ -85,11 +86,13 @@ static int remove_session(struct sessions *sessions, size_t position, struct eng
     struct session *session = sessions->list[position];
     int rc = MS_OK;
 
-    for (size_t i = 0; i < SESSIONS_CHUNKS_MAX && rc == MS_OK; i++) {
+    for (size_t i = 0; i < SESSIONS_CHUNKS_MAX; i++) {
         if (session->chunks[i] != NULL) {
-            rc = drop_chunk(sessions, session, session->chunks[i]->number, engine, err);
+            MS_TRY_GOTO(out,
+                        drop_chunk(sessions, session, session->chunks[i]->number, engine, err));
         }
     }
+out:
     free_session(session);
     sessions->count--;
     for (size_t i = position; i < sessions->count; i++) {

@@ -352,7 +352,6 @@ static int run_action(struct apply_step *step, const struct ms_import *import)
 int apply_standby_action(struct apply_step *step, const struct ms_import *import)
 {
     const enum ms_mirror_action action = import->mirror.action;
-    int rc;
 
     if (action == MS_MIRROR_READ ||
         (ms_mirror_is_promotion(action) && step->apply->standby.role != MS_STANDBY_ACTIVE)) {
@@ -362,9 +361,7 @@ int apply_standby_action(struct apply_step *step, const struct ms_import *import
      * Discard any unfinished multi-part write, unless this action is its next part. Otherwise the
      * action could end a lease that is still needed by a key of the unfinished write.
      */
-    rc = import->mirror.part == 0 ? apply_staged_discard(step) : MS_OK;
-    if (rc == MS_OK) {
-        rc = run_action(step, import);
-    }
-    return rc == MS_OK ? store(step) : rc;
+    MS_TRY(import->mirror.part == 0 ? apply_staged_discard(step) : MS_OK);
+    MS_TRY(run_action(step, import));
+    return store(step);
 }

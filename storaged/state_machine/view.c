@@ -284,7 +284,6 @@ static int scan_merged(const struct apply_view *view, const struct ms_scan *rang
     struct merge merge = {.view = view, .visit = visit, .ctx = ctx};
     struct ms_scan before = *range;
     bool same = false;
-    int rc;
 
     assert(!view->in_batch && range->from != NULL && range->prefix == NULL);
     before.revision = view->at;
@@ -292,11 +291,9 @@ static int scan_merged(const struct apply_view *view, const struct ms_scan *rang
     merge.next = count_before(plan, keys, range->from, range->from_bytes, range->after);
     merge.end = range->to == NULL ? keys->count
                                   : count_before(plan, keys, range->to, range->to_bytes, false);
-    rc = scan_engine(view, &before, merge_stored_key, &merge);
-    if (rc == MS_OK) {
-        (void)visit_puts(&merge, NULL, &same);
-    }
-    return rc;
+    MS_TRY(scan_engine(view, &before, merge_stored_key, &merge));
+    (void)visit_puts(&merge, NULL, &same);
+    return MS_OK;
 }
 
 int apply_view_scan(const struct apply_view *view, const struct ms_key_range *range, bool bare,

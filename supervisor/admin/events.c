@@ -192,16 +192,14 @@ static int parse_option(const char *name, const char *value, uint64_t now_ms,
 int admin_events_parse(const char *const *words, size_t count, uint64_t now_ms,
                        struct ms_event_filter *out, struct ms_err *err)
 {
-    int rc = MS_OK;
-
     *out = (struct ms_event_filter){0};
-    for (size_t i = 0; rc == MS_OK && i < count; i += 2) {
-        rc = parse_option(words[i], i + 1 < count ? words[i + 1] : "", now_ms, out, err);
+    for (size_t i = 0; i < count; i += 2) {
+        MS_TRY(parse_option(words[i], i + 1 < count ? words[i + 1] : "", now_ms, out, err));
     }
-    if (rc == MS_OK && out->until_ms != 0 && out->until_ms < out->since_ms) {
+    if (out->until_ms != 0 && out->until_ms < out->since_ms) {
         return ms_err_set(err, MS_EUSAGE, 0, "--until is earlier than --since");
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- output ---- */

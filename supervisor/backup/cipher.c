@@ -137,11 +137,7 @@ static int flush(struct backup_encoder *encoder, uint8_t tag, struct ms_err *err
         return sink->write(sink->ctx, encoder->plain, len_bytes, err);
     }
     if (!encoder->has_written_header) {
-        const int rc = sink->write(sink->ctx, encoder->header, BACKUP_HEADER_BYTES, err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(sink->write(sink->ctx, encoder->header, BACKUP_HEADER_BYTES, err));
         encoder->has_written_header = true;
     }
     (void)crypto_secretstream_xchacha20poly1305_push(&encoder->state, encoder->message, NULL,
@@ -153,9 +149,7 @@ static int flush(struct backup_encoder *encoder, uint8_t tag, struct ms_err *err
 int backup_encoder_write(struct backup_encoder *encoder, const uint8_t *data, size_t len_bytes,
                          struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    while (rc == MS_OK && len_bytes > 0) {
+    while (len_bytes > 0) {
         const size_t part_bytes = MIN(len_bytes, BACKUP_CHUNK_BYTES - encoder->used_bytes);
 
         memcpy(encoder->plain + encoder->used_bytes, data, part_bytes);
@@ -163,10 +157,10 @@ int backup_encoder_write(struct backup_encoder *encoder, const uint8_t *data, si
         data += part_bytes;
         len_bytes -= part_bytes;
         if (len_bytes > 0) {
-            rc = flush(encoder, crypto_secretstream_xchacha20poly1305_TAG_MESSAGE, err);
+            MS_TRY(flush(encoder, crypto_secretstream_xchacha20poly1305_TAG_MESSAGE, err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int backup_encoder_finish(struct backup_encoder *encoder, struct ms_err *err)
@@ -211,15 +205,12 @@ static int read_next(struct decoder *decoder, uint8_t *dst, size_t *len_bytes, s
 static int copy_plaintext(struct decoder *decoder, struct ms_err *err)
 {
     size_t len_bytes = sizeof(decoder->plain);
-    int rc = MS_OK;
 
-    while (rc == MS_OK && len_bytes == sizeof(decoder->plain)) {
-        rc = read_next(decoder, decoder->plain, &len_bytes, err);
-        if (rc == MS_OK) {
-            rc = decoder->sink.write(decoder->sink.ctx, decoder->plain, len_bytes, err);
-        }
+    while (len_bytes == sizeof(decoder->plain)) {
+        MS_TRY(read_next(decoder, decoder->plain, &len_bytes, err));
+        MS_TRY(decoder->sink.write(decoder->sink.ctx, decoder->plain, len_bytes, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int select_key(struct decoder *decoder, const struct ms_cluster_keys *keys,
@@ -249,11 +240,8 @@ static int read_header(struct decoder *decoder, struct ms_err *err)
     const uint8_t *header = decoder->header;
     size_t len_bytes = BACKUP_HEADER_BYTES;
     uint8_t checksum[HASH_BYTES];
-    const int rc = read_next(decoder, decoder->header, &len_bytes, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_next(decoder, decoder->header, &len_bytes, err));
     compute_checksum(header, checksum);
     if (len_bytes < BACKUP_HEADER_BYTES ||
         memcmp(checksum, header + CHECKSUM_AT, HASH_BYTES) != 0) {
@@ -310,7 +298,6 @@ static int decrypt_messages(struct decoder *decoder, struct ms_err *err)
 static int decode(struct decoder *decoder, const struct ms_cluster_keys *keys, struct ms_err *err)
 {
     const bool is_encrypted = backup_is_encrypted(decoder->fd);
-    int rc;
 
     if (keys->count == 0) {
         return is_encrypted ? ms_err_set(err, MS_EPERM, 0,
@@ -328,14 +315,10 @@ static int decode(struct decoder *decoder, const struct ms_cluster_keys *keys, s
                           "--backup-key-file if you expect an unencrypted backup",
                           decoder->name);
     }
-    rc = init_library(err);
-    if (rc == MS_OK) {
-        rc = read_header(decoder, err);
-    }
-    if (rc == MS_OK) {
-        rc = select_key(decoder, keys, err);
-    }
-    return rc == MS_OK ? decrypt_messages(decoder, err) : rc;
+    MS_TRY(init_library(err));
+    MS_TRY(read_header(decoder, err));
+    MS_TRY(select_key(decoder, keys, err));
+    return decrypt_messages(decoder, err);
 }
 
 int backup_decode(int fd, const char *name, const struct ms_cluster_keys *keys,

@@ -107,23 +107,21 @@ static int on_output(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
 int backup_job_begin(struct backup_job *job, uint64_t size_bytes, struct ms_err *err)
 {
     const uint64_t output_bytes = backup_encoder_size_bytes(&job->encoder, size_bytes);
-    int rc = MS_OK;
 
     job->total_bytes = size_bytes;
     if (job->destination == TO_FILE) {
         return backup_file_reserve(&job->file, output_bytes, err);
     }
     if (job->destination == TO_S3) {
-        rc = s3_upload_init(&job->upload, job->dir.s3, job->result->path, output_bytes, err);
+        MS_TRY(s3_upload_init(&job->upload, job->dir.s3, job->result->path, output_bytes, err));
     }
-    return rc == MS_OK ? verifier_start(&job->verifier, err) : rc;
+    return verifier_start(&job->verifier, err);
 }
 
 int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_bytes,
                      struct ms_err *err)
 {
     const struct backup_monitor *monitor = &job->options->monitor;
-    int rc = MS_OK;
 
     if (backup_is_canceled(monitor, 0)) {
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written");
@@ -131,9 +129,9 @@ int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_byt
     monitor->progress(monitor->ctx, "writing", job->done_bytes, job->total_bytes);
     job->done_bytes += len_bytes;
     if (job->destination != TO_FILE) {
-        rc = verifier_write(&job->verifier, data, len_bytes, err);
+        MS_TRY(verifier_write(&job->verifier, data, len_bytes, err));
     }
-    return rc == MS_OK ? backup_encoder_write(&job->encoder, data, len_bytes, err) : rc;
+    return backup_encoder_write(&job->encoder, data, len_bytes, err);
 }
 
 /* ---- a node on this machine ------------------------------------------------------------------ */
@@ -319,15 +317,12 @@ static int check_continuity(const struct backup_job *job, struct ms_err *err)
 
 static int finish_stream(struct backup_job *job, struct ms_err *err)
 {
-    int rc = verifier_finish(&job->verifier, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = check_continuity(job, err);
-    }
-    if (rc == MS_OK) {
-        rc = backup_encoder_finish(&job->encoder, err);
-    }
-    if (rc == MS_OK && job->destination == TO_S3) {
+    MS_TRY(verifier_finish(&job->verifier, err));
+    MS_TRY(check_continuity(job, err));
+    MS_TRY(backup_encoder_finish(&job->encoder, err));
+    if (job->destination == TO_S3) {
         struct ms_err second_err;
 
         rc = s3_upload_finish(&job->upload, err);
@@ -338,10 +333,10 @@ static int finish_stream(struct backup_job *job, struct ms_err *err)
         return rc;
     }
     /* Pipes, sockets and devices cannot be synced. */
-    if (rc == MS_OK && fsync(STDOUT_FILENO) != 0 && errno != EINVAL && errno != EROFS) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot sync standard output");
+    if (fsync(STDOUT_FILENO) != 0 && errno != EINVAL && errno != EROFS) {
+        return ms_err_set(err, MS_EIO, errno, "cannot sync standard output");
     }
-    return rc;
+    return MS_OK;
 }
 
 static int finish_file(struct backup_job *job, struct ms_err *err)
@@ -381,14 +376,11 @@ static int finish(struct backup_job *job, struct ms_err *err)
 {
     const struct backup_options *options = job->options;
     struct backup_result *result = job->result;
-    int rc = job->destination == TO_FILE ? finish_file(job, err) : finish_stream(job, err);
 
-    if (rc == MS_OK && job->destination == TO_FILE) {
-        rc = options->dir != NULL ? publish_in_dir(job, err)
-                                  : backup_file_publish(&job->file, NULL, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(job->destination == TO_FILE ? finish_file(job, err) : finish_stream(job, err));
+    if (job->destination == TO_FILE) {
+        MS_TRY(options->dir != NULL ? publish_in_dir(job, err)
+                                    : backup_file_publish(&job->file, NULL, err));
     }
     update_name(job);
     result->is_complete = true;
@@ -417,19 +409,15 @@ int backup_job_run(const struct backup_options *options, backup_source_fn *sourc
     job->verifier.name = job->label;
     job->verifier.monitor = &options->monitor;
     job->verifier.is_sandboxed = options->is_sandboxed;
-    rc = backup_encoder_init(&job->encoder, options->keys, sink, err);
-    if (rc == MS_OK) {
-        rc = open_destination(job, err);
-    }
-    if (rc == MS_OK) {
-        rc = source(ctx, job, err);
-    }
-    if (rc == MS_OK && (job->total_bytes == 0 || job->done_bytes != job->total_bytes)) {
+    MS_TRY_GOTO(out, backup_encoder_init(&job->encoder, options->keys, sink, err));
+    MS_TRY_GOTO(out, open_destination(job, err));
+    MS_TRY_GOTO(out, source(ctx, job, err));
+    if (job->total_bytes == 0 || job->done_bytes != job->total_bytes) {
         rc = ms_err_set(err, MS_EPROTO, 0, "the node sent an incomplete snapshot");
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = finish(job, err);
-    }
+    rc = finish(job, err);
+out:
     verifier_stop(&job->verifier);
     backup_file_close(&job->file);
     s3_upload_fini(&job->upload);

@@ -439,12 +439,9 @@ static int begin_multipart(struct s3_upload *upload, struct ms_err *err)
 {
     const struct call call = {
         "upload", "POST", upload->url, .query = "uploads=", .writer = upload->writer, .body = ""};
-    const int rc = invoke(upload->s3, &call, err);
     char id[S3_UPLOAD_ID_BYTES];
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(invoke(upload->s3, &call, err));
     if (!s3_xml_find(upload->s3->http.body, "UploadId", id, sizeof(id))) {
         return reject_response(upload->url, err);
     }
@@ -488,21 +485,19 @@ static int send_part(struct s3_upload *upload, struct ms_err *err)
 int s3_upload_write(struct s3_upload *upload, const uint8_t *data, size_t len_bytes,
                     struct ms_err *err)
 {
-    int rc = MS_OK;
-
     if (len_bytes > upload->total_bytes - upload->sent_bytes - upload->used_bytes) {
         return ms_err_set(err, MS_EPROTO, 0, "the backup is larger than announced");
     }
-    while (rc == MS_OK && len_bytes > 0) {
+    while (len_bytes > 0) {
         const size_t taken_bytes = MIN(len_bytes, upload->part_bytes - upload->used_bytes);
 
         memcpy(upload->part + upload->used_bytes, data, taken_bytes);
         upload->used_bytes += taken_bytes;
         data += taken_bytes;
         len_bytes -= taken_bytes;
-        rc = len_bytes > 0 ? send_part(upload, err) : MS_OK;
+        MS_TRY(len_bytes > 0 ? send_part(upload, err) : MS_OK);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int create_object(struct s3_upload *upload, struct call *call, struct ms_err *err)
@@ -549,11 +544,7 @@ int s3_upload_finish(struct s3_upload *upload, struct ms_err *err)
     char query[QUERY_BYTES];
 
     if (upload->sent_bytes > 0) {
-        const int rc = send_part(upload, err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(send_part(upload, err));
         (void)snprintf(query, sizeof(query), "uploadId=%s", upload->id);
         (void)stpcpy(upload->manifest + strlen(upload->manifest), "</CompleteMultipartUpload>");
         call = (struct call){"upload",

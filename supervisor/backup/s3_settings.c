@@ -411,15 +411,14 @@ static int fetch(struct s3_settings *settings, struct s3_http *http,
                  const struct s3_http_request *request, struct ms_err *err)
 {
     const char *token_name = request->is_link_local ? "Token" : "SessionToken";
-    const int rc = s3_http_send(http, request, err);
 
-    if (rc == MS_OK &&
-        !(find_field(http->body, "AccessKeyId", settings->key_id, sizeof(settings->key_id)) &&
+    MS_TRY(s3_http_send(http, request, err));
+    if (!(find_field(http->body, "AccessKeyId", settings->key_id, sizeof(settings->key_id)) &&
           find_field(http->body, "SecretAccessKey", settings->secret, sizeof(settings->secret)) &&
           find_field(http->body, token_name, settings->token, sizeof(settings->token)))) {
         return ms_err_set(err, MS_EIO, 0, "the response has no valid credentials");
     }
-    return rc;
+    return MS_OK;
 }
 
 static int from_web_identity(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
@@ -487,25 +486,19 @@ static int from_instance(struct s3_settings *settings, struct s3_http *http, str
                                             .url = url,
                                             .is_link_local = true,
                                             .headers = {{"X-aws-ec2-metadata-token", token}}};
-    int rc;
 
     if (is_true(settings->imds_disabled)) {
         return ms_err_set(err, MS_EINVAL, 0, "AWS_EC2_METADATA_DISABLED is set");
     }
     (void)snprintf(url, sizeof(url), "%s%slatest/api/token", service, slash);
-    rc = s3_http_send(http, &login, err);
-    if (rc == MS_OK) {
-        (void)snprintf(token, sizeof(token), "%.*s", (int)strcspn(http->body, "\r\n"), http->body);
-        (void)snprintf(url, sizeof(url), "%s%slatest/meta-data/iam/security-credentials/", service,
-                       slash);
-        rc = s3_http_send(http, &request, err);
-    }
-    if (rc == MS_OK) {
-        (void)snprintf(url + strlen(url), sizeof(url) - strlen(url), "%.*s",
-                       (int)strcspn(http->body, "\r\n"), http->body);
-        rc = fetch(settings, http, &request, err);
-    }
-    return rc;
+    MS_TRY(s3_http_send(http, &login, err));
+    (void)snprintf(token, sizeof(token), "%.*s", (int)strcspn(http->body, "\r\n"), http->body);
+    (void)snprintf(url, sizeof(url), "%s%slatest/meta-data/iam/security-credentials/", service,
+                   slash);
+    MS_TRY(s3_http_send(http, &request, err));
+    (void)snprintf(url + strlen(url), sizeof(url) - strlen(url), "%.*s",
+                   (int)strcspn(http->body, "\r\n"), http->body);
+    return fetch(settings, http, &request, err);
 }
 
 /* Finds credentials if the environment has none. */
@@ -559,13 +552,13 @@ int s3_settings_refresh(struct s3_settings *settings, const struct backup_monito
     struct s3_settings fresh = {
         .profile = "default", .region = "us-east-1", .role_session = "metastore"};
     struct s3_http http = {.monitor = monitor, .ca_file = fresh.ca_file};
-    int rc = s3_http_init(&http, err);
+    int rc;
 
-    rc = rc == MS_OK ? load(&fresh, &http, err) : rc;
-    if (rc == MS_OK) {
-        rc = memcmp(&fresh, settings, sizeof(fresh)) == 0 ? MS_EEXIST : MS_OK;
-        *settings = fresh;
-    }
+    MS_TRY_GOTO(out, s3_http_init(&http, err));
+    MS_TRY_GOTO(out, load(&fresh, &http, err));
+    rc = memcmp(&fresh, settings, sizeof(fresh)) == 0 ? MS_EEXIST : MS_OK;
+    *settings = fresh;
+out:
     s3_http_fini(&http);
     explicit_bzero(&fresh, sizeof(fresh));
     return rc;

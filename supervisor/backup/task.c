@@ -152,10 +152,7 @@ static int start_helper(struct backup_task *task, const struct backup_helper_req
     }
     ms_file_close(task->stalled_pidfd);
     task->stalled_pidfd = -1;
-    rc = offline_start_helper(task->options.program_fd, PROCESS_BACKUP_NAME, &task->helper, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(offline_start_helper(task->options.program_fd, PROCESS_BACKUP_NAME, &task->helper, err));
     task->started_at = ms_clock_now();
     task->is_canceled = false;
     rc = send(task->helper.fd, request, sizeof(*request), MSG_DONTWAIT | MSG_NOSIGNAL) >= 0

@@ -40,10 +40,9 @@ int verifier_start(struct verifier *verifier, struct ms_err *err)
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     verifier->pipe_fd = -1;
-    rc = offline_start(&verifier->helper, err);
-    if (rc == MS_OK) {
-        rc = send_request(verifier, request, err);
-    }
+    MS_TRY_GOTO(out, offline_start(&verifier->helper, err));
+    rc = send_request(verifier, request, err);
+out:
     free(request);
     return rc;
 }
@@ -82,14 +81,13 @@ static int wait_for_helper(struct verifier *verifier, bool *is_done, struct ms_e
 int verifier_finish(struct verifier *verifier, struct ms_err *err)
 {
     bool is_done = false;
-    int rc = MS_OK;
 
     ms_file_close(verifier->pipe_fd);
     verifier->pipe_fd = -1;
-    while (rc == MS_OK && !is_done) {
-        rc = wait_for_helper(verifier, &is_done, err);
+    while (!is_done) {
+        MS_TRY(wait_for_helper(verifier, &is_done, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 int verifier_write(struct verifier *verifier, const uint8_t *data, size_t len_bytes,

@@ -196,17 +196,16 @@ static int add_directory(struct merge *merge, const char *path, struct ms_err *e
 static int show_directories(const struct arguments *arguments, struct ms_err *err)
 {
     struct merge merge = {.source_count = 0};
-    int rc = arguments_forbid(arguments, OPTIONS_CONNECTION | OPTION(SOCKET), "a directory", err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = parse_filter(arguments, &merge.filter, err);
+    MS_TRY_GOTO(
+        out, arguments_forbid(arguments, OPTIONS_CONNECTION | OPTION(SOCKET), "a directory", err));
+    MS_TRY_GOTO(out, parse_filter(arguments, &merge.filter, err));
+    for (size_t i = 0; i < arguments->operand_count; i++) {
+        MS_TRY_GOTO(out, add_directory(&merge, arguments->operands[i], err));
     }
-    for (size_t i = 0; rc == MS_OK && i < arguments->operand_count; i++) {
-        rc = add_directory(&merge, arguments->operands[i], err);
-    }
-    if (rc == MS_OK) {
-        rc = merge_print(&merge, arguments_want_json(arguments), err);
-    }
+    rc = merge_print(&merge, arguments_want_json(arguments), err);
+out:
     merge_fini(&merge);
     return rc;
 }
@@ -375,14 +374,11 @@ int ctl_events_remote(struct command_context *ctx, struct ms_err *err)
     if (ctx->arguments->operand_count > 0) {
         return show_directories(ctx->arguments, err);
     }
-    rc = parse_filter(ctx->arguments, &merge.filter, err);
-    if (rc == MS_OK) {
-        merge.unreachable = json_array();
-        rc = add_endpoints(&merge, &ctx->client, err);
-    }
-    if (rc == MS_OK) {
-        rc = merge_print(&merge, arguments_want_json(ctx->arguments), err);
-    }
+    MS_TRY_GOTO(out, parse_filter(ctx->arguments, &merge.filter, err));
+    merge.unreachable = json_array();
+    MS_TRY_GOTO(out, add_endpoints(&merge, &ctx->client, err));
+    rc = merge_print(&merge, arguments_want_json(ctx->arguments), err);
+out:
     merge_fini(&merge);
     return rc;
 }

@@ -191,14 +191,12 @@ static int read_report(int fd, struct ms_usage *usage, struct ms_err *err)
     bool is_at_end = false;
     int rc = MS_OK;
 
-    while (rc == MS_OK && !is_at_end) {
-        rc = buffer_read(&encoded, fd, &is_at_end, err);
+    while (!is_at_end) {
+        MS_TRY_GOTO(out, buffer_read(&encoded, fd, &is_at_end, err));
     }
-    rc = rc == MS_OK ? message_decode(&report, &v3_usage_response_type, buffer_peek(&encoded), err)
-                     : rc;
-    if (rc == MS_OK) {
-        ms_usage_merge(usage, report.fields);
-    }
+    MS_TRY_GOTO(out, message_decode(&report, &v3_usage_response_type, buffer_peek(&encoded), err));
+    ms_usage_merge(usage, report.fields);
+out:
     message_fini(&report);
     buffer_fini(&encoded);
     return rc;

@@ -202,12 +202,9 @@ static int compare_identity(const struct identity *found, const struct ms_config
 static int make_identity(struct datadir *datadir, const struct ms_config *config,
                          struct ms_err *err)
 {
-    int rc = directories_sync_parents(config->node_dir, err);
-
-    if (rc == MS_OK) {
-        rc = generate_data_id(&datadir->data_id, err);
-    }
-    return rc == MS_OK ? write_identity(datadir, config, MS_CLUSTER_VERSION_1, false, err) : rc;
+    MS_TRY(directories_sync_parents(config->node_dir, err));
+    MS_TRY(generate_data_id(&datadir->data_id, err));
+    return write_identity(datadir, config, MS_CLUSTER_VERSION_1, false, err);
 }
 
 /*
@@ -284,10 +281,7 @@ int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_
     struct identity_files found;
     int rc;
 
-    rc = directories_create(config->node_dir, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, directories_create(config->node_dir, err));
     opened.dir_fd = open(config->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opened.dir_fd < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", config->node_dir);
@@ -302,10 +296,7 @@ int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_
         rc = MS_EVERSION;
         goto out;
     }
-    rc = take_lock(opened.dir_fd, config->node_dir, &opened.lock_fd, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, take_lock(opened.dir_fd, config->node_dir, &opened.lock_fd, err));
     *out = opened;
     return MS_OK;
 
@@ -451,10 +442,9 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
     if (!ms_identity_file_lock(datadir->dir_fd)) {
         return ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", config->node_dir);
     }
-    rc = identity_load(datadir->dir_fd, config->node_dir, &found, err);
-    if (rc == MS_OK) {
-        rc = write_identity(datadir, config, found.identity.format, true, err);
-    }
+    MS_TRY_GOTO(out, identity_load(datadir->dir_fd, config->node_dir, &found, err));
+    rc = write_identity(datadir, config, found.identity.format, true, err);
+out:
     (void)flock(datadir->dir_fd, LOCK_UN);
     return rc;
 }

@@ -63,16 +63,14 @@ static int visit_parents(const char *dir, int (*visit)(const char *path, struct 
 
 int directories_create(const char *dir, struct ms_err *err)
 {
-    int rc = visit_parents(dir, make_dir, err);
-
-    return rc == MS_OK ? make_dir(dir, err) : rc;
+    MS_TRY(visit_parents(dir, make_dir, err));
+    return make_dir(dir, err);
 }
 
 int directories_sync_parents(const char *dir, struct ms_err *err)
 {
-    int rc = datadir_sync("/", err);
-
-    return rc == MS_OK ? visit_parents(dir, datadir_sync, err) : rc;
+    MS_TRY(datadir_sync("/", err));
+    return visit_parents(dir, datadir_sync, err);
 }
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)

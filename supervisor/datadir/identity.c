@@ -242,11 +242,10 @@ int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, 
 int identity_store(const char *node_dir, const struct identity *identity, struct ms_err *err)
 {
     char text[MS_IDENTITY_FILE_BYTES_MAX];
-    int rc;
 
     format_identity(identity, text);
-    rc = text_file_write(node_dir, MS_IDENTITY_FILE_NAME, text, err);
-    return rc == MS_OK ? text_file_write_copy(node_dir, MS_IDENTITY_FILE_NAME, text, 0, err) : rc;
+    MS_TRY(text_file_write(node_dir, MS_IDENTITY_FILE_NAME, text, err));
+    return text_file_write_copy(node_dir, MS_IDENTITY_FILE_NAME, text, 0, err);
 }
 
 int identity_repair(const char *node_dir, const struct identity_files *files, struct ms_err *err)

@@ -197,9 +197,8 @@ static int check_link(const char *node_dir, const char *name, struct ms_err *err
 
 int log_owner_check(const char *node_dir, struct ms_err *err)
 {
-    const int rc = check_link(node_dir, MS_NODE_DIR_WAL, err);
-
-    return rc == MS_OK ? check_link(node_dir, MS_NODE_DIR_ROCKS_LOG, err) : rc;
+    MS_TRY(check_link(node_dir, MS_NODE_DIR_WAL, err));
+    return check_link(node_dir, MS_NODE_DIR_ROCKS_LOG, err);
 }
 
 bool log_owner_has_path(const char *log_dir, const char *node_dir)

@@ -126,30 +126,30 @@ static int decode(const struct contents *contents, const char *node_dir, struct 
 int members_file_read(struct ms_config *config, struct ms_err *err)
 {
     struct contents contents;
-    const int rc = load(config->node_dir, &contents, err);
 
-    return rc == MS_OK ? decode(&contents, config->node_dir, config, err) : rc;
+    MS_TRY(load(config->node_dir, &contents, err));
+    return decode(&contents, config->node_dir, config, err);
 }
 
 /* Loads and validates the file. A missing file yields MS_ENOENT. */
 static int load_valid(const char *node_dir, struct contents *out, struct ms_err *err)
 {
     struct ms_config config = {.finds_id = 1};
-    const int rc = load(node_dir, out, err);
 
-    return rc == MS_OK ? decode(out, node_dir, &config, err) : rc;
+    MS_TRY(load(node_dir, out, err));
+    return decode(out, node_dir, &config, err);
 }
 
 int members_file_check(const char *node_dir, struct ms_err *err)
 {
     struct contents contents;
-    const int rc = load_valid(node_dir, &contents, err);
 
-    if (rc == MS_OK && contents.corruption.status != MS_OK) {
+    MS_TRY(load_valid(node_dir, &contents, err));
+    if (contents.corruption.status != MS_OK) {
         return ms_err_set(err, MS_ECORRUPT, 0, "%s; the next startup restores it from the copy",
                           contents.corruption.text);
     }
-    return rc;
+    return MS_OK;
 }
 
 void members_file_repair(const char *node_dir)
@@ -176,7 +176,6 @@ int members_file_write(const struct ms_config *config, struct ms_err *err)
 {
     char path[PATH_MAX];
     char text[TEXT_BYTES];
-    int rc;
 
     /* After a crash, a copy of the old contents would undo this write. */
     (void)snprintf(path, sizeof(path), "%s/" FILE_NAME MS_FILE_COPY_SUFFIX, config->node_dir);
@@ -186,8 +185,6 @@ int members_file_write(const struct ms_config *config, struct ms_err *err)
     (void)snprintf(text, sizeof(text),
                    "members = %s\njoin = %" PRIu32 "\njoin-index = %" PRIu64 "\ntoken = %s\n",
                    config->members, config->join, config->join_index, config->cluster_token);
-    rc = text_file_write(config->node_dir, FILE_NAME, text, err);
-    return rc == MS_OK ? text_file_write_copy(config->node_dir, FILE_NAME, text,
-                                              seed_of(config->node_dir), err)
-                       : rc;
+    MS_TRY(text_file_write(config->node_dir, FILE_NAME, text, err));
+    return text_file_write_copy(config->node_dir, FILE_NAME, text, seed_of(config->node_dir), err);
 }

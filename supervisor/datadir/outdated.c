@@ -20,12 +20,11 @@ static void format_id(uint64_t data_id, char text[static TEXT_BYTES])
 int outdated_write(const char *node_dir, uint64_t data_id, struct ms_err *err)
 {
     char text[TEXT_BYTES];
-    int rc;
 
     format_id(data_id, text);
     /* This appends the checksum line to the text, so that both files have it. */
-    rc = text_file_write_copy(node_dir, OUTDATED_FILE_NAME, text, 0, err);
-    return rc == MS_OK ? text_file_write(node_dir, OUTDATED_FILE_NAME, text, err) : rc;
+    MS_TRY(text_file_write_copy(node_dir, OUTDATED_FILE_NAME, text, 0, err));
+    return text_file_write(node_dir, OUTDATED_FILE_NAME, text, err);
 }
 
 static int check_file(const char *node_dir, const char *name, uint64_t data_id, struct ms_err *err)
@@ -52,7 +51,6 @@ static int check_file(const char *node_dir, const char *name, uint64_t data_id, 
 
 int outdated_check(const char *node_dir, uint64_t data_id, struct ms_err *err)
 {
-    const int rc = check_file(node_dir, OUTDATED_FILE_NAME, data_id, err);
-
-    return rc == MS_OK ? check_file(node_dir, OUTDATED_COPY_NAME, data_id, err) : rc;
+    MS_TRY(check_file(node_dir, OUTDATED_FILE_NAME, data_id, err));
+    return check_file(node_dir, OUTDATED_COPY_NAME, data_id, err);
 }

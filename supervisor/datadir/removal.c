@@ -218,35 +218,26 @@ int removal_discard(struct datadir *datadir, const struct ms_config *config, str
     static const char *const entries[] = {MS_MEMDB_FALLBACK_DIR,      MS_NODE_DIR_PLACEHOLDER,
                                           MS_NODE_FILE_SHUTDOWN_COPY, MS_NODE_FILE_QUARANTINE,
                                           MS_NODE_FILE_COPIED,        MS_NODE_FILE_SUMMARY};
-    int rc;
 
     if (renameat(datadir->dir_fd, REMOVAL_FILE_NAME, datadir->dir_fd, DISCARDING_NAME) != 0 &&
         errno != ENOENT) {
         return ms_err_set(err, MS_EIO, errno, "cannot rename %s/" REMOVAL_FILE_NAME,
                           config->node_dir);
     }
-    rc = datadir_sync(config->node_dir, err);
+    MS_TRY(datadir_sync(config->node_dir, err));
     /*
      * Reset the identity before deleting the data. Otherwise, after a crash during the deletion,
      * the node could start as the old member with part of its data missing.
      */
-    if (rc == MS_OK) {
-        rc = datadir_reset_identity(datadir, config, err);
+    MS_TRY(datadir_reset_identity(datadir, config, err));
+    for (size_t i = 0; i < sizeof(movable) / sizeof(movable[0]); i++) {
+        MS_TRY(discard_directory(config, movable[i], err));
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(movable) / sizeof(movable[0]); i++) {
-        rc = discard_directory(config, movable[i], err);
+    for (size_t i = 0; i < sizeof(entries) / sizeof(entries[0]); i++) {
+        MS_TRY(remove_entry(config, entries[i], err));
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(entries) / sizeof(entries[0]); i++) {
-        rc = remove_entry(config, entries[i], err);
-    }
-    if (rc == MS_OK) {
-        rc = datadir_sync(config->node_dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = remove_entry(config, DISCARDING_NAME, err);
-    }
-    if (rc == MS_OK) {
-        rc = datadir_sync(config->node_dir, err);
-    }
-    return rc == MS_OK ? wal_dir_link(datadir, config, err) : rc;
+    MS_TRY(datadir_sync(config->node_dir, err));
+    MS_TRY(remove_entry(config, DISCARDING_NAME, err));
+    MS_TRY(datadir_sync(config->node_dir, err));
+    return wal_dir_link(datadir, config, err);
 }

@@ -90,19 +90,16 @@ static int claim_linked_log(struct datadir *datadir, const struct paths *paths, 
 static int remove_old_log(struct datadir *datadir, const struct paths *paths, struct ms_err *err)
 {
     char log_dir[PATH_MAX];
-    int rc = MS_OK;
 
     /*
      * Do not delete the log if paths->old and paths->link lead to the same directory. That happens
      * if the log was moved back to its previous location.
      */
     if (!is_same_file(paths->old, paths->link) && log_owner_resolve(paths->old, log_dir)) {
-        rc = claim(datadir, paths, log_dir, err);
-        if (rc == MS_OK) {
-            rc = log_owner_remove_log(log_dir, err);
-        }
+        MS_TRY(claim(datadir, paths, log_dir, err));
+        MS_TRY(log_owner_remove_log(log_dir, err));
     }
-    return rc == MS_OK ? directories_remove(paths->old, err) : rc;
+    return directories_remove(paths->old, err);
 }
 
 static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_err *err)
@@ -199,31 +196,24 @@ static int move_log(const struct paths *paths, struct datadir *datadir, struct m
     struct stat st;
     bool has_log = false;
     bool has_target = false;
-    int rc = set_exists(paths->link, &has_log, err);
 
-    if (rc == MS_OK) {
-        rc = set_exists(paths->target, &has_target, err);
+    MS_TRY(set_exists(paths->link, &has_log, err));
+    MS_TRY(set_exists(paths->target, &has_target, err));
+    if (!has_log && !has_target && (datadir->was_used || lstat(paths->link, &st) == 0)) {
+        return ms_err_set(err, MS_ENOENT, 0,
+                          "--wal-dir: the Raft log is in neither %s nor %s; mount its disk, or "
+                          "replace this member if the log is lost",
+                          paths->target, paths->link);
     }
-    if (rc == MS_OK && !has_log && !has_target &&
-        (datadir->was_used || lstat(paths->link, &st) == 0)) {
-        rc = ms_err_set(err, MS_ENOENT, 0,
-                        "--wal-dir: the Raft log is in neither %s nor %s; mount its disk, or "
-                        "replace this member if the log is lost",
-                        paths->target, paths->link);
+    if (has_log) {
+        MS_TRY(remove_old_log(datadir, paths, err));
     }
-    if (rc == MS_OK && has_log) {
-        rc = remove_old_log(datadir, paths, err);
+    MS_TRY(directories_create(paths->base, err));
+    MS_TRY(claim(datadir, paths, paths->target, err));
+    if (has_log || !has_target) {
+        MS_TRY(create_target(paths, has_log, err));
     }
-    if (rc == MS_OK) {
-        rc = directories_create(paths->base, err);
-    }
-    if (rc == MS_OK) {
-        rc = claim(datadir, paths, paths->target, err);
-    }
-    if (rc == MS_OK && (has_log || !has_target)) {
-        rc = create_target(paths, has_log, err);
-    }
-    return rc == MS_OK ? replace_link(paths, err) : rc;
+    return replace_link(paths, err);
 }
 
 static bool is_empty(const char *path)

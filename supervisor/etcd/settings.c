@@ -223,16 +223,14 @@ static int read_flag(struct etcd_settings *settings, int argc, char *const argv[
 static int read_arguments(struct etcd_settings *settings, int argc, char *const argv[],
                           struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (int at = 1; at < argc && rc == MS_OK && settings->action == MS_CONFIG_RUN;) {
+    for (int at = 1; at < argc && settings->action == MS_CONFIG_RUN;) {
         if (strcmp(argv[at], "--") == 0) {
             return at + 1 < argc ? reject_operand(argv[at + 1], err) : MS_OK;
         }
-        rc = argv[at][0] == '-' && argv[at][1] != '\0' ? read_flag(settings, argc, argv, &at, err)
-                                                       : reject_operand(argv[at], err);
+        MS_TRY(argv[at][0] == '-' && argv[at][1] != '\0' ? read_flag(settings, argc, argv, &at, err)
+                                                         : reject_operand(argv[at], err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- the environment ------------------------------------------------------------------------- */

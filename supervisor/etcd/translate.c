@@ -603,12 +603,13 @@ int etcd_translate_client_flags(struct etcd_settings *settings, struct etcd_tran
     const struct etcd_flag *flag;
     int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && (flag = etcd_flag_at(i)) != NULL; i++) {
-        rc = flag->treatment != ETCD_REJECTED ? prepare(&t, flag) : MS_OK;
+    for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {
+        MS_TRY_GOTO(out, flag->treatment != ETCD_REJECTED ? prepare(&t, flag) : MS_OK);
     }
-    rc = rc == MS_OK ? derive_numbers(&t) : rc;
-    rc = rc == MS_OK ? derive_compaction(&t) : rc;
-    rc = rc == MS_OK ? derive_cipher_suites(&t) : rc;
+    MS_TRY_GOTO(out, derive_numbers(&t));
+    MS_TRY_GOTO(out, derive_compaction(&t));
+    rc = derive_cipher_suites(&t);
+out:
     prefix_names(&t, "client-cert-allowed-hostname", "SAN=");
     emit_all(&t);
     return rc;

@@ -230,7 +230,6 @@ static int read_mapping(struct reader *reader, const struct section *section,
                         const yaml_node_t *mapping, bool is_merged, struct ms_err *err)
 {
     const yaml_node_pair_t *pair = mapping->data.mapping.pairs.start;
-    int rc = MS_OK;
 
     if (mapping->type != YAML_MAPPING_NODE) {
         return reject_node(reader, mapping, "expected lines of the form \"name: value\"", err);
@@ -238,26 +237,26 @@ static int read_mapping(struct reader *reader, const struct section *section,
     if (mapping->data.mapping.pairs.top - pair > KEYS_MAX) {
         return reject_node(reader, mapping, "too many keys", err);
     }
-    for (; pair < mapping->data.mapping.pairs.top && rc == MS_OK; pair++) {
+    for (; pair < mapping->data.mapping.pairs.top; pair++) {
         const yaml_node_t *key = yaml_document_get_node(&reader->document, pair->key);
         const yaml_node_t *value = yaml_document_get_node(&reader->document, pair->value);
 
         if (!is_text(key)) {
-            rc = reject_node(reader, key, "expected the name of an option", err);
+            MS_TRY(reject_node(reader, key, "expected the name of an option", err));
         } else if (reader->settings->is_full) {
-            rc = reject_node(reader, key, "the options are too long", err);
+            MS_TRY(reject_node(reader, key, "the options are too long", err));
         } else if (is_null(value)) {
             continue;
         } else if (strcmp(text_of(key), "<<") == 0) {
-            rc = is_merged ? reject_node(reader, key, "merge keys must not be nested", err)
-                           : read_mapping(reader, section, value, true, err);
+            MS_TRY(is_merged ? reject_node(reader, key, "merge keys must not be nested", err)
+                             : read_mapping(reader, section, value, true, err));
         } else if (section == &top_level && find_section(text_of(key)) != NULL) {
-            rc = read_mapping(reader, find_section(text_of(key)), value, is_merged, err);
+            MS_TRY(read_mapping(reader, find_section(text_of(key)), value, is_merged, err));
         } else {
-            rc = read_value(reader, section, key, value, err);
+            MS_TRY(read_value(reader, section, key, value, err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int reject_syntax(const char *path, const yaml_parser_t *parser, const uint8_t *text,

@@ -182,19 +182,17 @@ static int bind_one(struct listener_set *set, const struct addrinfo *found,
 {
     struct wanted_socket wanted = {.address_bytes = found->ai_addrlen,
                                    .security = address->security};
-    int rc;
 
     memcpy(&wanted.address, found->ai_addr, found->ai_addrlen);
     (void)snprintf(wanted.label, sizeof(wanted.label), "%s port %u", address->host, address->port);
     if (reuse(set, &wanted)) {
         return MS_OK;
     }
-    rc = add_socket(set, &wanted, err);
-    if (rc == MS_OK && address->includes_ipv6 && found->ai_family == AF_INET &&
-        is_wildcard(&wanted.address)) {
-        rc = add_ipv6_wildcard(set, address->security, err);
+    MS_TRY(add_socket(set, &wanted, err));
+    if (address->includes_ipv6 && found->ai_family == AF_INET && is_wildcard(&wanted.address)) {
+        MS_TRY(add_ipv6_wildcard(set, address->security, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 int listener_set_bind(struct listener_set *set, const struct listen_address *address,
@@ -260,7 +258,6 @@ int listener_set_bind_path(struct listener_set *set, const char *path, uint32_t 
     struct wanted_socket wanted = {.address.local.sun_family = AF_UNIX,
                                    .address_bytes = sizeof(struct sockaddr_un),
                                    .security = security};
-    int rc;
 
     _Static_assert(sizeof(wanted.address.local.sun_path) == MS_SOCKET_PATH_BYTES,
                    "the path of every URL must fit");
@@ -269,8 +266,8 @@ int listener_set_bind_path(struct listener_set *set, const char *path, uint32_t 
     if (reuse(set, &wanted)) {
         return MS_OK;
     }
-    rc = remove_stale(&wanted.address, err);
-    return rc == MS_OK ? add_socket(set, &wanted, err) : rc;
+    MS_TRY(remove_stale(&wanted.address, err));
+    return add_socket(set, &wanted, err);
 }
 
 /* ---- the set ---- */

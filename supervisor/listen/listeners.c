@@ -134,13 +134,12 @@ static int bind_urls(struct listener_set *set, const char *list, bool always_tls
 {
     struct listen_address address = {.includes_ipv6 = true};
     struct ms_peer_url url;
-    int rc = MS_OK;
 
-    while (rc == MS_OK && ms_listen_urls_next(&list, &url)) {
+    while (ms_listen_urls_next(&list, &url)) {
         address.security = security_of(always_tls || ms_url_is_https(url.text));
-        rc = bind_url(set, &url, address, err);
+        MS_TRY(bind_url(set, &url, address, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static void warn_about_plain_urls(const char *list)
@@ -189,10 +188,7 @@ static int open_api(const struct ms_config *config, struct listener_set *set, st
     if (rc != MS_OK || set->count > 0) {
         return rc;
     }
-    rc = parse_host(config->listen, address.host, sizeof(address.host), err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(parse_host(config->listen, address.host, sizeof(address.host), err));
     if (config->port > UINT16_MAX) {
         return ms_err_set(err, MS_EINVAL, 0, "invalid port %ju", (uintmax_t)config->port);
     }
@@ -330,31 +326,25 @@ bool listeners_take_over(struct listeners *listeners, const struct ms_config *co
 static int send_set(const struct listener_set *set, enum ms_listener_kind kind, int control_fd,
                     struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; rc == MS_OK && i < set->count; i++) {
+    for (size_t i = 0; i < set->count; i++) {
         const struct ms_control_listener listener = {
             .kind = set->is_http[i] ? MS_LISTENER_HTTP : kind, .security = set->security[i]};
 
-        rc = ms_control_send(control_fd, MS_CONTROL_LISTENER, &listener, &set->fds[i], err);
+        MS_TRY(ms_control_send(control_fd, MS_CONTROL_LISTENER, &listener, &set->fds[i], err));
     }
-    return rc;
+    return MS_OK;
 }
 
 int listeners_send(const struct listeners *listeners, enum ms_role role, int control_fd,
                    struct ms_err *err)
 {
-    int rc = MS_OK;
-
     if (role == MS_ROLE_RAFTD) {
-        rc = send_set(&listeners->peer, MS_LISTENER_PEER, control_fd, err);
+        MS_TRY(send_set(&listeners->peer, MS_LISTENER_PEER, control_fd, err));
     } else if (role == MS_ROLE_APID) {
-        rc = send_set(&listeners->api, MS_LISTENER_API, control_fd, err);
-        if (rc == MS_OK) {
-            rc = send_set(&listeners->metrics, MS_LISTENER_METRICS, control_fd, err);
-        }
+        MS_TRY(send_set(&listeners->api, MS_LISTENER_API, control_fd, err));
+        MS_TRY(send_set(&listeners->metrics, MS_LISTENER_METRICS, control_fd, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 void listeners_close(struct listeners *listeners)

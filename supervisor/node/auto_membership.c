@@ -104,19 +104,16 @@ static int run_helper(struct wait *wait, struct ms_err *err)
     const struct certificates *certificates = &wait->s->peer_certificates;
     const int bundle_fd = certificates->bundle_fd;
     struct offline helper;
-    int rc = offline_start_helper(wait->s->program_fd, "lookup", &helper, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(offline_start_helper(wait->s->program_fd, "lookup", &helper, err));
     wait->fds[POLL_HELPER] = (struct pollfd){.fd = helper.fd, .events = POLLIN};
-    rc = send_request(wait, helper.fd, err);
-    while (rc == MS_OK && wait->fds[POLL_HELPER].revents == 0) {
-        rc = certificates->bundle_fd == bundle_fd ? tick(wait, err) : MS_EPEER;
+    MS_TRY_GOTO(out, send_request(wait, helper.fd, err));
+    while (wait->fds[POLL_HELPER].revents == 0) {
+        MS_TRY_GOTO(out, certificates->bundle_fd == bundle_fd ? tick(wait, err) : MS_EPEER);
     }
-    if (rc == MS_OK) {
-        rc = ms_offline_receive_response(helper.fd, &wait->done, err);
-    }
+    rc = ms_offline_receive_response(helper.fd, &wait->done, err);
+out:
     offline_stop(&helper);
     wait->fds[POLL_HELPER].fd = -1;
     return rc;
@@ -187,17 +184,13 @@ static int bootstrap(struct supervisor *s, struct ms_err *err)
 
 static int join(struct supervisor *s, const struct ms_offline_response *done, struct ms_err *err)
 {
-    int rc;
-
     s->config.id = done->member_id;
     s->config.join = 1;
     s->config.join_index = done->index;
     memcpy(s->config.members, done->members, sizeof(s->config.members));
-    rc = record_member(s, err);
-    if (rc == MS_OK) {
-        ms_log(MS_LOG_INFO, "joined the cluster as a learner", MS_F_U64("id", s->config.id));
-    }
-    return rc;
+    MS_TRY(record_member(s, err));
+    ms_log(MS_LOG_INFO, "joined the cluster as a learner", MS_F_U64("id", s->config.id));
+    return MS_OK;
 }
 
 static int discard(struct supervisor *s, struct ms_err *err)
@@ -322,18 +315,16 @@ int auto_membership_resize(struct supervisor *s, struct ms_err *err)
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     certificates_init_peer(&s->peer_certificates, &s->loop, &s->workers, s->metrics);
-    rc = ms_initial_cluster_resolve(&s->config, err);
-    if (rc == MS_OK && s->config.members[0] == '\0') {
+    MS_TRY_GOTO(out, ms_initial_cluster_resolve(&s->config, err));
+    if (s->config.members[0] == '\0') {
         rc = ms_err_set(err, MS_EUSAGE, 0, "option --initial-cluster must list at least one node");
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = certificates_start(&s->peer_certificates, &s->config, &s->user, err);
-    }
-    if (rc == MS_OK) {
-        request->work = MS_OFFLINE_RESIZE;
-        request->config = s->config;
-        rc = helper_run(s->program_fd, request, s->peer_certificates.bundle_fd, &done, err);
-    }
+    MS_TRY_GOTO(out, certificates_start(&s->peer_certificates, &s->config, &s->user, err));
+    request->work = MS_OFFLINE_RESIZE;
+    request->config = s->config;
+    rc = helper_run(s->program_fd, request, s->peer_certificates.bundle_fd, &done, err);
+out:
     free(request);
     return rc;
 }

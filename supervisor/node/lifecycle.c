@@ -122,17 +122,11 @@ static int spawn(struct supervisor *s, struct worker *worker, struct ms_err *err
     struct process_fds fds;
     int rc;
 
-    rc = generate_id(&worker->client_id, err);
-    if (rc == MS_OK && s->run_id == 0) {
-        rc = generate_id(&s->run_id, err);
+    MS_TRY(generate_id(&worker->client_id, err));
+    if (s->run_id == 0) {
+        MS_TRY(generate_id(&s->run_id, err));
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = ms_control_pair(pair, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_control_pair(pair, err));
     fds = (struct process_fds){
         .program = s->program_fd, .control = pair[1], .lock = s->datadir.lock_fd};
     rc = process_spawn(&fds, ms_role_name(worker->role->role), &worker->pid, &worker->pidfd, err);

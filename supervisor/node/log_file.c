@@ -85,17 +85,19 @@ int log_file_open(const struct ms_config *config, struct ms_err *err)
     if (second != NULL && strchr(second, ',') != NULL) {
         return ms_err_set(err, MS_EUSAGE, 0, "option --log-file may list at most two destinations");
     }
-    rc = open_destination(config, first, &first_fd, err);
-    if (rc == MS_OK && second != NULL) {
-        rc = open_destination(config, second, &second_fd, err);
+    MS_TRY_GOTO(out, open_destination(config, first, &first_fd, err));
+    if (second != NULL) {
+        MS_TRY_GOTO(out, open_destination(config, second, &second_fd, err));
     }
-    if (rc == MS_OK && ((second != NULL && dup2(second_fd, STDOUT_FILENO) < 0) ||
-                        dup2(first_fd, STDERR_FILENO) < 0)) {
+    if ((second != NULL && dup2(second_fd, STDOUT_FILENO) < 0) ||
+        dup2(first_fd, STDERR_FILENO) < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "option --log-file: cannot redirect the log");
+        goto out;
     }
-    if (rc == MS_OK && second != NULL) {
+    if (second != NULL) {
         ms_log_copy_to_stdout();
     }
+out:
     ms_file_close(first_fd);
     ms_file_close(second_fd);
     return rc;

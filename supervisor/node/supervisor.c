@@ -143,33 +143,29 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 static int make_activity_page(struct supervisor *s, struct ms_err *err)
 {
     int fd = -1;
-    int rc = ms_shm_create("metastore-activity", MS_STORED_ACTIVITY_BYTES, "", 0, &fd, err);
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < s->workers.count; i++) {
+    MS_TRY_GOTO(out,
+                ms_shm_create("metastore-activity", MS_STORED_ACTIVITY_BYTES, "", 0, &fd, err));
+    for (size_t i = 0; i < s->workers.count; i++) {
         int *stored = &s->workers.workers[i].stored_fds[MS_STORED_ACTIVITY];
 
         if (s->workers.workers[i].role->role == MS_ROLE_APID) {
             *stored = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-            rc = *stored >= 0 ? MS_OK
-                              : ms_err_set(err, MS_EIO, errno, "cannot share the activity page");
+            MS_TRY_GOTO(out, *stored >= 0 ? MS_OK
+                                          : ms_err_set(err, MS_EIO, errno,
+                                                       "cannot share the activity page"));
         }
     }
+out:
     ms_file_close(fd);
     return rc;
 }
 
 static int make_pages(struct supervisor *s, struct ms_err *err)
 {
-    int rc;
-
-    rc = ms_status_page_create(MS_ROLE_SUPERVISOR, s->status_fds, &s->status_page, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = ms_metrics_page_create(s->metrics_fds, &s->metrics_page, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_status_page_create(MS_ROLE_SUPERVISOR, s->status_fds, &s->status_page, err));
+    MS_TRY(ms_metrics_page_create(s->metrics_fds, &s->metrics_page, err));
     s->metrics = ms_metrics_slot(s->metrics_page, MS_ROLE_SUPERVISOR, 0);
     return make_activity_page(s, err);
 }
@@ -242,7 +238,6 @@ static int start_threads(struct supervisor *s, struct ms_err *err)
 static int start_handles(struct supervisor *s, struct ms_err *err)
 {
     const sigset_t blocked = blocked_signals();
-    int rc;
 
     ms_metrics_set_commit(s->metrics_page, build_info_commit());
     ms_metrics_set(s->metrics, MS_METRIC_START_TIME, ms_clock_wall_ms() / 1000);
@@ -260,42 +255,23 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
                MS_F_STR("urls", s->config.takeover_client_urls));
         start_timer(s, &s->takeover_timer, takeover_check, TAKEOVER_CHECK_MS);
     }
-    rc = start_signal(s, &s->on_term, on_stop_signal, SIGTERM, err);
-    if (rc == MS_OK) {
-        rc = start_signal(s, &s->on_int, on_stop_signal, SIGINT, err);
-    }
-    if (rc == MS_OK) {
-        rc = start_signal(s, &s->on_hup, on_reload_signal, SIGHUP, err);
-    }
-    if (rc == MS_OK) {
-        rc = start_signal(s, &s->on_chld, on_child_signal, SIGCHLD, err);
-    }
-    if (rc == MS_OK) {
-        rc = start_threads(s, err);
-    }
+    MS_TRY(start_signal(s, &s->on_term, on_stop_signal, SIGTERM, err));
+    MS_TRY(start_signal(s, &s->on_int, on_stop_signal, SIGINT, err));
+    MS_TRY(start_signal(s, &s->on_hup, on_reload_signal, SIGHUP, err));
+    MS_TRY(start_signal(s, &s->on_chld, on_child_signal, SIGCHLD, err));
+    MS_TRY(start_threads(s, err));
     /*
      * Unblock the signals. Any pending signals are delivered now and are handled when the event
      * loop runs.
      */
-    if (rc == MS_OK) {
-        (void)sigprocmask(SIG_UNBLOCK, &blocked, NULL);
-    }
-    if (rc == MS_OK) {
-        rc = event_recorder_create(&s->loop, s->datadir.dir_fd, s->config.node_dir, s->config.id,
-                                   &s->events, err);
-    }
-    if (rc == MS_OK) {
-        randombytes_buf(&s->token_secrets, sizeof(s->token_secrets));
-        rc = token_file_create(&s->loop, s->datadir.dir_fd, s->config.auth_token_ttl_ms, &s->tokens,
-                               err);
-    }
-    if (rc == MS_OK) {
-        rc = audit_log_create(&s->loop, &s->config, s->metrics, &s->audit_log, err);
-    }
-    if (rc == MS_OK) {
-        rc = admin_create(&s->loop, s->config.admin_socket, &admin_actions, s, &s->admin, err);
-    }
-    return rc;
+    (void)sigprocmask(SIG_UNBLOCK, &blocked, NULL);
+    MS_TRY(event_recorder_create(&s->loop, s->datadir.dir_fd, s->config.node_dir, s->config.id,
+                                 &s->events, err));
+    randombytes_buf(&s->token_secrets, sizeof(s->token_secrets));
+    MS_TRY(token_file_create(&s->loop, s->datadir.dir_fd, s->config.auth_token_ttl_ms, &s->tokens,
+                             err));
+    MS_TRY(audit_log_create(&s->loop, &s->config, s->metrics, &s->audit_log, err));
+    return admin_create(&s->loop, s->config.admin_socket, &admin_actions, s, &s->admin, err);
 }
 
 static int set_up(struct supervisor *s, struct ms_err *err)
@@ -364,12 +340,9 @@ static int set_up(struct supervisor *s, struct ms_err *err)
 
 static int resize_cluster(struct supervisor *s, struct ms_err *err)
 {
-    int rc = process_open_self(&s->program_fd, err);
-
-    if (rc == MS_OK) {
-        rc = make_pages(s, err);
-    }
-    return rc == MS_OK ? auto_membership_resize(s, err) : rc;
+    MS_TRY(process_open_self(&s->program_fd, err));
+    MS_TRY(make_pages(s, err));
+    return auto_membership_resize(s, err);
 }
 
 /* ---- teardown -------------------------------------------------------------------------------- */

@@ -273,33 +273,22 @@ static int install(const struct start_context *start, struct ms_err *err)
         REMOVAL_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
-    int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < sizeof(replaced) / sizeof(replaced[0]); i++) {
-        rc = check_built(start, replaced[i], err);
+    for (size_t i = 0; i < sizeof(replaced) / sizeof(replaced[0]); i++) {
+        MS_TRY(check_built(start, replaced[i], err));
     }
-    if (rc == MS_OK) {
-        rc = create_marker(start, err);
+    MS_TRY(create_marker(start, err));
+    for (size_t i = 0; i < sizeof(obsolete) / sizeof(obsolete[0]); i++) {
+        MS_TRY(remove_entry(start, obsolete[i], err));
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(obsolete) / sizeof(obsolete[0]); i++) {
-        rc = remove_entry(start, obsolete[i], err);
+    for (size_t i = 0; i < sizeof(replaced) / sizeof(replaced[0]); i++) {
+        MS_TRY(replace_entry(start, replaced[i], err));
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(replaced) / sizeof(replaced[0]); i++) {
-        rc = replace_entry(start, replaced[i], err);
-    }
-    if (rc == MS_OK) {
-        rc = datadir_renew_data_id(start->datadir, start->config, err);
-    }
-    if (rc == MS_OK) {
-        rc = forget_members(start->config, err);
-    }
-    if (rc == MS_OK) {
-        rc = rename_entry(start, BUILT_NAME, BUILDING_NAME, err);
-    }
-    if (rc == MS_OK) {
-        rc = remove_entry(start, BUILDING_NAME, err);
-    }
-    return rc == MS_OK ? wal_dir_link(start->datadir, start->config, err) : rc;
+    MS_TRY(datadir_renew_data_id(start->datadir, start->config, err));
+    MS_TRY(forget_members(start->config, err));
+    MS_TRY(rename_entry(start, BUILT_NAME, BUILDING_NAME, err));
+    MS_TRY(remove_entry(start, BUILDING_NAME, err));
+    return wal_dir_link(start->datadir, start->config, err);
 }
 
 int force_new_cluster_run(const struct start_context *start, struct ms_err *err)
@@ -307,30 +296,21 @@ int force_new_cluster_run(const struct start_context *start, struct ms_err *err)
     bool is_built = false;
     bool was_forced = false;
     bool has_data = false;
-    int rc = remove_entry(start, BUILDING_NAME, err);
 
-    if (rc == MS_OK) {
-        rc = set_exists(start, BUILT_NAME, &is_built, err);
+    MS_TRY(remove_entry(start, BUILDING_NAME, err));
+    MS_TRY(set_exists(start, BUILT_NAME, &is_built, err));
+    if (is_built) {
+        MS_TRY(install(start, err));
     }
-    if (rc == MS_OK && is_built) {
-        rc = install(start, err);
-    }
-    if (rc == MS_OK) {
-        rc = set_exists(start, MARKER_NAME, &was_forced, err);
-    }
+    MS_TRY(set_exists(start, MARKER_NAME, &was_forced, err));
     /*
      * The node counts as having data if storaged has created files or datadir.was_used is set.
      * was_used is not enough, because it is recorded only some time after the first data is
      * written.
      */
-    if (rc == MS_OK) {
-        rc = set_exists(start, MS_NODE_DIR_SNAPSHOTS, &has_data, err);
-    }
-    if (rc == MS_OK && !has_data) {
-        rc = set_exists(start, MS_NODE_FILE_LOG_MARK, &has_data, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(set_exists(start, MS_NODE_DIR_SNAPSHOTS, &has_data, err));
+    if (!has_data) {
+        MS_TRY(set_exists(start, MS_NODE_FILE_LOG_MARK, &has_data, err));
     }
     if (!start->config->force_new_cluster) {
         return was_forced ? remove_entry(start, MARKER_NAME, err) : MS_OK;
@@ -345,6 +325,6 @@ int force_new_cluster_run(const struct start_context *start, struct ms_err *err)
         ms_log_plain(MS_LOG_WARN, "ignoring --force-new-cluster, because this node has no data");
         return create_marker(start, err);
     }
-    rc = build(start, err);
-    return rc == MS_OK ? install(start, err) : rc;
+    MS_TRY(build(start, err));
+    return install(start, err);
 }

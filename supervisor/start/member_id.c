@@ -24,18 +24,14 @@ static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *e
 
 static int load_new(struct ms_config *config, struct ms_err *err)
 {
-    int rc = ms_initial_cluster_discover(config, err);
-
-    if (rc == MS_OK) {
-        rc = ms_initial_cluster_resolve(config, err);
+    MS_TRY(ms_initial_cluster_discover(config, err));
+    MS_TRY(ms_initial_cluster_resolve(config, err));
+    if (config->join && !config->auto_membership && ms_config_cluster_size(config) == 1) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "option --initial-cluster must also list the existing members of the "
+                          "cluster that this node joins");
     }
-    if (rc == MS_OK && config->join && !config->auto_membership &&
-        ms_config_cluster_size(config) == 1) {
-        rc = ms_err_set(err, MS_EUSAGE, 0,
-                        "option --initial-cluster must also list the existing members of the "
-                        "cluster that this node joins");
-    }
-    return rc == MS_OK ? keep_only_self(config, 0, err) : rc;
+    return keep_only_self(config, 0, err);
 }
 
 /*
@@ -45,8 +41,6 @@ static int load_new(struct ms_config *config, struct ms_err *err)
 static int load_without_file(struct ms_config *config, const struct datadir_info *info,
                              struct ms_err *err)
 {
-    int rc;
-
     if (!info->was_used) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "data dir %s was created with --id and --cluster, and the node still "
@@ -58,8 +52,8 @@ static int load_without_file(struct ms_config *config, const struct datadir_info
     if (config->advertise_peer_urls[0] != '\0') {
         return keep_only_self(config, info->id, err);
     }
-    rc = ms_initial_cluster_resolve(config, err);
-    return rc == MS_OK ? keep_only_self(config, info->id, err) : rc;
+    MS_TRY(ms_initial_cluster_resolve(config, err));
+    return keep_only_self(config, info->id, err);
 }
 
 /* Returns true if --initial-cluster lists exactly these peer URLs for this node. */
@@ -147,25 +141,20 @@ static int ask_cluster(const struct start_context *start, int peer_bundle_fd, st
 
 int member_id_find(const struct start_context *start, int peer_bundle_fd, struct ms_err *err)
 {
-    int rc;
-
     if (start->config->id != 0 || start->config->auto_membership) {
         return MS_OK;
     }
-    rc = ms_initial_cluster_resolve(start->config, err);
-    if (rc == MS_OK && start->config->join) {
-        rc = ask_cluster(start, peer_bundle_fd, err);
+    MS_TRY(ms_initial_cluster_resolve(start->config, err));
+    if (start->config->join) {
+        MS_TRY(ask_cluster(start, peer_bundle_fd, err));
     }
-    return rc == MS_OK ? member_id_record(start, err) : rc;
+    return member_id_record(start, err);
 }
 
 int member_id_record(const struct start_context *start, struct ms_err *err)
 {
     /* The id is written last. Without the id, the next start treats the directory as new. */
-    int rc = members_file_write(start->config, err);
-
-    if (rc == MS_OK) {
-        rc = members_file_read(start->config, err); /* This validates what the helper reported. */
-    }
-    return rc == MS_OK ? datadir_write_id(start->datadir, start->config, err) : rc;
+    MS_TRY(members_file_write(start->config, err));
+    MS_TRY(members_file_read(start->config, err)); /* This validates what the helper reported. */
+    return datadir_write_id(start->datadir, start->config, err);
 }

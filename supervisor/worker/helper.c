@@ -32,12 +32,12 @@ int helper_run(int program_fd, const struct ms_offline_request *request, int fil
     if (events.signal_fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a signalfd");
     }
-    rc = offline_start_helper(
-        program_fd, request->work >= MS_OFFLINE_FIND_ID ? "lookup" : "offline", &helper, err);
-    if (rc == MS_OK) {
-        rc = offline_run(&helper, request, file_fd, &events, done, err);
-        offline_stop(&helper);
-    }
+    MS_TRY_GOTO(out, offline_start_helper(
+                         program_fd, request->work >= MS_OFFLINE_FIND_ID ? "lookup" : "offline",
+                         &helper, err));
+    rc = offline_run(&helper, request, file_fd, &events, done, err);
+    offline_stop(&helper);
+out:
     (void)close(events.signal_fd);
     return rc;
 }

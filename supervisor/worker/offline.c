@@ -11,12 +11,11 @@
 int offline_start(struct offline *out, struct ms_err *err)
 {
     int program_fd;
-    int rc = process_open_self(&program_fd, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = offline_start_helper(program_fd, "offline", out, err);
-        (void)close(program_fd);
-    }
+    MS_TRY(process_open_self(&program_fd, err));
+    rc = offline_start_helper(program_fd, "offline", out, err);
+    (void)close(program_fd);
     return rc;
 }
 
@@ -25,11 +24,9 @@ int offline_start_helper(int program_fd, const char *name, struct offline *out, 
     struct process_fds fds = {.program = program_fd, .control = -1, .lock = -1};
     struct offline offline;
     int pair[2];
-    int rc = ms_offline_pair(pair, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_offline_pair(pair, err));
     fds.control = pair[1];
     rc = process_spawn(&fds, name, &offline.pid, &offline.pidfd, err);
     (void)close(pair[1]);

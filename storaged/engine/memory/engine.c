@@ -157,17 +157,15 @@ out:
 int memory_engine_create(const char *directory, uint64_t limit_bytes, struct engine **out,
                          struct ms_err *err)
 {
-    const int rc = memory_empty_file_create(directory, err);
-
-    return rc == MS_OK ? open_env(directory, limit_bytes, true, out, err) : rc;
+    MS_TRY(memory_empty_file_create(directory, err));
+    return open_env(directory, limit_bytes, true, out, err);
 }
 
 int memory_engine_open(const char *directory, uint64_t limit_bytes, struct engine **out,
                        struct ms_err *err)
 {
-    int rc = ms_memdb_check_files(directory, err);
-
-    return rc == MS_OK ? open_env(directory, limit_bytes, false, out, err) : rc;
+    MS_TRY(ms_memdb_check_files(directory, err));
+    return open_env(directory, limit_bytes, false, out, err);
 }
 
 void memory_engine_set_quota(struct engine *base, struct memory_quota *quota)
@@ -244,11 +242,8 @@ static int large_batch_pages(struct memory_engine *engine,
     uint64_t busy_keys;
     MDB_stat stat;
     int code;
-    int rc = memory_begin_read(engine, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_begin_read(engine, err));
     code = mdb_stat(ms_memdb_read_txn(engine->read), engine->db->history, &stat);
     busy_keys = stat.ms_entries / REVS_IN_PAGE;
     busy_keys = busy_keys < batch_size->operations ? busy_keys : batch_size->operations;
@@ -282,11 +277,8 @@ static int memory_batch_begin(struct engine *base, const struct engine_batch_siz
     pages += key_bytes / MS_MEMDB_BRANCH_CHUNK;
     if (batch_size->operations > LARGE_OPERATIONS) {
         uint64_t large = 0;
-        int rc = large_batch_pages(engine, batch_size, &large, err);
 
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(large_batch_pages(engine, batch_size, &large, err));
         pages = large < pages ? large : pages;
     }
     return memory_begin(engine, 2 * batch_size->bytes + pages * MEMORY_PAGE_BYTES, err);
@@ -345,12 +337,11 @@ static int memory_batch_commit(struct engine *base, const struct ms_store_meta *
 static int memory_conf(struct engine *base, uint8_t *dst, size_t *len_bytes, struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int rc = memory_begin_read(engine, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = memory_read_conf(engine->db, ms_memdb_read_txn(engine->read), dst, len_bytes, err);
-        memory_end_read(engine);
-    }
+    MS_TRY(memory_begin_read(engine, err));
+    rc = memory_read_conf(engine->db, ms_memdb_read_txn(engine->read), dst, len_bytes, err);
+    memory_end_read(engine);
     return rc;
 }
 
@@ -391,13 +382,11 @@ static int memory_records(struct engine *base, const struct engine_record_range 
                           engine_record_visitor *visit, void *ctx, struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int rc = memory_begin_read(engine, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = memory_walk_records(engine->db, ms_memdb_read_txn(engine->read), range, visit, ctx,
-                                 err);
-        memory_end_read(engine);
-    }
+    MS_TRY(memory_begin_read(engine, err));
+    rc = memory_walk_records(engine->db, ms_memdb_read_txn(engine->read), range, visit, ctx, err);
+    memory_end_read(engine);
     return rc;
 }
 

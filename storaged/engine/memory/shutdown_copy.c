@@ -255,15 +255,14 @@ static int copy_verified(int from, const struct header *header, int to, struct m
 static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)
 {
     int to;
-    int rc = create_in(dir_fd, PART_FILE, &to, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = copy_verified(from, header, to, err);
-    if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
+    MS_TRY(create_in(dir_fd, PART_FILE, &to, err));
+    MS_TRY_GOTO(out, copy_verified(from, header, to, err));
+    if (renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE);
     }
+out:
     (void)close(to);
     return rc;
 }
@@ -277,10 +276,9 @@ int shutdown_copy_verify(const char *path, uint64_t data_id, struct ms_err *err)
     if (from < 0) {
         return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
     }
-    rc = read_header(from, path, &header, err);
-    if (rc == MS_OK) {
-        rc = copy_verified(from, &header, -1, err);
-    }
+    MS_TRY_GOTO(out, read_header(from, path, &header, err));
+    rc = copy_verified(from, &header, -1, err);
+out:
     (void)close(from);
     return rc;
 }
@@ -298,19 +296,14 @@ int shutdown_copy_read(const char *path, uint64_t data_id, const char *directory
         return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
     }
     (void)posix_fadvise(from, 0, 0, POSIX_FADV_SEQUENTIAL);
-    rc = read_header(from, path, &header, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, read_header(from, path, &header, err));
     dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
         goto out;
     }
-    rc = create_in(dir_fd, MS_MEMDB_LOCK_FILE, &lock_fd, err);
-    if (rc == MS_OK) {
-        rc = read_content(from, &header, dir_fd, err);
-    }
+    MS_TRY_GOTO(out, create_in(dir_fd, MS_MEMDB_LOCK_FILE, &lock_fd, err));
+    rc = read_content(from, &header, dir_fd, err);
 
 out:
     ms_file_close(lock_fd);

@@ -172,7 +172,6 @@ static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_w
     MDB_val value;
     size_t buffered = 0;
     size_t total = 0;
-    int rc = MS_OK;
     int code = mdb_cursor_get(walker->at, &part, &value, MDB_GET_CURRENT);
 
     for (; code == MDB_SUCCESS; code = mdb_cursor_get(walker->at, &part, &value, MDB_NEXT_DUP)) {
@@ -187,10 +186,7 @@ static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_w
             break;
         }
         if (buffered == ENGINE_REVS_MAX) {
-            rc = sink->key(sink->ctx, walker->key, walker->key_bytes, revs, buffered, err);
-            if (rc != MS_OK) {
-                return rc;
-            }
+            MS_TRY(sink->key(sink->ctx, walker->key, walker->key_bytes, revs, buffered, err));
             buffered = 0;
         }
         revs[buffered++] = (struct engine_rev){rev.revision, rev.sub, rev.tombstone};
@@ -270,20 +266,13 @@ static int export_history(struct engine_snapshot *snapshot, const struct engine_
         MDB_val value;
         size_t items = 0;
         size_t bytes = 0;
-        int rc = MS_OK;
         int code = mdb_cursor_get(cursors->history, &key, &value, MDB_SET_RANGE);
 
-        while (code == MDB_SUCCESS && rc == MS_OK && !end && items < SLICE_ITEMS &&
-               bytes < SLICE_BYTES) {
+        while (code == MDB_SUCCESS && !end && items < SLICE_ITEMS && bytes < SLICE_BYTES) {
             bytes += value.mv_size;
             items++;
-            rc = export_change(snapshot, &key, &value, sink, &next, &end, err);
-            if (rc == MS_OK) {
-                code = mdb_cursor_get(cursors->history, &key, &value, MDB_NEXT);
-            }
-        }
-        if (rc != MS_OK) {
-            return rc;
+            MS_TRY(export_change(snapshot, &key, &value, sink, &next, &end, err));
+            code = mdb_cursor_get(cursors->history, &key, &value, MDB_NEXT);
         }
         if (code == MDB_NOTFOUND) {
             end = true;
@@ -291,10 +280,7 @@ static int export_history(struct engine_snapshot *snapshot, const struct engine_
             return memory_fail(code, "cannot read the history", err);
         }
         next.sub++; /* Resume after the last exported change. */
-        rc = renew_read_view(snapshot, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(renew_read_view(snapshot, err));
     }
     return MS_OK;
 }
@@ -311,22 +297,13 @@ int memory_snapshot_records(struct engine_snapshot *snapshot,
 int memory_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
                            struct ms_err *err)
 {
-    int rc;
-
     assert(!snapshot->exported);
     snapshot->exported = true;
-    rc = memory_walk_records(snapshot->engine->db, ms_memdb_read_txn(snapshot->read),
-                             &(struct engine_record_range){0}, sink->record, sink->ctx, err);
-    if (rc == MS_OK) {
-        rc = renew_read_view(snapshot, err);
-    }
-    if (rc == MS_OK) {
-        rc = export_keys(snapshot, sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = export_history(snapshot, sink, err);
-    }
-    return rc;
+    MS_TRY(memory_walk_records(snapshot->engine->db, ms_memdb_read_txn(snapshot->read),
+                               &(struct engine_record_range){0}, sink->record, sink->ctx, err));
+    MS_TRY(renew_read_view(snapshot, err));
+    MS_TRY(export_keys(snapshot, sink, err));
+    return export_history(snapshot, sink, err);
 }
 
 /* ---- installation -------------------------------------------------------------------------- */
@@ -345,20 +322,13 @@ static int install_commit(struct memory_engine *engine, struct ms_err *err)
 static int install_prepare(struct memory_engine *engine, uint64_t bytes, struct ms_err *err)
 {
     struct memory_install *install = engine->install;
-    int rc;
 
     if (engine->txn != NULL && (install->pending_items >= INSTALL_ITEMS ||
                                 install->pending_bytes + bytes > INSTALL_BYTES)) {
-        rc = install_commit(engine, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(install_commit(engine, err));
     }
     if (engine->txn == NULL) {
-        rc = memory_begin(engine, 2 * (bytes + INSTALL_BYTES), err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(memory_begin(engine, 2 * (bytes + INSTALL_BYTES), err));
     }
     install->pending_items++;
     install->pending_bytes += bytes;
@@ -369,13 +339,10 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
                           size_t value_bytes, struct ms_err *err)
 {
     struct memory_engine *engine = ctx;
-    int rc = content_check_record(name, name_bytes, err);
 
-    if (rc == MS_OK) {
-        rc = install_prepare(engine, name_bytes + value_bytes, err);
-    }
-    return rc == MS_OK ? engine_record_put(&engine->base, name, name_bytes, value, value_bytes, err)
-                       : rc;
+    MS_TRY(content_check_record(name, name_bytes, err));
+    MS_TRY(install_prepare(engine, name_bytes + value_bytes, err));
+    return engine_record_put(&engine->base, name, name_bytes, value, value_bytes, err);
 }
 
 static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
@@ -383,34 +350,29 @@ static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
 {
     struct memory_engine *engine = ctx;
     bool is_new = false;
-    int rc = content_check_key(&engine->install->check, key, key_bytes, revs, count, &is_new, err);
 
-    if (rc == MS_OK) {
-        rc = install_prepare(engine, key_bytes + count * MS_MEMDB_REV_BYTES, err);
-    }
-    for (size_t i = 0; i < count && rc == MS_OK; i++) {
+    MS_TRY(content_check_key(&engine->install->check, key, key_bytes, revs, count, &is_new, err));
+    MS_TRY(install_prepare(engine, key_bytes + count * MS_MEMDB_REV_BYTES, err));
+    for (size_t i = 0; i < count; i++) {
         const struct ms_memdb_rev rev = {revs[i].revision, revs[i].sub, revs[i].tombstone};
 
-        rc = memory_put_rev(engine, key, key_bytes, &rev, is_new && i == 0, err);
+        MS_TRY(memory_put_rev(engine, key, key_bytes, &rev, is_new && i == 0, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int install_change(void *ctx, const struct engine_change *change, struct ms_err *err)
 {
     struct memory_engine *engine = ctx;
-    int rc = content_check_change(&engine->install->check, change, err);
 
-    if (rc == MS_OK) {
-        rc = install_prepare(engine, change->kv.key_bytes + change->kv.value_bytes, err);
-    }
-    return rc == MS_OK ? memory_put_history(engine, change, err) : rc;
+    MS_TRY(content_check_change(&engine->install->check, change, err));
+    MS_TRY(install_prepare(engine, change->kv.key_bytes + change->kv.value_bytes, err));
+    return memory_put_history(engine, change, err);
 }
 
 int memory_install_begin(struct engine *base, struct engine_sink *out, struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int rc;
 
     assert(engine->txn == NULL && engine->install == NULL);
     assert(engine->meta.applied == 0 && engine->meta.revision == 1);
@@ -418,15 +380,9 @@ int memory_install_begin(struct engine *base, struct engine_sink *out, struct ms
     if (engine->install == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "memory engine: out of memory");
     }
-    rc = memory_begin(engine, INSTALL_BYTES, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_begin(engine, INSTALL_BYTES, err));
     engine->meta.complete = 0;
-    rc = install_commit(engine, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(install_commit(engine, err));
     *out = (struct engine_sink){
         .record = install_record,
         .key = install_key,
@@ -443,15 +399,10 @@ int memory_install_finish(struct engine *base, const struct engine_snapshot_info
     int rc;
 
     assert(engine->install != NULL);
-    rc = content_check_finish(&engine->install->check, info, err);
-    if (rc == MS_OK) {
-        rc = install_prepare(engine, info->conf_bytes, err);
-    }
-    if (rc == MS_OK && info->conf_bytes > 0) {
-        rc = engine_set_conf(base, info->conf, info->conf_bytes, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(content_check_finish(&engine->install->check, info, err));
+    MS_TRY(install_prepare(engine, info->conf_bytes, err));
+    if (info->conf_bytes > 0) {
+        MS_TRY(engine_set_conf(base, info->conf, info->conf_bytes, err));
     }
     engine->meta.complete = 1;
     memory_set_meta(engine, &info->meta);

@@ -285,7 +285,6 @@ int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct 
     uint64_t reserve = reserve_bytes(space);
     uint64_t ahead = need_bytes > reserve ? need_bytes : reserve;
     struct free_pages free_space;
-    int rc;
 
     space->wanted_bytes = file_bytes + need_bytes;
     if (space->reserved_bytes >= file_bytes + ahead) {
@@ -299,10 +298,7 @@ int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct 
      * The file cannot grow. Rely on the remaining preallocated space and on free pages inside the
      * file.
      */
-    rc = count_free(space, &free_space, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(count_free(space, &free_space, err));
     space->exhausted = !has_space_for_puts(space, file_bytes, file_bytes + ahead, &free_space);
     space->full = space->full || space->exhausted;
     if (usable_limit(space, &free_space) >= file_bytes + need_bytes) {
@@ -346,11 +342,8 @@ int memory_space_measure(struct memory_space *space, struct ms_err *err)
     uint64_t file_bytes = file_bytes_of(space);
     uint64_t wanted = file_bytes + reserve_bytes(space);
     struct free_pages free_space;
-    int rc = count_free(space, &free_space, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(count_free(space, &free_space, err));
     space->unmeasured_commits = 0;
     space->measured_file_bytes = file_bytes;
     space->used_bytes = free_space.bytes < file_bytes ? file_bytes - free_space.bytes : 0;

@@ -175,11 +175,8 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
 {
     size_t length = strlen(expected);
     uint64_t newest;
-    int rc = state_epochs_scan(dir->base.dir_fd, true, 0, &newest, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(state_epochs_scan(dir->base.dir_fd, true, 0, &newest, err));
     if (ftruncate(dir->owner_fd, 0) != 0 || !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
         ftruncate(dir->marker_fd, 0) != 0) {
         return DISK_IO_ERROR(err, "memory directory: cannot write " OWNER_FILE);

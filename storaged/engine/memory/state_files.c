@@ -135,16 +135,14 @@ int state_files_share_lock(int dir_fd, const char *epoch_name, struct ms_err *er
 int state_files_clear(int dir_fd, struct ms_err *err)
 {
     uint64_t newest;
-    int rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
 
-    if (rc == MS_OK) {
-        rc = remove_unused_locks(dir_fd, err);
+    MS_TRY(state_epochs_scan(dir_fd, true, 0, &newest, err));
+    MS_TRY(remove_unused_locks(dir_fd, err));
+    if ((unlinkat(dir_fd, MARKER_FILE, 0) != 0 && errno != ENOENT) ||
+        (unlinkat(dir_fd, OWNER_FILE, 0) != 0 && errno != ENOENT)) {
+        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot remove the state's files");
     }
-    if (rc == MS_OK && ((unlinkat(dir_fd, MARKER_FILE, 0) != 0 && errno != ENOENT) ||
-                        (unlinkat(dir_fd, OWNER_FILE, 0) != 0 && errno != ENOENT))) {
-        rc = ms_err_set(err, MS_EIO, errno, "memory directory: cannot remove the state's files");
-    }
-    return rc;
+    return MS_OK;
 }
 
 void state_files_remove_leftovers(const char *parent, const char *own_name)

@@ -46,14 +46,10 @@ void memory_abort(struct memory_engine *engine)
 int memory_begin(struct memory_engine *engine, uint64_t need_bytes, struct ms_err *err)
 {
     int code;
-    int rc;
 
     assert(engine->txn == NULL);
     memory_end_read(engine);
-    rc = memory_space_ensure(&engine->space, need_bytes, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_space_ensure(&engine->space, need_bytes, err));
     code = mdb_txn_begin(engine->env, NULL, 0, &engine->txn);
     ms_memdb_fence(engine->env);
     if (code == MDB_SUCCESS) {
@@ -95,12 +91,9 @@ void memory_set_meta(struct memory_engine *engine, const struct ms_store_meta *m
 int memory_commit(struct memory_engine *engine, struct ms_err *err)
 {
     MDB_txn *txn = engine->txn;
-    int rc = memory_put_main(engine, MS_MEMDB_META_KEY, &engine->meta, sizeof(engine->meta), err);
     int code;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_put_main(engine, MS_MEMDB_META_KEY, &engine->meta, sizeof(engine->meta), err));
     memory_end_read(engine);
     /* mdb_txn_commit() frees the transaction and its cursors even if it fails. */
     engine->txn = NULL;

@@ -122,11 +122,7 @@ int memory_put_rev(struct memory_engine *engine, const uint8_t *key, size_t key_
         int code;
 
         if (ms_memdb_part(key, key_bytes, depth, branch, scratch, &part)) {
-            int rc = ensure_branch(engine, cursor, &part, &branch, err);
-
-            if (rc != MS_OK) {
-                return rc;
-            }
+            MS_TRY(ensure_branch(engine, cursor, &part, &branch, err));
             continue;
         }
         ms_memdb_encode_rev(rev, raw);

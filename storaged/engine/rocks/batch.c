@@ -63,13 +63,12 @@ static int prepare_flush(void *ctx)
 {
     const struct rocks_engine *engine = ctx;
     struct rocks_batch *batch;
-    int rc = rocks_batch_create(engine->db, &batch, NULL);
+    int rc;
 
-    if (rc == MS_OK) {
-        modify_all_column_families(engine, batch);
-        rc = rocks_write(engine->db, batch, NULL);
-        rocks_batch_destroy(batch);
-    }
+    MS_TRY(rocks_batch_create(engine->db, &batch, NULL));
+    modify_all_column_families(engine, batch);
+    rc = rocks_write(engine->db, batch, NULL);
+    rocks_batch_destroy(batch);
     return rc;
 }
 
@@ -124,16 +123,12 @@ int rocks_engine_write_batch(struct rocks_engine *engine, struct ms_err *err)
 {
     uint8_t record[ROCKS_LAYOUT_META_BYTES];
     const struct rocks_slice slice = {record, sizeof(record)};
-    int rc;
 
     rocks_layout_encode_meta(&engine->meta, record);
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_META, (const uint8_t *)ROCKS_LAYOUT_META_KEY,
                     strlen(ROCKS_LAYOUT_META_KEY), &slice, 1);
     rocks_engine_drop_iterators(engine);
-    rc = rocks_engine_write(engine, engine->batch, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_write(engine, engine->batch, err));
     engine->commits++;
     return MS_OK;
 }

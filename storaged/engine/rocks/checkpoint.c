@@ -119,11 +119,7 @@ static int end_file(struct rocks_checkpoint_writer *writer, struct ms_err *err)
 
 static int begin_file(struct rocks_checkpoint_writer *writer, const char *name, struct ms_err *err)
 {
-    const int rc = end_file(writer, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(end_file(writer, err));
     (void)snprintf(writer->name, sizeof(writer->name), "%s", name);
     writer->written_bytes = 0;
     writer->flushed_bytes = 0;
@@ -174,11 +170,7 @@ int rocks_checkpoint_writer_create(const char *directory, struct rocks_checkpoin
 int rocks_checkpoint_writer_append(struct rocks_checkpoint_writer *writer, const char *name,
                                    const uint8_t *data, size_t len_bytes, struct ms_err *err)
 {
-    const int rc = strcmp(name, writer->name) == 0 ? MS_OK : begin_file(writer, name, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(strcmp(name, writer->name) == 0 ? MS_OK : begin_file(writer, name, err));
     if (!ms_file_write_at(writer->fd, data, len_bytes, (off_t)writer->written_bytes)) {
         return write_failed(writer, "write", err);
     }
@@ -195,15 +187,12 @@ int rocks_checkpoint_writer_append(struct rocks_checkpoint_writer *writer, const
 
 int rocks_checkpoint_writer_finish(struct rocks_checkpoint_writer *writer, struct ms_err *err)
 {
-    int rc = end_file(writer, err);
-
-    if (rc == MS_OK) {
-        rc = sync_directory(writer, err);
+    MS_TRY(end_file(writer, err));
+    MS_TRY(sync_directory(writer, err));
+    if (unlinkat(writer->dir_fd, INCOMPLETE_MARKER, 0) != 0) {
+        return DISK_IO_ERROR(err, "cannot remove %s/" INCOMPLETE_MARKER, writer->directory);
     }
-    if (rc == MS_OK && unlinkat(writer->dir_fd, INCOMPLETE_MARKER, 0) != 0) {
-        rc = DISK_IO_ERROR(err, "cannot remove %s/" INCOMPLETE_MARKER, writer->directory);
-    }
-    return rc == MS_OK ? sync_directory(writer, err) : rc;
+    return sync_directory(writer, err);
 }
 
 const char *rocks_checkpoint_writer_directory(const struct rocks_checkpoint_writer *writer)

@@ -171,11 +171,8 @@ static int convert_row(struct rocks_engine *engine, const struct rocks_iter *ite
     struct rocks_conversion *conversion = &engine->conversion;
     struct rocks_version version;
     struct rocks_slice key;
-    const int rc = rocks_engine_version(engine, iter, &version, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_version(engine, iter, &version, err));
     key.data = rocks_iter_key(iter, &key.bytes);
     *examined_bytes += ROW_BYTES + key.bytes;
     if (rocks_layout_is_separated(&version.kv)) {

@@ -116,15 +116,14 @@ static int open_rocks(struct rocks_engine *engine, const struct rocks_engine_opt
         .durability = ROCKS_ATOMIC_FLUSHES,
         .tuning = block_cache_tuning(&options->tuning),
     };
-    int rc;
 
     if (must_exist && rocks_checkpoint_is_incomplete(options->directory)) {
         return ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
     }
     engine->in_overlay = database.overlay_dir != NULL;
     engine->opened_tuning = options->tuning;
-    rc = rocks_open(&database, &engine->db, err);
-    return rc == MS_OK ? rocks_batch_create(engine->db, &engine->batch, err) : rc;
+    MS_TRY(rocks_open(&database, &engine->db, err));
+    return rocks_batch_create(engine->db, &engine->batch, err);
 }
 
 static int open_database(const struct rocks_engine_options *options, bool must_exist,
@@ -392,7 +391,6 @@ static int install_file(void *ctx, const char *name, const uint8_t *data, size_t
                         struct ms_err *err)
 {
     struct rocks_engine *engine = ctx;
-    int rc = MS_OK;
 
     if (engine->installed_files == NULL) {
         char directory[PATH_MAX];
@@ -403,11 +401,9 @@ static int install_file(void *ctx, const char *name, const uint8_t *data, size_t
         rocks_close(engine->db);
         engine->batch = NULL;
         engine->db = NULL;
-        rc = rocks_checkpoint_writer_create(directory, &engine->installed_files, err);
+        MS_TRY(rocks_checkpoint_writer_create(directory, &engine->installed_files, err));
     }
-    return rc == MS_OK
-               ? rocks_checkpoint_writer_append(engine->installed_files, name, data, len_bytes, err)
-               : rc;
+    return rocks_checkpoint_writer_append(engine->installed_files, name, data, len_bytes, err);
 }
 
 static int install_begin(struct engine *base, struct engine_sink *out, struct ms_err *err)
@@ -478,15 +474,11 @@ static int rocks_engine_begin(struct engine *base, const struct engine_batch_siz
     if (engine->unmeasured_bytes > engine->reserve_bytes / MEASURE_SHARE ||
         engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE + batch_size->bytes) {
         /* Measure the free disk space again, because it may have changed. */
-        int rc = rocks_engine_measure(engine, err);
-
-        if (rc == MS_OK && !engine->in_overlay &&
+        MS_TRY(rocks_engine_measure(engine, err));
+        if (!engine->in_overlay &&
             engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE + batch_size->bytes) {
-            rc = ms_err_set(err, MS_ENOSPC, 0, "%s: not enough disk space (%llu bytes free)",
-                            rocks_directory(engine->db), (unsigned long long)engine->free_bytes);
-        }
-        if (rc != MS_OK) {
-            return rc;
+            return ms_err_set(err, MS_ENOSPC, 0, "%s: not enough disk space (%llu bytes free)",
+                              rocks_directory(engine->db), (unsigned long long)engine->free_bytes);
         }
     }
     engine->in_batch = true;
@@ -648,20 +640,14 @@ static int consider_flush(struct rocks_engine *engine, struct ms_err *err)
 static int rocks_engine_tick(struct engine *base, struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    int rc;
 
     assert(!engine->in_batch);
     /* Destroy the cached iterators, because they may keep RocksDB from deleting obsolete files. */
     rocks_engine_drop_iterators(engine);
-    rc = rocks_engine_measure(engine, err);
-    if (rc == MS_OK) {
-        rc = consider_flush(engine, err);
-    }
-    if (rc == MS_OK) {
-        rocks_engine_tick_counts(engine);
-        rc = rocks_engine_tick_conversion(engine, err);
-    }
-    return rc;
+    MS_TRY(rocks_engine_measure(engine, err));
+    MS_TRY(consider_flush(engine, err));
+    rocks_engine_tick_counts(engine);
+    return rocks_engine_tick_conversion(engine, err);
 }
 
 static const struct engine_ops rocks_engine_ops = {

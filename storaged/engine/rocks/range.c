@@ -84,11 +84,8 @@ static int walk_to_revision(struct rocks_engine *engine, struct rocks_iter *iter
     struct rocks_layout_key *seek_key = &engine->seek_key;
     size_t bytes = 0;
     const uint8_t *key = rocks_iter_key(iter, &bytes);
-    int rc = rocks_engine_version(engine, iter, out, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_version(engine, iter, out, err));
     if (bytes > sizeof(seek_key->data)) {
         return rocks_engine_corrupt(engine, "a version of a key", err);
     }
@@ -211,11 +208,7 @@ static int visit_key(struct walk *walk, struct ms_kv *kv, struct ms_err *err)
     if (range->keys_only) {
         kv->value_bytes = 0;
     } else if (!range->without_values) {
-        const int rc = rocks_engine_load_value(engine, kv, true, err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(rocks_engine_load_value(engine, kv, true, err));
     } else if (range->read_ahead && rocks_layout_is_separated(kv)) {
         rocks_read_ahead_add(&engine->read_ahead,
                              (struct engine_rev){.revision = kv->mod_revision, .sub = kv->sub});
@@ -279,11 +272,9 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
     struct rocks_engine *engine = (struct rocks_engine *)base;
     struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_VERSIONS};
     struct walk walk = {.engine = engine, .range = range, .visit = visit, .ctx = ctx};
-    int rc = check_range(engine, range, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_range(engine, range, err));
     set_end(range, &engine->range_end);
     options.end = (struct rocks_slice){engine->range_end.data, engine->range_end.prefix_bytes};
     if (engine->range_iter == NULL) {

@@ -46,12 +46,11 @@ int rocks_engine_seek(struct rocks_engine *engine, struct rocks_iter *point_iter
     struct rocks_layout_key *seek_key = &engine->seek_key;
     size_t bytes = 0;
     const uint8_t *key;
-    int rc;
 
     rocks_layout_set_rev(seek_key, revision, UINT32_MAX);
     if (!rocks_iter_seek(point_iter, seek_key->data, rocks_layout_bytes(seek_key))) {
-        rc = rocks_iter_status(point_iter, err);
-        return rc == MS_OK ? MS_ENOENT : rc;
+        MS_TRY(rocks_iter_status(point_iter, err));
+        return MS_ENOENT;
     }
     key = rocks_iter_key(point_iter, &bytes);
     if (bytes != rocks_layout_bytes(seek_key) ||
@@ -129,15 +128,11 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
     struct rocks_version version;
     struct engine_change cached;
     struct rocks_iter *point_iter;
-    int rc;
 
     if (key_bytes == 0 || key_bytes > MS_KEY_BYTES_MAX) {
         return ms_err_set(err, MS_EINVAL, 0, "invalid key length (%zu bytes)", key_bytes);
     }
-    rc = rocks_engine_check_revision(engine, revision, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_check_revision(engine, revision, err));
     if (rocks_key_cache_find(&engine->key_cache, key, key_bytes, &cached)) {
         if (revision != 0 && cached.kv.mod_revision > revision) {
             if (get_replaced(engine, &cached.kv, revision, out)) {
@@ -150,19 +145,11 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
             return MS_OK;
         }
     }
-    rc = rocks_engine_point_iter(engine, &point_iter, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_point_iter(engine, &point_iter, err));
     rocks_layout_set_key(&engine->seek_key, key, key_bytes);
-    rc =
-        rocks_engine_seek(engine, point_iter, revision == 0 ? UINT64_MAX : revision, &version, err);
-    if (rc == MS_OK) {
-        rc = rocks_engine_load_value(engine, &version.kv, false, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_seek(engine, point_iter, revision == 0 ? UINT64_MAX : revision, &version,
+                             err));
+    MS_TRY(rocks_engine_load_value(engine, &version.kv, false, err));
     memcpy(engine->found_key, key, key_bytes);
     version.kv.key = engine->found_key;
     version.kv.key_bytes = key_bytes;

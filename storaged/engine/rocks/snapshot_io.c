@@ -332,19 +332,16 @@ static int export_change(const struct engine_snapshot *snapshot, struct rocks_la
     int rc;
 
     if (find_row(snapshot->rows, rev, &row)) {
-        rc = rocks_engine_decode_change(snapshot->engine, row, found, err);
+        MS_TRY(rocks_engine_decode_change(snapshot->engine, row, found, err));
     } else {
-        rc = rocks_engine_load_change(snapshot->engine, snapshot->view, name, found, &value, err);
+        MS_TRY(
+            rocks_engine_load_change(snapshot->engine, snapshot->view, name, found, &value, err));
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = rocks_engine_next_value(snapshot->engine, values, &found->kv, err);
-    if (rc == MS_OK) {
-        change = (struct engine_change){
-            .kv = found->kv, .sub = found->kv.sub, .tombstone = found->tombstone};
-        rc = sink->change(sink->ctx, &change, err);
-    }
+    MS_TRY_GOTO(out, rocks_engine_next_value(snapshot->engine, values, &found->kv, err));
+    change = (struct engine_change){
+        .kv = found->kv, .sub = found->kv.sub, .tombstone = found->tombstone};
+    rc = sink->change(sink->ctx, &change, err);
+out:
     rocks_value_release(snapshot->engine->db, &value);
     return rc;
 }
@@ -416,17 +413,15 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
     rows.is_adding =
         snapshot->sorter_options.directory != NULL &&
         is_sort_ok(sorter_create(&snapshot->sorter_options, &rows.sorter, &cause), &cause);
-    rc = rocks_engine_walk_records(snapshot->engine->db, snapshot->view,
-                                   &(struct engine_record_range){0}, sink->record, sink->ctx, err);
-    if (rc == MS_OK) {
-        rc = export_keys(snapshot, sink, err);
+    MS_TRY_GOTO(out, rocks_engine_walk_records(snapshot->engine->db, snapshot->view,
+                                               &(struct engine_record_range){0}, sink->record,
+                                               sink->ctx, err));
+    MS_TRY_GOTO(out, export_keys(snapshot, sink, err));
+    if (rows.sorter != NULL && !is_sort_ok(sorter_rewind(rows.sorter, &cause), &cause)) {
+        drop_rows(&rows);
     }
-    if (rc == MS_OK) {
-        if (rows.sorter != NULL && !is_sort_ok(sorter_rewind(rows.sorter, &cause), &cause)) {
-            drop_rows(&rows);
-        }
-        rc = export_history(snapshot, sink, err);
-    }
+    rc = export_history(snapshot, sink, err);
+out:
     drop_rows(&rows);
     snapshot->rows = NULL;
     return rc;
@@ -446,11 +441,8 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
 {
     struct rocks_engine *engine = ctx;
     const struct rocks_slice slice = {value, value_bytes};
-    int rc = content_check_record(name, name_bytes, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(content_check_record(name, name_bytes, err));
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_RECORDS, name, name_bytes, &slice, 1);
     if (name[0] != ENGINE_RECORD_CLUSTER_VERSION) {
         return install_write(engine, err);
@@ -460,14 +452,12 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
      * large values. The snapshot's values all come after this record, so they are written in the
      * right format from the start.
      */
-    rc = rocks_engine_write_batch(engine, err);
-    if (rc == MS_OK) {
-        rc = rocks_engine_check_version(engine, err);
-    }
-    if (rc == MS_OK && rocks_engine_separates(engine)) {
+    MS_TRY(rocks_engine_write_batch(engine, err));
+    MS_TRY(rocks_engine_check_version(engine, err));
+    if (rocks_engine_separates(engine)) {
         rocks_engine_finish_conversion(engine);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
@@ -487,11 +477,8 @@ static int install_change(void *ctx, const struct engine_change *change, struct 
      */
     const struct rocks_layout_prev prev = {.tombstone = change->tombstone, .is_known = false};
     struct rocks_engine *engine = ctx;
-    int rc = content_check_change(engine->install, change, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(content_check_change(engine->install, change, err));
     rocks_engine_put_change(engine, change, &prev);
     return install_write(engine, err);
 }
@@ -499,7 +486,6 @@ static int install_change(void *ctx, const struct engine_change *change, struct 
 int rocks_engine_install_begin(struct engine *base, struct engine_sink *out, struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    int rc;
 
     assert(!engine->in_batch && engine->install == NULL);
     assert(engine->meta.meta.applied == 0 && engine->meta.meta.revision == 1);
@@ -508,10 +494,7 @@ int rocks_engine_install_begin(struct engine *base, struct engine_sink *out, str
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to install a snapshot");
     }
     engine->meta.complete = false;
-    rc = rocks_engine_write_batch(engine, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_write_batch(engine, err));
     *out = (struct engine_sink){
         .record = install_record,
         .key = install_key,
@@ -525,13 +508,9 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
                                 struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    int rc;
 
     assert(engine->install != NULL);
-    rc = content_check_finish(engine->install, info, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(content_check_finish(engine->install, info, err));
     if (info->conf_bytes > 0) {
         const struct rocks_slice slice = {info->conf, info->conf_bytes};
 
@@ -540,13 +519,8 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
     }
     engine->meta = (struct rocks_layout_meta){
         .meta = info->meta, .compacted_to = info->compacted_to, .complete = true};
-    rc = rocks_engine_write_batch(engine, err);
-    if (rc == MS_OK) {
-        rc = rocks_engine_reset_counts(engine, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_write_batch(engine, err));
+    MS_TRY(rocks_engine_reset_counts(engine, err));
     engine->last = (struct engine_rev){.revision = info->meta.revision, .sub = UINT32_MAX};
     free(engine->install);
     engine->install = NULL;
@@ -554,10 +528,10 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
      * Flush now. Otherwise a crash would lose the installation, and it would have to be repeated.
      */
     rocks_flush(engine->db, ROCKS_LAYOUT_META);
-    rc = rocks_engine_measure(engine, err);
-    if (rc == MS_OK && engine->durable_applied < info->meta.applied) {
-        rc = ms_err_set(err, MS_EIO, 0, "%s: cannot flush the installed snapshot",
-                        rocks_directory(engine->db));
+    MS_TRY(rocks_engine_measure(engine, err));
+    if (engine->durable_applied < info->meta.applied) {
+        return ms_err_set(err, MS_EIO, 0, "%s: cannot flush the installed snapshot",
+                          rocks_directory(engine->db));
     }
-    return rc;
+    return MS_OK;
 }

@@ -63,11 +63,9 @@ static int store_part(struct rocks_engine *engine, struct ms_err *err)
     const struct rocks_slice part = rocks_batch_encoded(engine->batch);
     struct rocks_batch *row;
     uint8_t name[NAME_BYTES];
-    int rc = rocks_batch_create(engine->db, &row, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_batch_create(engine->db, &row, err));
     part_name(engine->next_part++, name);
     rocks_batch_put(row, ROCKS_LAYOUT_META, name, sizeof(name), &part, 1);
     rocks_batch_clear(engine->batch);

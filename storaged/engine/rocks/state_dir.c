@@ -83,17 +83,13 @@ static int open_newest(struct state_dir *base, struct engine **out, const char *
 static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out,
                                          const char **invalid_reason, struct ms_err *err)
 {
-    int rc = open_newest(base, out, invalid_reason, err);
-
+    MS_TRY(open_newest(base, out, invalid_reason, err));
     /* An unfinished state must not hide the one that it was to replace, which may be intact. */
-    while (rc == MS_OK && base->is_incomplete &&
-           state_epochs_has_older(base->dir_fd, base->in_use.epoch)) {
-        rc = state_dir_remove(base, base->in_use.epoch, err);
-        if (rc == MS_OK) {
-            rc = open_newest(base, out, invalid_reason, err);
-        }
+    while (base->is_incomplete && state_epochs_has_older(base->dir_fd, base->in_use.epoch)) {
+        MS_TRY(state_dir_remove(base, base->in_use.epoch, err));
+        MS_TRY(open_newest(base, out, invalid_reason, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static const struct state_dir_ops rocks_state_dir_ops = {
@@ -124,10 +120,7 @@ int rocks_state_dir_open(const char *directory, const struct rocks_engine_option
         rc = ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", directory);
         goto out;
     }
-    rc = disk_dir_open(directory, &dir->base.dir_fd, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, disk_dir_open(directory, &dir->base.dir_fd, err));
     (void)snprintf(dir->checkpoint_dir, sizeof(dir->checkpoint_dir), "%s/" ROCKS_CHECKPOINT_DIR,
                    directory);
     dir->engine.checkpoint_dir = dir->checkpoint_dir;

@@ -103,7 +103,6 @@ int rocks_engine_next_value(const struct rocks_engine *engine, struct rocks_iter
 {
     uint8_t rev[ROCKS_LAYOUT_REV_BYTES];
     size_t bytes = 0;
-    int rc;
 
     if (!rocks_layout_is_separated(kv)) {
         return MS_OK;
@@ -116,6 +115,6 @@ int rocks_engine_next_value(const struct rocks_engine *engine, struct rocks_iter
     if (bytes == kv->value_bytes) {
         return MS_OK;
     }
-    rc = rocks_iter_status(values, err);
-    return rc == MS_OK ? value_is_missing(engine, kv, err) : rc;
+    MS_TRY(rocks_iter_status(values, err));
+    return value_is_missing(engine, kv, err);
 }

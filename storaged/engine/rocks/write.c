@@ -53,10 +53,7 @@ static int find_version(struct rocks_engine *engine, const uint8_t *key, size_t 
     if (rocks_key_cache_find(&engine->key_cache, key, key_bytes, out)) {
         return MS_OK;
     }
-    rc = rocks_engine_point_iter(engine, &point_iter, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_point_iter(engine, &point_iter, err));
     /* Copy the key first, because it may be in shared memory. */
     memmove(engine->found_key, key, key_bytes);
     rocks_layout_set_key(&engine->seek_key, engine->found_key, key_bytes);
@@ -95,14 +92,10 @@ int rocks_engine_find_without_value(struct engine *base, const uint8_t *key, siz
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
     struct engine_change found;
-    int rc;
 
     assert(engine->in_batch);
     assert(key_bytes > 0 && key_bytes <= MS_KEY_BYTES_MAX);
-    rc = find_version(engine, key, key_bytes, &found, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(find_version(engine, key, key_bytes, &found, err));
     cache_lookup(engine, key, key_bytes, &found);
     if (found.tombstone) {
         return MS_ENOENT;
@@ -114,9 +107,8 @@ int rocks_engine_find_without_value(struct engine *base, const uint8_t *key, siz
 int rocks_engine_find(struct engine *base, const uint8_t *key, size_t key_bytes, struct ms_kv *out,
                       struct ms_err *err)
 {
-    const int rc = rocks_engine_find_without_value(base, key, key_bytes, out, err);
-
-    return rc == MS_OK ? rocks_engine_load_value((struct rocks_engine *)base, out, false, err) : rc;
+    MS_TRY(rocks_engine_find_without_value(base, key, key_bytes, out, err));
+    return rocks_engine_load_value((struct rocks_engine *)base, out, false, err);
 }
 
 /*
@@ -173,7 +165,6 @@ int rocks_engine_change(struct engine *base, const struct engine_change *change,
     struct rocks_layout_prev prev = {.tombstone = change->tombstone, .is_known = true};
     struct rocks_change_item *copy;
     bool existed;
-    int rc;
 
     assert(engine->in_batch);
     assert(kv->key_bytes > 0 && kv->key_bytes <= MS_KEY_BYTES_MAX);
@@ -185,10 +176,7 @@ int rocks_engine_change(struct engine *base, const struct engine_change *change,
                           "%s: revision %llu is not newer than the existing history",
                           rocks_directory(engine->db), (unsigned long long)kv->mod_revision);
     }
-    rc = find_previous(engine, kv->key, kv->key_bytes, &prev, &existed, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(find_previous(engine, kv->key, kv->key_bytes, &prev, &existed, err));
     copy = rocks_change_item_create(change);
     if (copy == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for an engine batch");
@@ -297,23 +285,22 @@ static int vacuum_change(struct vacuum *work, const struct engine_rev *rev, cons
     struct rocks_layout_prev prev;
     const uint8_t *key;
     size_t key_bytes;
-    int rc = MS_OK;
 
     if (rocks_layout_decode_prev(value, bytes, &prev, &key, &key_bytes) != MS_OK) {
         return rocks_engine_corrupt(work->engine, "a change in the history", work->err);
     }
     rocks_layout_set_key(&work->engine->seek_key, key, key_bytes);
     if (!prev.is_known) {
-        rc = remove_previous(work, rev);
+        MS_TRY(remove_previous(work, rev));
     } else if (prev.revision != 0) {
         const struct engine_rev replaced = {.revision = prev.revision, .sub = prev.sub};
 
         remove_version(work, &replaced, rocks_engine_separates(work->engine) && !prev.is_small);
     }
-    if (rc == MS_OK && prev.tombstone && (rev->revision < work->bound || work->all)) {
+    if (prev.tombstone && (rev->revision < work->bound || work->all)) {
         remove_version(work, rev, false);
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -347,7 +334,6 @@ static int vacuum_history(struct vacuum *work, struct rocks_iter *history)
     struct engine_rev *at = &work->engine->vacuum_at;
     uint8_t from[ROCKS_LAYOUT_REV_BYTES];
     bool valid;
-    int rc;
 
     rocks_layout_history_key(at->revision, at->sub, from);
     for (valid = rocks_iter_seek(history, from, sizeof(from)); valid;
@@ -369,18 +355,13 @@ static int vacuum_history(struct vacuum *work, struct rocks_iter *history)
         }
         work->budget--;
         data = rocks_iter_value(history, &bytes);
-        rc = vacuum_change(work, &rev, data, bytes);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(vacuum_change(work, &rev, data, bytes));
         at->sub++;
     }
-    rc = valid ? MS_OK : rocks_iter_status(history, work->err);
-    if (rc == MS_OK) {
-        record_progress(work, work->bound);
-        work->engine->vacuum_done = true;
-    }
-    return rc;
+    MS_TRY(valid ? MS_OK : rocks_iter_status(history, work->err));
+    record_progress(work, work->bound);
+    work->engine->vacuum_done = true;
+    return MS_OK;
 }
 
 bool rocks_engine_is_vacuumed(const struct rocks_engine *engine)

@@ -132,11 +132,8 @@ static void arm_retry(const struct rocks_log *log)
 static int check_space(const struct rocks_log *log, uint64_t bytes, struct ms_err *err)
 {
     uint64_t available = 0;
-    int rc = rocks_free_bytes(log->db, &available, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_free_bytes(log->db, &available, err));
     if (available >= bytes) {
         return MS_OK;
     }
@@ -225,14 +222,12 @@ static int rocks_log_sync(struct log_store *store, struct ms_err *err)
     if (rc != MS_OK || log->batch_bytes == 0) {
         return rc;
     }
-    rc = write_batch(log, log->batch, &log->staged, log->reserve_bytes / 2 + external_reserve(log),
-                     err);
-    if (rc == MS_OK) {
-        log->low_space_written_bytes += log->batch_bytes;
-        log->stats.entries += log->staged_entries;
-        unstage(log);
-    }
-    return rc;
+    MS_TRY(write_batch(log, log->batch, &log->staged,
+                       log->reserve_bytes / 2 + external_reserve(log), err));
+    log->low_space_written_bytes += log->batch_bytes;
+    log->stats.entries += log->staged_entries;
+    unstage(log);
+    return MS_OK;
 }
 
 static int check_batch_capacity(const struct rocks_log *log, size_t bytes, struct ms_err *err)
@@ -283,20 +278,13 @@ static int rocks_log_append(struct log_store *store, const struct log_entry *ent
 {
     struct rocks_log *log = (struct rocks_log *)store;
     size_t bytes = hard_state != NULL ? ROCKS_LOG_STATE_BYTES : 0;
-    int rc = check_usable(log, err);
 
-    if (rc == MS_OK) {
-        rc = log_store_select_entries(&log->staged.state, &entries, &count, err);
-    }
-    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+    MS_TRY(check_usable(log, err));
+    MS_TRY(log_store_select_entries(&log->staged.state, &entries, &count, err));
+    for (size_t i = 0; i < count; i++) {
         bytes += RECORD_OVERHEAD_BYTES + ROCKS_LOG_ENTRY_HEADER_BYTES + entries[i].data_bytes;
     }
-    if (rc == MS_OK) {
-        rc = check_batch_capacity(log, bytes, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_batch_capacity(log, bytes, err));
     if (count > 0) {
         stage_entries(log, entries, count);
     }
@@ -312,18 +300,13 @@ static int rocks_log_put_conf(struct log_store *store, raft_index index, const u
 {
     struct rocks_log *log = (struct rocks_log *)store;
     size_t bytes = RECORD_OVERHEAD_BYTES + conf_bytes;
-    int rc = check_usable(log, err);
 
-    if (rc == MS_OK && conf_bytes > LOG_STORE_CONF_BYTES_MAX) {
-        rc = ms_err_set(err, MS_ERANGE, 0, "cluster configuration is too large (%zu bytes)",
-                        conf_bytes);
+    MS_TRY(check_usable(log, err));
+    if (conf_bytes > LOG_STORE_CONF_BYTES_MAX) {
+        return ms_err_set(err, MS_ERANGE, 0, "cluster configuration is too large (%zu bytes)",
+                          conf_bytes);
     }
-    if (rc == MS_OK) {
-        rc = check_batch_capacity(log, bytes, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_batch_capacity(log, bytes, err));
     put_conf(log->batch, index, conf, conf_bytes);
     if (index > log->staged.highest_conf) {
         log->staged.highest_conf = index;
@@ -416,9 +399,8 @@ static int has_entry(struct rocks_log *log, raft_index index, raft_term term, bo
 
 static int check_snapshot(const struct rocks_log *log, raft_index index, struct ms_err *err)
 {
-    int rc = check_usable(log, err);
-
-    return rc == MS_OK ? log_store_check_snapshot(&log->durable.state, index, err) : rc;
+    MS_TRY(check_usable(log, err));
+    return log_store_check_snapshot(&log->durable.state, index, err);
 }
 
 static int rocks_log_set_snapshot(struct log_store *store, raft_index index, raft_term term,
@@ -449,17 +431,10 @@ static int rocks_log_install(struct log_store *store, const struct log_store_ins
     struct rocks_log_extent after = log->durable;
     struct log_state *state = &after.state;
     bool held = false;
-    int rc = check_snapshot(log, install->index, err);
 
-    if (rc == MS_OK) {
-        rc = log_store_check_install(install, log->batch_bytes, log->batch_capacity, err);
-    }
-    if (rc == MS_OK) {
-        rc = has_entry(log, install->index, install->term, &held, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_snapshot(log, install->index, err));
+    MS_TRY(log_store_check_install(install, log->batch_bytes, log->batch_capacity, err));
+    MS_TRY(has_entry(log, install->index, install->term, &held, err));
     if (!held) {
         state->truncations++;
         state->first_index = install->index + 1;
@@ -470,10 +445,7 @@ static int rocks_log_install(struct log_store *store, const struct log_store_ins
     state->snapshot_index = install->index;
     state->snapshot_term = install->term;
     state->hard_state = install->hard_state;
-    rc = log_store_check_commit(install, state, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(log_store_check_commit(install, state, err));
     if (!held) {
         remove_range(log->meta_batch, ROCKS_LOG_KEY_ENTRY, log->durable.state.first_index,
                      log->durable.state.last_index + 1);
@@ -497,13 +469,8 @@ static int rocks_log_compact(struct log_store *store, raft_index index, struct m
     if (rc != MS_OK || index < state->first_index) {
         return rc;
     }
-    rc = log_store_check_compact(state, index, log->staged_lowest, err);
-    if (rc == MS_OK) {
-        rc = rocks_log_term(store, index, &state->compacted_term, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(log_store_check_compact(state, index, log->staged_lowest, err));
+    MS_TRY(rocks_log_term(store, index, &state->compacted_term, err));
     remove_range(log->meta_batch, ROCKS_LOG_KEY_ENTRY, state->first_index, index + 1);
     remove_range(log->meta_batch, ROCKS_LOG_KEY_CONF, state->first_index - 1, index);
     state->first_index = index + 1;
@@ -657,22 +624,14 @@ int rocks_log_open(const struct rocks_log_options *options, struct log_store **o
         rc = ms_err_set(err, MS_EIO, errno, "cannot create a timer for the log");
         goto out;
     }
-    rc = rocks_open(&database, &log->db, err);
-    if (rc == MS_OK) {
-        rc = rocks_batch_create(log->db, &log->batch, err);
-    }
-    if (rc == MS_OK) {
-        rc = rocks_batch_create(log->db, &log->meta_batch, err);
-    }
-    if (rc == MS_OK) {
-        rc = rocks_log_load(log, &log->durable, err);
-    }
-    if (rc == MS_OK) {
-        log->staged = log->durable;
-        log->has_reclaimable = !options->read_only && log->durable.state.first_index > 1;
-        *out = &log->base;
-        log = NULL;
-    }
+    MS_TRY_GOTO(out, rocks_open(&database, &log->db, err));
+    MS_TRY_GOTO(out, rocks_batch_create(log->db, &log->batch, err));
+    MS_TRY_GOTO(out, rocks_batch_create(log->db, &log->meta_batch, err));
+    MS_TRY_GOTO(out, rocks_log_load(log, &log->durable, err));
+    log->staged = log->durable;
+    log->has_reclaimable = !options->read_only && log->durable.state.first_index > 1;
+    *out = &log->base;
+    log = NULL;
 
 out:
     if (log != NULL) {

@@ -170,13 +170,11 @@ static int view_decode_entry(const struct rocks_log *log, const struct view *vie
     raft_index found = 0;
     const uint8_t *data;
     size_t bytes = 0;
-    int rc;
 
     if (!valid) {
-        rc = rocks_iter_status(view->iter, err);
-        return rc != MS_OK ? rc
-                           : ms_err_set(err, MS_ECORRUPT, 0, "%s: entry %" PRIu64 " is missing",
-                                        rocks_directory(log->db), index);
+        MS_TRY(rocks_iter_status(view->iter, err));
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s: entry %" PRIu64 " is missing",
+                          rocks_directory(log->db), index);
     }
     data = rocks_iter_key(view->iter, &bytes);
     if (!rocks_log_get_key(data, bytes, ROCKS_LOG_KEY_ENTRY, &found) || found != index) {
@@ -227,22 +225,16 @@ static int view_term(const struct rocks_log *log, const struct view *view, raft_
 {
     const struct log_state *state = &view->extent.state;
     struct log_entry entry;
-    int rc = check_low(state, index, state->first_index - 1, err);
 
-    if (rc == MS_OK) {
-        rc = check_high(state, index, err);
-    }
-    if (rc == MS_OK && index + 1 == state->first_index) {
+    MS_TRY(check_low(state, index, state->first_index - 1, err));
+    MS_TRY(check_high(state, index, err));
+    if (index + 1 == state->first_index) {
         *out = state->compacted_term;
         return MS_OK;
     }
-    if (rc == MS_OK) {
-        rc = view_seek_entry(log, view, index, &entry, err);
-    }
-    if (rc == MS_OK) {
-        *out = entry.term;
-    }
-    return rc;
+    MS_TRY(view_seek_entry(log, view, index, &entry, err));
+    *out = entry.term;
+    return MS_OK;
 }
 
 int rocks_log_load(struct rocks_log *log, struct rocks_log_extent *out, struct ms_err *err)
@@ -279,12 +271,11 @@ int rocks_log_term(struct log_store *store, raft_index index, raft_term *out, st
 {
     struct rocks_log *log = (struct rocks_log *)store;
     struct view view = {0};
-    int rc = view_open(log, &view, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = view_term(log, &view, index, out, err);
-        view_close(log, &view);
-    }
+    MS_TRY(view_open(log, &view, err));
+    rc = view_term(log, &view, index, out, err);
+    view_close(log, &view);
     return rc;
 }
 

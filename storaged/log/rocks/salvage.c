@@ -109,9 +109,7 @@ static bool take_string(struct rocks_slice *input, struct rocks_slice *out)
 /* Passes on the puts of a write batch. Each deletion is implied by the puts that follow it. */
 static int pass_changes(struct salvage_reader *reader, struct rocks_slice input, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    while (rc == MS_OK && input.bytes > 0) {
+    while (input.bytes > 0) {
         struct rocks_slice value = {0};
         struct rocks_slice key;
         uint32_t type;
@@ -124,10 +122,10 @@ static int pass_changes(struct salvage_reader *reader, struct rocks_slice input,
             return MS_ECORRUPT;
         }
         if (type == CHANGE_PUT) {
-            rc = pass_record(reader, key, value, err);
+            MS_TRY(pass_record(reader, key, value, err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int on_write(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)

@@ -171,11 +171,9 @@ void wal_publish_batch(struct wal *wal, const struct wal_summary *summary, uint6
 int wal_write_staged(struct wal *wal, size_t reserve_bytes, uint64_t *offset, struct ms_err *err)
 {
     struct wal_segment *segment;
-    int rc = wal_ensure_space(wal, wal->payload_bytes, reserve_bytes, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_ensure_space(wal, wal->payload_bytes, reserve_bytes, err));
     segment = wal_last_segment(wal);
     /*
      * Reserve memory in the segment's index before writing the batch. Once the batch is durable,

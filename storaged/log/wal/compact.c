@@ -21,22 +21,15 @@ static int wal_write_position(struct wal *wal, enum wal_record_type type, raft_i
     struct wal_record record = {.type = type, .position = {.index = index, .term = term}};
     struct log_state after = wal->durable;
     size_t payload_bytes;
-    int rc;
 
     if (wal_state_apply(&after, &record, NULL) != MS_OK) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "cannot record a snapshot or log compaction at index %" PRIu64, index);
     }
-    rc = wal_ensure_space(wal, wal_record_bytes(2 * sizeof(uint64_t)), 0, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_ensure_space(wal, wal_record_bytes(2 * sizeof(uint64_t)), 0, err));
     payload_bytes =
         wal_put_position(wal->scratch_block + WAL_BATCH_HEADER_BYTES, type, index, term);
-    rc = wal_write_batch(wal, wal_last_segment(wal), wal->scratch_block, payload_bytes, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_write_batch(wal, wal_last_segment(wal), wal->scratch_block, payload_bytes, err));
     (void)pthread_mutex_lock(&wal->lock);
     wal->durable = after;
     (void)pthread_mutex_unlock(&wal->lock);
@@ -93,27 +86,24 @@ static int wal_has_entry(struct wal *wal, raft_index index, raft_term term, bool
 
 static int wal_check_snapshot(const struct wal *wal, raft_index index, struct ms_err *err)
 {
-    int rc = wal_check_writable(wal, err);
-
-    return rc == MS_OK ? log_store_check_snapshot(&wal->durable, index, err) : rc;
+    MS_TRY(wal_check_writable(wal, err));
+    return log_store_check_snapshot(&wal->durable, index, err);
 }
 
 int wal_set_snapshot(struct log_store *store, raft_index index, raft_term term, struct ms_err *err)
 {
     struct wal *wal = (struct wal *)store;
     bool has_entry = false;
-    int rc = wal_check_snapshot(wal, index, err);
 
-    if (rc == MS_OK) {
-        rc = wal_has_entry(wal, index, term, &has_entry, err);
+    MS_TRY(wal_check_snapshot(wal, index, err));
+    MS_TRY(wal_has_entry(wal, index, term, &has_entry, err));
+    if (!has_entry) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "cannot record the snapshot in the log: no matching log entry at index "
+                          "%" PRIu64,
+                          index);
     }
-    if (rc == MS_OK && !has_entry) {
-        rc = ms_err_set(err, MS_EINVAL, 0,
-                        "cannot record the snapshot in the log: no matching log entry at index "
-                        "%" PRIu64,
-                        index);
-    }
-    return rc == MS_OK ? wal_write_position(wal, WAL_RECORD_SNAPSHOT, index, term, err) : rc;
+    return wal_write_position(wal, WAL_RECORD_SNAPSHOT, index, term, err);
 }
 
 /*
@@ -185,21 +175,17 @@ int wal_compact(struct log_store *store, raft_index index, struct ms_err *err)
     if (rc != MS_OK || index < wal->durable.first_index) {
         return rc;
     }
-    rc = log_store_check_compact(&wal->durable, index, wal->summary.lowest, err);
+    MS_TRY(log_store_check_compact(&wal->durable, index, wal->summary.lowest, err));
     /*
      * Read the entry's term from the log only if `index` is below the snapshot's index, whose term
      * is already known.
      */
-    if (rc == MS_OK && index < wal->durable.snapshot_index) {
-        rc = wal_quick_term(wal, index, &term, err);
+    if (index < wal->durable.snapshot_index) {
+        MS_TRY(wal_quick_term(wal, index, &term, err));
     }
-    if (rc == MS_OK) {
-        rc = wal_write_position(wal, WAL_RECORD_COMPACT, index, term, err);
-    }
-    if (rc == MS_OK) {
-        wal_release_segments(wal);
-    }
-    return rc;
+    MS_TRY(wal_write_position(wal, WAL_RECORD_COMPACT, index, term, err));
+    wal_release_segments(wal);
+    return MS_OK;
 }
 
 /* Returns how many of the oldest segments are fully compacted and not in use by a reader. */

@@ -302,7 +302,6 @@ int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset
     size_t rest = payload_bytes - *offset;
     size_t body_bytes;
     uint32_t type;
-    int rc;
 
     assert(*offset <= payload_bytes);
     if (rest == 0) {
@@ -316,10 +315,8 @@ int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset
     if (body_bytes == 0 || wal_record_bytes(body_bytes) > rest) {
         return MS_ECORRUPT;
     }
-    rc = wal_decode_body(type, record + WAL_RECORD_HEADER_BYTES, body_bytes, out);
-    if (rc == MS_OK) {
-        out->type = (enum wal_record_type)type;
-        *offset += wal_record_bytes(body_bytes);
-    }
-    return rc;
+    MS_TRY(wal_decode_body(type, record + WAL_RECORD_HEADER_BYTES, body_bytes, out));
+    out->type = (enum wal_record_type)type;
+    *offset += wal_record_bytes(body_bytes);
+    return MS_OK;
 }

@@ -167,7 +167,6 @@ static int reader_locate(struct wal_reader *reader, raft_index index, uint64_t *
         struct wal_segment *segment = NULL;
         bool indexed = false;
         bool found = false;
-        int rc;
 
         (void)pthread_mutex_lock(&wal->lock);
         for (size_t i = wal->segment_count; i-- > 0;) {
@@ -190,10 +189,7 @@ static int reader_locate(struct wal_reader *reader, raft_index index, uint64_t *
         }
         if (segment != reader->segment) {
             reader_close_segment(reader);
-            rc = reader_open_segment(reader, segment, err);
-            if (rc != MS_OK) {
-                return rc;
-            }
+            MS_TRY(reader_open_segment(reader, segment, err));
         }
         if (found) {
             return MS_OK;
@@ -202,10 +198,7 @@ static int reader_locate(struct wal_reader *reader, raft_index index, uint64_t *
             return wal_segment_error(err, MS_ECORRUPT, segment->header.sequence, WAL_BATCHES_AT,
                                      "an expected entry is missing from the segment");
         }
-        rc = reader_build_index(reader, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(reader_build_index(reader, err));
     }
 }
 
@@ -308,15 +301,12 @@ int wal_term(struct log_store *store, raft_index index, raft_term *out, struct m
         return MS_OK;
     }
     reader_init(&reader, wal);
-    rc = reader_locate(&reader, index, &offset, err);
-    if (rc == MS_OK) {
-        /* Read-ahead helps to index a segment, but is wasted on the steps of a binary search. */
-        reader.window.chunk_bytes = WAL_BLOCK_BYTES;
-        rc = reader_get(&reader, index, &entry, err);
-    }
-    if (rc == MS_OK) {
-        *out = entry.term;
-    }
+    MS_TRY_GOTO(out, reader_locate(&reader, index, &offset, err));
+    /* Read-ahead helps to index a segment, but is wasted on the steps of a binary search. */
+    reader.window.chunk_bytes = WAL_BLOCK_BYTES;
+    MS_TRY_GOTO(out, reader_get(&reader, index, &entry, err));
+    *out = entry.term;
+out:
     reader_fini(&reader);
     return rc;
 }

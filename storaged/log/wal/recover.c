@@ -189,11 +189,9 @@ static int recover_segment(struct wal_recovery *recovery, struct wal_segment_fil
     struct wal_window window = {0};
     struct wal_record summary;
     int fd = -1;
-    int rc = wal_segment_open_read(&recovery->wal->disk, file->header.sequence, &fd, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_segment_open_read(&recovery->wal->disk, file->header.sequence, &fd, err));
     if (next == NULL) {
         /*
          * Drop cached pages, because a failed write may have left data in the page cache that is
@@ -370,16 +368,12 @@ static int recover_spares(struct wal_recovery *recovery, struct ms_err *err)
 
     for (size_t i = first; i < recovery->file_count; i++) {
         uint64_t expected = i == 0 ? 1 : recovery->files[i - 1].header.sequence + 1;
-        int rc;
 
         if (recovery->files[i].header.sequence != expected) {
             return wal_segment_error(err, MS_ECORRUPT, expected, 0, "the file is missing");
         }
-        rc = recover_check_unused(recovery, &recovery->files[i], i == first || recovery->verify_all,
-                                  err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(recover_check_unused(recovery, &recovery->files[i],
+                                    i == first || recovery->verify_all, err));
     }
     return MS_OK;
 }
@@ -391,25 +385,25 @@ static int recover_reopen_last(struct wal_recovery *recovery, struct ms_err *err
 {
     struct wal *wal = recovery->wal;
     const struct wal_segment_file *file = &recovery->files[recovery->last_used];
-    int rc = wal_segment_open_write(&wal->disk, file->header.sequence, &wal->write_fd, err);
 
+    MS_TRY(wal_segment_open_write(&wal->disk, file->header.sequence, &wal->write_fd, err));
     /*
      * Erase the remains of a torn batch. If the next batch were shorter, it would overwrite only
      * part of them, and a later startup would find stray data after the end of the log.
      */
-    if (rc == MS_OK && (recovery->truncate_tail || file->file_bytes < file->header.size_bytes)) {
-        rc = wal_segment_zero_fill(&wal->disk, wal->write_fd, &file->header, recovery->end, err);
+    if (recovery->truncate_tail || file->file_bytes < file->header.size_bytes) {
+        MS_TRY(wal_segment_zero_fill(&wal->disk, wal->write_fd, &file->header, recovery->end, err));
     }
     /*
      * Sync the segment, because its last batch is treated as durable from now on. Without direct
      * I/O, the previous process may have been killed after writing that batch but before syncing
      * it.
      */
-    if (rc == MS_OK && wal->disk.io->sync(wal->disk.io->ctx, wal->write_fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot sync log segment %016" PRIx64,
-                        file->header.sequence);
+    if (wal->disk.io->sync(wal->disk.io->ctx, wal->write_fd) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot sync log segment %016" PRIx64,
+                          file->header.sequence);
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -444,7 +438,6 @@ static int recover_prealloc(struct wal_recovery *recovery, struct ms_err *err)
     struct wal_header ready[WAL_PREALLOC_READY_MAX];
     struct wal_prealloc_options options = {
         .disk = wal->disk, .ready = ready, .oldest = 1, .reserve_bytes = recovery->reserve_bytes};
-    int rc;
 
     options.ready_count = recover_drop_spares(recovery, first);
     for (size_t i = 0; i < options.ready_count; i++) {
@@ -455,10 +448,7 @@ static int recover_prealloc(struct wal_recovery *recovery, struct ms_err *err)
         options.oldest = recovery->files[0].header.sequence;
         options.next_sequence = recovery->files[recovery->file_count - 1].header.sequence + 1;
     }
-    rc = wal_prealloc_create(&options, &wal->prealloc, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_prealloc_create(&options, &wal->prealloc, err));
     if (used) {
         wal_prealloc_release(wal->prealloc, recovery->files[recovery->oldest].header.sequence);
         return MS_OK;

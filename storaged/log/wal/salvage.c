@@ -63,7 +63,6 @@ static int pass_batch(struct salvage_reader *reader, uint64_t sequence,
     struct wal_record record;
     size_t offset = 0;
     int decoded;
-    int rc = MS_OK;
 
     if (reader->next_number != 0 ? batch->number != reader->next_number
                                  : reader->suspicion.status != MS_OK) {
@@ -72,15 +71,15 @@ static int pass_batch(struct salvage_reader *reader, uint64_t sequence,
     }
     reader->suspicion.status = MS_OK;
     reader->next_number = batch->number + 1;
-    while (rc == MS_OK && (decoded = wal_record_next(batch->payload, batch->payload_bytes, &offset,
-                                                     &record)) == MS_OK) {
-        rc = pass_record(reader->salvage, &record, err);
+    while ((decoded = wal_record_next(batch->payload, batch->payload_bytes, &offset, &record)) ==
+           MS_OK) {
+        MS_TRY(pass_record(reader->salvage, &record, err));
     }
-    if (rc == MS_OK && decoded != MS_ENOENT) {
+    if (decoded != MS_ENOENT) {
         return wal_segment_error(err, MS_EINVAL, sequence, batch->offset,
                                  "unknown record in a batch with a valid checksum");
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Reads the batches of a segment whose whole content is in `window`. */
@@ -119,10 +118,7 @@ static int read_segment(struct salvage_reader *reader, int dir_fd, uint64_t sequ
     int rc;
 
     wal_segment_name(sequence, name);
-    rc = disk_io_read_readable(dir_fd, name, WAL_SEGMENT_BYTES_MAX, &content, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(disk_io_read_readable(dir_fd, name, WAL_SEGMENT_BYTES_MAX, &content, err));
     if (content.len_bytes < WAL_BLOCK_BYTES) {
         suspect(reader, sequence, content.len_bytes, "the file is truncated");
         free(content.data);
@@ -168,21 +164,22 @@ int wal_salvage_read(const char *directory, struct log_salvage *salvage, struct 
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     }
-    rc = wal_segment_list_names(directory, &list, err);
-    for (size_t i = 0; rc == MS_OK && i < list.count; i++) {
+    MS_TRY_GOTO(out, wal_segment_list_names(directory, &list, err));
+    for (size_t i = 0; i < list.count; i++) {
         const uint64_t sequence = list.files[i].header.sequence;
 
         if (i > 0 && list.files[i - 1].header.sequence + 1 != sequence) {
             suspect(&reader, sequence - 1, 0, "the file is missing");
         }
-        rc = read_segment(&reader, dir_fd, sequence, err);
+        MS_TRY_GOTO(out, read_segment(&reader, dir_fd, sequence, err));
     }
-    if (rc == MS_OK && reader.next_number == 0 && reader.suspicion.status == MS_OK) {
+    if (reader.next_number == 0 && reader.suspicion.status == MS_OK) {
         (void)ms_err_set(&reader.suspicion, MS_ECORRUPT, 0, "%s holds no records", directory);
     }
-    if (rc == MS_OK && reader.suspicion.status != MS_OK) {
+    if (reader.suspicion.status != MS_OK) {
         log_salvage_gap(salvage, &reader.suspicion);
     }
+out:
     wal_segment_list_free(&list);
     (void)close(dir_fd);
     return rc;

@@ -56,16 +56,12 @@ int wal_window_get(struct wal_window *window, uint64_t offset, size_t len_bytes,
                    const uint8_t **out, struct ms_err *err)
 {
     ssize_t n;
-    int rc;
 
     if (offset >= window->base && offset + len_bytes <= window->base + window->len_bytes) {
         *out = window->data + (offset - window->base);
         return MS_OK;
     }
-    rc = window_grow(window, len_bytes, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(window_grow(window, len_bytes, err));
     window->len_bytes = 0;
     n = ms_file_read_at(window->fd, window->data, window->capacity_bytes, (off_t)offset);
     if (n < 0) {
@@ -87,24 +83,17 @@ int wal_scan_batch(struct wal_window *window, const struct wal_header *segment, 
     const uint8_t *start;
     uint64_t number;
     size_t len_bytes;
-    int rc;
 
     assert(offset % WAL_BLOCK_BYTES == 0);
     if (offset + WAL_BLOCK_BYTES > segment->size_bytes || offset >= window->file_bytes) {
         return MS_ENOENT;
     }
-    rc = wal_window_get(window, offset, WAL_BATCH_HEADER_BYTES, &start, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_window_get(window, offset, WAL_BATCH_HEADER_BYTES, &start, err));
     if (!wal_batch_peek(start, segment, &number, &len_bytes) ||
         len_bytes > segment->size_bytes - offset) {
         return MS_ENOENT;
     }
-    rc = wal_window_get(window, offset, len_bytes, &start, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_window_get(window, offset, len_bytes, &start, err));
     if (!wal_batch_valid(start, len_bytes, segment)) {
         return MS_ENOENT;
     }
@@ -130,14 +119,12 @@ static int scan_shape(struct wal_window *window, const struct wal_header *segmen
 {
     const size_t len_bytes = segment->size_bytes - offset;
     const uint8_t *data;
-    const int rc = wal_window_get(window, offset, len_bytes, &data, err);
 
-    if (rc == MS_OK) {
-        *tail = wal_tail_is_torn(window->data + (offset - window->base), len_bytes, segment)
-                    ? WAL_TAIL_TORN
-                    : WAL_TAIL_INVALID;
-    }
-    return rc;
+    MS_TRY(wal_window_get(window, offset, len_bytes, &data, err));
+    *tail = wal_tail_is_torn(window->data + (offset - window->base), len_bytes, segment)
+                ? WAL_TAIL_TORN
+                : WAL_TAIL_INVALID;
+    return MS_OK;
 }
 
 int wal_scan_tail(struct wal_window *window, const struct wal_header *segment,

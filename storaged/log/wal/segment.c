@@ -133,15 +133,9 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
                             "cannot reserve %" PRIu64 " bytes for %s", disk->segment_bytes, final);
             goto out;
         }
-        rc = segment_fill(disk, fd, 0, disk->segment_bytes, final, err);
-        if (rc != MS_OK) {
-            goto out;
-        }
+        MS_TRY_GOTO(out, segment_fill(disk, fd, 0, disk->segment_bytes, final, err));
     }
-    rc = segment_write_header(disk, fd, &header, final, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(out, segment_write_header(disk, fd, &header, final, err));
     if (renameat(disk->dir_fd, name, disk->dir_fd, final) != 0) {
         rc = DISK_IO_ERROR(err, "cannot rename the new segment to %s", final);
         goto out;

@@ -162,12 +162,11 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
 int wal_segment_list_read(const struct wal_disk *disk, const char *path,
                           struct wal_segment_list *list, struct ms_err *err)
 {
-    int rc = wal_segment_list_names(path, list, err);
-
-    for (size_t i = 0; rc == MS_OK && i < list->count; i++) {
-        rc = read_first_blocks(disk, &list->files[i], err);
+    MS_TRY(wal_segment_list_names(path, list, err));
+    for (size_t i = 0; i < list->count; i++) {
+        MS_TRY(read_first_blocks(disk, &list->files[i], err));
     }
-    return rc;
+    return MS_OK;
 }
 
 void wal_segment_list_free(struct wal_segment_list *list)

@@ -50,10 +50,7 @@ static int wal_sync(struct log_store *store, struct ms_err *err)
     if (rc != MS_OK || wal->payload_bytes == 0) {
         return rc;
     }
-    rc = wal_write_staged(wal, WAL_RESERVE_BYTES, &offset, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_write_staged(wal, WAL_RESERVE_BYTES, &offset, err));
     wal->stats.entries += wal->summary.entries;
     wal_publish_batch(wal, &wal->summary, offset, &wal->staged);
     wal_unstage(wal);
@@ -106,20 +103,13 @@ static int wal_append(struct log_store *store, const struct log_entry *entries, 
     struct wal *wal = (struct wal *)store;
     size_t bytes = hard_state != NULL ? wal_record_bytes(sizeof(*hard_state)) : 0;
     uint8_t *dst;
-    int rc = wal_check_writable(wal, err);
 
-    if (rc == MS_OK) {
-        rc = log_store_select_entries(&wal->staged, &entries, &count, err);
-    }
-    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+    MS_TRY(wal_check_writable(wal, err));
+    MS_TRY(log_store_select_entries(&wal->staged, &entries, &count, err));
+    for (size_t i = 0; i < count; i++) {
         bytes += wal_record_bytes(WAL_ENTRY_BYTES + entries[i].data_bytes);
     }
-    if (rc == MS_OK) {
-        rc = wal_ensure_batch_capacity(wal, bytes, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_ensure_batch_capacity(wal, bytes, err));
     dst = wal->batch + WAL_BATCH_HEADER_BYTES + wal->payload_bytes;
     for (size_t i = 0; i < count; i++) {
         dst += wal_put_entry(dst, &entries[i]);
@@ -143,21 +133,15 @@ static int wal_put_conf_record(struct log_store *store, raft_index index, const 
 {
     struct wal *wal = (struct wal *)store;
     size_t bytes = wal_record_bytes(sizeof(uint64_t) + conf_bytes);
-    int rc = wal_check_writable(wal, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_check_writable(wal, err));
     if (conf_bytes > LOG_STORE_CONF_BYTES_MAX) {
         return ms_err_set(err, MS_ERANGE, 0, "cluster configuration is too large (%zu bytes)",
                           conf_bytes);
     }
-    rc = wal_ensure_batch_capacity(wal, bytes, err);
-    if (rc == MS_OK && wal->summary.conf_count == WAL_BATCH_CONFS_MAX) {
-        rc = ms_err_set(err, MS_EAGAIN, 0, "the WAL's write batch is full");
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(wal_ensure_batch_capacity(wal, bytes, err));
+    if (wal->summary.conf_count == WAL_BATCH_CONFS_MAX) {
+        return ms_err_set(err, MS_EAGAIN, 0, "the WAL's write batch is full");
     }
     (void)wal_put_conf(wal->batch + WAL_BATCH_HEADER_BYTES + wal->payload_bytes, index, conf,
                        conf_bytes);
@@ -312,11 +296,9 @@ int wal_open(const struct wal_options *options, struct log_store **out, struct w
 {
     struct wal_report unused;
     struct wal *wal = NULL;
-    int rc = wal_create(options, &wal, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_create(options, &wal, err));
     rc = wal_recover(wal, options, report != NULL ? report : &unused, err);
     if (rc != MS_OK) {
         wal_destroy(&wal->base);

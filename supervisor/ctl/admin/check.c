@@ -181,10 +181,9 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     config->storage = info.storage;
     config->raft_log = info.raft_log;
     check->request.data_was_used = info.was_used;
-    rc = log_owner_check(path, err);
-    if (rc == MS_OK) {
-        rc = run_request(check, MS_OFFLINE_CHECK_NODE, err);
-    }
+    MS_TRY_GOTO(out, log_owner_check(path, err));
+    rc = run_request(check, MS_OFFLINE_CHECK_NODE, err);
+out:
     ms_file_close(info.lock_fd);
     return rc;
 }
@@ -239,10 +238,7 @@ static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 
     (void)snprintf(check->request.scratch_dir, sizeof(check->request.scratch_dir), "%s",
                    ms_file_temporary_dir());
-    rc = run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, err));
     begin_rows(check, path);
     rc = run_request(check, MS_OFFLINE_READ_ETCD, err);
     if (rc == MS_ECORRUPT) {
@@ -256,15 +252,14 @@ static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 static int check_file(struct check *check, const char *path, const char *row, struct ms_err *err)
 {
     int fd = -1;
-    int rc = restore_source_fetch(&check->env, path, &fd, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        restore_source_name_descriptor(&check->request, fd);
-        rc = s3_is_url(path) && row == NULL && check->env.keys.count == 0
-                 ? check_etcd(check, path, err)
-                 : MS_ENOENT;
-        rc = rc == MS_ENOENT ? check_backup(check, path, row, fd, err) : rc;
-    }
+    MS_TRY_GOTO(out, restore_source_fetch(&check->env, path, &fd, err));
+    restore_source_name_descriptor(&check->request, fd);
+    rc = s3_is_url(path) && row == NULL && check->env.keys.count == 0 ? check_etcd(check, path, err)
+                                                                      : MS_ENOENT;
+    rc = rc == MS_ENOENT ? check_backup(check, path, row, fd, err) : rc;
+out:
     ms_file_close(fd);
     return rc;
 }
@@ -275,10 +270,9 @@ static int check_backup_dir(struct check *check, const struct backup_dir *dir, s
     raft_index end = 0;       /* How far the series reaches from its first backup. */
     raft_index backed_up = 0; /* The index of its newest backup. */
     char path[PATH_MAX];
-    int rc = MS_OK;
 
     begin_rows(check, dir->path);
-    for (size_t i = 0; rc == MS_OK && i < dir->count; i++) {
+    for (size_t i = 0; i < dir->count; i++) {
         const struct backup_name *file = &dir->files[i];
         const char *row = backup_dir_path(dir, file, path) + strlen(dir->path) + 1;
 
@@ -291,9 +285,9 @@ static int check_backup_dir(struct check *check, const struct backup_dir *dir, s
         }
         end = file->is_segment ? MAX(end, file->index) : end;
         backed_up = file->is_segment ? backed_up : file->index;
-        rc = check_file(check, path, row, err);
+        MS_TRY(check_file(check, path, row, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- finding node directories ---------------------------------------------------------------- */

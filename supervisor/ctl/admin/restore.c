@@ -83,34 +83,34 @@ static void warn_if_clock_behind(const struct restore *restore)
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     const struct restore_group group = {&restore->request.conf, restore->config.id, restore->token};
-    int rc = restore_point_open(
-        &restore->env, restore->arguments->operands, (int)restore->arguments->operand_count,
-        group.conf->member_count > 1 ? &group : NULL, &restore->source, &restore->point, err);
 
-    if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
-        rc = ms_err_set(err, MS_EUSAGE, 0,
-                        "--cluster must list only one member when restoring from the data dir "
-                        "%s; add the other members afterwards",
-                        restore->source.name);
+    MS_TRY(restore_point_open(
+        &restore->env, restore->arguments->operands, (int)restore->arguments->operand_count,
+        group.conf->member_count > 1 ? &group : NULL, &restore->source, &restore->point, err));
+    if (restore->source.is_dir && restore->request.conf.member_count > 1) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "--cluster must list only one member when restoring from the data dir "
+                          "%s; add the other members afterwards",
+                          restore->source.name);
     }
-    if (rc == MS_OK && restore->source.is_etcd) {
-        rc = restore_members_check(restore->arguments, &restore->source,
-                                   restore->request.conf.member_count, err);
+    if (restore->source.is_etcd) {
+        MS_TRY(restore_members_check(restore->arguments, &restore->source,
+                                     restore->request.conf.member_count, err));
     }
     /*
      * The warning applies only to an etcd data directory, not to an etcd snapshot file. A snapshot
      * file is recognized by its cluster ID of 0.
      */
-    if (rc == MS_OK && restore->source.is_etcd && restore->source.info.cluster_id != 0 &&
+    if (restore->source.is_etcd && restore->source.info.cluster_id != 0 &&
         restore->request.conf.member_count > 1) {
         (void)fprintf(stderr, "warning: restore all members from copies of this one etcd member's "
                               "data; members that are restored from different data get different "
                               "cluster ids and cannot form a cluster\n");
     }
-    if (rc == MS_OK && !arguments_has(restore->arguments, OPTION_KEEP_REVISION)) {
+    if (!arguments_has(restore->arguments, OPTION_KEEP_REVISION)) {
         warn_if_clock_behind(restore);
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Returns the revision that --min-revision and --bump-revision ask the new cluster to exceed. */
@@ -162,9 +162,12 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
 
 static int dry_run(struct restore *restore, struct ms_err *err)
 {
-    int rc = restore_source_init(&restore->env, restore->arguments, ms_file_temporary_dir(), err);
+    int rc;
 
-    rc = rc == MS_OK ? open_source(restore, err) : rc;
+    MS_TRY_GOTO(
+        out, restore_source_init(&restore->env, restore->arguments, ms_file_temporary_dir(), err));
+    rc = open_source(restore, err);
+out:
     restore_source_fini(&restore->env);
     restore->event = restore->source.info;
     return rc;
@@ -326,16 +329,11 @@ static int report(const struct restore *restore, struct ms_err *err)
 
 static int run(struct restore *restore, struct ms_err *err)
 {
-    int rc = restore_config_load(restore->arguments, &restore->config, &restore->request.conf, err);
-
-    if (rc == MS_OK) {
-        rc = check_build(&restore->config, err);
-    }
-    if (rc == MS_OK) {
-        rc = arguments_has(restore->arguments, OPTION_DRY_RUN) ? dry_run(restore, err)
-                                                               : build_data_dir(restore, err);
-    }
-    return rc == MS_OK ? report(restore, err) : rc;
+    MS_TRY(restore_config_load(restore->arguments, &restore->config, &restore->request.conf, err));
+    MS_TRY(check_build(&restore->config, err));
+    MS_TRY(arguments_has(restore->arguments, OPTION_DRY_RUN) ? dry_run(restore, err)
+                                                             : build_data_dir(restore, err));
+    return report(restore, err);
 }
 
 /* ---- the command line ------------------------------------------------------------------------ */

@@ -239,9 +239,7 @@ static void print_series(const struct survey *survey)
 /* Chooses every series that may be meant, and fails unless they have one history. */
 static int choose_series(struct survey *survey, const struct series *complete, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; rc == MS_OK && i < survey->count; i++) {
+    for (size_t i = 0; i < survey->count; i++) {
         struct series *series = &survey->series[i];
 
         series->is_chosen = same_history(series, complete) || may_be_meant(series, survey->target);
@@ -257,10 +255,10 @@ static int choose_series(struct survey *survey, const struct series *complete, s
                         : "its ID, the first 16 digits");
             }
         }
-        rc = series->is_chosen ? restore_history_check_order(series->files, series->count, err)
-                               : MS_OK;
+        MS_TRY(series->is_chosen ? restore_history_check_order(series->files, series->count, err)
+                                 : MS_OK);
     }
-    return rc;
+    return MS_OK;
 }
 
 int restore_history_choose(struct restore_source_env *env, struct backup_dir *dir,

@@ -24,7 +24,6 @@ int restore_source_init(struct restore_source_env *env, const struct arguments *
                         const char *scratch_dir, struct ms_err *err)
 {
     const char *key_file = arguments->text[OPTION_BACKUP_KEY_FILE];
-    int rc;
 
     *env = (struct restore_source_env){
         .arguments = arguments,
@@ -32,9 +31,9 @@ int restore_source_init(struct restore_source_env *env, const struct arguments *
         .salvages = arguments_has(arguments, OPTION_SALVAGE),
         .monitor = {progress_callback, &env->progress, .cancel_fd = -1}};
     progress_begin(&env->progress);
-    rc = key_file != NULL ? backup_keys_load(key_file, false, &env->keys, err) : MS_OK;
-    rc = rc == MS_OK ? ctl_signals_open(&env->monitor.cancel_fd, err) : rc;
-    return rc == MS_OK ? offline_start(&env->offline, err) : rc;
+    MS_TRY(key_file != NULL ? backup_keys_load(key_file, false, &env->keys, err) : MS_OK);
+    MS_TRY(ctl_signals_open(&env->monitor.cancel_fd, err));
+    return offline_start(&env->offline, err);
 }
 
 void restore_source_fini(struct restore_source_env *env)
@@ -148,15 +147,13 @@ static int extract(struct restore_source_env *env, struct ms_offline_request *re
                    struct source *source, struct ms_err *err)
 {
     int lock_fd;
-    int rc = open_directory(env, source->name, request, &lock_fd, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = restore_source_scratch(env, &source->fd, err);
-    }
-    if (rc == MS_OK) {
-        request->work = MS_OFFLINE_EXTRACT;
-        rc = restore_source_run(env, request, source->fd, &source->info, err);
-    }
+    MS_TRY_GOTO(out, open_directory(env, source->name, request, &lock_fd, err));
+    MS_TRY_GOTO(out, restore_source_scratch(env, &source->fd, err));
+    request->work = MS_OFFLINE_EXTRACT;
+    rc = restore_source_run(env, request, source->fd, &source->info, err);
+out:
     ms_file_close(lock_fd);
     return rc;
 }

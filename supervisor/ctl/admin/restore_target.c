@@ -220,38 +220,28 @@ int restore_target_open(struct restore_target *target, const struct ms_config *c
 int restore_target_prepare(struct restore_target *target, struct ms_err *err)
 {
     const struct ms_config *config = target->config;
-    int rc = datadir_write_id(&target->datadir, config, err);
 
-    if (rc == MS_OK) {
-        rc = wal_dir_link(&target->datadir, config, err);
+    MS_TRY(datadir_write_id(&target->datadir, config, err));
+    MS_TRY(wal_dir_link(&target->datadir, config, err));
+    MS_TRY(datadir_write_used(&target->datadir, config, err));
+    if (config->finds_id) {
+        MS_TRY(members_file_write(config, err));
     }
-    if (rc == MS_OK) {
-        rc = datadir_write_used(&target->datadir, config, err);
-    }
-    if (rc == MS_OK && config->finds_id) {
-        rc = members_file_write(config, err);
-    }
-    return rc == MS_OK ? set_owner(target, err) : rc;
+    return set_owner(target, err);
 }
 
 int restore_target_commit(struct restore_target *target, struct ms_err *err)
 {
     struct ms_config config = *target->config;
-    int rc;
 
     /* Leave a log of etcd in --wal-dir alone until the node starts. It may be the source. */
     config.wal_dir[0] = '\0';
     etcd_data_files_block(&config, false, target->datadir.dir_fd);
-    rc = set_owner(target, err);
-    if (rc == MS_OK) {
-        rc = datadir_sync(config.node_dir, err);
-    }
-    if (rc == MS_OK && unlinkat(target->datadir.dir_fd, DATADIR_RESTORE_NAME, 0) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot delete %s/" DATADIR_RESTORE_NAME,
-                        config.node_dir);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(set_owner(target, err));
+    MS_TRY(datadir_sync(config.node_dir, err));
+    if (unlinkat(target->datadir.dir_fd, DATADIR_RESTORE_NAME, 0) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot delete %s/" DATADIR_RESTORE_NAME,
+                          config.node_dir);
     }
     ms_file_close(target->marker_fd);
     target->marker_fd = -1;

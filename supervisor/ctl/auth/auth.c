@@ -61,9 +61,8 @@ static int print_result(struct command_context *ctx, const char *sentence,
 int auth_change(struct command_context *ctx, enum v3_call_id method, const void *request,
                 const char *sentence, const struct bytes *names, struct ms_err *err)
 {
-    const int rc = client_invoke(&ctx->client, CLIENT_ONCE, method, request, err);
-
-    return rc == MS_OK ? print_result(ctx, sentence, names, err) : rc;
+    MS_TRY(client_invoke(&ctx->client, CLIENT_ONCE, method, request, err));
+    return print_result(ctx, sentence, names, err);
 }
 
 int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)

@@ -142,9 +142,8 @@ int auth_show_role(struct command_context *ctx, const char *role, struct ms_err 
 
 int ctl_role_get(struct command_context *ctx, struct ms_err *err)
 {
-    const int rc = auth_check_names(ctx, 1, err);
-
-    return rc == MS_OK ? auth_show_role(ctx, ctx->arguments->operands[0], err) : rc;
+    MS_TRY(auth_check_names(ctx, 1, err));
+    return auth_show_role(ctx, ctx->arguments->operands[0], err);
 }
 
 int ctl_role_list(struct command_context *ctx, struct ms_err *err)
@@ -158,11 +157,8 @@ int ctl_role_add(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
     const struct v3_auth_role_add_request request = {.name = bytes_to_span(name)};
-    const int rc = auth_check_names(ctx, 1, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(auth_check_names(ctx, 1, err));
     return auth_change(ctx, V3_CALL_ROLE_ADD, &request, "Role % created", &name, err);
 }
 
@@ -170,11 +166,8 @@ int ctl_role_delete(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
     const struct v3_auth_role_delete_request request = {.role = bytes_to_span(name)};
-    const int rc = auth_check_names(ctx, 1, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(auth_check_names(ctx, 1, err));
     return auth_change(ctx, V3_CALL_ROLE_DELETE, &request, "Role % deleted", &name, err);
 }
 
@@ -196,13 +189,11 @@ static int parse_keys(const struct command_context *ctx, size_t position, struct
     struct query keys = key.len_bytes == 0 || arguments_has(arguments, OPTION_PREFIX)
                             ? query_prefix(key)
                             : query_key(key);
-    int rc = auth_check_names(ctx, 1, err);
+    int rc;
 
-    if (rc == MS_OK && end_text != NULL) {
-        rc = arguments_forbid(arguments, range_options, "END", err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(auth_check_names(ctx, 1, err));
+    if (end_text != NULL) {
+        MS_TRY(arguments_forbid(arguments, range_options, "END", err));
     }
     if (key.len_bytes == 0 && (arguments->given & range_options) == 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "KEY is empty; add --prefix to select all keys");
@@ -266,10 +257,9 @@ int ctl_role_revoke_permission(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     v3_arena_init(&arena, SIZE_MAX);
-    rc = parse_keys(ctx, 1, &arena, &keys, err);
-    if (rc == MS_OK) {
-        rc = revoke_range(ctx, &keys, err);
-    }
+    MS_TRY_GOTO(out, parse_keys(ctx, 1, &arena, &keys, err));
+    rc = revoke_range(ctx, &keys, err);
+out:
     v3_arena_fini(&arena);
     return rc;
 }

@@ -31,11 +31,8 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
 int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
 {
     struct credentials new;
-    const int rc = credentials_load_new(&new, ctx->arguments->operands[0], ctx->arguments, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(credentials_load_new(&new, ctx->arguments->operands[0], ctx->arguments, err));
     return auth_change(
         ctx, V3_CALL_USER_CHANGE_PASSWORD,
         &(struct v3_auth_user_change_password_request){.name = ms_bytes_of_text(new.user),
@@ -47,11 +44,8 @@ int ctl_user_delete(struct command_context *ctx, struct ms_err *err)
 {
     const struct bytes name = bytes_of(ctx->arguments->operands[0]);
     const struct v3_auth_user_delete_request request = {.name = bytes_to_span(name)};
-    const int rc = auth_check_names(ctx, 1, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(auth_check_names(ctx, 1, err));
     return auth_change(ctx, V3_CALL_USER_DELETE, &request, "User % deleted", &name, err);
 }
 
@@ -100,32 +94,28 @@ static void print_user(struct command_context *ctx, const char *name,
 static int show_roles(struct command_context *ctx, const struct client_names *roles,
                       struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (size_t i = 0; rc == MS_OK && i < roles->count; i++) {
+    for (size_t i = 0; i < roles->count; i++) {
         if (ctx->output.format == OUTPUT_TABLE) {
             (void)putchar('\n');
         }
-        rc = auth_show_role(ctx, roles->at[i], err);
+        MS_TRY(auth_show_role(ctx, roles->at[i], err));
     }
-    return rc;
+    return MS_OK;
 }
 
 int ctl_user_get(struct command_context *ctx, struct ms_err *err)
 {
     const char *name = ctx->arguments->operands[0];
     struct client_names roles = {0};
-    int rc = auth_check_names(ctx, 1, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = client_auth_roles_of(&ctx->client, name, &roles, err);
-    }
-    if (rc == MS_OK) {
-        print_user(ctx, name, &roles);
-    }
-    if (rc == MS_OK && arguments_has(ctx->arguments, OPTION_DETAIL)) {
+    MS_TRY_GOTO(out, auth_check_names(ctx, 1, err));
+    MS_TRY_GOTO(out, client_auth_roles_of(&ctx->client, name, &roles, err));
+    print_user(ctx, name, &roles);
+    if (arguments_has(ctx->arguments, OPTION_DETAIL)) {
         rc = show_roles(ctx, &roles, err);
     }
+out:
     client_names_fini(&roles);
     return rc;
 }
@@ -141,11 +131,8 @@ int ctl_user_grant_role(struct command_context *ctx, struct ms_err *err)
     const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
     const struct v3_auth_user_grant_role_request request = {.user = ms_bytes_of_text(operands[0]),
                                                             .role = ms_bytes_of_text(operands[1])};
-    const int rc = auth_check_names(ctx, 2, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(auth_check_names(ctx, 2, err));
     return auth_change(ctx, V3_CALL_USER_GRANT_ROLE, &request, "Role % is granted to user %", names,
                        err);
 }
@@ -156,11 +143,8 @@ int ctl_user_revoke_role(struct command_context *ctx, struct ms_err *err)
     const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
     const struct v3_auth_user_revoke_role_request request = {.name = ms_bytes_of_text(operands[0]),
                                                              .role = ms_bytes_of_text(operands[1])};
-    const int rc = auth_check_names(ctx, 2, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(auth_check_names(ctx, 2, err));
     return auth_change(ctx, V3_CALL_USER_REVOKE_ROLE, &request, "Role % is revoked from user %",
                        names, err);
 }

@@ -46,15 +46,11 @@ static int take_variables(struct arguments *arguments, struct ms_err *err)
         char *text = row->credential != CREDENTIAL_NONE && row->variable != NULL
                          ? getenv(row->variable)
                          : NULL;
-        int rc;
 
         if (text == NULL) {
             continue;
         }
-        rc = move_credential(arguments, row->credential, text, &text, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(move_credential(arguments, row->credential, text, &text, err));
         /* unsetenv() fails only if the name is invalid. */
         (void)unsetenv(row->variable);
         if (!arguments_has(arguments, id) && text[0] != '\0') {
@@ -129,19 +125,17 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
 
 int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err)
 {
-    int rc = MS_OK;
-
     *arguments = (struct arguments){.positional_count = 0};
-    for (int at = 1; rc == MS_OK && at < argc && arguments->program == NULL; at++) {
+    for (int at = 1; at < argc && arguments->program == NULL; at++) {
         if (strcmp(argv[at], "--") == 0) {
             arguments->program = argv + at + 1;
         } else if (argv[at][0] == '-' && argv[at][1] != '\0') {
-            rc = add_option(arguments, argv, &at, err);
+            MS_TRY(add_option(arguments, argv, &at, err));
         } else {
-            rc = add_positional(arguments, argv[at], err);
+            MS_TRY(add_positional(arguments, argv[at], err));
         }
     }
-    return rc == MS_OK ? take_variables(arguments, err) : rc;
+    return take_variables(arguments, err);
 }
 
 static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
@@ -196,11 +190,7 @@ static int bind_operands(struct arguments *arguments, struct ms_err *err)
 
     if (arguments->program != NULL && !syntax->takes_program) {
         for (char *const *arg = arguments->program; *arg != NULL; arg++) {
-            int rc = add_positional(arguments, *arg, err);
-
-            if (rc != MS_OK) {
-                return rc;
-            }
+            MS_TRY(add_positional(arguments, *arg, err));
         }
         arguments->program = NULL;
     }

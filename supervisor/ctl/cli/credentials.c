@@ -217,7 +217,6 @@ int credentials_load(struct credentials *out, const struct arguments *arguments,
     const char *password = arguments->text[options->password];
     const char *path = arguments->text[options->file];
     const char *colon;
-    int rc;
 
     *out = (struct credentials){.is_set = false};
     if (user == NULL) {
@@ -230,10 +229,7 @@ int credentials_load(struct credentials *out, const struct arguments *arguments,
      * name may then contain a colon.
      */
     colon = has_option ? NULL : strchr(user, ':');
-    rc = begin(out, user, colon, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(begin(out, user, colon, err));
     password = colon != NULL ? colon + 1 : password;
     if (password != NULL && !arguments_has(arguments, options->file)) {
         return store(out->password, password, strlen(password), err);
@@ -254,11 +250,11 @@ static int read_new_password(const struct arguments *arguments, struct credentia
     if (rc != MS_OK || arguments->number[OPTION_INTERACTIVE] == 0) {
         return rc;
     }
-    rc = prompt_for(STDIN_FILENO, "Repeat the new password", out->user, again, err);
-    if (rc == MS_OK && strcmp(again, out->password) != 0) {
+    MS_TRY(prompt_for(STDIN_FILENO, "Repeat the new password", out->user, again, err));
+    if (strcmp(again, out->password) != 0) {
         return ms_err_set(err, MS_EINVAL, 0, "the two passwords differ");
     }
-    return rc;
+    return MS_OK;
 }
 
 int credentials_load_new(struct credentials *out, const char *user,
@@ -276,10 +272,10 @@ int credentials_load_new(struct credentials *out, const char *user,
         return rc;
     }
     password = colon != NULL ? colon + 1 : password;
-    rc = password != NULL ? store(out->password, password, strlen(password), err)
-                          : read_new_password(arguments, out, err);
-    if (rc == MS_OK && out->password[0] == '\0') {
+    MS_TRY(password != NULL ? store(out->password, password, strlen(password), err)
+                            : read_new_password(arguments, out, err));
+    if (out->password[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the new password must not be empty");
     }
-    return rc;
+    return MS_OK;
 }

@@ -102,10 +102,10 @@ static int receive(const struct client *client, struct grpc_call *call, enum v3_
                    const struct connection_wait *wait, struct message *response, struct ms_err *err)
 {
     struct bytes encoded;
-    int rc = grpc_receive(call, wait, &encoded, err);
 
-    rc = rc == MS_OK ? message_decode(response, v3_calls[method].response, encoded, err) : rc;
-    return rc == MS_OK ? client_check_cluster(client, message_header(response), err) : rc;
+    MS_TRY(grpc_receive(call, wait, &encoded, err));
+    MS_TRY(message_decode(response, v3_calls[method].response, encoded, err));
+    return client_check_cluster(client, message_header(response), err);
 }
 
 /*
@@ -401,10 +401,7 @@ static int call_cluster(struct client *client, const struct call *call, struct m
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {
             return rc;
         }
-        rc = client_pause(client, within(ROUND_PAUSE_MS, deadline), err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(client_pause(client, within(ROUND_PAUSE_MS, deadline), err));
     }
 }
 
@@ -417,9 +414,8 @@ int client_invoke(struct client *client, enum client_call kind, enum v3_call_id 
 int client_read(struct client *client, enum v3_call_id method, const void *request,
                 struct message *response, struct ms_err *err)
 {
-    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, method, request, err);
-
-    return rc == MS_OK ? message_copy(response, &client->response, err) : rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, method, request, err));
+    return message_copy(response, &client->response, err);
 }
 
 /*
@@ -467,13 +463,9 @@ int client_invoke_all(struct client *client, enum v3_call_id method, const void 
      * pipeline the remaining requests. If one of them fails, start over from that request.
      */
     for (size_t done = 0; done < count;) {
-        const int rc = client_invoke(
-            client, CLIENT_IDEMPOTENT, method,
-            (const char *)requests + done * v3_calls[method].request->struct_bytes, err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, method,
+                             (const char *)requests + done * v3_calls[method].request->struct_bytes,
+                             err));
         on_response(ctx, done++, client->response.fields);
         done += pipeline(client, all, done, count, on_response, ctx);
     }

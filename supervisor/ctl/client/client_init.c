@@ -66,7 +66,6 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
 int client_init(struct client *client, const struct client_options *options, struct ms_err *err)
 {
     const char *const files[] = {options->tls.cacert, options->tls.cert, options->tls.key};
-    int rc;
 
     *client = (struct client){.interrupt_fd = -1, .not_after = CLIENT_NEVER, .options = *options};
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
@@ -75,11 +74,11 @@ int client_init(struct client *client, const struct client_options *options, str
         }
     }
     client->needs_login = options->user != NULL;
-    rc = add_endpoint(client, options->endpoints, err);
-    for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
-        rc = add_endpoint(client, ++at, err);
+    MS_TRY(add_endpoint(client, options->endpoints, err));
+    for (const char *at = options->endpoints; (at = strchr(at, ',')) != NULL;) {
+        MS_TRY(add_endpoint(client, ++at, err));
     }
-    return rc == MS_OK ? grpc_channel_create(&options->tls, &client->channel, err) : rc;
+    return grpc_channel_create(&options->tls, &client->channel, err);
 }
 
 int client_init_like(struct client *client, const struct client *model, const char *endpoints,

@@ -262,11 +262,9 @@ static int connect_to_host(struct connection *connection, const char *url, struc
     int rc;
 
     parse_url(url, out);
-    rc = resolve(out, wait, &found, err);
-    if (rc == MS_OK) {
-        rc = connect_to_any(connection, found, wait, err);
-        freeaddrinfo(found);
-    }
+    MS_TRY(resolve(out, wait, &found, err));
+    rc = connect_to_any(connection, found, wait, err);
+    freeaddrinfo(found);
     return rc;
 }
 

@@ -59,14 +59,15 @@ int client_download(const struct client *client, enum client_call kind, enum v3_
     struct download download = {
         .on_part = on_part, .ctx = ctx, .give_up_at = ms_clock_add_ms(ms_clock_now(), start_ms)};
     struct grpc_channel *channel = NULL;
-    int rc = grpc_channel_create(&client->options.tls, &channel, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = client_begin_stream(client, channel, kind, method, request, &download.call, err);
+    MS_TRY_GOTO(out, grpc_channel_create(&client->options.tls, &channel, err));
+    MS_TRY_GOTO(out,
+                client_begin_stream(client, channel, kind, method, request, &download.call, err));
+    while (!grpc_is_complete(download.call)) {
+        MS_TRY_GOTO(out, receive_part(client, &download, err));
     }
-    while (rc == MS_OK && !grpc_is_complete(download.call)) {
-        rc = receive_part(client, &download, err);
-    }
+out:
     grpc_end(download.call);
     grpc_channel_destroy(channel);
     return rc;

@@ -217,19 +217,17 @@ static int protocol_error(ssize_t code, struct ms_err *err)
 /* Collects frames in the output buffer, so that many small frames share one write. */
 static int fill_output(struct grpc_channel *channel, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    while (rc == MS_OK && buffer_peek(&channel->output).len_bytes < CHUNK_BYTES) {
+    while (buffer_peek(&channel->output).len_bytes < CHUNK_BYTES) {
         const uint8_t *data;
         const ssize_t len_bytes = nghttp2_session_mem_send(channel->session, &data);
 
         if (len_bytes <= 0) {
             return len_bytes == 0 ? MS_OK : protocol_error(len_bytes, err);
         }
-        rc = buffer_add(&channel->output, (struct bytes){(const char *)data, (size_t)len_bytes},
-                        err);
+        MS_TRY(buffer_add(&channel->output, (struct bytes){(const char *)data, (size_t)len_bytes},
+                          err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Writes frames until none are left or the connection is full. */
@@ -491,13 +489,12 @@ int grpc_begin(struct grpc_channel *channel, const struct grpc_request *request,
 
 int grpc_send(struct grpc_call *call, const void *message, struct ms_err *err)
 {
-    const int rc = add_request(call, message, err);
-
-    if (rc == MS_OK && is_active(call)) {
+    MS_TRY(add_request(call, message, err));
+    if (is_active(call)) {
         /* This fails, without harm, if the stream is not waiting for data. */
         (void)nghttp2_session_resume_data(call->channel->session, call->stream_id);
     }
-    return rc;
+    return MS_OK;
 }
 
 static bool has_succeeded(const struct grpc_call *call)

@@ -37,15 +37,13 @@ static int grant(struct client_lease *lease, struct client *client, struct ms_er
 
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
+    int rc;
+
     /*
      * Find a working node before requesting the lease. The client counts the TTL from the moment
      * that it starts the request, so time spent on trying dead nodes would shorten the lease.
      */
-    int rc = client->endpoint_verified ? MS_OK : client_find_node(client, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(client->endpoint_verified ? MS_OK : client_find_node(client, err));
     while (lease->id == 0) {
         if (getrandom(&lease->id, sizeof(lease->id), 0) != sizeof(lease->id)) {
             return ms_err_set(err, MS_EIO, errno, "cannot generate a random lease id");

@@ -51,11 +51,7 @@ static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_er
 
 int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
-    int rc = client_lease_grant(&mutex->lease, mutex->client, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(client_lease_grant(&mutex->lease, mutex->client, err));
     if (asprintf(&mutex->key, "%s%" PRIx64, mutex->prefix, mutex->lease.id) < 0) {
         mutex->key = NULL;
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");

@@ -59,13 +59,11 @@ int records_add(struct records *records, const struct v3_key_value *kv, bool is_
 int records_of_range(struct records *records, const struct v3_range_response *response,
                      struct ms_err *err)
 {
-    int rc = MS_OK;
-
     records_fini(records);
-    for (size_t i = 0; rc == MS_OK && i < response->kvs.count; i++) {
-        rc = records_add(records, &response->kvs.items[i], false, err);
+    for (size_t i = 0; i < response->kvs.count; i++) {
+        MS_TRY(records_add(records, &response->kvs.items[i], false, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 void records_fini(struct records *records)

@@ -109,11 +109,7 @@ int scan_next(struct scan *scan, const struct record **out, struct ms_err *err)
     const struct records *records = &scan->page.records;
 
     if (scan->position == records->count && scan->page.has_more) {
-        int rc = scan_next_page(scan, err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(scan_next_page(scan, err));
     }
     *out = scan->position < records->count ? &records->at[scan->position++] : NULL;
     return MS_OK;

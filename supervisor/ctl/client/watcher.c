@@ -172,7 +172,6 @@ static int on_broken(struct client_watcher *watcher, struct ms_err *err)
 {
     const struct ms_instant again =
         ms_clock_add_ms(ms_clock_now(), ++watcher->failures * FAILURE_PAUSE_MS);
-    int rc;
 
     close_watches(watcher, 0);
     client_next_endpoint(watcher->client);
@@ -180,8 +179,8 @@ static int on_broken(struct client_watcher *watcher, struct ms_err *err)
         watcher->failures = 0;
         return MS_EUNAVAILABLE;
     }
-    rc = client_pause(watcher->client, client_earlier(again, watcher->client->not_after), err);
-    return rc == MS_OK ? MS_EAGAIN : rc;
+    MS_TRY(client_pause(watcher->client, client_earlier(again, watcher->client->not_after), err));
+    return MS_EAGAIN;
 }
 
 /*
@@ -213,7 +212,6 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
 {
     const struct records *changes = &watcher->changes;
     uint64_t delivered = message_header_revision(message->header);
-    int rc;
 
     watcher->compact_revision = (uint64_t)message->compact_revision;
     if (watcher->compact_revision != 0) {
@@ -224,27 +222,25 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
     if (message->canceled) {
         return message_parse_cancel(bytes_of_span(message->cancel_reason), err);
     }
-    rc = client_check_cluster(watcher->client, message->header, err);
-    if (rc == MS_OK && message->created) {
+    MS_TRY(client_check_cluster(watcher->client, message->header, err));
+    if (message->created) {
         watcher->failures = 0;
         watcher->next_revision =
             watcher->next_revision != 0 ? watcher->next_revision : delivered + 1;
         return MS_EAGAIN;
     }
-    for (size_t i = 0; rc == MS_OK && i < message->events.count; i++) {
+    for (size_t i = 0; i < message->events.count; i++) {
         const struct v3_event *event = &message->events.items[i];
 
-        rc = records_add(&watcher->changes, event->kv, event->type == V3_EVENT_DELETE, err);
+        MS_TRY(records_add(&watcher->changes, event->kv, event->type == V3_EVENT_DELETE, err));
     }
-    if (rc == MS_OK) {
-        /*
-         * Track progress by the revision of the last event, not by the revision in the response
-         * header. While a watch is catching up, the header is ahead of the delivered events.
-         */
-        delivered = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : delivered;
-        watcher->next_revision = MAX(watcher->next_revision, delivered + 1);
-    }
-    return rc;
+    /*
+     * Track progress by the revision of the last event, not by the revision in the response
+     * header. While a watch is catching up, the header is ahead of the delivered events.
+     */
+    delivered = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : delivered;
+    watcher->next_revision = MAX(watcher->next_revision, delivered + 1);
+    return MS_OK;
 }
 
 static int receive(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err)

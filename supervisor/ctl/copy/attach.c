@@ -55,9 +55,10 @@ static int check_no_names(struct client *target, bool is_user, bool has_auth, st
 {
     const char *login = is_user ? target->options.user : NULL;
     struct client_names names;
-    int rc = client_auth_list(target, is_user, &names, err);
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
+    MS_TRY_GOTO(out, client_auth_list(target, is_user, &names, err));
+    for (size_t i = 0; i < names.count; i++) {
         const char *name = names.at[i];
         const bool is_needed =
             has_auth && (strcmp(name, "root") == 0 || (login != NULL && strcmp(name, login) == 0));
@@ -67,8 +68,10 @@ static int check_no_names(struct client *target, bool is_user, bool has_auth, st
                             "the target already has the %s \"%s\"; to overwrite its users and "
                             "roles, " DEMOTE_ADVICE,
                             is_user ? "user" : "role", name);
+            goto out;
         }
     }
+out:
     client_names_fini(&names);
     return rc;
 }
@@ -76,10 +79,10 @@ static int check_no_names(struct client *target, bool is_user, bool has_auth, st
 static int check_no_users_or_roles(struct client *target, struct ms_err *err)
 {
     struct v3_auth_status_response status;
-    int rc = client_auth_status(target, &status, err);
 
-    rc = rc == MS_OK ? check_no_names(target, true, status.enabled, err) : rc;
-    return rc == MS_OK ? check_no_names(target, false, status.enabled, err) : rc;
+    MS_TRY(client_auth_status(target, &status, err));
+    MS_TRY(check_no_names(target, true, status.enabled, err));
+    return check_no_names(target, false, status.enabled, err);
 }
 
 /* Fails if the target has keys, users, roles or leases that the first copy would delete. */
@@ -114,7 +117,6 @@ static int check_target(const struct copy_attachment *attachment, const struct c
     struct copier *copier = attachment->copier;
     const struct ms_standby *standby = &target->state;
     const struct ms_standby_position *position = &standby->position;
-    int rc;
 
     if (standby->role == MS_STANDBY_PROMOTED) {
         return ms_err_set(
@@ -140,8 +142,8 @@ static int check_target(const struct copy_attachment *attachment, const struct c
     if (standby->role == MS_STANDBY_ACTIVE) {
         return MS_OK;
     }
-    rc = copy_source_check_distinct(&copier->source, copier->sink.client, err);
-    return rc == MS_OK ? check_empty(copier, target->revision, err) : rc;
+    MS_TRY(copy_source_check_distinct(&copier->source, copier->sink.client, err));
+    return check_empty(copier, target->revision, err);
 }
 
 /*
@@ -269,29 +271,29 @@ int copy_attach_check(struct copy_attachment *attachment, struct copy_standby *t
 {
     struct copier *copier = attachment->copier;
     struct client *source = copier->source.client;
+
     /*
      * This mirror must stop if the standby was promoted or taken over by another mirror. Check the
      * standby before contacting the source, so that the mirror stops even if the source is down.
      */
-    int rc = copy_standby_read(copier->sink.client, target, err);
-
-    if (rc == MS_OK && attachment->was_attached) {
-        rc = check_still_attached(attachment, &target->state, err);
-    } else if (rc == MS_OK) {
-        rc = copy_attach_check_endpoints(copier->sink.client, err);
-        rc = rc == MS_OK ? copy_attach_check_endpoints(source, err) : rc;
+    MS_TRY(copy_standby_read(copier->sink.client, target, err));
+    if (attachment->was_attached) {
+        MS_TRY(check_still_attached(attachment, &target->state, err));
+    } else {
+        MS_TRY(copy_attach_check_endpoints(copier->sink.client, err));
+        MS_TRY(copy_attach_check_endpoints(source, err));
     }
-    if (rc == MS_OK && target->state.role == MS_STANDBY_ACTIVE &&
+    if (target->state.role == MS_STANDBY_ACTIVE &&
         (target->state.position.flags & MS_STANDBY_FENCING) != 0) {
         return ms_err_set(
             err, MS_EBUSY, 0,
             "a takeover is in progress; finish it with \"metastorectl mirror takeover\", or undo it with --abort");
     }
-    if (rc == MS_OK && target->state.role != MS_STANDBY_PROMOTED) {
-        rc = identify(&copier->source, err);
-        rc = rc == MS_OK ? check_source(&copier->source, target, source->cluster_id, err) : rc;
+    if (target->state.role != MS_STANDBY_PROMOTED) {
+        MS_TRY(identify(&copier->source, err));
+        MS_TRY(check_source(&copier->source, target, source->cluster_id, err));
     }
-    return rc == MS_OK ? check_target(attachment, target, source->cluster_id, err) : rc;
+    return check_target(attachment, target, source->cluster_id, err);
 }
 
 int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
@@ -323,11 +325,10 @@ int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err)
 {
     struct copy_sink *sink = &attachment->copier->sink;
     const struct ms_err difference = *err;
-    int rc;
 
     sink->position.flags |= MS_STANDBY_DIVERGED;
-    rc = copy_sink_store(sink, err);
-    return rc == MS_OK ? reject_diverged(difference.text, err) : rc;
+    MS_TRY(copy_sink_store(sink, err));
+    return reject_diverged(difference.text, err);
 }
 
 static int compare_change(struct client *target, const struct record *change, struct ms_err *err)

@@ -25,11 +25,8 @@ int batch_add(struct batch *batch, const struct record *record, struct ms_err *e
     const struct v3_key_value kv = {.key = bytes_to_span(record->key),
                                     .value = bytes_to_span(record->value),
                                     .lease = (int64_t)record->lease};
-    const int rc = fits(batch, record) ? MS_OK : batch_flush(batch, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(fits(batch, record) ? MS_OK : batch_flush(batch, err));
     batch->size_bytes += record->key.len_bytes + record->value.len_bytes;
     return records_add(&batch->pending, &kv, false, err);
 }

@@ -35,17 +35,15 @@ void copier_fini(struct copier *copier)
 int copier_read_revision(struct copier *copier, uint64_t at_least, struct ms_err *err)
 {
     struct page now;
-    const int rc = copy_source_probe(&copier->source, &now, err);
 
-    if (rc == MS_OK && now.revision < at_least) {
+    MS_TRY(copy_source_probe(&copier->source, &now, err));
+    if (now.revision < at_least) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "it is at revision %" PRIu64 ", but the source at %" PRIu64, at_least,
                           now.revision);
     }
-    if (rc == MS_OK) {
-        copier->sink.position.source_revision = now.revision;
-    }
-    return rc;
+    copier->sink.position.source_revision = now.revision;
+    return MS_OK;
 }
 
 static int count_keys(struct client *client, struct query query, uint64_t revision, uint64_t *count,
@@ -118,14 +116,13 @@ static int check_deletions(const struct copier *copier, struct ms_err *err)
 static int flush(struct copier *copier, struct ms_err *err)
 {
     struct copy_sink *sink = &copier->sink;
-    int rc = MS_OK;
 
     if (sink->pending.count > 0) {
-        rc = copier->before_write(copier->ctx, copy_sink_revision(sink), err);
-        rc = rc == MS_OK ? check_deletions(copier, err) : rc;
+        MS_TRY(copier->before_write(copier->ctx, copy_sink_revision(sink), err));
+        MS_TRY(check_deletions(copier, err));
     }
-    rc = rc == MS_OK ? copy_leases_ensure(&copier->leases, &sink->pending, err) : rc;
-    return rc == MS_OK ? copy_sink_flush(sink, err) : rc;
+    MS_TRY(copy_leases_ensure(&copier->leases, &sink->pending, err));
+    return copy_sink_flush(sink, err);
 }
 
 static int reject_gap(const struct copier *copier, struct ms_err *err)
@@ -188,14 +185,14 @@ static int refresh(struct copier *copier, struct ms_err *err)
     const struct ms_instant began = ms_clock_now();
     struct ms_standby_position *position = &copier->sink.position;
     const struct v3_status_response *status = NULL;
-    int rc = copy_leases_sync(&copier->leases, err);
+    int rc;
 
-    rc = rc == MS_OK ? copier_read_floor(copier, copier->source.client, err) : rc;
-    rc = rc == MS_OK ? copy_source_status(&copier->source, &status, err) : rc;
-    if (rc == MS_OK) {
-        position->source_bytes = (uint64_t)status->db_size;
-        position->source_index = MAX(position->source_index, status->raft_applied_index);
-    }
+    MS_TRY_GOTO(out, copy_leases_sync(&copier->leases, err));
+    MS_TRY_GOTO(out, copier_read_floor(copier, copier->source.client, err));
+    MS_TRY_GOTO(out, copy_source_status(&copier->source, &status, err));
+    position->source_bytes = (uint64_t)status->db_size;
+    position->source_index = MAX(position->source_index, status->raft_applied_index);
+out:
     copier->refresh_at = ms_clock_add_ms(
         ms_clock_now(),
         MAX(REFRESH_MS_MIN, REFRESH_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now())));
@@ -204,9 +201,11 @@ static int refresh(struct copier *copier, struct ms_err *err)
 
 int copier_start(struct copier *copier, struct ms_err *err)
 {
-    int rc = copy_leases_adopt(&copier->leases, err);
+    int rc;
 
-    rc = rc == MS_OK ? refresh(copier, err) : rc;
+    MS_TRY_GOTO(out, copy_leases_adopt(&copier->leases, err));
+    rc = refresh(copier, err);
+out:
     client_watcher_init(&copier->watcher, copier->source.client, query_prefix(bytes_of("")),
                         copier->sink.position.revision + 1);
     copier->advanced_at = ms_clock_now();

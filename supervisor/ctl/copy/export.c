@@ -22,11 +22,7 @@ static int export_record(struct command_context *ctx, const struct record *recor
     json_t *line;
 
     if (record->lease != 0 && record->lease != last->id) {
-        int rc = client_lease_get_ttl(&ctx->client, record->lease, &last->ttl_s, err);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(client_lease_get_ttl(&ctx->client, record->lease, &last->ttl_s, err));
         last->id = record->lease;
     }
     line = record_to_json(record, true);

@@ -84,12 +84,10 @@ static int read_role(struct fence *fence, struct ms_err *err)
 
 int fence_read(struct fence *fence, struct ms_err *err)
 {
-    int rc;
-
     fence->is_raised = false;
     fence->obstacle = NULL;
-    rc = read_role(fence, err);
-    return rc == MS_OK ? visit_alarms(fence, false, err) : rc;
+    MS_TRY(read_role(fence, err));
+    return visit_alarms(fence, false, err);
 }
 
 /* Fails with MS_EPEER if the source's role has changed since fence_read(). */

@@ -150,18 +150,12 @@ static int heartbeat(struct follower *follower, struct ms_err *err)
     struct ms_standby_position *position = &copier->sink.position;
     const struct ms_instant began = ms_clock_now();
     uint64_t lag_ms;
-    int rc = copier_read_revision(copier, position->revision, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(copier_read_revision(copier, position->revision, err));
     add_sample(follower, (struct follower_sample){position->source_revision, began});
     lag_ms = take_lag_ms(follower);
     update_note(follower);
-    rc = copy_sink_report(&copier->sink, lag_ms, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(copy_sink_report(&copier->sink, lag_ms, err));
     if (lag_ms != COPY_SINK_LAG_UNKNOWN) {
         follower->synced_ms = ms_clock_wall_ms() - lag_ms;
     }
@@ -198,18 +192,15 @@ static int before_write(void *ctx, uint64_t revision, struct ms_err *err)
 static int seed(struct follower *follower, struct ms_err *err)
 {
     struct copier *copier = &follower->copier;
-    int rc;
 
     follower_set_state(follower, "copying");
-    rc = copy_seed(copier, follower->attachment.revision, &follower->activity, err);
+    MS_TRY(copy_seed(copier, follower->attachment.revision, &follower->activity, err));
     /* A key in the snapshot can have a lease that has ended since. Catching up deletes that key. */
-    rc = rc == MS_OK ? copier_start(copier, err) : rc;
-    rc = rc == MS_OK ? copier_catch_up(copier, err) : rc;
-    if (rc == MS_OK) {
-        follower->needs_seed = false;
-        copier->sink.position.flags &= ~(uint32_t)MS_STANDBY_COPYING_KEYS;
-    }
-    return rc;
+    MS_TRY(copier_start(copier, err));
+    MS_TRY(copier_catch_up(copier, err));
+    follower->needs_seed = false;
+    copier->sink.position.flags &= ~(uint32_t)MS_STANDBY_COPYING_KEYS;
+    return MS_OK;
 }
 
 /* Attaches to the standby, copies the users and leases, and seeds the standby if necessary. */
@@ -217,29 +208,22 @@ static int start(struct follower *follower, struct ms_err *err)
 {
     struct copier *copier = &follower->copier;
     const struct ms_standby_position *position = &copier->sink.position;
-    int rc;
 
     copier_fini(copier);
     copy_verifier_fini(&follower->verifier);
     follower->sample_count = 0;
-    rc = copy_attach(&follower->attachment, err);
+    MS_TRY(copy_attach(&follower->attachment, err));
     /* A standby raises no such alarm, but can have one from before it became a standby. */
-    rc = rc == MS_OK ? copy_standby_disarm(&follower->ctx->client, err) : rc;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(copy_standby_disarm(&follower->ctx->client, err));
     follower->stored = *position;
     follower->synced_ms = follower->attachment.synced_ms;
-    rc = follower->needs_seed ? copy_attach_check_log(&follower->attachment, err)
-                              : copy_attach_check_history(&follower->attachment, err);
+    MS_TRY(follower->needs_seed ? copy_attach_check_log(&follower->attachment, err)
+                                : copy_attach_check_history(&follower->attachment, err));
     /*
      * Copy the users before the keys. Otherwise the standby could serve the keys before
      * authentication is enabled on it.
      */
-    rc = rc == MS_OK ? sync_users(follower, err) : rc;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(sync_users(follower, err));
     return follower->needs_seed || position->revision != follower->attachment.revision ||
                    (position->flags & MS_STANDBY_COPYING_KEYS) != 0
                ? seed(follower, err)
@@ -252,18 +236,17 @@ static int compare_state(struct follower *follower, struct ms_err *err)
     struct copier *copier = &follower->copier;
     struct copy_findings findings = {0};
     struct copy_members members = {0};
-    int rc = copy_verifier_check_state(copier, &findings, err);
+    int rc;
 
-    if (rc == MS_OK && copier->source.is_etcd) {
-        rc = copy_members_find(&members, copier->source.client, false, &findings, err);
-        rc = rc == MS_OK
-                 ? copy_members_compare(&members, false, 0, &follower->activity, &findings, err)
-                 : rc;
+    MS_TRY_GOTO(out, copy_verifier_check_state(copier, &findings, err));
+    if (copier->source.is_etcd) {
+        MS_TRY_GOTO(out, copy_members_find(&members, copier->source.client, false, &findings, err));
+        MS_TRY_GOTO(out,
+                    copy_members_compare(&members, false, 0, &follower->activity, &findings, err));
     }
-    if (rc == MS_OK) {
-        follower->findings = findings;
-        follower->has_compared = true;
-    }
+    follower->findings = findings;
+    follower->has_compared = true;
+out:
     copy_members_fini(&members);
     return rc;
 }
@@ -300,12 +283,10 @@ static int step(struct follower *follower, bool is_once, uint64_t verify_revisio
 
 int follower_catch_up(struct follower *follower, struct ms_err *err)
 {
-    int rc;
-
     follower->users.poll_at = ms_clock_now();
-    rc = sync_users(follower, err);
-    rc = rc == MS_OK ? copier_catch_up(&follower->copier, err) : rc;
-    return rc == MS_OK ? heartbeat(follower, err) : rc;
+    MS_TRY(sync_users(follower, err));
+    MS_TRY(copier_catch_up(&follower->copier, err));
+    return heartbeat(follower, err);
 }
 
 static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
@@ -330,13 +311,11 @@ static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
 
 int follower_drain(struct follower *follower, struct ms_err *err)
 {
-    int rc;
-
     follower->users_revision = UINT64_MAX;
     follower->copier.leases.is_last_round = true;
-    rc = copier_catch_up(&follower->copier, err);
-    rc = rc == MS_OK ? follower_check_unchanged(follower, err) : rc;
-    return rc == MS_OK ? heartbeat(follower, err) : rc;
+    MS_TRY(copier_catch_up(&follower->copier, err));
+    MS_TRY(follower_check_unchanged(follower, err));
+    return heartbeat(follower, err);
 }
 
 int follower_check_unchanged(struct follower *follower, struct ms_err *err)
@@ -461,11 +440,12 @@ int follower_init(struct follower *follower, struct command_context *ctx, struct
     copier_init(&follower->copier, &source, &ctx->client);
     follower->copier.before_write = before_write;
     follower->copier.ctx = follower;
-    rc = arguments_has(arguments, OPTION_FROM)
-             ? copy_source_login_init(&follower->source, arguments, err)
-             : ms_err_set(err, MS_EUSAGE, 0, "mirror requires --from");
-    rc = rc == MS_OK ? copy_standby_new_id(&follower->attachment.mirror_id, err) : rc;
-    rc = rc == MS_OK ? ctl_signals_open(&ctx->client.interrupt_fd, err) : rc;
+    MS_TRY_GOTO(out, arguments_has(arguments, OPTION_FROM)
+                         ? copy_source_login_init(&follower->source, arguments, err)
+                         : ms_err_set(err, MS_EUSAGE, 0, "mirror requires --from"));
+    MS_TRY_GOTO(out, copy_standby_new_id(&follower->attachment.mirror_id, err));
+    rc = ctl_signals_open(&ctx->client.interrupt_fd, err);
+out:
     client->interrupt_fd = ctx->client.interrupt_fd;
     client->ticker = ctx->client.ticker = (struct connection_ticker){print_if_due, follower};
     if (ctx->client.options.user == NULL && ctx->client.options.tls.cert == NULL &&

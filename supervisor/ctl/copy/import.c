@@ -64,12 +64,10 @@ static int end_export(const struct import *import, struct ms_err *err)
 static int write_record(struct import *import, const struct record_line *line, struct ms_err *err)
 {
     const struct client_lease lease = {.id = line->record.lease, .ttl_s = line->ttl_s};
-    int rc = lease_mirror_ensure(&import->leases, lease, err);
 
-    if (rc == MS_OK) {
-        rc = batch_add(&import->batch, &line->record, err);
-    }
-    return rc == MS_OK ? lease_mirror_renew(&import->leases, err) : rc;
+    MS_TRY(lease_mirror_ensure(&import->leases, lease, err));
+    MS_TRY(batch_add(&import->batch, &line->record, err));
+    return lease_mirror_renew(&import->leases, err);
 }
 
 static int import_line(struct import *import, struct bytes text, bool has_newline,
@@ -190,8 +188,8 @@ static int spool(int fd, int *out, struct ms_err *err)
     if (rc != MS_OK || size_bytes < SPOOL_MEMORY_BYTES) {
         return rc;
     }
-    rc = move_to_disk(out, err);
-    return rc == MS_OK ? copy(fd, *out, &size_bytes, INT64_MAX, err) : rc;
+    MS_TRY(move_to_disk(out, err));
+    return copy(fd, *out, &size_bytes, INT64_MAX, err);
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -257,13 +255,10 @@ int ctl_import(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     if (path == NULL && arguments_has(ctx->arguments, OPTION_FROM)) {
-        rc = arguments_forbid(ctx->arguments, OPTION(UNCHECKED), "--from", err);
-        return rc == MS_OK ? ctl_migrate(ctx, err) : rc;
+        MS_TRY(arguments_forbid(ctx->arguments, OPTION(UNCHECKED), "--from", err));
+        return ctl_migrate(ctx, err);
     }
-    rc = arguments_forbid(ctx->arguments, OPTIONS_MIGRATE, "a file import", err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(arguments_forbid(ctx->arguments, OPTIONS_MIGRATE, "a file import", err));
     if (path == NULL || strcmp(path, "-") == 0) {
         return import_from(ctx, STDIN_FILENO, err);
     }

@@ -20,22 +20,20 @@ static int schedule(struct lease_mirror *leases, const struct client_lease *leas
 
 int lease_mirror_ensure(struct lease_mirror *leases, struct client_lease lease, struct ms_err *err)
 {
-    int rc;
-
     if (lease.id == 0 ||
         json_object_getn(leases->due, (const char *)&lease.id, sizeof(lease.id)) != NULL) {
         return MS_OK;
     }
-    rc = client_lease_grant(&lease, leases->target, err);
-    return rc == MS_OK ? schedule(leases, &lease, err) : rc;
+    MS_TRY(client_lease_grant(&lease, leases->target, err));
+    return schedule(leases, &lease, err);
 }
 
 static int renew(struct lease_mirror *leases, uint64_t id, struct ms_err *err)
 {
     struct client_lease lease = {.id = id};
-    const int rc = client_lease_renew(&lease, leases->target, err);
 
-    return rc == MS_OK ? schedule(leases, &lease, err) : rc;
+    MS_TRY(client_lease_renew(&lease, leases->target, err));
+    return schedule(leases, &lease, err);
 }
 
 int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)

@@ -135,19 +135,19 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
     struct v3_import_lease grants[MS_IMPORT_ITEMS_MAX];
     uint64_t ttls_s[MS_IMPORT_ITEMS_MAX];
     size_t grant_count = 0;
-    int rc = count > 0 ? read_ttls(leases, ids, count, ttls_s, err) : MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+    MS_TRY(count > 0 ? read_ttls(leases, ids, count, ttls_s, err) : MS_OK);
+    for (size_t i = 0; i < count; i++) {
         const struct lease *lease = find(leases, ids[i]);
 
         if (is_live(lease) ? ttls_s[i] != 0 && ttls_s[i] != lease->ttl_s
                            : ttls_s[i] != 0 || have_keys) {
             grants[grant_count] = (struct v3_import_lease){
                 .id = (int64_t)ids[i], .ttl = MAX(ttls_s[i], 1), .action = V3_IMPORT_GRANT};
-            rc = remember(leases, &grants[grant_count++], ttls_s[i] == 0, err);
+            MS_TRY(remember(leases, &grants[grant_count++], ttls_s[i] == 0, err));
         }
     }
-    return rc == MS_OK ? copy_sink_write_leases(leases->sink, grants, grant_count, err) : rc;
+    return copy_sink_write_leases(leases->sink, grants, grant_count, err);
 }
 
 int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
@@ -196,9 +196,7 @@ static size_t make_distinct(uint64_t *ids, size_t count)
 
 int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (size_t at = 0; rc == MS_OK && at < keys->count;) {
+    for (size_t at = 0; at < keys->count;) {
         uint64_t ids[MS_IMPORT_ITEMS_MAX];
         size_t count = 0;
 
@@ -217,9 +215,9 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
                 ids[count++] = key->lease;
             }
         }
-        rc = grant(leases, ids, make_distinct(ids, count), true, err);
+        MS_TRY(grant(leases, ids, make_distinct(ids, count), true, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- ended leases ---- */

@@ -94,19 +94,17 @@ static int try_advertised(struct copy_members *members, const struct client *sou
     /* A password that is meant for TLS must not travel without it. */
     const char *scheme =
         strncmp(source->endpoints[0], "https", strlen("https")) == 0 ? "https" : "http";
-    int rc = MS_OK;
 
-    for (size_t i = 0;
-         rc == MS_OK && !members->at[index].is_reached && i < listed->client_urls.count; i++) {
+    for (size_t i = 0; !members->at[index].is_reached && i < listed->client_urls.count; i++) {
         char url[MS_CLIENT_URLS_BYTES];
 
         copy_text(url, sizeof(url), listed->client_urls.items[i]);
         if (strncmp(url, scheme, strlen(scheme)) == 0 && strchr(url, ',') == NULL &&
             !is_shared(list, url)) {
-            rc = try_url(members, source, url, true, err);
+            MS_TRY(try_url(members, source, url, true, err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int read_list(struct client *source, struct message *response, struct ms_err *err)
@@ -198,30 +196,26 @@ void copy_members_fini(struct copy_members *members)
 static int compare_revisions(const struct copy_source pair[2], struct ms_err *err)
 {
     struct page now = {0};
-    int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < 3; i++) {
+    for (size_t i = 0; i < 3; i++) {
         const uint64_t earlier = now.revision;
 
-        rc = copy_source_probe(&pair[i % 2], &now, err);
-        if (rc == MS_OK && now.revision < earlier) {
-            rc = ms_err_set(err, MS_ECORRUPT, 0, "revisions");
+        MS_TRY(copy_source_probe(&pair[i % 2], &now, err));
+        if (now.revision < earlier) {
+            return ms_err_set(err, MS_ECORRUPT, 0, "revisions");
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int request_hash(struct client *member, uint64_t revision, uint64_t *latest,
                         struct v3_hash_kv_response *out, struct ms_err *err)
 {
-    const int rc = client_invoke(member, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV,
-                                 &(struct v3_hash_kv_request){.revision = (int64_t)revision}, err);
-
-    if (rc == MS_OK) {
-        *out = *(const struct v3_hash_kv_response *)member->response.fields;
-        *latest = out->header != NULL ? (uint64_t)out->header->revision : 0;
-    }
-    return rc;
+    MS_TRY(client_invoke(member, CLIENT_IDEMPOTENT, V3_CALL_HASH_KV,
+                         &(struct v3_hash_kv_request){.revision = (int64_t)revision}, err));
+    *out = *(const struct v3_hash_kv_response *)member->response.fields;
+    *latest = out->header != NULL ? (uint64_t)out->header->revision : 0;
+    return MS_OK;
 }
 
 /*
@@ -304,9 +298,10 @@ static int compare_users(const struct copy_source pair[2], bool is_thorough, str
     if (rc != MS_OK || count > QUICK_NAMES_MAX) {
         return rc;
     }
-    rc = copy_auth_list(pair[0].client, &states[0], err);
-    rc = rc == MS_OK ? copy_auth_list(pair[1].client, &states[1], err) : rc;
-    rc = rc == MS_OK ? copy_auth_diff(&states[0], &states[1], reject_change, NULL, err) : rc;
+    MS_TRY_GOTO(out, copy_auth_list(pair[0].client, &states[0], err));
+    MS_TRY_GOTO(out, copy_auth_list(pair[1].client, &states[1], err));
+    rc = copy_auth_diff(&states[0], &states[1], reject_change, NULL, err);
+out:
     ms_auth_fini(&states[0]);
     ms_auth_fini(&states[1]);
     return rc;

@@ -11,12 +11,12 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
 {
     const bool is_once = arguments_has(ctx->arguments, OPTION_ONCE);
     struct follower follower;
-    int rc = follower_init(&follower, ctx, err);
+    int rc;
 
-    rc = rc == MS_OK ? follower_run(&follower, is_once, err) : rc;
-    if (rc == MS_OK) {
-        follower_set_state(&follower, is_once ? "synchronized" : "stopped");
-    }
+    MS_TRY_GOTO(out, follower_init(&follower, ctx, err));
+    MS_TRY_GOTO(out, follower_run(&follower, is_once, err));
+    follower_set_state(&follower, is_once ? "synchronized" : "stopped");
+out:
     follower_fini(&follower);
     return rc;
 }

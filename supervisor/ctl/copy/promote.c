@@ -86,24 +86,16 @@ int ctl_mirror_demote(struct command_context *ctx, struct ms_err *err)
     struct ms_import request = {.mirror.action = MS_MIRROR_DEMOTE};
     struct copy_standby standby = {.revision = 0};
     uint64_t *source_id = &request.mirror.position.source_id;
-    int rc = copy_standby_new_id(&request.mirror.position.mirror_id, err);
 
-    if (rc == MS_OK) {
-        rc = copy_attach_check_endpoints(&ctx->client, err);
-    }
-    if (rc == MS_OK) {
-        rc = arguments_has(ctx->arguments, OPTION_FROM)
-                 ? read_source_id(ctx, source_id, err)
-                 : arguments_forbid(ctx->arguments, OPTIONS_SOURCE, "a demotion without --from",
-                                    err);
-    }
-    if (rc == MS_OK) {
-        rc = copy_standby_call(&ctx->client, &request, &standby, err);
-    }
-    if (rc == MS_OK) {
-        output_fields(&ctx->output, json_pack("{ss so so}", "state", "demoted", "revision",
-                                              message_number(standby.revision), "source_cluster_id",
-                                              json_sprintf("%" PRIx64, *source_id)));
-    }
-    return rc;
+    MS_TRY(copy_standby_new_id(&request.mirror.position.mirror_id, err));
+    MS_TRY(copy_attach_check_endpoints(&ctx->client, err));
+    MS_TRY(
+        arguments_has(ctx->arguments, OPTION_FROM)
+            ? read_source_id(ctx, source_id, err)
+            : arguments_forbid(ctx->arguments, OPTIONS_SOURCE, "a demotion without --from", err));
+    MS_TRY(copy_standby_call(&ctx->client, &request, &standby, err));
+    output_fields(&ctx->output, json_pack("{ss so so}", "state", "demoted", "revision",
+                                          message_number(standby.revision), "source_cluster_id",
+                                          json_sprintf("%" PRIx64, *source_id)));
+    return MS_OK;
 }

@@ -71,16 +71,14 @@ static int check_etcd(const struct copier *copier, struct copy_activity *activit
 {
     char note[MS_STANDBY_NOTE_BYTES_MAX + 1];
     struct copy_members members = {0};
-    int rc = copy_members_find(&members, copier->source.client, true, findings, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        copy_preflight_inspect(copier->source.client, &members, copier->sink.client, findings);
-    }
-    rc = rc == MS_OK ? shutdown_describe(&members, note, err) : rc;
-    rc = rc == MS_OK ? shutdown_check_peers(&members, findings, err) : rc;
-    rc = rc == MS_OK ? copy_members_compare(&members, true, copier->source.bytes_per_s, activity,
-                                            findings, err)
-                     : rc;
+    MS_TRY_GOTO(out, copy_members_find(&members, copier->source.client, true, findings, err));
+    copy_preflight_inspect(copier->source.client, &members, copier->sink.client, findings);
+    MS_TRY_GOTO(out, shutdown_describe(&members, note, err));
+    MS_TRY_GOTO(out, shutdown_check_peers(&members, findings, err));
+    rc = copy_members_compare(&members, true, copier->source.bytes_per_s, activity, findings, err);
+out:
     copy_members_fini(&members);
     return rc;
 }
@@ -88,15 +86,12 @@ static int check_etcd(const struct copier *copier, struct copy_activity *activit
 static int compare_keys(struct follower *follower, struct ms_err *err)
 {
     struct copy_verifier *verifier = &follower->verifier;
-    int rc = MS_OK;
 
-    while (rc == MS_OK && verifier->passes == 0) {
-        rc = client_pause(follower->copier.source.client, verifier->due_at, err);
-        rc = rc == MS_OK
-                 ? copy_verifier_step(verifier, &follower->copier, true, &follower->activity, err)
-                 : rc;
+    while (verifier->passes == 0) {
+        MS_TRY(client_pause(follower->copier.source.client, verifier->due_at, err));
+        MS_TRY(copy_verifier_step(verifier, &follower->copier, true, &follower->activity, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int check_data(struct follower *follower, const struct copy_standby *standby,

@@ -31,9 +31,10 @@ static int take(struct seed *seed, size_t len_bytes, struct bytes *out, struct m
     bool is_at_end = false;
     int rc = MS_OK;
 
-    while (rc == MS_OK && !is_at_end && buffer_peek(&seed->input).len_bytes < len_bytes) {
-        rc = buffer_read(&seed->input, seed->snapshot.fd, &is_at_end, err);
+    while (!is_at_end && buffer_peek(&seed->input).len_bytes < len_bytes) {
+        MS_TRY_GOTO(out, buffer_read(&seed->input, seed->snapshot.fd, &is_at_end, err));
     }
+out:
     *out = buffer_take(&seed->input, len_bytes);
     seed->activity->done += out->len_bytes;
     return rc;
@@ -224,12 +225,10 @@ int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *ac
 
 static int skip_through(struct seed *seed, uint64_t revision, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    while (rc == MS_OK && has_old_key(seed) && seed->item.mod_revision <= revision) {
-        rc = next_item(seed, err);
+    while (has_old_key(seed) && seed->item.mod_revision <= revision) {
+        MS_TRY(next_item(seed, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Compares the events after sink->compact_revision, and raises that if it cannot get to the end. */

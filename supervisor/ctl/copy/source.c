@@ -105,19 +105,14 @@ int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, si
 {
     const struct v3_lease_leases_response *response;
     struct page now;
+
     /*
      * An etcd member lists leases from its local state, which may be stale. The probe is a
      * linearizable read, so it makes the member catch up first.
      */
-    int rc = copy_source_probe(source, &now, err);
-
-    if (rc == MS_OK) {
-        rc = client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_LEASES,
-                           &(struct v3_lease_leases_request){}, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(copy_source_probe(source, &now, err));
+    MS_TRY(client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_LEASES,
+                         &(struct v3_lease_leases_request){}, err));
     response = source->client->response.fields;
     *ids = calloc(response->leases.count + 1, sizeof(**ids));
     if (*ids == NULL) {
@@ -154,11 +149,11 @@ int copy_source_count_names(const struct copy_source *source, size_t *count, str
 {
     struct client_names users;
     struct client_names roles = {0};
-    int rc = client_auth_list(source->client, true, &users, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = client_auth_list(source->client, false, &roles, err);
-    }
+    MS_TRY_GOTO(out, client_auth_list(source->client, true, &users, err));
+    rc = client_auth_list(source->client, false, &roles, err);
+out:
     *count = users.count + roles.count;
     client_names_fini(&roles);
     client_names_fini(&users);

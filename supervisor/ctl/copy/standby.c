@@ -63,14 +63,12 @@ int copy_standby_attach(struct copy_sink *sink, uint64_t mirror_id, struct copy_
             .action = MS_MIRROR_ATTACH,
             .epoch = standby->state.epoch,
             .position = {.mirror_id = mirror_id, .source_id = standby->state.position.source_id}}};
-    const int rc = copy_standby_call(sink->client, &request, standby, err);
 
-    if (rc == MS_OK) {
-        sink->epoch = standby->state.epoch;
-        sink->position = standby->state.position;
-        sink->compact_revision = 0;
-    }
-    return rc;
+    MS_TRY(copy_standby_call(sink->client, &request, standby, err));
+    sink->epoch = standby->state.epoch;
+    sink->position = standby->state.position;
+    sink->compact_revision = 0;
+    return MS_OK;
 }
 
 int copy_standby_disarm(struct client *client, struct ms_err *err)

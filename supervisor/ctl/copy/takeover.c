@@ -68,12 +68,10 @@ static int roll_back(struct takeover *takeover, int status, struct ms_err *err)
 /* Starts a new epoch without MS_STANDBY_DRAINED, so that no running takeover can promote. */
 static int revoke_drained(struct takeover *takeover, struct ms_err *err)
 {
-    int rc = copy_standby_read(takeover->sink->client, &takeover->standby, err);
-
-    rc = rc == MS_OK ? copy_standby_attach(takeover->sink, takeover->follower.attachment.mirror_id,
-                                           &takeover->standby, err)
-                     : rc;
-    return rc == MS_OK ? takeover_store_step(takeover, MS_STANDBY_FENCING, err) : rc;
+    MS_TRY(copy_standby_read(takeover->sink->client, &takeover->standby, err));
+    MS_TRY(copy_standby_attach(takeover->sink, takeover->follower.attachment.mirror_id,
+                               &takeover->standby, err));
+    return takeover_store_step(takeover, MS_STANDBY_FENCING, err);
 }
 
 static int abort_takeover(struct takeover *takeover, struct ms_err *err)
@@ -284,7 +282,6 @@ static int run(struct takeover *takeover, struct ms_err *err)
 {
     const bool is_abort = takeover->is_abort;
     const int status = copy_standby_read(takeover->sink->client, &takeover->standby, err);
-    int rc;
 
     if (status == MS_EUNAVAILABLE && is_abort) {
         return takeover_advise(
@@ -309,15 +306,12 @@ static int run(struct takeover *takeover, struct ms_err *err)
             err, MS_EBUSY, 0,
             "it is too late to abort: the target has been promoted, and accepts writes; move its data back with \"etcdctl snapshot save\"");
     }
-    rc = is_abort ? abort_takeover(takeover, err) : check_readiness(takeover, true, err);
-    if (rc == MS_OK &&
-        takeover->standby.state.position.mirror_id == takeover->follower.attachment.mirror_id) {
+    MS_TRY(is_abort ? abort_takeover(takeover, err) : check_readiness(takeover, true, err));
+    if (takeover->standby.state.position.mirror_id == takeover->follower.attachment.mirror_id) {
         (void)fputs("the standby no longer follows the source; start the mirror again\n", stderr);
     }
-    if (rc == MS_OK) {
-        follower_set_state(&takeover->follower, is_abort ? "aborted" : "ready");
-    }
-    return rc;
+    follower_set_state(&takeover->follower, is_abort ? "aborted" : "ready");
+    return MS_OK;
 }
 
 int ctl_mirror_takeover(struct command_context *ctx, struct ms_err *err)

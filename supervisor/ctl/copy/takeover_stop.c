@@ -101,17 +101,16 @@ static int start_program(struct takeover *takeover, struct ms_err *err)
 static int reap_program(struct takeover *takeover, struct ms_err *err)
 {
     struct child *program = &takeover->program.child;
-    int rc;
 
     if (program->pid == 0 || child_is_running(program)) {
         return MS_OK;
     }
-    rc = child_reap(program, err);
-    if (rc == MS_OK && program->status != 0) {
+    MS_TRY(child_reap(program, err));
+    if (program->status != 0) {
         (void)fprintf(stderr, "warning: %s exited with status %d\n",
                       takeover->follower.ctx->arguments->program[0], program->status);
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Says what the takeover has been waiting for. Fails if only the operator can end the wait. */

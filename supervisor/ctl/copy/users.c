@@ -62,17 +62,17 @@ static int read_revisions(const struct copy_users *users, bool polls, struct rev
                           struct ms_err *err)
 {
     const struct client_options *login = &users->sink->client->options;
-    int rc = copy_source_auth_state(users->source, &out->source, &out->source_has_auth, err);
 
-    if (rc == MS_OK && out->source == 0 && polls) {
-        rc = poll_revision(users->source, out, err);
+    MS_TRY(copy_source_auth_state(users->source, &out->source, &out->source_has_auth, err));
+    if (out->source == 0 && polls) {
+        MS_TRY(poll_revision(users->source, out, err));
     }
-    if (rc == MS_OK && out->source_has_auth && login->user == NULL && login->tls.cert == NULL) {
+    if (out->source_has_auth && login->user == NULL && login->tls.cert == NULL) {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "the source requires authentication, so the standby will too; use "
                           "--user to name a user of the source who has the root role");
     }
-    return rc == MS_OK ? read_target_revision(users, &out->target, err) : rc;
+    return read_target_revision(users, &out->target, err);
 }
 
 static int read_wanted(struct copy_users *users, uint64_t revision, struct ms_err *err)
@@ -208,18 +208,15 @@ static int copy(struct copy_users *users, struct revisions *now, struct ms_err *
 {
     struct ms_standby_position *position = &users->sink->position;
     struct pass pass = {.users = users};
-    int rc = read_wanted(users, now->source, err);
 
-    if (rc == MS_OK && users->source->is_etcd &&
+    MS_TRY(read_wanted(users, now->source, err));
+    if (users->source->is_etcd &&
         (now->target % 2 == 1 ||
          ms_auth_find(&users->wanted, MS_AUTH_ADD_USER, MS_AUTH_ROOT) != NULL)) {
-        rc = check_not_fenced(users->source, err);
+        MS_TRY(check_not_fenced(users->source, err));
     }
-    rc = rc == MS_OK ? run_pass(&pass, err) : rc;
-    rc = rc == MS_OK ? read_target_revision(users, &now->target, err) : rc;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(run_pass(&pass, err));
+    MS_TRY(read_target_revision(users, &now->target, err));
     users->difference = pass.difference;
     position->auth_fingerprint = fingerprint_of(now) | (pass.difference != NULL ? INEXACT : 0);
     position->flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
@@ -266,14 +263,11 @@ int copy_users_try(struct copy_users *users, struct copy_findings *findings, str
 {
     struct pass pass = {.users = users, .is_trial = true};
     struct revisions now = {0};
-    int rc = read_revisions(users, true, &now, err);
 
-    if (rc == MS_OK && !is_current(users, &now, true)) {
-        rc = read_wanted(users, now.source, err);
-        rc = rc == MS_OK ? run_pass(&pass, err) : rc;
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(read_revisions(users, true, &now, err));
+    if (!is_current(users, &now, true)) {
+        MS_TRY(read_wanted(users, now.source, err));
+        MS_TRY(run_pass(&pass, err));
     }
     if (pass.difference != NULL) {
         copy_report(findings, COPY_FORCIBLE, "%s", pass.difference);

@@ -141,13 +141,13 @@ int copy_verifier_check_state(struct copier *copier, struct copy_findings *findi
                               struct ms_err *err)
 {
     bool has_leases = false;
-    int rc = copy_leases_compare(&copier->leases, &has_leases, err);
 
-    if (rc == MS_OK && !has_leases) {
+    MS_TRY(copy_leases_compare(&copier->leases, &has_leases, err));
+    if (!has_leases) {
         copy_report(findings, COPY_FORCIBLE, "the standby's leases differ from the source's");
     }
-    rc = rc == MS_OK ? copier_read_floor(copier, copier->sink.client, err) : rc;
-    return rc == MS_OK ? copy_verifier_check_floor(copier, findings, err) : rc;
+    MS_TRY(copier_read_floor(copier, copier->sink.client, err));
+    return copy_verifier_check_floor(copier, findings, err);
 }
 
 void copy_verifier_fini(struct copy_verifier *verifier)

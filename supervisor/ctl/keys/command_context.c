@@ -104,16 +104,15 @@ struct query command_context_range(const struct command_context *ctx, bool is_pr
 int command_context_read_input(struct buffer *input, struct ms_err *err)
 {
     bool is_at_end = false;
-    int rc = MS_OK;
 
     *input = (struct buffer){.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     if (isatty(STDIN_FILENO) == 1) {
         (void)fputs("reading from standard input; press Ctrl-D to finish\n", stderr);
     }
-    while (rc == MS_OK && !is_at_end) {
-        rc = buffer_read(input, STDIN_FILENO, &is_at_end, err);
+    while (!is_at_end) {
+        MS_TRY(buffer_read(input, STDIN_FILENO, &is_at_end, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err)

@@ -21,18 +21,15 @@ int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
 {
     const char *text = ctx->arguments->operands[0];
     struct client_lease lease = {0};
-    int rc;
 
     if (!ms_decimal_parse(text, strlen(text), &lease.ttl_s) || lease.ttl_s == 0 ||
         lease.ttl_s > OPTION_SECONDS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "SECONDS must be a number from 1 to %" PRIu64,
                           OPTION_SECONDS_MAX);
     }
-    rc = client_lease_grant(&lease, &ctx->client, err);
-    if (rc == MS_OK) {
-        output_fields(&ctx->output, fields_of(&lease));
-    }
-    return rc;
+    MS_TRY(client_lease_grant(&lease, &ctx->client, err));
+    output_fields(&ctx->output, fields_of(&lease));
+    return MS_OK;
 }
 
 int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
@@ -92,9 +89,9 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
 int ctl_lease_show(struct command_context *ctx, struct ms_err *err)
 {
     uint64_t id;
-    int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
-    return rc == MS_OK ? show_lease(ctx, id, true, err) : rc;
+    MS_TRY(command_context_parse_lease(ctx->arguments->operands[0], &id, err));
+    return show_lease(ctx, id, true, err);
 }
 
 int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
@@ -116,14 +113,10 @@ int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 int ctl_lease_revoke(struct command_context *ctx, struct ms_err *err)
 {
     uint64_t id;
-    int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
-    if (rc == MS_OK) {
-        rc = client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_LEASE_REVOKE,
-                           &(struct v3_lease_revoke_request){.id = (int64_t)id}, err);
-    }
-    if (rc == MS_OK) {
-        output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
-    }
-    return rc;
+    MS_TRY(command_context_parse_lease(ctx->arguments->operands[0], &id, err));
+    MS_TRY(client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_LEASE_REVOKE,
+                         &(struct v3_lease_revoke_request){.id = (int64_t)id}, err));
+    output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
+    return MS_OK;
 }

@@ -73,15 +73,14 @@ static int hold_without_program(struct command_context *ctx, struct client_mutex
     const struct record own = {
         .key = bytes_of(mutex->key), .mod_revision = mutex->revision, .lease = mutex->lease.id};
     int number;
-    int rc;
 
     if (ctx->output.format == OUTPUT_JSON) {
         output_row(&ctx->output, &own, false);
     } else {
         (void)puts(mutex->key);
     }
-    rc = output_flush(&ctx->output, err);
-    return rc == MS_OK ? hold_until(mutex, CLIENT_NEVER, &number, err) : rc;
+    MS_TRY(output_flush(&ctx->output, err));
+    return hold_until(mutex, CLIENT_NEVER, &number, err);
 }
 
 static struct ms_instant next_job_poll(void)
@@ -264,11 +263,10 @@ int ctl_lock(struct command_context *ctx, struct ms_err *err)
 int ctl_elect(struct command_context *ctx, struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
-    int rc;
 
     if (arguments->operands[1] != NULL) {
-        rc = arguments_forbid(arguments, OPTION(FOLLOW), "a VALUE", err);
-        return rc == MS_OK ? with_prefix(ctx, contend, err) : rc;
+        MS_TRY(arguments_forbid(arguments, OPTION(FOLLOW), "a VALUE", err));
+        return with_prefix(ctx, contend, err);
     }
     if (arguments->program != NULL || (arguments->given & (OPTION(TTL) | OPTION(WAIT))) != 0) {
         return ms_err_set(err, MS_EUSAGE, 0,

@@ -35,10 +35,9 @@ static int run_program(struct command_context *ctx, const struct record *change,
                       change->mod_revision);
         return MS_OK;
     }
-    rc = child_start(&child, &options, err);
-    if (rc == MS_OK) {
-        rc = child_reap(&child, err);
-    }
+    MS_TRY_GOTO(out, child_start(&child, &options, err));
+    rc = child_reap(&child, err);
+out:
     ctx->exit_status = child.status;
     return rc;
 }

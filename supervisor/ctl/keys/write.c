@@ -41,11 +41,9 @@ static int put_with_new_lease(struct command_context *ctx, struct bytes value, s
 {
     struct client_lease lease = {.ttl_s = ctx->arguments->number[OPTION_TTL]};
     struct ms_err why;
-    int rc = client_lease_grant(&lease, &ctx->client, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(client_lease_grant(&lease, &ctx->client, err));
     rc = put(ctx, value, lease.id, err);
     if ((rc == MS_EBUSY || rc == MS_EINVAL) &&
         client_lease_revoke(&lease, &ctx->client, &why) != MS_OK) {
@@ -112,7 +110,6 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
 {
     const char *key = ctx->arguments->operands[0];
     uint64_t deleted = 0;
-    int rc;
 
     /*
      * Reject an empty key, which an unset shell variable can produce by accident. With --prefix, an
@@ -121,16 +118,13 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
     if (key[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
-    rc = delete_keys(ctx, &deleted, err);
-    if (rc == MS_OK && deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "key %s not found", key);
+    MS_TRY(delete_keys(ctx, &deleted, err));
+    if (deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
+        return ms_err_set(err, MS_ENOENT, 0, "key %s not found", key);
     }
-    if (rc == MS_OK) {
-        output_fields(
-            &ctx->output,
-            with_revision(json_pack("{so}", "deleted", message_number(deleted)), &ctx->client));
-    }
-    return rc;
+    output_fields(&ctx->output, with_revision(json_pack("{so}", "deleted", message_number(deleted)),
+                                              &ctx->client));
+    return MS_OK;
 }
 
 /* ---- txn ------------------------------------------------------------------------------------- */
