@@ -12,6 +12,7 @@
 #  - Only the core of raftd's node knows the whole node.
 #  - Every mutation (tests/*/mutations/) still applies to the source.
 #  - The text follows the rules of check_text.py: vocabulary, function comments, links and paths.
+#  - The code follows the rules of check_code.py: one error style and one codec style.
 set -u
 build=$1
 compile=$2
@@ -122,6 +123,7 @@ for test in $(sed -n 's/^@@ \([^ ]*\).*/\1/p' tests/unit/mutations/*.mutation); 
     [ -f "tests/unit/${test}_test.c" ] || fail "a mutation names the unit test $test, which does not exist"
 done
 tests/lint/check_text.py || status=1
+tests/lint/check_code.py $components || status=1
 
 [ $status -eq 0 ] && echo "check: all source rules pass"
 exit $status

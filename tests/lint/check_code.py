@@ -1,0 +1,52 @@
+#!/usr/bin/env python3
+"""Checks that production code has one error style and one codec style. See CONTRIBUTING.md.
+
+The arguments are source files or directories. Each violation is printed as "FILE:LINE: message".
+"""
+import pathlib
+import re
+import sys
+
+from check_text import C_COMMENT_OR_LITERAL, blank
+
+CHAIN = "a chain of statuses; use MS_TRY(), or MS_TRY_GOTO() for cleanup"
+OFFSET = "a byte offset; describe the format on a struct ms_wire"
+RULES = [
+    (r"\b(\w+) == MS_OK\s+(?:&&[^;?{]*)?\?[^;]*:\s+\1\b", CHAIN),
+    (r"\b(\w+) != MS_OK\s+(?:\|\|[^;?{]*)?\? \1\s+:", CHAIN),
+    # A step that runs only if an earlier one has succeeded.
+    (r"^( +)(?:\} else )?if \([^{;]*?\b(\w+) == MS_OK(?!\s+\|\|)[^{;]*\{\n(?:\1 .*\n|\n)*?\1 +\2 =\s", CHAIN),
+    (r"\b(?:for \([^;]*;|while \()[^{;]*?\brc == MS_OK", CHAIN),
+    (r"^ +(?:const )?(?:int )?(\w+) =\s[^;]*;\s+if \(\1 != MS_OK\) \{\s+return \1;", "use MS_TRY()"),
+    (r"^ +(?:int )?rc =\s[^;]*;\s+if \(rc != MS_OK\) \{\s+goto ", "use MS_TRY_GOTO()"),
+    (r"\bms_[lb]e_(?:get|put)_u\d+\((?:[^(),]|\([^()]*\))*\+\s+(?:\d+|[A-Z_0-9]*(?:OFFSET\w*|_AT))\b(?! \*)", OFFSET),
+]
+FUNCTION = re.compile(r"^\{\n.*?^\}", re.MULTILINE | re.DOTALL)
+
+
+def check(text):
+    """Yields (offset in the text, message)."""
+    code = C_COMMENT_OR_LITERAL.sub(blank, text)
+    for pattern, message in RULES:
+        for match in re.finditer(pattern, code, re.MULTILINE):
+            yield match.start(), message
+    for function in FUNCTION.finditer(code):
+        # MS_TRY() hides a return, which is easily overlooked between a jump and its label.
+        if match := re.search(r"(?:MS_TRY_GOTO\(\s*|goto )(\w+).*?(MS_TRY\().*^\1:", function[0], re.M | re.S):
+            yield function.start() + match.start(2), f"MS_TRY() skips the cleanup at {match[1]}"
+
+
+def main():
+    status = 0
+    for top in map(pathlib.Path, sys.argv[1:]):
+        for path in sorted(top.rglob("*.[ch]")) if top.is_dir() else [top]:
+            text = path.read_text(encoding="utf-8")
+            for offset, message in sorted(check(text)):
+                line = text.count("\n", 0, offset) + 1
+                print(f"{path}:{line}: {message}")
+                status = 1
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())
