@@ -1,5 +1,5 @@
 /*
- * Routes snapshot requests from the supervisor and the apids to the checkpointer, and routes the
+ * Routes snapshot requests from the supervisor and the apids to the reclaimer, and routes the
  * snapshots back.
  */
 #ifndef METASTORE_STORAGED_NODE_BACKUP_ROUTER_H
@@ -16,7 +16,7 @@ struct backup_router_options {
     int epoll_fd;
     const struct applier *applier;
     const struct snapshot_files *files;
-    struct snapshot_requests *requests;         /* the queue that the checkpointer serves */
+    struct snapshot_requests *requests;         /* the queue that the reclaimer serves */
     struct api_backups *backups;                /* receives the snapshots of the apids */
     struct snapshot_requests_events supervisor; /* receives all other snapshots */
 };
@@ -34,7 +34,7 @@ void backup_router_request(struct backup_router *router,
                            const struct ms_control_take_snapshot *request);
 
 /*
- * Returns true if an apid has requested a backup since the last call. The checkpointer must then
+ * Returns true if an apid has requested a backup since the last call. The reclaimer must then
  * run again.
  */
 bool backup_router_take_wakeup(struct backup_router *router);

@@ -92,7 +92,7 @@ static int start_install(struct install *install, const struct ms_apply_snapshot
         *more = true;
         return MS_OK;
     }
-    (void)checkpointer_pause(install->options.checkpointer);
+    (void)reclaimer_pause(install->options.reclaimer);
     rc = installer_start(install->options.installer, wanted->index, wanted->term, &cause);
     return rc == MS_OK ? MS_OK : install_failed(rc, &cause, err);
 }

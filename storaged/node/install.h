@@ -14,14 +14,14 @@
 
 #include "common/base/exit_codes.h"
 #include "storaged/node/raftd_links.h"
-#include "storaged/space/checkpointer.h"
+#include "storaged/space/reclaimer.h"
 #include "storaged/startup/installer.h"
 
 /* All pointers are borrowed. */
 struct install_options {
     struct installer *installer; /* builds the new state in the background */
     struct applier *applier;
-    struct checkpointer *checkpointer;
+    struct reclaimer *reclaimer;
     struct raftd_links *links;
     struct log_store *store; /* used only for reading */
     /* called if raftd has violated the protocol; its links are already closing */

@@ -114,7 +114,7 @@ static int create_parts(struct store_node *node, struct ms_err *err)
                                                 .files = node->parts.files,
                                                 .received = node->parts.received,
                                                 .quarantine = &node->parts.quarantine};
-    struct checkpointer_options checkpointer = {
+    struct reclaimer_options reclaimer = {
         .config = node->options.config,
         .page = node->options.page,
         .files = node->parts.files,
@@ -147,12 +147,12 @@ static int create_parts(struct store_node *node, struct ms_err *err)
     MS_TRY(applier_create(&applier, &node->applier, err));
     leases.applier = node->applier;
     MS_TRY(lease_expiry_create(&leases, &node->leases, err));
-    checkpointer.applier = node->applier;
-    checkpointer.out = node->out;
-    checkpointer.log = node->log;
-    MS_TRY(checkpointer_create(&checkpointer, &node->checkpointer, err));
-    MS_TRY(node_events_watch(node->epoll_fd, checkpointer_fd(node->checkpointer),
-                             NODE_EVENT_SNAPSHOT, err));
+    reclaimer.applier = node->applier;
+    reclaimer.out = node->out;
+    reclaimer.log = node->log;
+    MS_TRY(reclaimer_create(&reclaimer, &node->reclaimer, err));
+    MS_TRY(
+        node_events_watch(node->epoll_fd, reclaimer_fd(node->reclaimer), NODE_EVENT_SNAPSHOT, err));
     return create_archiver(node, err);
 }
 
@@ -171,7 +171,7 @@ static void connect_parts(struct store_node *node)
     raftd_links_init(&node->links, node->applier, node->log);
     node->install.options = (struct install_options){.installer = node->installer,
                                                      .applier = node->applier,
-                                                     .checkpointer = node->checkpointer,
+                                                     .reclaimer = node->reclaimer,
                                                      .links = &node->links,
                                                      .store = node->parts.store,
                                                      .report_peer = options->report_peer,
@@ -180,7 +180,7 @@ static void connect_parts(struct store_node *node)
         .config = options->config, .page = options->page, .applier = node->applier};
     node->write_stall.options = (struct write_stall_options){.config = options->config,
                                                              .applier = node->applier,
-                                                             .checkpointer = node->checkpointer,
+                                                             .reclaimer = node->reclaimer,
                                                              .log = node->log,
                                                              .metrics = options->metrics};
     node->publisher.options = (struct publisher_options){.config = options->config,
@@ -306,7 +306,7 @@ static void close_node(struct store_node *node, bool stopped, uint64_t checkpoin
     checker_destroy(node->checker);
     repair_destroy(node->repair);
     log_reread_fini(&node->log_reread);
-    checkpointer_destroy(node->checkpointer);
+    reclaimer_destroy(node->reclaimer);
     log_thread_stop(node->log);
     if (node->is_log_corrupt) {
         log_mark_set_flag(&node->parts.mark, LOG_MARK_CORRUPT, true);

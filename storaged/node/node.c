@@ -79,8 +79,7 @@ static int switch_state(struct store_node *node, struct installer_outcome *built
     node->compacting = false;
     epoch = state_dir_switch(node->parts.state_dir, &built->location);
     applier_switch(node->applier, built->engine, built->apply);
-    checkpointer_switch(node->checkpointer, built->engine,
-                        built->is_file_deleted ? NULL : &built->file);
+    reclaimer_switch(node->reclaimer, built->engine, built->is_file_deleted ? NULL : &built->file);
     rc = lease_expiry_switch(node->leases, built->engine, built->apply, err);
     engine_info = engine_info_of(&node->parts, node->options.config->id);
     node->api.reads.engine = node->parts.engine;
@@ -114,8 +113,7 @@ static int run_install(struct store_node *node, bool *more, struct ms_err *err)
      * snapshot. Cancel both. The switch to the new state must wait until they have ended.
      */
     is_hash_idle = checker_cancel(node->checker);
-    if (checkpointer_pause(node->checkpointer) && is_hash_idle &&
-        !repair_uses_engine(node->repair)) {
+    if (reclaimer_pause(node->reclaimer) && is_hash_idle && !repair_uses_engine(node->repair)) {
         *more = true;
         return switch_state(node, built, err);
     }
@@ -196,14 +194,14 @@ static bool hashing_delays_writes(const struct store_node *node, struct ms_insta
     engine_stats(node->parts.engine, &stats);
     return stats.compacted_to + 1 < applier_meta(node->applier)->compact_revision &&
            (stats.memory_full || node->write_stall.log_full ||
-            checkpointer_needs_write_stall(node->checkpointer, now));
+            reclaimer_needs_write_stall(node->reclaimer, now));
 }
 
 static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 {
     struct ms_err cause;
 
-    return checkpointer_take_corruption(node->checkpointer, &cause) && node_confirm_corruption(node)
+    return reclaimer_take_corruption(node->reclaimer, &cause) && node_confirm_corruption(node)
                ? node_restart_for_repair(node, "writing a snapshot", &cause, err)
                : MS_OK;
 }
@@ -230,7 +228,7 @@ void node_enforce_restrictions(struct store_node *node)
     node->api.halt = restrictions.outage;
     node->api.withholds_auth = restrictions.withholds_auth;
     if (is_quarantined) {
-        (void)checkpointer_pause(node->checkpointer);
+        (void)reclaimer_pause(node->reclaimer);
         (void)ms_err_set(&err, MS_EUNAVAILABLE, 0,
                          "this member's state has diverged; take the backup from another member");
         snapshot_requests_fail(&node->snapshot_requests, UINT64_MAX, &err);
@@ -242,7 +240,7 @@ void node_enforce_restrictions(struct store_node *node)
     }
 }
 
-/* Must run before the checkpointer, so that no snapshot is written of a state that has diverged. */
+/* Must run before the reclaimer, so that no snapshot is written of a state that has diverged. */
 static int run_check_and_repair(struct store_node *node, struct ms_instant now, struct ms_err *err)
 {
     int rc;
@@ -349,13 +347,13 @@ static int collect_log(struct store_node *node, struct ms_err *err)
     }
     if (events.space_changed) {
         write_stall_set_log_full(&node->write_stall, events.full, &events.full_reason);
-        checkpointer_log_full(node->checkpointer, events.full);
+        reclaimer_log_full(node->reclaimer, events.full);
     }
     if (events.is_repaired) {
         repair_on_log_repaired(node->repair);
     }
     if (events.snapshot_recorded) {
-        checkpointer_log_compacted(node->checkpointer);
+        reclaimer_log_compacted(node->reclaimer);
     }
     raftd_links_on_log_dropped(&node->links, events.dropped);
     return MS_OK;
@@ -434,7 +432,7 @@ static int process_events(struct store_node *node, struct ms_instant now, bool *
             rc = collect_log(node, err);
             break;
         case NODE_EVENT_SNAPSHOT:
-            checkpointer_collect(node->checkpointer, now);
+            reclaimer_collect(node->reclaimer, now);
             break;
         case NODE_EVENT_REVERIFY:
             snapshot_outgoing_collect(node->out);
@@ -479,7 +477,7 @@ int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err
         return node_fail(node, MS_EXIT_INTERNAL, rc);
     }
     publisher_publish_store(&node->publisher);
-    checkpointer_run(node->checkpointer, now);
+    reclaimer_run(node->reclaimer, now);
     archiver_run(&node->archiver, node->api.halt != MS_OUTAGE_NONE, now);
     node_update_write_limits(node, now);
     were_initialized = api_links_all_initialized(&node->api);

@@ -19,8 +19,8 @@
 #include "storaged/node/raftd_links.h"
 #include "storaged/node/state_reread.h"
 #include "storaged/raft_link/applier.h"
-#include "storaged/space/checkpointer.h"
 #include "storaged/space/quota.h"
+#include "storaged/space/reclaimer.h"
 #include "storaged/space/write_stall.h"
 #include "storaged/startup/log_reread.h"
 #include "storaged/startup/recovery.h"
@@ -36,7 +36,7 @@ struct store_node {
     struct lease_expiry *leases;
     struct publisher publisher;
 
-    struct checkpointer *checkpointer;
+    struct reclaimer *reclaimer;
     struct quota quota;
     struct write_stall write_stall;
 
@@ -96,7 +96,7 @@ void node_enforce_restrictions(struct store_node *node);
 
 /*
  * Decides whether writes are accepted, stalled or rejected, and passes that on to the apids. Call
- * it after checkpointer_run().
+ * it after reclaimer_run().
  */
 void node_update_write_limits(struct store_node *node, struct ms_instant now);
 

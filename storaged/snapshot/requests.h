@@ -3,7 +3,7 @@
  *
  * Each request specifies a minimum index for its snapshot. The request fails if that index is not
  * applied before the request's deadline. Every request gets exactly one response. If no existing
- * snapshot is recent enough, the checkpointer creates one and reports the outcome to this module.
+ * snapshot is recent enough, the reclaimer creates one and reports the outcome to this module.
  * Call all functions on the owner thread.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_REQUESTS_H

@@ -19,7 +19,7 @@ const struct space_input *disk_budget_input(struct disk_budget *budget)
     struct space_input *input = &budget->input;
 
     engine_stats(budget->options.engine, &input->engine);
-    input->checkpoints = *budget->options.checkpoints;
+    input->progress = *budget->options.progress;
     input->applied = meta->applied;
     input->compact_revision = meta->compact_revision;
     input->history_bytes = history->bytes;
@@ -93,10 +93,10 @@ void disk_budget_init(struct disk_budget *budget, const struct disk_budget_optio
                                    .input = {.config = options->config}};
     if (budget->is_on_disk) {
         flush_policy_init(&budget->flushes, disk_budget_input(budget));
-        durable_index = options->checkpoints->recorded_flush_index;
+        durable_index = options->progress->recorded_flush_index;
     } else {
         snapshot_policy_init(&budget->snapshots, disk_budget_input(budget));
-        durable_index = options->checkpoints->newest.index;
+        durable_index = options->progress->newest.index;
     }
     update_growth_limit(budget);
     measure_from(budget, durable_index, 0);

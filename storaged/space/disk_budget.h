@@ -19,7 +19,7 @@ struct disk_budget_options {
     const struct snapshot_files *files;
     const struct engine *engine;
     const struct applier *applier;
-    const struct space_checkpoints *checkpoints;
+    const struct space_progress *progress;
     struct log_store *store;
 };
 

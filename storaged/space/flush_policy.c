@@ -4,13 +4,13 @@
 
 static bool is_disk_full(const struct space_input *input)
 {
-    return input->checkpoints.log_full || input->engine.memory_full;
+    return input->progress.log_full || input->engine.memory_full;
 }
 
 static bool compacts_fully(const struct space_input *input)
 {
     return is_disk_full(input) ||
-           space_snapshot_is_stale(input->checkpoints.newest.size_bytes, input->engine.used_bytes);
+           space_snapshot_is_stale(input->progress.newest.size_bytes, input->engine.used_bytes);
 }
 
 /* Returns the number of bytes by which the state is now smaller than at its peak. */
@@ -67,7 +67,7 @@ void flush_policy_update(struct flush_policy *policy, const struct space_input *
 
 struct flush_decision flush_policy_decide(const struct space_input *input, struct ms_instant now)
 {
-    const struct space_checkpoints *done = &input->checkpoints;
+    const struct space_progress *done = &input->progress;
     const raft_index durable = input->engine.durable_applied;
     const bool is_full_compaction = compacts_fully(input);
     const bool is_urgent = is_full_compaction || space_log_is_long(input);

@@ -5,7 +5,7 @@
  * A policy divides disk space between the Raft log, the state and the MVCC history. The memory
  * engine's policy is in snapshot_policy.h, and that of an on-disk engine is in flush_policy.h. The
  * policies perform no I/O and read no clock. storaged/space/disk_budget.h measures their input, and
- * the checkpointer acts on their decisions.
+ * the reclaimer acts on their decisions.
  */
 #ifndef METASTORE_STORAGED_SPACE_POLICY_H
 #define METASTORE_STORAGED_SPACE_POLICY_H
@@ -62,8 +62,8 @@ struct space_log_growth {
     uint64_t bytes_max; /* growth at which a snapshot or flush is due */
 };
 
-/* What the checkpointer has done so far. */
-struct space_checkpoints {
+/* What the reclaimer has done so far. */
+struct space_progress {
     struct snapshot_file newest; /* newest snapshot; index is 0 if none exists */
     /* total bytes applied when the newest snapshot was started */
     uint64_t bytes_at_newest;
@@ -84,7 +84,7 @@ struct space_input {
     const struct ms_config *config; /* borrowed */
     struct engine_stats engine;
     struct space_log_growth log;
-    struct space_checkpoints checkpoints;
+    struct space_progress progress;
     raft_index applied;
     uint64_t compact_revision;
     uint64_t history_bytes; /* current size of the MVCC history */

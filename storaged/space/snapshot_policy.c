@@ -31,7 +31,7 @@ static uint64_t next_snapshot_bytes(const struct snapshot_policy *policy,
 
 void snapshot_policy_init(struct snapshot_policy *policy, const struct space_input *input)
 {
-    *policy = (struct snapshot_policy){.newest = input->checkpoints.newest,
+    *policy = (struct snapshot_policy){.newest = input->progress.newest,
                                        .newest_start = {.applied_bytes = input->applied_bytes,
                                                         .kept_bytes = kept_bytes(input),
                                                         .history_bytes = input->history_bytes}};
@@ -54,7 +54,7 @@ static bool has_shrunk(const struct snapshot_policy *policy, const struct space_
  */
 static bool has_reached_count(const struct space_input *input)
 {
-    const struct space_checkpoints *done = &input->checkpoints;
+    const struct space_progress *done = &input->progress;
 
     return input->applied - done->newest.index >= input->config->snapshot_count &&
            input->applied_bytes - done->bytes_at_newest >= done->newest.content_bytes;
@@ -63,7 +63,7 @@ static bool has_reached_count(const struct space_input *input)
 enum snapshot_policy_action snapshot_policy_decide(const struct snapshot_policy *policy,
                                                    const struct space_input *input)
 {
-    const struct space_checkpoints *done = &input->checkpoints;
+    const struct space_progress *done = &input->progress;
 
     if (done->log_full && done->newest.index > done->requested_compact_index) {
         return SNAPSHOT_POLICY_COMPACT_LOG;
@@ -107,7 +107,7 @@ struct space_limits snapshot_policy_limits(const struct snapshot_policy *policy,
     return (struct space_limits){
         .history_bytes = space_history_bytes_available(input, fitting_bytes, 0),
         .catch_up_bytes = space_catch_up_bytes(input, policy->newest.content_bytes),
-        .compacts_fully = input->checkpoints.log_full || policy->newest_is_much_smaller,
+        .compacts_fully = input->progress.log_full || policy->newest_is_much_smaller,
     };
 }
 

@@ -126,7 +126,7 @@ void write_stall_update(struct write_stall *state, struct ms_instant now)
     is_full = state->log_full || (on_disk && state->engine_full);
     stall.waits_for_space = should_wait_for_space(state, is_full, now);
     stall.stalls = is_full ? stall.waits_for_space
-                           : checkpointer_needs_write_stall(state->options.checkpointer, now);
+                           : reclaimer_needs_write_stall(state->options.reclaimer, now);
     if (stall.stalls != state->stall.stalls ||
         stall.waits_for_space != state->stall.waits_for_space) {
         if (stall.stalls && !state->stall.stalls && state->options.metrics != NULL) {

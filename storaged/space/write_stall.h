@@ -13,13 +13,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "storaged/space/checkpointer.h"
+#include "storaged/space/reclaimer.h"
 
 /* All pointers are borrowed. */
 struct write_stall_options {
     const struct ms_config *config; /* may change at run time */
     const struct applier *applier;
-    struct checkpointer *checkpointer;
+    struct reclaimer *reclaimer;
     struct log_thread *log;
     struct ms_metrics *metrics; /* may be NULL */
 };
@@ -48,7 +48,7 @@ void write_stall_set_log_full(struct write_stall *state, bool is_full, const str
 
 /*
  * Decides whether writes are accepted, stalled or rejected, and tells the log thread. Call it after
- * checkpointer_run().
+ * reclaimer_run().
  */
 void write_stall_update(struct write_stall *state, struct ms_instant now);
 

@@ -301,7 +301,7 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
          may_drop_tail(config, path))) {
         rc = verify_and_truncate(config, path, mark, &found, corruption, err);
     }
-    /* The checkpointer does not know yet how much disk space must stay free for other files. */
+    /* The reclaimer does not know yet how much disk space must stay free for other files. */
     if (rc == MS_OK && corruption->status == MS_OK &&
         open_store(config, path, found.end, WAL_PREALLOC_RESERVE_ALL, &store, corruption) ==
             MS_OK) {

@@ -28,11 +28,11 @@ Test(snapshot_policy, decides_when_to_write_a_snapshot)
         {"many large entries", SNAPSHOT_POLICY_WRITE, {.applied = 110, .applied_bytes = MIB(100)}},
         {"many small entries",
          SNAPSHOT_POLICY_WAIT,
-         {.applied = 110, .applied_bytes = MIB(100), .checkpoints.bytes_at_newest = 1}},
+         {.applied = 110, .applied_bytes = MIB(100), .progress.bytes_at_newest = 1}},
         {"few large entries", SNAPSHOT_POLICY_WAIT, {.applied = 109, .applied_bytes = MIB(100)}},
         {"gap before the log",
          SNAPSHOT_POLICY_WRITE,
-         {.applied = 11, .checkpoints.snapshot_missing = true}},
+         {.applied = 11, .progress.snapshot_missing = true}},
         {"shrunk",
          SNAPSHOT_POLICY_WRITE,
          {.applied = 11, .log.bytes = MIB(17) + 1, .engine.used_bytes = MIB(1)}},
@@ -41,17 +41,17 @@ Test(snapshot_policy, decides_when_to_write_a_snapshot)
          {.applied = 11, .log.bytes = MIB(17), .engine.used_bytes = MIB(1)}},
         {"full log with kept entries",
          SNAPSHOT_POLICY_COMPACT_LOG,
-         {.applied = 11, .checkpoints = {.log_full = true, .requested_compact_index = 9}}},
+         {.applied = 11, .progress = {.log_full = true, .requested_compact_index = 9}}},
         {"full log",
          SNAPSHOT_POLICY_WRITE,
-         {.applied = 11, .checkpoints = {.log_full = true, .requested_compact_index = 10}}},
+         {.applied = 11, .progress = {.log_full = true, .requested_compact_index = 10}}},
     };
     const struct snapshot_policy policy = {.newest = NEWEST};
 
     for (size_t i = 0; i < COUNT(cases); i++) {
         struct space_input input = cases[i].input;
 
-        input.checkpoints.newest = policy.newest;
+        input.progress.newest = policy.newest;
         input.engine.used_bytes = input.engine.used_bytes != 0 ? input.engine.used_bytes : MIB(100);
         cr_expect_eq(snapshot_policy_decide(&policy, with_defaults(input)), cases[i].expected, "%s",
                      cases[i].name);
@@ -129,7 +129,7 @@ Test(snapshot_policy, limits)
          {MIB(40), MIB(8), false},
          {.newest = NEWEST, .newest_start.history_bytes = MIB(10), .disk_bytes = MIB(400)},
          {.log.bytes_max = MIB(16)}},
-        {"full log", {MIB(1), MIB(16), true}, .input = {.checkpoints.log_full = true}},
+        {"full log", {MIB(1), MIB(16), true}, .input = {.progress.log_full = true}},
         {"full memory", {MIB(1), MIB(16), false}, .input = {.engine.memory_full = true}},
         {"stale snapshot", {MIB(1), MIB(16), true}, .policy = {.newest_is_much_smaller = true}},
     };
@@ -144,7 +144,7 @@ Test(snapshot_policy, limits)
 Test(snapshot_policy, reserves_space_throughout_a_snapshot)
 {
     struct space_input input = *with_defaults((struct space_input){
-        .checkpoints.newest = NEWEST, .applied = 10, .engine.used_bytes = MIB(100)});
+        .progress.newest = NEWEST, .applied = 10, .engine.used_bytes = MIB(100)});
     struct snapshot_policy policy;
 
     snapshot_policy_init(&policy, &input);

@@ -1,16 +1,16 @@
 /*
- * Checkpointer: schedules snapshots, log compaction and history compaction.
+ * Reclaimer: schedules snapshots, log compaction and history compaction.
  *
  * With the memory engine, the log is compacted after each snapshot. With an on-disk engine, the log
  * is compacted after each flush instead, so snapshots are written only on demand. A follower or an
  * administrator can request a snapshot with either engine.
  *
- * The engine's disk policy (storaged/space/policy.h) decides what is due, and the checkpointer only
+ * The engine's disk policy (storaged/space/policy.h) decides what is due, and the reclaimer only
  * starts the work. The snapshot job's thread writes snapshots, the log thread compacts the log, and
  * raftd proposes history compactions.
  */
-#ifndef METASTORE_STORAGED_SPACE_CHECKPOINTER_H
-#define METASTORE_STORAGED_SPACE_CHECKPOINTER_H
+#ifndef METASTORE_STORAGED_SPACE_RECLAIMER_H
+#define METASTORE_STORAGED_SPACE_RECLAIMER_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -27,9 +27,9 @@
 #include "storaged/snapshot/requests.h"
 
 /* Delay before a failed snapshot is retried. */
-#define CHECKPOINTER_RETRY_MS 5000
+#define RECLAIMER_RETRY_MS 5000
 
-struct checkpointer_options {
+struct reclaimer_options {
     /* all pointers in this struct are borrowed; *config may change at run time */
     const struct ms_config *config;
     struct ms_status_page *page;
@@ -43,64 +43,64 @@ struct checkpointer_options {
     struct ms_metrics *metrics;         /* may be NULL */
 };
 
-struct checkpointer;
+struct reclaimer;
 
 /*
- * Creates a checkpointer and the background job that writes its snapshots. If the newest snapshot
+ * Creates a reclaimer and the background job that writes its snapshots. If the newest snapshot
  * is not yet recorded in the Raft log, also asks the log thread to record it and to compact the
  * log.
  */
-int checkpointer_create(const struct checkpointer_options *options, struct checkpointer **out,
-                        struct ms_err *err);
+int reclaimer_create(const struct reclaimer_options *options, struct reclaimer **out,
+                     struct ms_err *err);
 
-/* Cancels any snapshot in progress and frees the checkpointer. Accepts NULL. */
-void checkpointer_destroy(struct checkpointer *checkpointer);
+/* Cancels any snapshot in progress and frees the reclaimer. Accepts NULL. */
+void reclaimer_destroy(struct reclaimer *reclaimer);
 
 /* Returns a borrowed descriptor that becomes readable when a snapshot job finishes. */
-int checkpointer_fd(const struct checkpointer *checkpointer);
+int reclaimer_fd(const struct reclaimer *reclaimer);
 
 /*
  * Starts any snapshot, flush or compaction that is due. Call this function after each applied batch
  * of entries and on each tick. The call is cheap when nothing is due.
  */
-void checkpointer_run(struct checkpointer *checkpointer, struct ms_instant now);
+void reclaimer_run(struct reclaimer *reclaimer, struct ms_instant now);
 
 /*
  * Returns true if writes must be paused until a snapshot, a flush or a manual compaction has freed
  * disk space. The pause cannot block these tasks, because they need neither new log entries nor
  * other members.
  */
-bool checkpointer_needs_write_stall(struct checkpointer *checkpointer, struct ms_instant now);
+bool reclaimer_needs_write_stall(struct reclaimer *reclaimer, struct ms_instant now);
 
 /* Processes the outcome of a finished snapshot job, if any. */
-void checkpointer_collect(struct checkpointer *checkpointer, struct ms_instant now);
+void reclaimer_collect(struct reclaimer *reclaimer, struct ms_instant now);
 
 /*
  * Returns true if a snapshot has failed since the last call because the state is corrupt. *out then
  * describes the corruption.
  */
-bool checkpointer_take_corruption(struct checkpointer *checkpointer, struct ms_err *out);
+bool reclaimer_take_corruption(struct reclaimer *reclaimer, struct ms_err *out);
 
 /*
  * Cancels any snapshot that is being written, and prevents new snapshots while a received snapshot
  * is being installed. Returns true once no snapshot is being written.
  */
-bool checkpointer_pause(struct checkpointer *checkpointer);
+bool reclaimer_pause(struct reclaimer *reclaimer);
 
 /*
  * Switches to the engine that was built from the snapshot `file`, and allows snapshots again after
- * checkpointer_pause(). The engine is borrowed. `file` is NULL if it was not kept.
+ * reclaimer_pause(). The engine is borrowed. `file` is NULL if it was not kept.
  */
-void checkpointer_switch(struct checkpointer *checkpointer, struct engine *engine,
-                         const struct snapshot_file *file);
+void reclaimer_switch(struct reclaimer *reclaimer, struct engine *engine,
+                      const struct snapshot_file *file);
 
 /* Records whether the log is out of disk space. */
-void checkpointer_log_full(struct checkpointer *checkpointer, bool full);
+void reclaimer_log_full(struct reclaimer *reclaimer, bool full);
 
 /*
  * Deletes obsolete snapshots and tells raftd that the log was compacted. Call this function when
  * the log thread has completed a log compaction request.
  */
-void checkpointer_log_compacted(struct checkpointer *checkpointer);
+void reclaimer_log_compacted(struct reclaimer *reclaimer);
 
 #endif
