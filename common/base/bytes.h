@@ -50,4 +50,46 @@ static inline bool ms_bytes_equal_text(struct ms_bytes bytes, const char *text)
     return ms_bytes_equal(bytes, ms_bytes_of_text(text));
 }
 
+/* Compares bytewise, like memcmp(). A string sorts before the longer ones that start with it. */
+static inline int ms_bytes_compare(struct ms_bytes a, struct ms_bytes b)
+{
+    const size_t common_bytes = a.len_bytes < b.len_bytes ? a.len_bytes : b.len_bytes;
+    const int order = common_bytes == 0 ? 0 : memcmp(a.data, b.data, common_bytes);
+
+    return order != 0 ? order : (a.len_bytes > b.len_bytes) - (a.len_bytes < b.len_bytes);
+}
+
+/* Returns true if the bytes start with the C string `prefix`, which must not be empty. */
+static inline bool ms_bytes_starts_with(struct ms_bytes bytes, const char *prefix)
+{
+    return bytes.len_bytes >= strlen(prefix) && memcmp(bytes.data, prefix, strlen(prefix)) == 0;
+}
+
+/* If *bytes starts with `prefix`, which must not be empty, removes the prefix and returns true. */
+static inline bool ms_bytes_skip(struct ms_bytes *bytes, const char *prefix)
+{
+    if (!ms_bytes_starts_with(*bytes, prefix)) {
+        return false;
+    }
+    bytes->data += strlen(prefix);
+    bytes->len_bytes -= strlen(prefix);
+    return true;
+}
+
+/*
+ * Returns the part of *bytes before the first `separator`, and advances *bytes past that separator.
+ * If there is none, returns all of *bytes and leaves it empty. bytes->data must not be NULL.
+ */
+static inline struct ms_bytes ms_bytes_split(struct ms_bytes *bytes, char separator)
+{
+    const uint8_t *at = memchr(bytes->data, separator, bytes->len_bytes);
+    const struct ms_bytes part =
+        ms_bytes_of(bytes->data, at != NULL ? (size_t)(at - bytes->data) : bytes->len_bytes);
+    const size_t used_bytes = part.len_bytes + (at != NULL);
+
+    bytes->data += used_bytes;
+    bytes->len_bytes -= used_bytes;
+    return part;
+}
+
 #endif
