@@ -463,7 +463,7 @@ $(FUZZ_BUILD)/%_fuzz: $(FUZZ_BUILD)/obj/tests/fuzz/%_fuzz.o $(FUZZ_BUILD)/libmet
 	$(Q)clang $(FUZZ_FLAGS) -fsanitize=fuzzer -o $@ $^ $(LIBS_all)
 # This target uses a unit test fixture, which calls Criterion's assertions.
 $(FUZZ_BUILD)/streams_fuzz: LIBS_all += -lcriterion
-$(FUZZ_BUILD)/backup_fuzz: LIBS_all += -Wl,--wrap=s3_http_send,--wrap=s3_http_header,--wrap=s3_http_is_whole
+$(FUZZ_BUILD)/backup_fuzz: LIBS_all += -Wl,--wrap=s3_http_send,--wrap=fetch_header,--wrap=fetch_is_whole
 
 fuzz:
 	@deploy/install-deps.sh fuzz

@@ -82,7 +82,7 @@ int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_e
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate an S3 client");
     }
     s3->http.monitor = monitor;
-    s3->http.ca_file = s3->settings.ca_file;
+    s3->http.fetch.ca_file = s3->settings.ca_file;
     rc = s3_http_init(&s3->http, err);
     if (rc == MS_OK && s3_xml_parse("", NULL, NULL, &cause) == MS_EUNAVAILABLE) {
         rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "S3 needs Expat: %s", cause.text);
@@ -172,14 +172,15 @@ static int send_signed(struct s3 *s3, const struct call *call, const char *bucke
 static bool correct(struct s3 *s3)
 {
     const struct s3_http *http = &s3->http;
-    const char *region = s3_http_header(http, "x-amz-bucket-region");
+    const char *region = fetch_header(&http->fetch, "x-amz-bucket-region");
     char in_body[S3_REGION_BYTES];
     struct ms_err ignored; /* The server's rejection is what the caller reports. */
 
-    if (http->status < 300 || http->status > 403 || strcmp(http->code, ARCHIVED_CODE) == 0) {
+    if (http->fetch.status < 300 || http->fetch.status > 403 ||
+        strcmp(http->code, ARCHIVED_CODE) == 0) {
         return false;
     }
-    if (region[0] == '\0' && s3_xml_find(http->body, "Region", in_body, sizeof(in_body))) {
+    if (region[0] == '\0' && s3_xml_find(http->fetch.body, "Region", in_body, sizeof(in_body))) {
         region = in_body;
     }
     if (strcmp(region, current_region(s3)) != 0 &&
@@ -188,7 +189,7 @@ static bool correct(struct s3 *s3)
         return true;
     }
     /* Providers do not agree on the error code for expired credentials. */
-    return http->status >= 400 &&
+    return http->fetch.status >= 400 &&
            s3_settings_refresh(&s3->settings, http->monitor, &ignored) == MS_OK;
 }
 
@@ -199,7 +200,7 @@ static int invoke(struct s3 *s3, const struct call *call, struct ms_err *err)
     struct ms_err cause;
     int rc = MS_OK;
 
-    s3->http.status = 0;
+    s3->http.fetch.status = 0;
     s3->http.code[0] = '\0';
     if (key == NULL) {
         return ms_err_set(err, MS_EINVAL, 0, "%s is not a URL of the form s3://BUCKET/NAME",
@@ -317,12 +318,12 @@ int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, str
         add_parameter(query, has_token ? "list-type" : "marker", has_token ? "2" : position);
         add_parameter(query, "prefix", page.prefix);
         rc = invoke(s3, &call, err);
-        rc = rc == MS_OK ? s3_xml_parse(s3->http.body, on_element, &page, err) : rc;
+        rc = rc == MS_OK ? s3_xml_parse(s3->http.fetch.body, on_element, &page, err) : rc;
         if (rc != MS_OK || page.is_last) {
             return rc;
         }
-        has_token = s3_xml_find(s3->http.body, "NextContinuationToken", next, sizeof(next));
-        if (!has_token && !s3_xml_find(s3->http.body, "NextMarker", next, sizeof(next))) {
+        has_token = s3_xml_find(s3->http.fetch.body, "NextContinuationToken", next, sizeof(next));
+        if (!has_token && !s3_xml_find(s3->http.fetch.body, "NextMarker", next, sizeof(next))) {
             if (page.is_listing && !page.is_truncated) {
                 return MS_OK;
             }
@@ -342,12 +343,12 @@ int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, str
 /* Returns true if the response is a range that starts at `offset`, and has the object's size. */
 static bool is_range(const struct s3_http *http, uint64_t offset, uint64_t *size_bytes)
 {
-    const char *range = s3_http_header(http, "Content-Range");
+    const char *range = fetch_header(&http->fetch, "Content-Range");
     const char *total = strchr(range, '/');
 
     return total != NULL && ms_decimal_parse(total + 1, strlen(total + 1), size_bytes) &&
            strtoull(range + strcspn(range, "0123456789"), NULL, 10) == offset &&
-           http->body_bytes > 0 && offset + http->body_bytes <= *size_bytes;
+           http->fetch.body_bytes > 0 && offset + http->fetch.body_bytes <= *size_bytes;
 }
 
 /*
@@ -366,19 +367,20 @@ static int read_range(struct s3 *s3, const char *url, int fd, uint64_t *offset, 
                    *offset + len_bytes - 1);
     rc = invoke(s3, &call, err);
     if (rc == MS_OK && is_range(http, *offset, size_bytes)) {
-        if (fd >= 0 && !ms_file_write_at(fd, http->body, http->body_bytes, (off_t)*offset)) {
+        if (fd >= 0 &&
+            !ms_file_write_at(fd, http->fetch.body, http->fetch.body_bytes, (off_t)*offset)) {
             return ms_err_set(err, MS_EIO, errno, "cannot write a temporary copy of %s", url);
         }
-        *offset += http->body_bytes;
+        *offset += http->fetch.body_bytes;
         return MS_OK;
     }
     /* The object is empty, or the server's ranges are unusable. */
-    if (http->status == 416 || (rc == MS_OK && !s3_http_is_whole(http))) {
+    if (http->fetch.status == 416 || (rc == MS_OK && !fetch_is_whole(&http->fetch))) {
         call.range = NULL;
         rc = invoke(s3, &call, err);
     }
-    *offset = *size_bytes = http->object_bytes;
-    return rc != MS_OK || s3_http_is_whole(http) ? rc : reject_response(url, err);
+    *offset = *size_bytes = http->fetch.object_bytes;
+    return rc != MS_OK || fetch_is_whole(&http->fetch) ? rc : reject_response(url, err);
 }
 
 /* This is not a HEAD request, because the response to that does not say why it has failed. */
@@ -442,7 +444,7 @@ static int begin_multipart(struct s3_upload *upload, struct ms_err *err)
     char id[S3_UPLOAD_ID_BYTES];
 
     MS_TRY(invoke(upload->s3, &call, err));
-    if (!s3_xml_find(upload->s3->http.body, "UploadId", id, sizeof(id))) {
+    if (!s3_xml_find(upload->s3->http.fetch.body, "UploadId", id, sizeof(id))) {
         return reject_response(upload->url, err);
     }
     s3_http_escape(id, "", upload->id);
@@ -470,7 +472,7 @@ static int send_part(struct s3_upload *upload, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    etag = s3_http_header(&upload->s3->http, "ETag");
+    etag = fetch_header(&upload->s3->http.fetch, "ETag");
     if (etag[0] == '\0' || strlen(etag) > ETAG_BYTES_MAX) {
         return reject_response(upload->url, err);
     }
@@ -507,14 +509,14 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
     struct ms_err cause = {.status = MS_EIO};
     int rc = invoke(s3, call, err);
 
-    if (s3->http.status == 501 || strcmp(s3->http.code, "NotImplemented") == 0 ||
+    if (s3->http.fetch.status == 501 || strcmp(s3->http.code, "NotImplemented") == 0 ||
         strcmp(s3->http.code, "InvalidArgument") == 0) {
         call->is_exclusive = false; /* The server does not implement conditional writes. */
         rc = invoke(s3, call, err);
     }
     upload->is_created = rc == MS_OK;
     /* These two errors can mean that an earlier attempt succeeded, and its response was lost. */
-    if (rc != MS_OK && s3->http.status != 404 && s3->http.status != 412) {
+    if (rc != MS_OK && s3->http.fetch.status != 404 && s3->http.fetch.status != 412) {
         return rc;
     }
     if (read_range(s3, upload->url, -1, &(uint64_t){0}, 1, &size_bytes, &cause) != MS_OK) {
@@ -522,7 +524,7 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
                    ? rc
                    : ms_err_set(err, cause.status, 0, "cannot verify the upload: %s", cause.text);
     }
-    if (rc != MS_OK && strcmp(s3_http_header(&s3->http, WRITER_HEADER), upload->writer) != 0) {
+    if (rc != MS_OK && strcmp(fetch_header(&s3->http.fetch, WRITER_HEADER), upload->writer) != 0) {
         return ms_err_set(err, MS_EEXIST, 0, "%s already exists", upload->url);
     }
     upload->id[0] = '\0';

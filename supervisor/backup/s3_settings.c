@@ -413,9 +413,10 @@ static int fetch(struct s3_settings *settings, struct s3_http *http,
     const char *token_name = request->is_link_local ? "Token" : "SessionToken";
 
     MS_TRY(s3_http_send(http, request, err));
-    if (!(find_field(http->body, "AccessKeyId", settings->key_id, sizeof(settings->key_id)) &&
-          find_field(http->body, "SecretAccessKey", settings->secret, sizeof(settings->secret)) &&
-          find_field(http->body, token_name, settings->token, sizeof(settings->token)))) {
+    if (!(find_field(http->fetch.body, "AccessKeyId", settings->key_id, sizeof(settings->key_id)) &&
+          find_field(http->fetch.body, "SecretAccessKey", settings->secret,
+                     sizeof(settings->secret)) &&
+          find_field(http->fetch.body, token_name, settings->token, sizeof(settings->token)))) {
         return ms_err_set(err, MS_EIO, 0, "the response has no valid credentials");
     }
     return MS_OK;
@@ -492,12 +493,13 @@ static int from_instance(struct s3_settings *settings, struct s3_http *http, str
     }
     (void)snprintf(url, sizeof(url), "%s%slatest/api/token", service, slash);
     MS_TRY(s3_http_send(http, &login, err));
-    (void)snprintf(token, sizeof(token), "%.*s", (int)strcspn(http->body, "\r\n"), http->body);
+    (void)snprintf(token, sizeof(token), "%.*s", (int)strcspn(http->fetch.body, "\r\n"),
+                   http->fetch.body);
     (void)snprintf(url, sizeof(url), "%s%slatest/meta-data/iam/security-credentials/", service,
                    slash);
     MS_TRY(s3_http_send(http, &request, err));
     (void)snprintf(url + strlen(url), sizeof(url) - strlen(url), "%.*s",
-                   (int)strcspn(http->body, "\r\n"), http->body);
+                   (int)strcspn(http->fetch.body, "\r\n"), http->fetch.body);
     return fetch(settings, http, &request, err);
 }
 
@@ -551,7 +553,7 @@ int s3_settings_refresh(struct s3_settings *settings, const struct backup_monito
 {
     struct s3_settings fresh = {
         .profile = "default", .region = "us-east-1", .role_session = "metastore"};
-    struct s3_http http = {.monitor = monitor, .ca_file = fresh.ca_file};
+    struct s3_http http = {.monitor = monitor, .fetch.ca_file = fresh.ca_file};
     int rc;
 
     MS_TRY_GOTO(out, s3_http_init(&http, err));

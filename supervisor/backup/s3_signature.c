@@ -22,8 +22,8 @@ static bool hash(const void *data, size_t len_bytes, char dst[static HEX_BYTES])
 
 static int compare_headers(const void *left, const void *right)
 {
-    const struct s3_http_header *a = left;
-    const struct s3_http_header *b = right;
+    const struct fetch_header *a = left;
+    const struct fetch_header *b = right;
 
     return strcmp(a->name != NULL ? a->name : "", b->name != NULL ? b->name : "");
 }
@@ -45,7 +45,7 @@ static bool hash_request(const struct s3_http_request *request, const char *path
     (void)fprintf(stream, "%s\n%.*s\n%s\n", request->method, (int)(query - path), path,
                   *query == '?' ? query + 1 : "");
     for (size_t i = 0; i < SIGNED_HEADERS_MAX; i++) {
-        const struct s3_http_header *header = &request->headers[i];
+        const struct fetch_header *header = &request->headers[i];
         const size_t used_bytes = strlen(names);
 
         if (header->value != NULL && header->value[0] != '\0') {
@@ -80,7 +80,7 @@ static bool sign(const struct s3_http_request *request, const char *day, const c
 
 bool s3_signature_add(struct s3_http_request *request, time_t now, struct s3_signature *out)
 {
-    struct s3_http_header *added = &request->headers[S3_HTTP_HEADERS_MAX - 4];
+    struct fetch_header *added = &request->headers[S3_HTTP_HEADERS_MAX - 4];
     const char *host = strchrnul(request->url, ':') + strlen("://");
     const char *path = strchrnul(host, '/');
     char names[TEXT_BYTES] = "";
@@ -94,10 +94,10 @@ bool s3_signature_add(struct s3_http_request *request, time_t now, struct s3_sig
     (void)snprintf(day, sizeof(day), "%.8s", out->date);
     (void)snprintf(scope, sizeof(scope), "%s/%s/s3/aws4_request", day, request->region);
     (void)snprintf(out->host, sizeof(out->host), "%.*s", (int)(path - host), host);
-    added[0] = (struct s3_http_header){"host", out->host};
-    added[1] = (struct s3_http_header){"x-amz-content-sha256", out->body_hash};
-    added[2] = (struct s3_http_header){"x-amz-date", out->date};
-    added[3] = (struct s3_http_header){"Authorization", out->authorization};
+    added[0] = (struct fetch_header){"host", out->host};
+    added[1] = (struct fetch_header){"x-amz-content-sha256", out->body_hash};
+    added[2] = (struct fetch_header){"x-amz-date", out->date};
+    added[3] = (struct fetch_header){"Authorization", out->authorization};
     qsort(request->headers, SIGNED_HEADERS_MAX, sizeof(*added), compare_headers);
     if (!hash(request->body, request->body_bytes, out->body_hash) ||
         !hash_request(request, path, out->body_hash, names, hex)) {

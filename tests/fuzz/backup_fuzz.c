@@ -22,8 +22,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* The linker's --wrap option puts these functions in place of the network. */
 int __wrap_s3_http_send(struct s3_http *http, const struct s3_http_request *request,
                         struct ms_err *err);
-const char *__wrap_s3_http_header(const struct s3_http *http, const char *name);
-bool __wrap_s3_http_is_whole(const struct s3_http *http);
+const char *__wrap_fetch_header(const struct fetch *http, const char *name);
+bool __wrap_fetch_is_whole(const struct fetch *http);
 
 static const struct ms_cluster_keys keys = {.count = 1};
 static const struct backup_monitor monitor = {.cancel_fd = -1};
@@ -109,22 +109,22 @@ int __wrap_s3_http_send(struct s3_http *http, const struct s3_http_request *requ
         server.range = "";
         return ms_err_set(err, MS_EIO, 0, "no response is left");
     }
-    free(http->body);
-    http->body = strdup(strsep(&server.responses, "|"));
-    require(http->body != NULL);
-    http->body_bytes = strlen(http->body);
-    http->status = 200;
-    server.sent_bytes += http->body_bytes;
+    free(http->fetch.body);
+    http->fetch.body = strdup(strsep(&server.responses, "|"));
+    require(http->fetch.body != NULL);
+    http->fetch.body_bytes = strlen(http->fetch.body);
+    http->fetch.status = 200;
+    server.sent_bytes += http->fetch.body_bytes;
     return MS_OK;
 }
 
-const char *__wrap_s3_http_header(const struct s3_http *http, const char *name)
+const char *__wrap_fetch_header(const struct fetch *http, const char *name)
 {
     (void)http;
     return strcmp(name, "Content-Range") == 0 ? server.range : "";
 }
 
-bool __wrap_s3_http_is_whole(const struct s3_http *http)
+bool __wrap_fetch_is_whole(const struct fetch *http)
 {
     (void)http;
     return server.range[0] == '\0';

@@ -39,8 +39,8 @@ done < <(includes '"' $components | awk '{split($1, of, "/"); split($2, to, "/")
 layers=$(tr -s ' \n' '\n' <<'END'
 common/base common/os common/node common/v3 common/kv common/memdb common/read common/auth common/config common/tls common/sandbox
 common/status common/ipc
-supervisor/worker supervisor/datadir supervisor/audit supervisor/events supervisor/admin supervisor/backup supervisor/etcd
-supervisor/start supervisor/listen supervisor/node
+supervisor/worker supervisor/datadir supervisor/audit supervisor/events supervisor/admin supervisor/fetch
+supervisor/backup supervisor/etcd supervisor/start supervisor/listen supervisor/node
 supervisor/ctl/cli supervisor/ctl/client supervisor/ctl/admin supervisor/ctl/keys supervisor/ctl/auth supervisor/ctl/copy
 supervisor/ctl/backup supervisor/ctl supervisor/main
 raftd/core raftd/conf raftd/peer raftd/storage raftd/snapshot raftd/member raftd/api

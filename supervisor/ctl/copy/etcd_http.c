@@ -1,6 +1,7 @@
 #include "supervisor/ctl/copy/etcd_http.h"
 
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,16 +9,18 @@
 /* Up to here, a double holds every integer. */
 #define METRIC_MAX 0x1p53
 
-static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes)
-{
-    const struct connection_ticker *ticker = ctx;
+#define TIMEOUT_S 5
 
-    (void)what;
-    (void)done_bytes;
-    (void)total_bytes;
-    if (ticker->tick != NULL) {
-        ticker->tick(ticker->ctx);
+static bool on_progress(void *ctx, uint64_t transferred_bytes)
+{
+    const struct etcd_http *http = ctx;
+    struct pollfd interrupt = {.fd = http->interrupt_fd, .events = POLLIN};
+
+    (void)transferred_bytes;
+    if (http->ticker.tick != NULL) {
+        http->ticker.tick(http->ticker.ctx);
     }
+    return poll(&interrupt, 1, 0) <= 0;
 }
 
 int etcd_http_init(struct etcd_http *http, const struct client *source, struct ms_err *err)
@@ -25,31 +28,37 @@ int etcd_http_init(struct etcd_http *http, const struct client *source, struct m
     const struct connection_tls *tls = &source->options.tls;
 
     *http = (struct etcd_http){
-        .connection = {.monitor = &http->monitor,
-                       .ca_file = tls->cacert,
-                       .cert_file = tls->cert,
-                       .key_file = tls->key},
-        .monitor = {.progress = on_progress,
-                    .ctx = &http->ticker,
-                    .cancel_fd = source->interrupt_fd},
+        .connection = {.ca_file = tls->cacert, .cert_file = tls->cert, .key_file = tls->key},
+        .interrupt_fd = source->interrupt_fd,
         .ticker = source->ticker,
     };
-    return s3_http_init(&http->connection, err);
+    return fetch_init(&http->connection, err);
 }
 
 void etcd_http_fini(struct etcd_http *http)
 {
-    s3_http_fini(&http->connection);
+    fetch_fini(&http->connection);
 }
 
 int etcd_http_get(struct etcd_http *http, const char *endpoint, const char *path,
                   struct ms_err *err)
 {
     char url[MS_CLIENT_URLS_BYTES + 32];
-    const struct s3_http_request request = {.method = "GET", .url = url, .is_probe = true};
+    const struct fetch_request request = {.method = "GET",
+                                          .url = url,
+                                          .is_direct = true,
+                                          .timeout_s = TIMEOUT_S,
+                                          .on_progress = on_progress,
+                                          .ctx = http};
 
     (void)snprintf(url, sizeof(url), "%s%s", endpoint, path);
-    return s3_http_send(&http->connection, &request, err);
+    if (fetch_send(&http->connection, &request, err) != MS_OK) {
+        return err->status = MS_EIO;
+    }
+    if (http->connection.status / 100 != 2) {
+        return ms_err_set(err, MS_EIO, 0, "HTTP status %ld", http->connection.status);
+    }
+    return MS_OK;
 }
 
 static uint64_t read_value(const char *metrics, const char *name)
@@ -94,7 +103,7 @@ uint64_t etcd_http_metric(const struct client *source, uint64_t member_id, const
 
 bool etcd_http_is_metastore(const struct etcd_http *http)
 {
-    return strcmp(s3_http_header(&http->connection, "Server"), "metastore") == 0;
+    return strcmp(fetch_header(&http->connection, "Server"), "metastore") == 0;
 }
 
 bool etcd_http_is_foreign_peer(const struct client *member, const char *peer_url)
@@ -108,7 +117,7 @@ bool etcd_http_is_foreign_peer(const struct client *member, const char *peer_url
         !etcd_http_is_metastore(&http)) {
         (void)etcd_http_get(&http, peer_url, "/members", &ignored);
         is_foreign = http.connection.status != 0
-                         ? strtoull(s3_http_header(&http.connection, "X-Etcd-Cluster-ID"), NULL,
+                         ? strtoull(fetch_header(&http.connection, "X-Etcd-Cluster-ID"), NULL,
                                     16) != member->cluster_id
                          : strncmp(peer_url, "http:", strlen("http:")) == 0;
     }

@@ -4,13 +4,12 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_ETCD_HTTP_H
 #define METASTORE_SUPERVISOR_CTL_COPY_ETCD_HTTP_H
 
-#include "supervisor/backup/s3_http.h"
 #include "supervisor/ctl/client/client.h"
+#include "supervisor/fetch/fetch.h"
 
-/* This struct points into itself, so it must not be moved. */
 struct etcd_http {
-    struct s3_http connection; /* Has the last response. */
-    struct backup_monitor monitor;
+    struct fetch connection; /* Has the last response. */
+    int interrupt_fd;
     struct connection_ticker ticker;
 };
 
@@ -23,7 +22,7 @@ int etcd_http_init(struct etcd_http *http, const struct client *source, struct m
 /* Closes the connection, and frees the response. */
 void etcd_http_fini(struct etcd_http *http);
 
-/* Makes one attempt to get `path` from an endpoint. Returns the errors of s3_http_send(). */
+/* Makes one attempt to get `path` from an endpoint. Returns MS_EIO unless the status is 2xx. */
 int etcd_http_get(struct etcd_http *http, const char *endpoint, const char *path,
                   struct ms_err *err);
 
