@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/json.h"
 
 struct error_row {
@@ -54,7 +55,7 @@ struct response response_error_with_text(int status, const void *text, size_t te
     assert(buf_bytes >= RESPONSE_ERROR_TEXT_BYTES(text_bytes));
     memcpy(buf, BODY_START, at);
     for (size_t i = 0; i < message_bytes; i++) {
-        const char printable = message[i] >= ' ' && message[i] <= '~' ? message[i] : '?';
+        const char printable = ms_ascii_is_printable(message[i]) ? message[i] : '?';
 
         at += ms_json_escape(&printable, 1, MS_JSON_MINIMAL, buf + at);
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/log.h"
 
 #define ESCAPED_BYTES    (3 * SLOW_LOG_TEXT_BYTES_MAX + sizeof("..."))
@@ -29,7 +30,7 @@ static const char *escape(const uint8_t *data, size_t len_bytes, char dst[static
     size_t used = 0;
 
     for (size_t i = 0; i < MIN(len_bytes, SLOW_LOG_TEXT_BYTES_MAX); i++) {
-        if (data[i] >= ' ' && data[i] <= '~' && data[i] != '%') {
+        if (ms_ascii_is_printable(data[i]) && data[i] != '%') {
             dst[used++] = (char)data[i];
         } else {
             used += (size_t)snprintf(dst + used, ESCAPED_BYTES - used, "%%%02X", data[i]);

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
+
 #define NAME(id, name, workers, weight, burst) name,
 static const char *const kind_names[] = {MS_EVENT_KINDS(NAME)};
 #undef NAME
@@ -20,11 +22,6 @@ void ms_event_set_sink(ms_event_sink *sink, void *ctx)
     sink_ctx = ctx;
 }
 
-static bool is_printable(char c)
-{
-    return c >= ' ' && c <= '~';
-}
-
 void ms_event_record(const struct ms_node_event *event, const char *format, ...)
 {
     struct ms_node_event copy = *event;
@@ -36,11 +33,7 @@ void ms_event_record(const struct ms_node_event *event, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(copy.message, sizeof(copy.message), format, args);
     va_end(args);
-    for (char *at = copy.message; *at != '\0'; at++) {
-        if (!is_printable(*at)) {
-            *at = '?';
-        }
-    }
+    ms_ascii_sanitize(copy.message);
     current_sink(sink_ctx, &copy);
 }
 
@@ -48,7 +41,7 @@ static bool is_valid_text(const char *text, size_t capacity)
 {
     size_t len = 0;
 
-    while (len < capacity && is_printable(text[len])) {
+    while (len < capacity && ms_ascii_is_printable(text[len])) {
         len++;
     }
     return len < capacity && text[len] == '\0';

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/kv/alarm.h"
 
@@ -46,7 +47,7 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
         const char byte = storaged->standby_difference[i];
 
         node->standby_difference[i] =
-            (char)(byte == '\0' || (byte >= ' ' && byte <= '~') ? byte : '?');
+            (char)(byte == '\0' || ms_ascii_is_printable(byte) ? byte : '?');
     }
     node->backup_interval_s = ms_status_get(&page->supervisor.backup_interval_s);
     node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/node/version.h"
 
@@ -62,7 +63,7 @@ static bool copy_text(struct v3_arena *arena, const char *text, size_t max_bytes
     size_t len_bytes = 0;
     uint8_t *copy;
 
-    while (len_bytes < max_bytes && text[len_bytes] >= ' ' && text[len_bytes] <= '~') {
+    while (len_bytes < max_bytes && ms_ascii_is_printable(text[len_bytes])) {
         len_bytes++;
     }
     copy = v3_arena_alloc(arena, len_bytes + 1);

@@ -4,10 +4,10 @@
  */
 #include "storaged/etcd/read_auth.h"
 
-#include <ctype.h>
 #include <sys/param.h>
 
 #include "common/auth/password.h"
+#include "common/base/ascii.h"
 #include "common/base/be.h"
 #include "common/base/le.h"
 #include "common/base/queue.h"
@@ -31,13 +31,8 @@ static struct ms_bytes auth_bytes(struct ms_bytes bytes)
 
 static void begin_item(struct reading *reading, const char *kind, struct ms_bytes name)
 {
-    const size_t len_bytes = MIN(name.len_bytes, sizeof(reading->label) - 1);
-
     reading->kind = kind;
-    for (size_t i = 0; i < len_bytes; i++) {
-        reading->label[i] = isprint(name.data[i]) ? (char)name.data[i] : '?';
-    }
-    reading->label[len_bytes] = '\0';
+    (void)ms_ascii_copy(reading->label, sizeof(reading->label), name, '?');
 }
 
 static int malformed(const struct reading *reading, struct ms_err *err)

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "common/base/ascii.h"
 #include "common/base/decimal.h"
 #include "supervisor/admin/response.h"
 
@@ -215,18 +216,6 @@ static const char *format_time(uint64_t time_ms, char dst[static TIME_BYTES])
     return dst;
 }
 
-/* Copies text to dst, with '?' in place of each byte that is not printable ASCII. Returns dst. */
-static const char *printable(struct ms_bytes text, char dst[static MS_EVENT_MESSAGE_BYTES])
-{
-    const size_t len = MIN(text.len_bytes, MS_EVENT_MESSAGE_BYTES - 1);
-
-    for (size_t i = 0; i < len; i++) {
-        dst[i] = (char)(text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
-    }
-    dst[len] = '\0';
-    return dst;
-}
-
 static void print_row(const struct v3_node_event *event, int node_width, FILE *out)
 {
     char text[MS_EVENT_MESSAGE_BYTES];
@@ -234,9 +223,9 @@ static void print_row(const struct v3_node_event *event, int node_width, FILE *o
 
     (void)fprintf(out, "%s  %-*" PRIu64, format_time(event->time_ms, when), node_width,
                   event->node);
-    (void)fprintf(out, "  %-8s", printable(event->severity, text));
-    (void)fprintf(out, "  %-15s", printable(event->kind, text));
-    (void)fprintf(out, "  %s", printable(event->message, text));
+    (void)fprintf(out, "  %-8s", ms_ascii_copy(text, sizeof(text), event->severity, '?'));
+    (void)fprintf(out, "  %-15s", ms_ascii_copy(text, sizeof(text), event->kind, '?'));
+    (void)fprintf(out, "  %s", ms_ascii_copy(text, sizeof(text), event->message, '?'));
     if (event->count > 1) {
         (void)fprintf(out, " (%" PRIu64 " similar events until %s)", event->count,
                       format_time(event->last_time_ms, when));
@@ -273,8 +262,9 @@ static json_t *event_to_json(const struct v3_node_event *event)
 
     for (size_t i = 0; !failed && i < sizeof(texts) / sizeof(texts[0]); i++) {
         failed = texts[i].value.len_bytes > 0 &&
-                 json_object_set_new(object, texts[i].name,
-                                     json_string(printable(texts[i].value, text))) != 0;
+                 json_object_set_new(
+                     object, texts[i].name,
+                     json_string(ms_ascii_copy(text, sizeof(text), texts[i].value, '?'))) != 0;
     }
     for (size_t i = 0; !failed && i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const uint64_t value = numbers[i].value;

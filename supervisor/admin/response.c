@@ -2,7 +2,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/json.h"
 
 static char *join(const char *start, const char *text, const char *notices)
@@ -13,12 +15,8 @@ static char *join(const char *start, const char *text, const char *notices)
         0) {
         return NULL;
     }
-    /* Replace unprintable bytes, but leave the two trailing newlines unchanged. */
-    for (char *at = response; at[2] != '\0'; at++) {
-        if (*at < ' ' || *at > '~') {
-            *at = '?';
-        }
-    }
+    ms_ascii_sanitize(response);
+    memset(response + strlen(response) - 2, '\n', 2); /* The terminator was replaced too. */
     return response;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "supervisor/backup/s3_signature.h"
 #include "supervisor/backup/s3_xml.h"
 
@@ -91,9 +92,7 @@ static int check_response(struct s3_http *http, const struct s3_http_request *re
     rc = code[0] == '\0' ? ms_err_set(err, rc, 0, "HTTP status %ld", http->fetch.status)
                          : ms_err_set(err, rc, 0, "%s (%s)%s%s", code, message,
                                       advice[0] != '\0' ? "; " : "", advice);
-    for (char *c = err->text; *c != '\0'; c++) {
-        *c = (char)(isprint((unsigned char)*c) ? *c : '?'); /* A server must not forge log lines. */
-    }
+    ms_ascii_sanitize(err->text);
     return rc;
 }
 

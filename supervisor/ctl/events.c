@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/base/decimal.h"
 #include "common/base/exit_codes.h"
@@ -326,9 +327,7 @@ static int report_unreachable(struct merge *merge, const char *endpoint, const s
     char text[MS_ERR_TEXT_BYTES];
 
     (void)snprintf(text, sizeof(text), "%s", why->text + (has_url ? url_bytes + 2 : 0));
-    for (char *at = text; *at != '\0'; at++) {
-        *at = (char)(*at >= ' ' && *at <= '~' ? *at : '?');
-    }
+    ms_ascii_sanitize(text);
     if (warns) {
         (void)fprintf(stderr, "warning: cannot get the events of %s: %s\n", endpoint, text);
     }

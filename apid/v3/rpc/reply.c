@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/be.h"
 #include "common/v3/proto.h"
 
@@ -95,7 +96,7 @@ static const char *escape(const struct reply *reply, const char *text)
     for (; *text != '\0'; text++) {
         const uint8_t byte = (uint8_t)*text;
 
-        if (byte >= ' ' && byte <= '~' && byte != '%') {
+        if (ms_ascii_is_printable(byte) && byte != '%') {
             *at++ = (char)byte;
         } else {
             *at++ = '%';

@@ -6,6 +6,8 @@
 #include "common/config/options.h"
 #include "common/status/cluster_status.h"
 
+#include "common/base/ascii.h"
+
 _Static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
                    (int)V3_OPERATION_TRANSFER_LEADERSHIP == (int)MS_MEMBER_TRANSFER,
                "the operations must have the same numbers");
@@ -89,9 +91,7 @@ static void on_changed(struct rpc *rpc, const struct store_result *result)
 {
     char text[MS_MEMBER_TEXT_BYTES] = "";
 
-    for (size_t i = 0; i < result->body_bytes && i + 1 < sizeof(text); i++) {
-        text[i] = (char)(result->body[i] >= ' ' && result->body[i] <= '~' ? result->body[i] : '?');
-    }
+    (void)ms_ascii_copy(text, sizeof(text), ms_bytes_of(result->body, result->body_bytes), '?');
     if (result->code == MS_MEMBER_OK) {
         const struct v3_change_member_response response = {
             .header = rpc_header(rpc, 0), .message = ms_bytes_of_text(text), .id = rpc->change.id};

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
+
 void copy_report(struct copy_findings *findings, enum copy_severity severity, const char *format,
                  ...)
 {
@@ -13,11 +15,7 @@ void copy_report(struct copy_findings *findings, enum copy_severity severity, co
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    for (char *at = text; *at != '\0'; at++) {
-        if (*at < ' ' || *at > '~') {
-            *at = '?';
-        }
-    }
+    ms_ascii_sanitize(text);
     if (findings->prints) {
         (void)fprintf(stderr, "%s: %s%s\n", severity == COPY_WARNING ? "warning" : "blocker", text,
                       severity == COPY_FORCIBLE ? " (--force accepts this)" : "");
