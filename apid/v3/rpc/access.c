@@ -14,6 +14,7 @@
 struct rule {
     uint32_t gate; /* An enum gate_call. 0 stands for GATE_QUORUM. */
     enum ms_auth_need need;
+    enum access_election election;
     bool is_public;
     bool is_login_optional; /* Credentials are checked only if the client sends any. */
     bool is_linearizable;   /* see struct auth_call */
@@ -27,7 +28,8 @@ struct rule {
  * the permission. Otherwise a lagging member might not know yet that authentication is enabled.
  */
 static const struct rule rules[V3_CALL_COUNT] = {
-    [V3_CALL_AUTHENTICATE] = {GATE_DIAGNOSIS, .is_public = true},
+    [V3_CALL_AUTHENTICATE] = {GATE_DIAGNOSIS, .election = ACCESS_ELECTION_DELAYS,
+                              .is_public = true},
     [V3_CALL_HEALTH_CHECK] = {GATE_PROBE, .is_public = true},
     [V3_CALL_HEALTH_WATCH] = {GATE_PROBE, .is_public = true},
     [V3_CALL_REFLECT] = {GATE_PROBE, .is_public = true, .is_costly = true},
@@ -38,7 +40,8 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_PUT] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_DELETE_RANGE] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_TXN] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_WATCH] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
+    [V3_CALL_WATCH] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .election = ACCESS_ELECTION_ADMITS,
+                       .is_long_lived = true},
     [V3_CALL_LEASE_GRANT] = {.need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_LEASE_REVOKE] = {.need = MS_NEED_ANY_USER},
     [V3_CALL_LEASE_KEEP_ALIVE] = {GATE_QUORUM | GATE_RENEWAL, .need = MS_NEED_ANY_USER,
@@ -118,6 +121,11 @@ static struct ms_auth_request request_of(struct rpc *rpc, enum ms_auth_need need
         request = (struct ms_auth_request){.need = MS_NEED_OP, .op = &rpc->op};
     }
     return request;
+}
+
+enum access_election access_election_of(const struct rpc *rpc)
+{
+    return rules[rpc->reply.call->id].election;
 }
 
 bool access_admit_costly(struct v3 *v3)

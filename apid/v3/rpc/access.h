@@ -7,6 +7,16 @@
 #include "apid/v3/rpc/rpc.h"
 
 /*
+ * What a call does during an election if its client requires a leader. etcd's client gives up a
+ * watch for good if the call is rejected. That includes the login with which it resumes the watch.
+ */
+enum access_election {
+    ACCESS_ELECTION_REJECTS,
+    ACCESS_ELECTION_ADMITS,
+    ACCESS_ELECTION_DELAYS, /* The call is admitted, and waits for the new leader. */
+};
+
+/*
  * Sets rpc->user and calls rpc->handler, possibly later. If the user is unknown or lacks permission
  * for the method, rejects the call instead.
  *
@@ -30,5 +40,8 @@ bool access_admit_costly(struct v3 *v3);
 
 /* Returns the kind of a call, as a set of enum gate_call. */
 uint32_t access_gate_of(const struct rpc *rpc);
+
+/* Returns how an election affects a call that requires a leader. */
+enum access_election access_election_of(const struct rpc *rpc);
 
 #endif

@@ -60,10 +60,8 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 }
 
 /*
- * Returns true if the client requires a leader and there is none. A watch first allows time for an
- * election, because etcd's client gives up a watch for good on this error. An etcd member takes
- * about as long to notice that its leader is gone, and does not serve before it has found one. So
- * does a login, because the client logs in again, with the watch's metadata, to resume a watch.
+ * Returns true if the client requires a leader and there is none. Some calls first allow time for
+ * an election. An etcd member takes about as long to notice that its leader is gone.
  */
 static bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_status *raft)
 {
@@ -72,7 +70,7 @@ static bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_st
     if (raft->leader != 0 || !rpc->requires_leader) {
         return false;
     }
-    return (rpc->reply.call->id != V3_CALL_WATCH && rpc->reply.call->id != V3_CALL_AUTHENTICATE) ||
+    return access_election_of(rpc) == ACCESS_ELECTION_REJECTS ||
            (since.ns != 0 &&
             ms_clock_elapsed_ms(since, ms_clock_now()) > 2 * rpc->v3->election_timeout_ms);
 }
@@ -439,7 +437,7 @@ static void read_leader_option(struct rpc *rpc)
         value = http_header(rpc->reply.exchange, "grpc-metadata-hasleader");
     }
     rpc->requires_leader = request_text_equals(value, "true");
-    rpc->waits_for_leader = rpc->requires_leader ? rpc->reply.call->id == V3_CALL_AUTHENTICATE
+    rpc->waits_for_leader = rpc->requires_leader ? access_election_of(rpc) == ACCESS_ELECTION_DELAYS
                                                  : !request_text_equals(value, "if-needed");
 }
 
