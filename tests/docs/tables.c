@@ -19,9 +19,10 @@ static int print_options(void)
     const struct ms_option *option;
 
     for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
-        (void)printf("%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%d\t%s\t%s\n", option->name,
+        (void)printf("%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%d\t%d\t%s\t%s\n", option->name,
                      option->metavar, option->default_value, option->min, option->max,
                      (option->traits & (MS_OPTION_RELOADS | MS_OPTION_TLS)) != 0,
+                     (option->traits & (MS_OPTION_NO_FILE | MS_OPTION_SHORTHAND)) == 0,
                      option->heading != NULL ? option->heading : "", option->help);
     }
     return 0;
