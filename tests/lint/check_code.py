@@ -26,11 +26,12 @@ FUNCTION = re.compile(r"^\{\n.*?^\}", re.MULTILINE | re.DOTALL)
 
 def check(text):
     """Yields (offset in the text, message)."""
-    code = C_COMMENT_OR_LITERAL.sub(blank, text)
-    for pattern, message in RULES:
-        for match in re.finditer(pattern, code, re.MULTILINE):
-            yield match.start(), message
-    for function in FUNCTION.finditer(code):
+    for function in FUNCTION.finditer(C_COMMENT_OR_LITERAL.sub(blank, text)):
+        if not re.search("= MS_OK|MS_TRY|ms_[lb]e_", function[0]):
+            continue
+        for pattern, message in RULES:
+            for match in re.finditer(pattern, function[0], re.MULTILINE):
+                yield function.start() + match.start(), message
         # MS_TRY() hides a return, which is easily overlooked between a jump and its label.
         if match := re.search(r"(?:MS_TRY_GOTO\(\s*|goto )(\w+).*?(MS_TRY\().*^\1:", function[0], re.M | re.S):
             yield function.start() + match.start(2), f"MS_TRY() skips the cleanup at {match[1]}"
