@@ -13,6 +13,21 @@
 #include "common/status/status_page.h"
 #include "storaged/state_machine/private.h"
 
+static int load_state(struct apply *apply, struct ms_err *err)
+{
+    MS_TRY(apply_cluster_version_load(apply, err));
+    MS_TRY(timeline_load(&apply->timeline, apply->engine, err));
+    MS_TRY(sessions_load(apply->sessions, apply->engine, err));
+    MS_TRY(lease_table_load(apply->lease_table, apply->engine, err));
+    MS_TRY(apply_revision_bump_load(apply, err));
+    MS_TRY(history_size_load(&apply->history_size, apply->engine, err));
+    MS_TRY(live_size_load(&apply->live_size, apply->engine, err));
+    MS_TRY(apply_state_check_load(apply, err));
+    MS_TRY(apply_alarms_load(apply, err));
+    MS_TRY(apply_auth_load(apply, err));
+    return apply_standby_load(apply, err);
+}
+
 int apply_create(struct engine *engine, struct apply **out, struct ms_err *err)
 {
     struct apply *apply = calloc(1, sizeof(*apply));
@@ -23,52 +38,16 @@ int apply_create(struct engine *engine, struct apply **out, struct ms_err *err)
     }
     apply->engine = engine;
     apply->keys = malloc(APPLY_KEYS_BYTES);
-    rc = apply->keys == NULL ? MS_ENOMEM : sessions_create(&apply->sessions);
-    if (rc == MS_OK) {
-        rc = lease_table_create(&apply->lease_table);
+    if (apply->keys == NULL || sessions_create(&apply->sessions) != MS_OK ||
+        lease_table_create(&apply->lease_table) != MS_OK) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "state machine: out of memory");
+        goto fail;
     }
-    if (rc != MS_OK) {
-        (void)ms_err_set(err, rc, 0, "state machine: out of memory");
-        goto out;
-    }
-    rc = apply_cluster_version_load(apply, err);
-    if (rc == MS_OK) {
-        rc = timeline_load(&apply->timeline, engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = sessions_load(apply->sessions, engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = lease_table_load(apply->lease_table, engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = apply_revision_bump_load(apply, err);
-    }
-    if (rc == MS_OK) {
-        rc = history_size_load(&apply->history_size, engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = live_size_load(&apply->live_size, engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = apply_state_check_load(apply, err);
-    }
-    if (rc == MS_OK) {
-        rc = apply_alarms_load(apply, err);
-    }
-    if (rc == MS_OK) {
-        rc = apply_auth_load(apply, err);
-    }
-    if (rc == MS_OK) {
-        rc = apply_standby_load(apply, err);
-    }
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(fail, load_state(apply, err));
     *out = apply;
-    apply = NULL;
+    return MS_OK;
 
-out:
+fail:
     apply_destroy(apply);
     return rc;
 }
@@ -161,7 +140,7 @@ int apply_next_result(struct apply *apply, uint64_t client_id, uint64_t from_seq
     struct apply_result result = {.duplicate = true};
     struct op_outcome outcome = {0};
     uint64_t seq;
-    int rc = MS_OK;
+    int rc;
 
     do {
         if (!sessions_next(apply->sessions, client_id, from_seq, &seq, &outcome)) {
@@ -176,13 +155,12 @@ int apply_next_result(struct apply *apply, uint64_t client_id, uint64_t from_seq
         apply->stored_body.used = 0;
         apply->stored_body.limit = SESSIONS_BODY_MAX;
         rc = sessions_body(apply->engine, result.id, &apply->stored_body, err);
+        if (rc == MS_ENOENT) {
+            return ms_err_set(err, MS_ECORRUPT, 0, "the body of a stored result is missing");
+        }
+        MS_TRY(rc);
         result.body = apply->stored_body.data;
         result.body_bytes = apply->stored_body.used;
-    }
-    if (rc != MS_OK) {
-        return rc == MS_ENOENT
-                   ? ms_err_set(err, MS_ECORRUPT, 0, "the body of a stored result is missing")
-                   : rc;
     }
     *out = result;
     return MS_OK;

@@ -32,10 +32,7 @@ int apply_auth_load(struct apply *apply, struct ms_err *err)
     int rc;
 
     ms_auth_init(&apply->auth);
-    rc = engine_records_with_prefix(apply->engine, &tag, 1, load_record, &apply->auth, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_records_with_prefix(apply->engine, &tag, 1, load_record, &apply->auth, err));
     rc = ms_auth_load_finish(&apply->auth);
     return rc == MS_OK ? MS_OK : load_failed(rc, err);
 }
@@ -178,6 +175,20 @@ void apply_auth_on_attach(const struct apply_step *step, uint64_t id)
     }
 }
 
+/* Makes the key to which access was denied, if there is one, the body of the result. */
+static int return_denied_key(struct apply_step *step, struct ms_bytes key)
+{
+    struct ms_result_writer *bodies = &step->apply->bodies;
+
+    if (key.len_bytes == 0) {
+        return MS_OK;
+    }
+    step->body_offset = bodies->used;
+    step->body_bytes = key.len_bytes;
+    bodies->limit = bodies->used + key.len_bytes;
+    return ms_result_bytes(bodies, key.data, key.len_bytes);
+}
+
 int apply_authorize(struct apply_step *step, bool is_committed)
 {
     const struct ms_command *command = step->command;
@@ -199,14 +210,10 @@ int apply_authorize(struct apply_step *step, bool is_committed)
             return MS_OK;
         }
     }
-    rc = ms_auth_decide(&apply->auth, user, &request, &decision);
+    MS_TRY_GOTO(out, ms_auth_decide(&apply->auth, user, &request, &decision));
+    rc = return_denied_key(step, decision.key);
+out:
     step->outcome.code = decision.code;
-    if (rc == MS_OK && decision.key.len_bytes > 0) {
-        step->body_offset = apply->bodies.used;
-        step->body_bytes = decision.key.len_bytes;
-        apply->bodies.limit = apply->bodies.used + decision.key.len_bytes;
-        rc = ms_result_bytes(&apply->bodies, decision.key.data, decision.key.len_bytes);
-    }
     return rc == MS_ENOMEM ? ms_err_set(step->err, rc, 0, "out of memory authorizing a command")
                            : rc;
 }

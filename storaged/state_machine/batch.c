@@ -106,10 +106,12 @@ static int apply_alone(struct apply *apply, struct work *work)
     const struct apply_entry *entry = &work->entries[work->done];
     bool has_result = false;
 
-    MS_TRY(apply_revision_bump_is_due(apply, entry)
-               ? bump_revision(apply, entry, work->err)
-               : apply_range_command(apply, entry, &work->results[*work->result_count], &has_result,
-                                     work->err));
+    if (apply_revision_bump_is_due(apply, entry)) {
+        MS_TRY(bump_revision(apply, entry, work->err));
+    } else {
+        MS_TRY(apply_range_command(apply, entry, &work->results[*work->result_count], &has_result,
+                                   work->err));
+    }
     ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);
     *work->result_count += has_result;
     work->done++;
@@ -148,9 +150,7 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
             if (rc == MS_EAGAIN) {
                 break; /* commit the open engine batch first; this entry starts the next batch */
             }
-            if (rc != MS_OK) {
-                return rc;
-            }
+            MS_TRY(rc);
         }
         /* Any other entry is empty, or is a configuration change, which apply_commit() stores. */
         meta.applied = entry->index;
@@ -249,14 +249,15 @@ int apply_entries(struct apply *apply, const struct apply_entry *entries, size_t
     apply->keys_visited = 0;
     apply->bodies.used = 0;
     engine_meta(apply->engine, &meta);
-    rc = check_entries(entries, count, meta.applied, &work.done, err);
-    while (rc == MS_OK && work.done < count) {
+    MS_TRY_GOTO(out, check_entries(entries, count, meta.applied, &work.done, err));
+    while (work.done < count) {
         if (apply->bodies.used >= APPLY_BODIES_BYTES || apply->keys_visited >= APPLY_PAUSE_KEYS) {
             rc = MS_EAGAIN;
-            break;
+            goto out;
         }
-        rc = apply_some(apply, &work);
+        MS_TRY_GOTO(out, apply_some(apply, &work));
     }
+out:
     set_body_pointers(apply, results, *result_count);
     return rc;
 }

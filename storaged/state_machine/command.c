@@ -40,13 +40,12 @@ static int plan_op(struct apply_step *step, bool in_batch)
 
 static int do_op(struct apply_step *step)
 {
-    int rc = MS_OK;
-
     step->outcome.code = apply_op_decode(step->apply, step->command);
-    if (step->outcome.code == MS_RESULT_OK) {
-        rc = plan_op(step, true);
+    if (step->outcome.code != MS_RESULT_OK) {
+        return MS_OK;
     }
-    return rc == MS_OK && step->outcome.code == MS_RESULT_OK ? apply_execute_plan(step) : rc;
+    MS_TRY(plan_op(step, true));
+    return step->outcome.code == MS_RESULT_OK ? apply_execute_plan(step) : MS_OK;
 }
 
 static int dispatch_command(struct apply_step *step)
@@ -100,7 +99,9 @@ static int dispatch_command(struct apply_step *step)
  */
 static int check_command(struct apply_step *step, bool is_committed)
 {
-    MS_TRY(step->apply->auth.is_enabled ? apply_authorize(step, is_committed) : MS_OK);
+    if (step->apply->auth.is_enabled) {
+        MS_TRY(apply_authorize(step, is_committed));
+    }
     if (step->outcome.code == MS_RESULT_OK && !apply_alarms_reject(step) &&
         step->apply->standby.role == MS_STANDBY_ACTIVE && apply_standby_forbids(step)) {
         step->outcome.code = MS_RESULT_STANDBY;
@@ -114,16 +115,13 @@ static int check_command(struct apply_step *step, bool is_committed)
  */
 static int do_command(struct apply_step *step, bool is_committed)
 {
-    int rc;
-
     step->body_offset = step->apply->bodies.used;
-    MS_TRY_GOTO(out, check_command(step, is_committed));
+    MS_TRY(check_command(step, is_committed));
     if (step->outcome.code == MS_RESULT_OK) {
-        rc = dispatch_command(step);
+        MS_TRY(dispatch_command(step));
     }
-out:
     step->outcome.revision = step->meta->revision;
-    return rc;
+    return MS_OK;
 }
 
 /* ---- deduplication ---- */
@@ -270,25 +268,24 @@ int apply_point_command(struct apply_step *step, bool first, struct apply_result
                         bool *has_result)
 {
     struct dedup dedup = check_duplicate(step);
-    int rc = MS_OK;
 
     if (dedup.needs_commit && !first) {
         return MS_EAGAIN;
     }
     *has_result = dedup.has_result;
     if (dedup.duplicate) {
-        rc = load_duplicate_result(step, result);
+        MS_TRY(load_duplicate_result(step, result));
     } else if (!dedup.forgotten) {
-        rc = do_command(step, first);
+        MS_TRY(do_command(step, first));
         result->code = step->outcome.code;
     }
-    if (rc == MS_OK && dedup.has_result && !dedup.forgotten) {
-        rc = record_outcome(step, dedup.duplicate);
+    if (dedup.has_result && !dedup.forgotten) {
+        MS_TRY(record_outcome(step, dedup.duplicate));
     }
     if (dedup.has_result) {
         fill_result(step, &dedup, result);
     }
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -298,10 +295,9 @@ int apply_point_command(struct apply_step *step, bool first, struct apply_result
  */
 static int plan_range_command(struct apply_step *step, struct engine_batch_size *batch_size)
 {
-    int rc = check_command(step, true);
-
-    if (rc != MS_OK || step->outcome.code != MS_RESULT_OK) {
-        return rc;
+    MS_TRY(check_command(step, true));
+    if (step->outcome.code != MS_RESULT_OK) {
+        return MS_OK;
     }
     if (step->command->kind == MS_COMMAND_AUTH) {
         apply_auth_estimate(step, batch_size);
@@ -314,9 +310,11 @@ static int plan_range_command(struct apply_step *step, struct engine_batch_size 
         return apply_revoke_estimate(step, batch_size);
     }
     step->outcome.code = apply_op_decode(step->apply, step->command);
-    rc = step->outcome.code == MS_RESULT_OK ? plan_op(step, false) : MS_OK;
+    if (step->outcome.code == MS_RESULT_OK) {
+        MS_TRY(plan_op(step, false));
+    }
     *batch_size = step->apply->plan.batch_size;
-    return rc;
+    return MS_OK;
 }
 
 /* Executes a command that plan_range_command() has accepted, in the open engine batch. */
@@ -331,17 +329,33 @@ static int execute_range_command(struct apply_step *step)
     return step->command->kind == MS_COMMAND_OP ? apply_execute_plan(step) : apply_revoke(step);
 }
 
+/* Plans a range command or loads the result of a retry, and opens a large enough engine batch. */
+static int begin_range_command(struct apply_step *step, const struct dedup *dedup,
+                               size_t entry_bytes, struct apply_result *result)
+{
+    struct engine_batch_size batch_size = {0};
+
+    if (dedup->duplicate) {
+        MS_TRY(load_duplicate_result(step, result));
+    } else if (!dedup->forgotten) {
+        MS_TRY(plan_range_command(step, &batch_size));
+    }
+    batch_size.touches_keys_once |= step->command->kind != MS_COMMAND_IMPORT;
+    batch_size.operations += 2;
+    batch_size.bytes += entry_bytes + SESSIONS_BODY_MAX;
+    return engine_begin(step->apply->engine, &batch_size, step->err);
+}
+
 int apply_range_command(struct apply *apply, const struct apply_entry *entry,
                         struct apply_result *result, bool *has_result, struct ms_err *err)
 {
-    struct engine_batch_size batch_size = {0};
     struct ms_store_meta meta;
     struct ms_command command;
     struct apply_step step = {
         .apply = apply, .index = entry->index, .command = &command, .meta = &meta, .err = err};
     size_t bodies_before = apply->bodies.used;
     struct dedup dedup;
-    int rc = MS_OK;
+    int rc;
 
     apply->entry_term = entry->term;
     engine_meta(apply->engine, &meta);
@@ -349,17 +363,7 @@ int apply_range_command(struct apply *apply, const struct apply_entry *entry,
     /* Decoding cannot fail, because the caller has already decoded this entry. */
     (void)ms_command_decode(entry->data, entry->len_bytes, &command);
     dedup = check_duplicate(&step);
-    if (dedup.duplicate) {
-        rc = load_duplicate_result(&step, result);
-    } else if (!dedup.forgotten) {
-        rc = plan_range_command(&step, &batch_size);
-    }
-    batch_size.touches_keys_once |= command.kind != MS_COMMAND_IMPORT;
-    batch_size.operations += 2;
-    batch_size.bytes += entry->len_bytes + SESSIONS_BODY_MAX;
-    if (rc == MS_OK) {
-        rc = engine_begin(apply->engine, &batch_size, err);
-    }
+    rc = begin_range_command(&step, &dedup, entry->len_bytes, result);
     if (rc != MS_OK) {
         apply->bodies.used = bodies_before;
         return rc;
@@ -368,20 +372,15 @@ int apply_range_command(struct apply *apply, const struct apply_entry *entry,
     meta.applied_term = entry->term;
     if (!dedup.duplicate && !dedup.forgotten) {
         if (step.outcome.code == MS_RESULT_OK) {
-            rc = execute_range_command(&step);
+            MS_TRY(execute_range_command(&step));
         }
         result->code = step.outcome.code;
         step.outcome.revision = meta.revision;
     }
-    if (rc == MS_OK && dedup.has_result && !dedup.forgotten) {
-        rc = record_outcome(&step, dedup.duplicate);
+    if (dedup.has_result && !dedup.forgotten) {
+        MS_TRY(record_outcome(&step, dedup.duplicate));
     }
-    if (rc == MS_OK) {
-        rc = apply_commit(apply, &meta, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(apply_commit(apply, &meta, err));
     *has_result = dedup.has_result;
     if (dedup.has_result) {
         fill_result(&step, &dedup, result);

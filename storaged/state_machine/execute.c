@@ -124,7 +124,6 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
 {
     struct apply_step *step = execution->step;
     uint8_t from[MS_KEY_BYTES_MAX];
-    int rc;
 
     bounds.without_values = true;
     do {
@@ -132,18 +131,16 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
 
         key_batch->used = 0;
         key_batch->full = false;
-        rc = engine_range(step->apply->engine, &bounds, collect_key, key_batch, step->err);
-        if (rc == MS_OK) {
-            rc = delete_collected(execution, key_batch, &last);
-        }
-        if (rc == MS_OK && key_batch->full) {
+        MS_TRY(engine_range(step->apply->engine, &bounds, collect_key, key_batch, step->err));
+        MS_TRY(delete_collected(execution, key_batch, &last));
+        if (key_batch->full) {
             memcpy(from, last.key, last.key_bytes);
             bounds.from = from;
             bounds.from_bytes = last.key_bytes;
             bounds.after = true;
         }
-    } while (rc == MS_OK && key_batch->full);
-    return rc;
+    } while (key_batch->full);
+    return MS_OK;
 }
 
 /*
@@ -159,14 +156,13 @@ static int delete_range(struct execution *execution, const struct apply_effect *
                                   .wanted = effect->deleted,
                                   .keys = apply->keys};
     struct ms_scan bounds;
-    int rc;
 
     if (!ms_range_bounds(&effect->op->range, &bounds)) {
         return MS_OK;
     }
-    rc = delete_selected(execution, bounds, &key_batch);
-    assert(rc != MS_OK || key_batch.wanted == 0);
-    return rc;
+    MS_TRY(delete_selected(execution, bounds, &key_batch));
+    assert(key_batch.wanted == 0);
+    return MS_OK;
 }
 
 int apply_delete_leased_keys(struct apply_step *step, const struct ms_scan *bounds, uint64_t count)

@@ -69,39 +69,33 @@ int history_size_load(struct history_size *history_size, struct engine *engine, 
 int history_size_store(struct history_size *history_size, struct engine *engine, struct ms_err *err)
 {
     uint8_t value[HISTORY_SIZE_BUCKETS_MAX * BUCKET_BYTES];
-    int rc = MS_OK;
 
     if (history_size->open_changed) {
         put_bucket(value, &history_size->open);
-        MS_TRY_GOTO(
-            out, engine_record_put(engine, open_name, sizeof(open_name), value, BUCKET_BYTES, err));
+        MS_TRY(engine_record_put(engine, open_name, sizeof(open_name), value, BUCKET_BYTES, err));
     }
     if (history_size->buckets_changed) {
         put_closed_buckets(value, history_size);
-        rc = engine_record_put(engine, buckets_name, sizeof(buckets_name), value,
-                               history_size->count * BUCKET_BYTES, err);
+        MS_TRY(engine_record_put(engine, buckets_name, sizeof(buckets_name), value,
+                                 history_size->count * BUCKET_BYTES, err));
     }
-out:
     history_size->open_changed = false;
     history_size->buckets_changed = false;
-    return rc;
+    return MS_OK;
 }
 
 int history_size_export(const struct history_size *history_size, const struct engine_sink *sink,
                         struct ms_err *err)
 {
     uint8_t value[HISTORY_SIZE_BUCKETS_MAX * BUCKET_BYTES];
-    int rc = MS_OK;
 
     if (history_size->count > 0) {
         put_closed_buckets(value, history_size);
-        rc = sink->record(sink->ctx, buckets_name, sizeof(buckets_name), value,
-                          history_size->count * BUCKET_BYTES, err);
+        MS_TRY(sink->record(sink->ctx, buckets_name, sizeof(buckets_name), value,
+                            history_size->count * BUCKET_BYTES, err));
     }
     put_bucket(value, &history_size->open);
-    return rc == MS_OK
-               ? sink->record(sink->ctx, open_name, sizeof(open_name), value, BUCKET_BYTES, err)
-               : rc;
+    return sink->record(sink->ctx, open_name, sizeof(open_name), value, BUCKET_BYTES, err);
 }
 
 /* ---- buckets ---- */

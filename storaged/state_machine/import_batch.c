@@ -62,7 +62,6 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
                                 .remaining_s = wanted->hold_s > wanted->ttl_s ? wanted->hold_s : 0,
                                 .renewal_index = step->index};
     bool has_keys = false;
-    int rc;
 
     if (lease_table_find(leases, wanted->id) == NULL) {
         return wanted->action == MS_IMPORT_REMOVE
@@ -72,9 +71,8 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
     if (wanted->action != MS_IMPORT_REMOVE) {
         return lease_table_replace(leases, engine, &lease, step->err);
     }
-    rc = lease_table_keys(engine, wanted->id, &first, note_key, &has_keys, step->err);
-    return rc == MS_OK && !has_keys ? lease_table_revoke(leases, engine, wanted->id, step->err)
-                                    : rc;
+    MS_TRY(lease_table_keys(engine, wanted->id, &first, note_key, &has_keys, step->err));
+    return has_keys ? MS_OK : lease_table_revoke(leases, engine, wanted->id, step->err);
 }
 
 static int import_keys(struct apply_step *step, struct ms_import import, uint32_t *sub)
@@ -123,15 +121,14 @@ static int copy_part(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 static int read_part(const struct apply_step *step, uint32_t number, struct part *part)
 {
     uint8_t name[PART_NAME_BYTES];
-    int rc;
 
     name_part(number, name);
     *part = (struct part){.body = NULL};
-    rc = engine_records_with_prefix(step->apply->engine, name, sizeof(name), copy_part, part,
-                                    step->err);
-    return rc == MS_OK && part->import.key_count == 0
+    MS_TRY(engine_records_with_prefix(step->apply->engine, name, sizeof(name), copy_part, part,
+                                      step->err));
+    return part->import.key_count == 0
                ? ms_err_set(step->err, MS_ECORRUPT, 0, "a record of staged keys is missing")
-               : rc;
+               : MS_OK;
 }
 
 int apply_staged_check_order(struct apply_step *step, struct ms_import import)
@@ -139,16 +136,17 @@ int apply_staged_check_order(struct apply_step *step, struct ms_import import)
     const struct ms_kv first = ms_import_next_key(&import);
     struct ms_kv last = {.key = NULL};
     struct part previous;
-    const int rc = read_part(step, import.mirror.part - 1, &previous);
+    int rc;
 
-    for (uint32_t i = 0; rc == MS_OK && i < previous.import.key_count; i++) {
+    MS_TRY_GOTO(out, read_part(step, import.mirror.part - 1, &previous));
+    for (uint32_t i = 0; i < previous.import.key_count; i++) {
         last = ms_import_next_key(&previous.import);
     }
-    if (rc == MS_OK &&
-        (last.mod_revision != first.mod_revision ||
-         ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0)) {
+    if (last.mod_revision != first.mod_revision ||
+        ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0) {
         step->outcome.code = MS_RESULT_INVALID;
     }
+out:
     free(previous.body);
     return rc;
 }
@@ -174,34 +172,28 @@ int apply_staged_discard(struct apply_step *step)
 {
     struct ms_standby *standby = &step->apply->standby;
     uint8_t name[PART_NAME_BYTES];
-    int rc = MS_OK;
 
     for (uint32_t number = 0; number < standby->staged_parts; number++) {
         name_part(number, name);
-        MS_TRY_GOTO(out, engine_record_remove(step->apply->engine, name, sizeof(name), step->err));
+        MS_TRY(engine_record_remove(step->apply->engine, name, sizeof(name), step->err));
     }
-out:
     standby->staged_parts = 0;
     standby->staged_keys = 0;
     standby->staged_bytes = 0;
-    return rc;
+    return MS_OK;
 }
 
-/* Writes the staged keys, if any, and discards their records. */
-static int write_staged(struct apply_step *step, uint32_t *sub)
+/* Writes the keys of one staged part. */
+static int import_part(struct apply_step *step, uint32_t number, uint32_t *sub)
 {
-    int rc = MS_OK;
+    struct part part;
+    int rc;
 
-    for (uint32_t number = 0; rc == MS_OK && number < step->apply->standby.staged_parts; number++) {
-        struct part part;
-
-        rc = read_part(step, number, &part);
-        if (rc == MS_OK) {
-            rc = import_keys(step, part.import, sub);
-        }
-        free(part.body);
-    }
-    return rc == MS_OK ? apply_staged_discard(step) : rc;
+    MS_TRY_GOTO(out, read_part(step, number, &part));
+    rc = import_keys(step, part.import, sub);
+out:
+    free(part.body);
+    return rc;
 }
 
 /* ---- the batch ---- */
@@ -221,21 +213,23 @@ int apply_import_batch(struct apply_step *step, const struct ms_import *import)
 {
     struct ms_import leases = *import;
     uint32_t sub = 0;
-    int rc = MS_OK;
 
     if (import->mirror.action == MS_MIRROR_NONE) {
         apply_import_raise(step, import->floor);
     }
-    for (uint32_t i = 0; rc == MS_OK && i < leases.lease_count; i++) {
+    for (uint32_t i = 0; i < leases.lease_count; i++) {
         const struct ms_import_lease lease = ms_import_next_lease(&leases);
 
-        rc = import_lease(step, &lease);
+        MS_TRY(import_lease(step, &lease));
     }
-    rc = rc == MS_OK ? write_staged(step, &sub) : rc;
-    rc = rc == MS_OK ? import_keys(step, *import, &sub) : rc;
+    for (uint32_t number = 0; number < step->apply->standby.staged_parts; number++) {
+        MS_TRY(import_part(step, number, &sub));
+    }
+    MS_TRY(apply_staged_discard(step));
+    MS_TRY(import_keys(step, *import, &sub));
     if (import->mirror.action == MS_MIRROR_WRITE && import->lease_count == 0) {
         step->meta->revision = MAX(step->meta->revision, import->mirror.position.revision);
         apply_import_raise(step, MIN(import->floor, step->meta->revision));
     }
-    return rc;
+    return MS_OK;
 }

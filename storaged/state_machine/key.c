@@ -27,7 +27,6 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
     struct ms_kv before = {0};
     uint64_t history_bytes =
         change->tombstone ? change->kv.key_bytes + HISTORY_SIZE_VERSION_BYTES : 0;
-    int rc;
 
     if (old != NULL) {
         history_bytes += change->kv.key_bytes + old->value_bytes + HISTORY_SIZE_VERSION_BYTES;
@@ -41,29 +40,27 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
     }
     live_size_change(&step->apply->live_size, change, old);
     step->apply->running_sum += state_hash_change(change);
-    rc = engine_change(engine, change, step->err);
-    if (rc == MS_OK && before.lease != 0) {
-        rc = lease_table_detach(engine, &before, step->err);
-        if (rc == MS_OK && before.lease != change->kv.lease) {
-            rc = apply_release_key_lease(step, before.lease);
+    MS_TRY(engine_change(engine, change, step->err));
+    if (before.lease != 0) {
+        MS_TRY(lease_table_detach(engine, &before, step->err));
+        if (before.lease != change->kv.lease) {
+            MS_TRY(apply_release_key_lease(step, before.lease));
         }
     }
-    if (rc == MS_OK && change->kv.lease != 0) {
+    if (change->kv.lease != 0) {
         struct ms_kv kv = change->kv;
 
         kv.sub = change->sub;
-        rc = lease_table_attach(engine, &kv, step->err);
+        MS_TRY(lease_table_attach(engine, &kv, step->err));
         apply_auth_on_attach(step, kv.lease);
     }
-    if (rc == MS_OK) {
-        step->meta->keys += (old == NULL ? 1 : 0) - (change->tombstone ? 1 : 0);
-        step->apply->history_size.stored_bytes +=
-            change->kv.key_bytes + change->kv.value_bytes + HISTORY_SIZE_VERSION_BYTES;
-        if (history_bytes > 0) {
-            history_size_add(&step->apply->history_size, change->kv.mod_revision, history_bytes);
-        }
+    step->meta->keys += (old == NULL ? 1 : 0) - (change->tombstone ? 1 : 0);
+    step->apply->history_size.stored_bytes +=
+        change->kv.key_bytes + change->kv.value_bytes + HISTORY_SIZE_VERSION_BYTES;
+    if (history_bytes > 0) {
+        history_size_add(&step->apply->history_size, change->kv.mod_revision, history_bytes);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int do_put(struct apply_step *step, const struct ms_kv *current)

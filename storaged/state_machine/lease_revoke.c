@@ -142,12 +142,10 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
                           "lease %llx",
                           item->key_bytes, (unsigned long long)step->command->lease.lease);
     }
-    if (rc == MS_OK) {
-        old.lease = 0; /* detach_all() has already removed the attachment record. */
-        rc = apply_change(step, &change, &old);
-        (*sub)++;
-    }
-    return rc;
+    MS_TRY(rc);
+    old.lease = 0; /* detach_all() has already removed the attachment record. */
+    (*sub)++;
+    return apply_change(step, &change, &old);
 }
 
 /*
@@ -166,33 +164,40 @@ static int detach_all(struct apply_step *step, const struct attached_keys *keys)
     return MS_OK;
 }
 
+/* Collects the lease's keys in *keys, and deletes them in key order if they fit in memory. */
+static int delete_sorted(struct apply_step *step, struct attached_keys *keys, uint32_t *deleted)
+{
+    MS_TRY(lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position,
+                            collect_attached, keys, step->err));
+    if (keys->failed) {
+        return ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
+    }
+    MS_TRY(detach_all(step, keys));
+    if (keys->count > 0) {
+        qsort_r(keys->items, keys->count, sizeof(keys->items[0]), compare_attached, keys->bytes);
+    }
+    for (size_t i = 0; i < keys->count; i++) {
+        MS_TRY(delete_attached(step, &keys->items[i], keys->bytes + keys->items[i].key_offset,
+                               deleted));
+    }
+    return MS_OK;
+}
+
 static int delete_keys(struct apply_step *step, uint32_t *deleted)
 {
     struct attached_keys keys = {.bytes_max = SORT_BYTES + step->meta->keys};
-    int rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position,
-                              collect_attached, &keys, step->err);
+    const int rc = delete_sorted(step, &keys, deleted);
 
-    if (rc == MS_OK && keys.failed) {
-        rc = ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
-    }
-    if (rc == MS_OK) {
-        rc = detach_all(step, &keys);
-    }
-    if (rc == MS_OK && keys.count > 0) {
-        qsort_r(keys.items, keys.count, sizeof(keys.items[0]), compare_attached, keys.bytes);
-    }
-    for (size_t i = 0; i < keys.count && rc == MS_OK; i++) {
-        rc = delete_attached(step, &keys.items[i], keys.bytes + keys.items[i].key_offset, deleted);
-    }
     free(keys.items);
     free(keys.bytes);
-    if (rc == MS_OK && keys.count < keys.total_count) {
+    MS_TRY(rc);
+    if (keys.count < keys.total_count) {
         const struct ms_scan bounds = {.from = keys.lowest, .from_bytes = keys.lowest_bytes};
 
-        rc = apply_delete_leased_keys(step, &bounds, keys.total_count);
+        MS_TRY(apply_delete_leased_keys(step, &bounds, keys.total_count));
         *deleted = (uint32_t)keys.total_count;
     }
-    return rc;
+    return MS_OK;
 }
 
 int apply_revoke(struct apply_step *step)

@@ -65,12 +65,12 @@ int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot
     struct records_engine records = {.base = {.ops = &ops}, .source = engine, .snapshot = snapshot};
     struct last_name last = {.len_bytes = 0};
     struct apply *apply = NULL;
-    int rc = engine_snapshot_records(engine, snapshot, &(struct engine_record_range){0},
-                                     check_record, &last, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = apply_create(&records.base, &apply, err);
-    }
+    MS_TRY_GOTO(out, engine_snapshot_records(engine, snapshot, &(struct engine_record_range){0},
+                                             check_record, &last, err));
+    rc = apply_create(&records.base, &apply, err);
+out:
     apply_destroy(apply);
     /*
      * MS_EVERSION means here that the cluster version record is corrupt. The snapshot is a copy of

@@ -106,20 +106,19 @@ static int evaluate_compares(const struct apply_view *view, const struct ms_op *
     struct apply_plan *plan = &view->apply->plan;
     const struct ms_op_list *list;
     bool holds = true;
-    int rc = MS_OK;
 
     if (op->kind != MS_OP_TXN) {
         return MS_OK;
     }
-    for (size_t i = 0; i < op->txn.compare_count && holds && rc == MS_OK; i++) {
-        rc = ms_compare_read(&source, &op->txn.compares[i], &holds);
+    for (size_t i = 0; i < op->txn.compare_count && holds; i++) {
+        MS_TRY(ms_compare_read(&source, &op->txn.compares[i], &holds));
     }
     plan->taken[plan->taken_count++] = holds;
     list = holds ? &op->txn.success : &op->txn.failure;
-    for (size_t i = 0; i < list->count && rc == MS_OK; i++) {
-        rc = evaluate_compares(view, &list->ops[i]);
+    for (size_t i = 0; i < list->count; i++) {
+        MS_TRY(evaluate_compares(view, &list->ops[i]));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- put ------------------------------------------------------------------------------------ */
@@ -270,20 +269,19 @@ static int find_deleted(const struct apply_view *view, const struct ms_op *op,
     int rc;
 
     if (!ms_key_range_is_single(&op->range)) {
-        rc = apply_view_scan(view, &op->range, !delete_scan->returns_kvs, on_delete, delete_scan);
-        return rc == MS_OK ? delete_scan->rc : rc;
+        MS_TRY(
+            apply_view_scan(view, &op->range, !delete_scan->returns_kvs, on_delete, delete_scan));
+        return delete_scan->rc;
     }
     rc = apply_view_find(view, op->range.key, op->range.key_bytes, &kv);
     if (rc == MS_ENOENT) {
         return MS_OK;
     }
-    if (rc == MS_OK) {
-        effect->existed = true;
-        effect->old = copy_metadata(&kv);
-        (void)on_delete(delete_scan, &kv);
-        rc = delete_scan->rc;
-    }
-    return rc;
+    MS_TRY(rc);
+    effect->existed = true;
+    effect->old = copy_metadata(&kv);
+    (void)on_delete(delete_scan, &kv);
+    return delete_scan->rc;
 }
 
 static int plan_delete(const struct apply_view *view, const struct ms_op *op)
@@ -404,14 +402,8 @@ int apply_plan_op(const struct apply_view *view)
 
     reset(plan);
     apply->bodies.limit = begin + MS_RESULT_BODY_MAX;
-    rc = evaluate_compares(view, root);
-    if (rc == MS_OK) {
-        rc = plan_op(view, root, &decided);
-    }
-    if (rc != MS_OK) {
-        apply->bodies.used = begin;
-        return rc == APPLY_REJECTED ? MS_OK : rc;
-    }
+    MS_TRY_GOTO(fail, evaluate_compares(view, root));
+    MS_TRY_GOTO(fail, plan_op(view, root, &decided));
     assert(decided == plan->taken_count);
     for (size_t i = 0; i < plan->effect_count; i++) {
         struct apply_effect *effect = &plan->effects[i];
@@ -421,4 +413,8 @@ int apply_plan_op(const struct apply_view *view)
         }
     }
     return MS_OK;
+
+fail:
+    apply->bodies.used = begin;
+    return rc == APPLY_REJECTED ? MS_OK : rc;
 }

@@ -184,15 +184,17 @@ static bool note_change(void *ctx, const struct ms_change *change)
 static int load_keys(struct engine *engine, struct rewrite *rewrite, struct ms_err *err)
 {
     size_t kept = 0;
-    int rc = MS_OK;
 
     for (size_t i = 0; i < rewrite->count; i++) {
         const struct ms_kv noted = rewrite->keys[i];
         struct ms_kv kv;
-        const int found =
-            rc == MS_OK ? engine_get(engine, noted.key, noted.key_bytes, 0, &kv, err) : rc;
+        const int rc = engine_get(engine, noted.key, noted.key_bytes, 0, &kv, err);
 
-        if (found == MS_OK && kv.mod_revision == noted.mod_revision) {
+        if (rc != MS_OK && rc != MS_ENOENT) {
+            return rc;
+        }
+        rewrite->keys[i] = (struct ms_kv){0}; /* After an error, the caller frees every element. */
+        if (rc == MS_OK && kv.mod_revision == noted.mod_revision) {
             kv.key = noted.key;
             kv.value = copy_bytes(rewrite, kv.value, kv.value_bytes);
             rewrite->keys[kept++] = kv;
@@ -201,11 +203,10 @@ static int load_keys(struct engine *engine, struct rewrite *rewrite, struct ms_e
             rewrite->batch_size.bytes += 3 * kv.key_bytes + kv.value_bytes;
         } else {
             free_key(&noted);
-            rc = found == MS_ENOENT ? MS_OK : found;
         }
     }
     rewrite->count = kept;
-    return rc;
+    return MS_OK;
 }
 
 static int compare_positions(const void *left, const void *right)
@@ -246,20 +247,20 @@ static int plan_rewrite(struct engine *engine, const struct ms_store_meta *meta,
 {
     const struct ms_history_pos from = {.revision = rewrite->confirmed_revision + 1};
     const struct ms_scan all = {.keys_only = true};
-    /* An unconfirmed entry can have compacted the history. */
-    int rc = meta->compact_revision < from.revision
-                 ? engine_history(engine, &from, note_change, rewrite, err)
-                 : engine_range(engine, &all, note_key, rewrite, err);
 
-    if (rc == MS_OK && !rewrite->is_out_of_memory) {
-        rc = load_keys(engine, rewrite, err);
+    /* An unconfirmed entry can have compacted the history. */
+    MS_TRY(meta->compact_revision < from.revision
+               ? engine_history(engine, &from, note_change, rewrite, err)
+               : engine_range(engine, &all, note_key, rewrite, err));
+    if (!rewrite->is_out_of_memory) {
+        MS_TRY(load_keys(engine, rewrite, err));
     }
-    if (rc == MS_OK && rewrite->count > 0) {
+    if (rewrite->count > 0) {
         sort_revisions(rewrite);
     }
-    return rc == MS_OK && rewrite->is_out_of_memory
+    return rewrite->is_out_of_memory
                ? ms_err_set(err, MS_ENOMEM, 0, "out of memory while renumbering restored keys")
-               : rc;
+               : MS_OK;
 }
 
 /*
@@ -278,9 +279,8 @@ static uint64_t renumber(const struct rewrite *rewrite, uint64_t first, uint64_t
 static int write_again(struct apply_step *step, const struct rewrite *rewrite)
 {
     const uint64_t deleted_at = step->meta->revision + 1;
-    int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < rewrite->count; i++) {
+    for (size_t i = 0; i < rewrite->count; i++) {
         struct ms_kv old = rewrite->keys[i];
         const struct engine_change deletion = {
             .kv = {.key = old.key, .key_bytes = old.key_bytes, .mod_revision = deleted_at},
@@ -288,19 +288,21 @@ static int write_again(struct apply_step *step, const struct rewrite *rewrite)
             .tombstone = true};
 
         /* apply_change() would also end a lease that was granted for this key alone. */
-        rc = old.lease != 0 ? lease_table_detach(step->apply->engine, &old, step->err) : MS_OK;
+        if (old.lease != 0) {
+            MS_TRY(lease_table_detach(step->apply->engine, &old, step->err));
+        }
         old.lease = 0;
-        rc = rc == MS_OK ? apply_change(step, &deletion, &old) : rc;
+        MS_TRY(apply_change(step, &deletion, &old));
     }
-    for (size_t i = 0; rc == MS_OK && i < rewrite->count; i++) {
+    for (size_t i = 0; i < rewrite->count; i++) {
         struct engine_change change = {.kv = rewrite->keys[i], .sub = rewrite->keys[i].sub};
 
         change.kv.create_revision = renumber(rewrite, deleted_at + 1, change.kv.create_revision);
         change.kv.mod_revision = renumber(rewrite, deleted_at + 1, change.kv.mod_revision);
         step->meta->revision = change.kv.mod_revision;
-        rc = apply_change(step, &change, NULL);
+        MS_TRY(apply_change(step, &change, NULL));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- the bump ---- */
@@ -326,11 +328,11 @@ static int advance(struct apply *apply, const struct pending *pending, uint64_t 
                    struct ms_err *err)
 {
     const struct revision_bump_record done = revision_bump_encode(&apply->bump);
-    const int rc = engine_record_remove(apply->engine, done.name, done.name_bytes, err);
 
+    MS_TRY(engine_record_remove(apply->engine, done.name, done.name_bytes, err));
     apply->has_bump = pending->count > 1;
     apply->bump = pending->bumps[1];
-    return rc == MS_OK && apply->has_bump ? confirm_revision(apply, old_revision, err) : rc;
+    return apply->has_bump ? confirm_revision(apply, old_revision, err) : MS_OK;
 }
 
 int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
@@ -343,29 +345,23 @@ int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
         .apply = apply, .index = entry->index, .command = &by_nobody, .meta = meta, .err = err};
     struct pending pending;
     uint64_t old_revision;
-    int rc = read_pending(apply->engine, &pending, err);
+    int rc;
 
+    MS_TRY(read_pending(apply->engine, &pending, err));
     engine_meta(apply->engine, meta);
     old_revision = meta->revision;
-    if (rc == MS_OK && apply->bump.confirmed_index != 0) {
-        rc = plan_rewrite(apply->engine, meta, &rewrite, err);
+    if (apply->bump.confirmed_index != 0) {
+        MS_TRY_GOTO(out, plan_rewrite(apply->engine, meta, &rewrite, err));
     }
-    if (rc == MS_OK) {
-        rc = engine_begin(apply->engine, &rewrite.batch_size, err);
-    }
-    if (rc == MS_OK) {
-        meta->revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
-        rc = write_again(&step, &rewrite);
-    }
-    if (rc == MS_OK) {
-        rc = advance(apply, &pending, old_revision, err);
-    }
-    if (rc == MS_OK) {
-        meta->applied = entry->index;
-        meta->applied_term = entry->term;
-        meta->compact_revision = meta->revision;
-        history_size_drop(&apply->history_size, meta->compact_revision);
-    }
+    MS_TRY_GOTO(out, engine_begin(apply->engine, &rewrite.batch_size, err));
+    meta->revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
+    MS_TRY_GOTO(out, write_again(&step, &rewrite));
+    MS_TRY_GOTO(out, advance(apply, &pending, old_revision, err));
+    meta->applied = entry->index;
+    meta->applied_term = entry->term;
+    meta->compact_revision = meta->revision;
+    history_size_drop(&apply->history_size, meta->compact_revision);
+out:
     for (size_t i = 0; i < rewrite.count; i++) {
         free_key(&rewrite.keys[i]);
     }

@@ -76,21 +76,18 @@ static struct session_chunk_name decode_name(const uint8_t name[SESSIONS_NAME_BY
 int session_bodies_remove(struct session *session, struct session_chunk *chunk,
                           struct engine *engine, struct ms_err *err)
 {
-    int rc = MS_OK;
-
     for (size_t i = 0; i < SESSIONS_CHUNK && chunk->body_bytes > 0; i++) {
         uint8_t name[SESSIONS_NAME_BYTES];
 
         if (has_body(chunk->slots[i])) {
             encode_name(ENGINE_RECORD_BODY, session->client_id, chunk->number * SESSIONS_CHUNK + i,
                         name);
-            MS_TRY_GOTO(out, engine_record_remove(engine, name, sizeof(name), err));
+            MS_TRY(engine_record_remove(engine, name, sizeof(name), err));
         }
     }
-out:
     session->body_bytes -= chunk->body_bytes;
     chunk->body_bytes = 0;
-    return rc;
+    return MS_OK;
 }
 
 struct body_copy {
@@ -117,11 +114,10 @@ int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_wr
 {
     struct body_copy copy = {.out = out};
     uint8_t name[SESSIONS_NAME_BYTES];
-    int rc;
 
     encode_name(ENGINE_RECORD_BODY, id.client_id, id.seq, name);
-    rc = engine_records_with_prefix(engine, name, sizeof(name), copy_body, &copy, err);
-    return rc == MS_OK && !copy.found ? MS_ENOENT : rc;
+    MS_TRY(engine_records_with_prefix(engine, name, sizeof(name), copy_body, &copy, err));
+    return copy.found ? MS_OK : MS_ENOENT;
 }
 
 int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,

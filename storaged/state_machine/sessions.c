@@ -57,17 +57,15 @@ static int raise_watermark(struct sessions *sessions, struct session *session, u
 {
     uint64_t end = watermark / SESSIONS_CHUNK;
     uint64_t number = session->watermark / SESSIONS_CHUNK;
-    int rc = MS_OK;
 
     if (end > session->newest) {
         end = session->newest + 1;
     }
     for (; number < end; number++) {
-        MS_TRY_GOTO(out, drop_chunk(sessions, session, number, engine, err));
+        MS_TRY(drop_chunk(sessions, session, number, engine, err));
     }
-out:
     session->watermark = watermark;
-    return rc;
+    return MS_OK;
 }
 
 /* ---- sessions ------------------------------------------------------------------------------ */
@@ -233,6 +231,16 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
     return MS_OK;
 }
 
+/* Evicts a session if the table is full. Takes `session` even if that fails. */
+static int take_session(struct sessions *sessions, struct session *session, struct engine *engine,
+                        struct ms_err *err)
+{
+    const int rc = sessions->count == SESSIONS_MAX ? evict_session(sessions, engine, err) : MS_OK;
+
+    sessions_insert(sessions, session);
+    return rc;
+}
+
 int sessions_record(struct sessions *sessions, struct engine *engine,
                     const struct sessions_entry *entry, struct ms_err *err)
 {
@@ -241,40 +249,34 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     struct op_outcome outcome = entry->outcome;
     struct session *session = NULL;
     struct session_chunk *chunk = NULL;
-    int rc = find_or_allocate(sessions, entry, &session, &chunk, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(find_or_allocate(sessions, entry, &session, &chunk, err));
     assert(entry->id.seq >= session->watermark);
     if (sessions_get(sessions, session->client_id) == NULL) {
-        if (sessions->count == SESSIONS_MAX) {
-            rc = evict_session(sessions, engine, err);
-        }
-        sessions_insert(sessions, session);
+        MS_TRY_GOTO(out, take_session(sessions, session, engine, err));
     }
     if (number >= SESSIONS_CHUNKS_MAX &&
         watermark < (number - SESSIONS_CHUNKS_MAX + 1) * SESSIONS_CHUNK) {
         watermark = (number - SESSIONS_CHUNKS_MAX + 1) * SESSIONS_CHUNK;
     }
-    if (watermark > session->watermark && rc == MS_OK) {
-        rc = raise_watermark(sessions, session, watermark, engine, err);
+    if (watermark > session->watermark) {
+        MS_TRY_GOTO(out, raise_watermark(sessions, session, watermark, engine, err));
     }
     if (number > session->newest) {
         session->newest = number;
     }
-    *session_chunk_ref(session, number) = chunk;
     session->last_index = entry->log_index;
     chunk->last_index = entry->log_index;
     chunk->watermark = session->watermark;
-    if (rc == MS_OK) {
-        rc = session_body_store(session, chunk, engine, entry, &outcome.flags, err);
-    }
+    MS_TRY_GOTO(out, session_body_store(session, chunk, engine, entry, &outcome.flags, err));
     chunk->slots[entry->id.seq % SESSIONS_CHUNK] = session_slot_encode(outcome);
     if (!chunk->dirty) {
         chunk->dirty = true;
         add_change(sessions, session->client_id, number);
     }
+out:
+    *session_chunk_ref(session, number) = chunk; /* The session owns it even after an error. */
     return rc;
 }
 

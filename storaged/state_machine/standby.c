@@ -361,7 +361,9 @@ int apply_standby_action(struct apply_step *step, const struct ms_import *import
      * Discard any unfinished multi-part write, unless this action is its next part. Otherwise the
      * action could end a lease that is still needed by a key of the unfinished write.
      */
-    MS_TRY(import->mirror.part == 0 ? apply_staged_discard(step) : MS_OK);
+    if (import->mirror.part == 0) {
+        MS_TRY(apply_staged_discard(step));
+    }
     MS_TRY(run_action(step, import));
     return store(step);
 }
