@@ -4,7 +4,7 @@
  * result, revoking a permission takes effect at the same log index on all members.
  */
 #include "common/auth/decide.h"
-#include "common/base/be.h"
+#include "common/base/wire.h"
 #include "storaged/state_machine/private.h"
 
 _Static_assert(ENGINE_RECORD_AUTH == MS_AUTH_RECORD_TAG, "apid looks up the header record by name");
@@ -16,13 +16,22 @@ static int load_failed(int rc, struct ms_err *err)
     return ms_err_set(err, rc, 0, "cannot load the users and roles: %s", ms_status_text(rc));
 }
 
+static void wire_name(struct ms_wire *wire, uint32_t *id)
+{
+    ms_wire_constant(wire, ENGINE_RECORD_AUTH, 1);
+    MS_WIRE_BE32(wire, id);
+}
+
 static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                        size_t value_bytes, struct ms_err *err)
 {
-    const int rc = name_bytes == MS_AUTH_RECORD_NAME_BYTES
-                       ? ms_auth_load_record(ctx, ms_be_get_u32(name + 1), value, value_bytes)
-                       : MS_ECORRUPT;
+    struct ms_wire wire = ms_wire_reader(name, name_bytes);
+    uint32_t id;
+    int rc;
 
+    wire_name(&wire, &id);
+    rc =
+        ms_wire_is_complete(&wire) ? ms_auth_load_record(ctx, id, value, value_bytes) : MS_ECORRUPT;
     return rc == MS_OK ? MS_OK : load_failed(rc, err);
 }
 
@@ -45,9 +54,10 @@ const struct ms_auth *apply_auth(const struct apply *apply)
 static int put_record(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes)
 {
     const struct apply_step *step = ctx;
-    uint8_t name[MS_AUTH_RECORD_NAME_BYTES] = {ENGINE_RECORD_AUTH};
+    uint8_t name[MS_AUTH_RECORD_NAME_BYTES];
+    struct ms_wire wire = ms_wire_writer(name, sizeof(name));
 
-    ms_be_put_u32(name + 1, id);
+    wire_name(&wire, &id);
     return engine_record_put(step->apply->engine, name, sizeof(name), value, value_bytes,
                              step->err);
 }
@@ -55,9 +65,10 @@ static int put_record(void *ctx, uint32_t id, const uint8_t *value, size_t value
 static int remove_record(void *ctx, uint32_t id)
 {
     const struct apply_step *step = ctx;
-    uint8_t name[MS_AUTH_RECORD_NAME_BYTES] = {ENGINE_RECORD_AUTH};
+    uint8_t name[MS_AUTH_RECORD_NAME_BYTES];
+    struct ms_wire wire = ms_wire_writer(name, sizeof(name));
 
-    ms_be_put_u32(name + 1, id);
+    wire_name(&wire, &id);
     return engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
 }
 

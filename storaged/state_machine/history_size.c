@@ -3,14 +3,13 @@
  * when the array is full.
  *
  * The buckets are stored in two metadata records, each named by the record tag and one letter: 'm'
- * for the closed buckets and 'o' for the open (still growing) bucket. A bucket is encoded as its
- * revision and its byte count, each 8 bytes and little-endian.
+ * for the closed buckets and 'o' for the open (still growing) bucket.
  */
 #include "storaged/state_machine/history_size.h"
 
 #include <string.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 
 #define BUCKET_BYTES 16
 
@@ -19,16 +18,17 @@ static const uint8_t open_name[] = {ENGINE_RECORD_HISTORY_SIZE, 'o'};
 
 /* ---- records ------------------------------------------------------------------------------- */
 
-static struct history_size_bucket get_bucket(const uint8_t *src)
+static MS_WIRE_INLINE void wire_bucket(struct ms_wire *wire, struct history_size_bucket *bucket)
 {
-    return (struct history_size_bucket){.revision = ms_le_get_u64(src),
-                                        .bytes = ms_le_get_u64(src + 8)};
+    MS_WIRE_U64(wire, &bucket->revision);
+    MS_WIRE_U64(wire, &bucket->bytes);
 }
 
 static void put_bucket(uint8_t *dst, const struct history_size_bucket *bucket)
 {
-    ms_le_put_u64(dst, bucket->revision);
-    ms_le_put_u64(dst + 8, bucket->bytes);
+    struct ms_wire wire = ms_wire_writer(dst, BUCKET_BYTES);
+
+    wire_bucket(&wire, (struct history_size_bucket *)bucket);
 }
 
 static void put_closed_buckets(uint8_t *dst, const struct history_size *history_size)
@@ -45,6 +45,7 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     bool is_closed = name_bytes == sizeof(buckets_name) && name[1] == buckets_name[1];
     size_t count = value_bytes / BUCKET_BYTES;
     struct history_size *history_size = ctx;
+    struct ms_wire wire = ms_wire_reader(value, value_bytes);
 
     if (!(is_open || is_closed) || value_bytes % BUCKET_BYTES != 0 ||
         count > (is_open ? 1 : HISTORY_SIZE_BUCKETS_MAX - history_size->count)) {
@@ -52,10 +53,11 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
                           value_bytes);
     }
     for (size_t i = 0; i < count; i++) {
-        struct history_size_bucket bucket = get_bucket(value + i * BUCKET_BYTES);
+        struct history_size_bucket *bucket =
+            is_open ? &history_size->open : &history_size->buckets[history_size->count++];
 
-        *(is_open ? &history_size->open : &history_size->buckets[history_size->count++]) = bucket;
-        history_size->bytes += bucket.bytes;
+        wire_bucket(&wire, bucket);
+        history_size->bytes += bucket->bytes;
     }
     return MS_OK;
 }

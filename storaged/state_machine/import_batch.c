@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/base/be.h"
+#include "common/base/wire.h"
 #include "common/kv/import.h"
 #include "storaged/state_machine/private.h"
 
@@ -95,8 +95,10 @@ struct part {
 
 static void name_part(uint32_t number, uint8_t name[PART_NAME_BYTES])
 {
-    name[0] = ENGINE_RECORD_STAGED;
-    ms_be_put_u32(name + 1, number);
+    struct ms_wire wire = ms_wire_writer(name, PART_NAME_BYTES);
+
+    ms_wire_constant(&wire, ENGINE_RECORD_STAGED, 1);
+    MS_WIRE_BE32(&wire, &number);
 }
 
 static int copy_part(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,

@@ -5,11 +5,9 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
-#include "common/base/be.h"
-#include "common/base/le.h"
 #include "common/base/queue.h"
+#include "common/base/wire.h"
 #include "common/kv/command.h"
 
 #define LEASE_NAME_BYTES  9
@@ -98,28 +96,49 @@ void lease_table_each(const struct lease_table *lease_table,
 
 /* ---- records ------------------------------------------------------------------------------- */
 
+static MS_WIRE_INLINE void wire_lease_name(struct ms_wire *wire, uint64_t *id)
+{
+    (void)ms_wire_le(wire, ENGINE_RECORD_LEASE, 1);
+    MS_WIRE_BE64(wire, id);
+}
+
+static MS_WIRE_INLINE void wire_lease(struct ms_wire *wire, struct lease *lease)
+{
+    ms_wire_constant(wire, LEASE_RECORD_FORMAT, 1);
+    ms_wire_bool(wire, &lease->is_key_owned, 1);
+    ms_wire_constant(wire, 0, 6);
+    MS_WIRE_U64(wire, &lease->ttl_s);
+    MS_WIRE_U64(wire, &lease->remaining_s);
+    MS_WIRE_U64(wire, &lease->renewal_index);
+}
+
+static MS_WIRE_INLINE void wire_attachment_name(struct ms_wire *wire, struct ms_kv *kv)
+{
+    (void)ms_wire_le(wire, ENGINE_RECORD_ATTACHED, 1);
+    MS_WIRE_BE64(wire, &kv->lease);
+    MS_WIRE_BE64(wire, &kv->mod_revision);
+    MS_WIRE_BE32(wire, &kv->sub);
+}
+
 static void lease_name(uint64_t id, uint8_t dst[LEASE_NAME_BYTES])
 {
-    dst[0] = ENGINE_RECORD_LEASE;
-    ms_be_put_u64(dst + 1, id);
+    struct ms_wire wire = ms_wire_writer(dst, LEASE_NAME_BYTES);
+
+    wire_lease_name(&wire, &id);
 }
 
 void lease_table_attachment_name(const struct ms_kv *kv, uint8_t dst[LEASE_ATTACHMENT_NAME_BYTES])
 {
-    dst[0] = ENGINE_RECORD_ATTACHED;
-    ms_be_put_u64(dst + 1, kv->lease);
-    ms_be_put_u64(dst + LEASE_ATTACHMENT_REVISION_OFFSET, kv->mod_revision);
-    ms_be_put_u32(dst + 17, kv->sub);
+    struct ms_wire wire = ms_wire_writer(dst, LEASE_ATTACHMENT_NAME_BYTES);
+
+    wire_attachment_name(&wire, (struct ms_kv *)kv);
 }
 
 static void encode_lease(const struct lease *lease, uint8_t dst[LEASE_VALUE_BYTES])
 {
-    memset(dst, 0, LEASE_VALUE_BYTES);
-    dst[0] = LEASE_RECORD_FORMAT;
-    dst[1] = lease->is_key_owned;
-    ms_le_put_u64(dst + 8, lease->ttl_s);
-    ms_le_put_u64(dst + 16, lease->remaining_s);
-    ms_le_put_u64(dst + 24, lease->renewal_index);
+    struct ms_wire wire = ms_wire_writer(dst, LEASE_VALUE_BYTES);
+
+    wire_lease(&wire, (struct lease *)lease);
 }
 
 int lease_table_export(const struct engine_sink *sink, const struct lease *lease,
@@ -150,18 +169,16 @@ static int store(struct lease_table *lease_table, struct engine *engine, const s
 int lease_table_decode_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
                               size_t value_bytes, struct lease *out, struct ms_err *err)
 {
-    static const uint8_t zeros[6];
+    struct ms_wire name_wire = ms_wire_reader(name, name_bytes);
+    struct ms_wire value_wire = ms_wire_reader(value, value_bytes);
+    struct lease lease = {0};
 
-    if (name_bytes != LEASE_NAME_BYTES || value_bytes != LEASE_VALUE_BYTES ||
-        value[0] != LEASE_RECORD_FORMAT || value[1] > 1 ||
-        memcmp(value + 2, zeros, sizeof(zeros)) != 0) {
+    wire_lease_name(&name_wire, &lease.node.id);
+    wire_lease(&value_wire, &lease);
+    if (!ms_wire_is_complete(&name_wire) || !ms_wire_is_complete(&value_wire)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease record");
     }
-    *out = (struct lease){.node = {.id = ms_be_get_u64(name + 1)},
-                          .ttl_s = ms_le_get_u64(value + 8),
-                          .remaining_s = ms_le_get_u64(value + 16),
-                          .renewal_index = ms_le_get_u64(value + 24),
-                          .is_key_owned = value[1] != 0};
+    *out = lease;
     if (out->node.id == 0 || out->ttl_s == 0 || out->ttl_s > MS_LEASE_TTL_MAX_S ||
         out->remaining_s > MS_LEASE_TTL_MAX_S) {
         return ms_err_set(err, MS_ECORRUPT, 0, "a lease record has an invalid id or TTL");
@@ -302,17 +319,20 @@ static int on_listed(void *ctx, const uint8_t *name, size_t name_bytes, const ui
                      size_t value_bytes, struct ms_err *err)
 {
     struct listing *listing = ctx;
+    struct ms_wire wire = ms_wire_reader(name, name_bytes);
+    uint64_t id;
 
     (void)value;
     (void)value_bytes;
-    if (name_bytes != LEASE_NAME_BYTES) {
+    wire_lease_name(&wire, &id);
+    if (!ms_wire_is_complete(&wire)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease record");
     }
     if (listing->count == listing->max) {
         return MS_EAGAIN;
     }
-    if (ms_be_get_u64(name + 1) > listing->after) {
-        listing->ids[listing->count++] = ms_be_get_u64(name + 1);
+    if (id > listing->after) {
+        listing->ids[listing->count++] = id;
     }
     return MS_OK;
 }
@@ -346,6 +366,7 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
                        size_t value_bytes, struct ms_err *err)
 {
     const struct key_scan *scan = ctx;
+    struct ms_wire wire = ms_wire_reader(name, name_bytes);
     struct ms_kv kv = {.key = value, .key_bytes = value_bytes};
 
     if (name_bytes != LEASE_ATTACHMENT_NAME_BYTES || value_bytes == 0 ||
@@ -353,9 +374,7 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "cannot decode a record that attaches a key to a lease");
     }
-    kv.lease = ms_be_get_u64(name + 1);
-    kv.mod_revision = ms_be_get_u64(name + 9);
-    kv.sub = ms_be_get_u32(name + 17);
+    wire_attachment_name(&wire, &kv);
     return scan->visit(scan->ctx, &kv) ? MS_OK : MS_EAGAIN;
 }
 

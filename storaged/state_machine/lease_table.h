@@ -8,19 +8,8 @@
  * Leases are cached in memory and written through to the engine's metadata records. Key attachments
  * are stored only in the engine, because there can be as many of them as keys.
  *
- *   lease       name   'l', lease id (8 bytes, big-endian)
- *               value  offset  size  field (little-endian)
- *                        0      1    LEASE_RECORD_FORMAT
- *                        1      1    is_key_owned
- *                        2      6    zero
- *                        8      8    TTL in seconds
- *                       16      8    remaining seconds (0 means the full TTL)
- *                       24      8    renewal index
- *   attachment  name   'k', lease id (8), mod revision (8), sub-revision (4), all big-endian
- *               value  the key
- *
  * An attachment is named after the key version's mod revision and sub-revision, so detaching a key
- * needs no search.
+ * needs no search. Its value is the key.
  */
 #ifndef METASTORE_STORAGED_STATE_MACHINE_LEASE_TABLE_H
 #define METASTORE_STORAGED_STATE_MACHINE_LEASE_TABLE_H
@@ -37,12 +26,8 @@
 
 #define LEASE_RECORD_FORMAT 1
 
-/*
- * For each key that is attached to a lease, the engine stores one metadata record. These constants
- * give the size of that record's name, and the offset of the key's mod revision within the name.
- */
-#define LEASE_ATTACHMENT_NAME_BYTES      21
-#define LEASE_ATTACHMENT_REVISION_OFFSET 9
+/* Size of the name of the metadata record that attaches a key to a lease. */
+#define LEASE_ATTACHMENT_NAME_BYTES 21
 
 /* Maximum number of leases. The limit bounds memory use and startup time. */
 #define LEASES_MAX 1000000

@@ -5,15 +5,12 @@
 #include <sys/param.h>
 
 #include "common/base/array.h"
-#include "common/base/be.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/kv/revision_jump.h"
 #include "storaged/state_machine/private.h"
 
 /* The step from a last term that is itself a clock reading, and is ahead of this clock: one day. */
 #define TERM_STEP UINT64_C(86400000)
-
-#define FORMAT_2_BYTES 17
 
 /* ---- the first term ---- */
 
@@ -37,39 +34,49 @@ bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *b
 
 /* ---- records ---- */
 
+/* Format 3 is written only if there are unconfirmed entries. */
+static void wire_bump(struct ms_wire *wire, struct revision_bump *bump)
+{
+    uint8_t format = bump->confirmed_index != 0 ? 3 : 2;
+
+    MS_WIRE_U64(wire, &bump->last_term);
+    MS_WIRE_U8(wire, &format);
+    ms_wire_require(wire, format == 2 || format == 3);
+    MS_WIRE_U64(wire, &bump->min_revision);
+    if (format == 3) {
+        MS_WIRE_U64(wire, &bump->confirmed_index);
+        MS_WIRE_U64(wire, &bump->confirmed_revision);
+    }
+}
+
 struct revision_bump_record revision_bump_encode(const struct revision_bump *bump)
 {
-    const bool has_unconfirmed = bump->confirmed_index != 0;
-    struct revision_bump_record record = {
-        .name = {ENGINE_RECORD_RESTORED},
-        .name_bytes = bump->follows_another ? REVISION_BUMP_NAME_BYTES_MAX : 1,
-        .value_bytes = has_unconfirmed ? REVISION_BUMP_VALUE_BYTES_MAX : FORMAT_2_BYTES};
+    struct revision_bump_record record = {0};
+    struct ms_wire name = ms_wire_writer(record.name, sizeof(record.name));
+    struct ms_wire value = ms_wire_writer(record.value, sizeof(record.value));
 
-    ms_be_put_u64(record.name + 1, bump->last_term);
-    ms_le_put_u64(record.value, bump->last_term);
-    record.value[8] = has_unconfirmed ? 3 : 2;
-    ms_le_put_u64(record.value + 9, bump->min_revision);
-    ms_le_put_u64(record.value + 17, bump->confirmed_index);
-    ms_le_put_u64(record.value + 25, bump->confirmed_revision);
+    ms_wire_constant(&name, ENGINE_RECORD_RESTORED, 1);
+    if (bump->follows_another) {
+        (void)ms_wire_be(&name, bump->last_term, 8);
+    }
+    wire_bump(&value, (struct revision_bump *)bump);
+    record.name_bytes = name.used_bytes;
+    record.value_bytes = value.used_bytes;
     return record;
 }
 
 int revision_bump_decode(size_t name_bytes, const uint8_t *value, size_t value_bytes,
                          struct revision_bump *out, struct ms_err *err)
 {
-    const bool is_format_2 = value_bytes == FORMAT_2_BYTES && value[8] == 2;
-    const bool is_format_3 = value_bytes == REVISION_BUMP_VALUE_BYTES_MAX && value[8] == 3;
+    struct ms_wire wire = ms_wire_reader(value, value_bytes);
+    struct revision_bump bump = {.follows_another = name_bytes > 1};
 
+    wire_bump(&wire, &bump);
     if ((name_bytes != 1 && name_bytes != REVISION_BUMP_NAME_BYTES_MAX) ||
-        !(is_format_2 || is_format_3)) {
+        !ms_wire_is_complete(&wire)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the restore marker record");
     }
-    *out =
-        (struct revision_bump){.last_term = ms_le_get_u64(value),
-                               .follows_another = name_bytes > 1,
-                               .min_revision = ms_le_get_u64(value + 9),
-                               .confirmed_index = is_format_3 ? ms_le_get_u64(value + 17) : 0,
-                               .confirmed_revision = is_format_3 ? ms_le_get_u64(value + 25) : 0};
+    *out = bump;
     return MS_OK;
 }
 

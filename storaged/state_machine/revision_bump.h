@@ -15,15 +15,7 @@
  * revisions in the same order. All other keys keep their revisions.
  *
  * The old cluster's entries can include the bump of an earlier restore, so a state can have several
- * records. They take effect in the order of their names. The columns are offset and size:
- *
- *   name   0  1  ENGINE_RECORD_RESTORED
- *          1  8  last_term, big-endian; absent if no other record precedes this one
- *   value  0  8  last_term (all values are little-endian)
- *          8  1  the format: 2, or 3 if there are unconfirmed entries
- *          9  8  min_revision
- *         17  8  confirmed_index, only in format 3
- *         25  8  confirmed_revision, only in format 3
+ * records. They take effect in the order of their names.
  *
  * Release 0.2.0 reads a single record of format 2.
  */

@@ -1,15 +1,12 @@
 /*
  * Stores the client sessions, which hold the outcomes of recent operations, in the engine's
- * metadata records. sessions.h documents the format.
+ * metadata records.
  */
 #include <assert.h>
 #include <stdlib.h>
 
-#include "common/base/be.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "storaged/state_machine/sessions_private.h"
-
-#define SLOTS_OFFSET 16
 
 #define CODE_BITS 5
 #define CODE_MASK ((1u << CODE_BITS) - 1)
@@ -58,17 +55,30 @@ static bool has_body(uint64_t slot)
 
 /* ---- record names ---- */
 
+/* The number is that of a chunk or, for a result body, the operation's sequence number. */
+static MS_WIRE_INLINE void wire_name(struct ms_wire *wire, uint8_t tag,
+                                     struct session_chunk_name *name)
+{
+    MS_WIRE_U8(wire, &tag);
+    MS_WIRE_BE64(wire, &name->client_id);
+    MS_WIRE_BE64(wire, &name->number);
+}
+
 static void encode_name(enum engine_record_tag tag, uint64_t client_id, uint64_t number,
                         uint8_t dst[SESSIONS_NAME_BYTES])
 {
-    dst[0] = (uint8_t)tag;
-    ms_be_put_u64(dst + 1, client_id);
-    ms_be_put_u64(dst + 9, number);
+    struct ms_wire wire = ms_wire_writer(dst, SESSIONS_NAME_BYTES);
+
+    wire_name(&wire, (uint8_t)tag, &(struct session_chunk_name){client_id, number});
 }
 
 static struct session_chunk_name decode_name(const uint8_t name[SESSIONS_NAME_BYTES])
 {
-    return (struct session_chunk_name){ms_be_get_u64(name + 1), ms_be_get_u64(name + 9)};
+    struct ms_wire wire = ms_wire_reader(name, SESSIONS_NAME_BYTES);
+    struct session_chunk_name decoded;
+
+    wire_name(&wire, 0, &decoded);
+    return decoded;
 }
 
 /* ---- bodies -------------------------------------------------------------------------------- */
@@ -142,12 +152,12 @@ int session_body_store(struct session *session, struct session_chunk *chunk, str
 
 /* ---- chunks -------------------------------------------------------------------------------- */
 
-static void encode_chunk(const struct session_chunk *chunk, uint8_t dst[SESSIONS_VALUE_BYTES])
+static MS_WIRE_INLINE void wire_chunk(struct ms_wire *wire, struct session_chunk *chunk)
 {
-    ms_le_put_u64(dst, chunk->last_index);
-    ms_le_put_u64(dst + 8, chunk->watermark);
+    MS_WIRE_U64(wire, &chunk->last_index);
+    MS_WIRE_U64(wire, &chunk->watermark);
     for (size_t i = 0; i < SESSIONS_CHUNK; i++) {
-        ms_le_put_u64(dst + SLOTS_OFFSET + 8 * i, chunk->slots[i]);
+        MS_WIRE_U64(wire, &chunk->slots[i]);
     }
 }
 
@@ -163,7 +173,9 @@ int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_e
 
         encode_name(ENGINE_RECORD_SESSION, changed.client_id, changed.number, name);
         if (chunk != NULL) {
-            encode_chunk(chunk, value);
+            struct ms_wire wire = ms_wire_writer(value, sizeof(value));
+
+            wire_chunk(&wire, chunk);
             chunk->dirty = false;
             MS_TRY(engine_record_put(engine, name, sizeof(name), value, sizeof(value), err));
         } else {
@@ -185,15 +197,14 @@ static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
 {
     struct session *session = sessions_get(sessions, name.client_id);
     struct session_chunk *chunk = calloc(1, sizeof(*chunk));
+    struct ms_wire wire = ms_wire_reader(value, SESSIONS_VALUE_BYTES);
 
     if (chunk == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
     }
     chunk->number = name.number;
-    chunk->last_index = ms_le_get_u64(value);
-    chunk->watermark = ms_le_get_u64(value + 8);
+    wire_chunk(&wire, chunk);
     for (size_t i = 0; i < SESSIONS_CHUNK; i++) {
-        chunk->slots[i] = ms_le_get_u64(value + SLOTS_OFFSET + 8 * i);
         if (!slot_is_valid(chunk->slots[i])) {
             free(chunk);
             return corrupt(err, name.client_id, "unknown result code");

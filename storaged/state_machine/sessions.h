@@ -9,24 +9,14 @@
  *
  * A session's watermark is the lowest sequence number whose outcome is kept. One record, called a
  * chunk, holds SESSIONS_CHUNK consecutive outcomes of a session. Each operation therefore rewrites
- * only one small record, however many outcomes are kept. The columns are offset and size:
+ * only one small record, however many outcomes are kept. An outcome has 8 bytes, which are 0 if it
+ * is unused. From the lowest bit:
  *
- *   name   0   1  'a'
- *          1   8  client id, big-endian
- *          9   8  seq / SESSIONS_CHUNK, big-endian
- *   value  0   8  log index of the chunk's newest operation (all values are little-endian)
- *          8   8  the session's watermark at that index
- *         16   .  SESSIONS_CHUNK outcomes of 8 bytes each: 0 if unused, or from the lowest bit
- *                   5 bits  code + 1
- *                   3 bits  enum op_outcome_flag; the value 3 instead adds 31 to the code
- *                  56 bits  revision
+ *    5 bits  code + 1
+ *    3 bits  enum op_outcome_flag; the value 3 instead adds 31 to the code
+ *   56 bits  revision
  *
- * A result body (common/kv/result.h) is stored in a separate record unless it is too large:
- *
- *   name   0   1  'b'
- *          1   8  client id, big-endian
- *          9   8  seq, big-endian
- *   value  the result body
+ * A result body (common/kv/result.h) is stored in a separate record unless it is too large.
  *
  * If a client retries an operation whose body was too large, the state machine recomputes the body
  * from history. That works until the operation's revision is compacted.

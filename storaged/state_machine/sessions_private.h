@@ -12,8 +12,8 @@
  */
 struct session_chunk {
     uint64_t number; /* chunk number: an operation's sequence number divided by SESSIONS_CHUNK */
-    raft_index last_index;
-    uint64_t watermark;
+    raft_index last_index; /* log index of the chunk's newest operation */
+    uint64_t watermark;    /* the session's watermark at that index */
     /*
      * true if the chunk has changed since the last flush, and is therefore listed in
      * sessions->changed

@@ -3,17 +3,25 @@
 #include <xxhash.h>
 
 #include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/kv/command.h"
 
 #define RECORD_BYTES 24
 
 static const uint8_t record_name[] = {ENGINE_RECORD_TIMELINE};
 
+static void wire_timeline(struct ms_wire *wire, struct timeline *timeline)
+{
+    MS_WIRE_U64(wire, &timeline->time_ms);
+    MS_WIRE_U64(wire, &timeline->hash);
+    MS_WIRE_U64(wire, &timeline->origin_ms);
+}
+
 static const uint8_t *encode(const struct timeline *timeline, uint8_t dst[static RECORD_BYTES])
 {
-    ms_le_put_u64(dst, timeline->time_ms);
-    ms_le_put_u64(dst + 8, timeline->hash);
-    ms_le_put_u64(dst + 16, timeline->origin_ms);
+    struct ms_wire wire = ms_wire_writer(dst, RECORD_BYTES);
+
+    wire_timeline(&wire, (struct timeline *)timeline);
     return dst;
 }
 
@@ -40,15 +48,13 @@ void timeline_advance(struct timeline *timeline, raft_index index, uint64_t time
 int timeline_decode(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                     size_t value_bytes, struct ms_err *err)
 {
-    struct timeline *timeline = ctx;
+    struct ms_wire wire = ms_wire_reader(value, value_bytes);
 
     if (name_bytes != sizeof(record_name) || name[0] != ENGINE_RECORD_TIMELINE ||
         value_bytes != RECORD_BYTES) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the timeline record");
     }
-    *timeline = (struct timeline){.time_ms = ms_le_get_u64(value),
-                                  .hash = ms_le_get_u64(value + 8),
-                                  .origin_ms = ms_le_get_u64(value + 16)};
+    wire_timeline(&wire, ctx);
     return MS_OK;
 }
 
