@@ -157,24 +157,22 @@ static int write_page(struct bolt_writer *writer, const struct node *node, size_
     const size_t len_bytes = page_bytes_of(node, count);
     uint8_t header[BOLT_PAGE_HEADER_BYTES];
     size_t at = 0;
-    int rc;
 
     ms_le_put_u64(header + BOLT_PAGE_ID_AT, writer->next_page);
     ms_le_put_u16(header + BOLT_PAGE_FLAGS_AT,
                   node == writer->levels ? BOLT_PAGE_LEAF : BOLT_PAGE_BRANCH);
     ms_le_put_u16(header + BOLT_PAGE_COUNT_AT, (uint16_t)count);
     ms_le_put_u32(header + BOLT_PAGE_OVERFLOW_AT, (uint32_t)((len_bytes - 1) / BOLT_PAGE_BYTES));
-    rc = emit(writer, header, sizeof(header), err);
-    for (size_t i = 0; i < count && rc == MS_OK; i++) {
+    MS_TRY(emit(writer, header, sizeof(header), err));
+    for (size_t i = 0; i < count; i++) {
         const struct element *element = &node->elements[i];
 
-        rc = write_element(writer, element, (uint32_t)((count - i) * BOLT_ELEMENT_BYTES + at), err);
+        MS_TRY(
+            write_element(writer, element, (uint32_t)((count - i) * BOLT_ELEMENT_BYTES + at), err));
         at += (size_t)element->key_bytes + element->value_bytes;
     }
-    if (rc == MS_OK) {
-        rc = emit(writer, node->data, at, err);
-    }
-    return rc == MS_OK ? end_page(writer, len_bytes, err) : rc;
+    MS_TRY(emit(writer, node->data, at, err));
+    return end_page(writer, len_bytes, err);
 }
 
 /* ---- trees ---- */
@@ -204,17 +202,15 @@ static int move_to_page(struct bolt_writer *writer, struct node *node, size_t co
     const struct element link = {.key_bytes = node->elements[0].key_bytes,
                                  .child = writer->next_page};
     const size_t moved_bytes = data_bytes_of(node, count);
-    int rc = write_page(writer, node, count, err);
 
     assert(node + 2 < writer->levels + LEVELS_MAX);
-    if (rc == MS_OK) {
-        rc = append(node + 1, link, node->data, NULL, err);
-    }
+    MS_TRY(write_page(writer, node, count, err));
+    MS_TRY(append(node + 1, link, node->data, NULL, err));
     node->count -= count;
     node->data_bytes -= moved_bytes;
     memmove(node->elements, node->elements + count, node->count * sizeof(*node->elements));
     memmove(node->data, node->data + moved_bytes, node->data_bytes);
-    return rc;
+    return MS_OK;
 }
 
 /*
@@ -224,29 +220,26 @@ static int move_to_page(struct bolt_writer *writer, struct node *node, size_t co
  */
 static int flush(struct bolt_writer *writer, struct node *node, struct ms_err *err)
 {
-    int rc = move_to_page(writer, node, node->count, err);
-
-    for (node++; rc == MS_OK && page_bytes_of(node, node->count) > BOLT_PAGE_BYTES; node++) {
-        rc = move_to_page(writer, node, node->count - CHILDREN_MIN, err);
+    MS_TRY(move_to_page(writer, node, node->count, err));
+    for (node++; page_bytes_of(node, node->count) > BOLT_PAGE_BYTES; node++) {
+        MS_TRY(move_to_page(writer, node, node->count - CHILDREN_MIN, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Writes the unfinished pages of all levels. The highest one is the root of the tree. */
 static int end_tree(struct bolt_writer *writer, uint64_t *root_page, struct ms_err *err)
 {
     struct node *node = writer->levels;
-    int rc = MS_OK;
 
     for (; node[1].count > 0; node++) {
-        MS_TRY_GOTO(out, flush(writer, node, err));
+        MS_TRY(flush(writer, node, err));
     }
     *root_page = writer->next_page;
-    rc = write_page(writer, node, node->count, err);
-out:
+    MS_TRY(write_page(writer, node, node->count, err));
     node->count = 0;
     node->data_bytes = 0;
-    return rc;
+    return MS_OK;
 }
 
 static bool follows_last_key(const struct node *leaf, const void *key, size_t key_bytes)
@@ -293,8 +286,6 @@ static int compare_buckets(const void *a, const void *b)
 
 int bolt_writer_finish(struct bolt_writer *writer, struct ms_err *err)
 {
-    int rc = MS_OK;
-
     if (writer->output != NULL && writer->next_page != writer->layout->root_page) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "cannot write a snapshot in etcd's format: its size differs from "
@@ -307,35 +298,33 @@ int bolt_writer_finish(struct bolt_writer *writer, struct ms_err *err)
         uint8_t header[BOLT_BUCKET_HEADER_BYTES] = {0};
 
         ms_le_put_u64(header, bucket->root_page);
-        MS_TRY_GOTO(out, bolt_writer_put(writer, bucket->name, strlen(bucket->name), header,
-                                         sizeof(header), err));
+        MS_TRY(bolt_writer_put(writer, bucket->name, strlen(bucket->name), header, sizeof(header),
+                               err));
     }
-    rc = end_tree(writer, &writer->layout->root_page, err);
-out:
+    MS_TRY(end_tree(writer, &writer->layout->root_page, err));
     writer->layout->pages = writer->next_page;
-    return rc;
+    return MS_OK;
 }
 
 int bolt_writer_create(const struct snapshot_output *output, struct bolt_layout *layout,
                        struct bolt_writer **out, struct ms_err *err)
 {
     struct bolt_writer *writer = calloc(1, sizeof(*writer));
-    int rc = MS_OK;
+    int rc;
 
     if (writer == NULL) {
         return out_of_memory(err);
     }
     writer->output = output;
     writer->layout = layout;
-    while (rc == MS_OK && writer->next_page <= FREELIST_PAGE) {
-        rc = write_fixed_page(writer, err);
-    }
-    if (rc != MS_OK) {
-        bolt_writer_destroy(writer);
-        return rc;
+    while (writer->next_page <= FREELIST_PAGE) {
+        MS_TRY_GOTO(fail, write_fixed_page(writer, err));
     }
     *out = writer;
     return MS_OK;
+fail:
+    bolt_writer_destroy(writer);
+    return rc;
 }
 
 void bolt_writer_destroy(struct bolt_writer *writer)

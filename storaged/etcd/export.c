@@ -337,16 +337,14 @@ static int write_meta(struct exporter *exporter, struct ms_err *err)
 {
     const struct ms_store_meta *meta = &exporter->info.meta;
     uint8_t compacted[ETCD_REVISION_BYTES];
-    int rc = put_integer(exporter, ETCD_META_CONSISTENT_INDEX, meta->applied, err);
 
-    encode_revision(meta->compact_revision, 0, compacted);
-    if (rc == MS_OK && meta->compact_revision > 0) {
-        rc = put_named(exporter, ETCD_META_FINISHED_COMPACT, compacted, sizeof(compacted), err);
+    MS_TRY(put_integer(exporter, ETCD_META_CONSISTENT_INDEX, meta->applied, err));
+    if (meta->compact_revision > 0) {
+        encode_revision(meta->compact_revision, 0, compacted);
+        MS_TRY(put_named(exporter, ETCD_META_FINISHED_COMPACT, compacted, sizeof(compacted), err));
+        MS_TRY(put_named(exporter, ETCD_META_SCHEDULED_COMPACT, compacted, sizeof(compacted), err));
     }
-    if (rc == MS_OK && meta->compact_revision > 0) {
-        rc = put_named(exporter, ETCD_META_SCHEDULED_COMPACT, compacted, sizeof(compacted), err);
-    }
-    return rc == MS_OK ? bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_META, err) : rc;
+    return bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_META, err);
 }
 
 static int convert(struct exporter *exporter, struct snapshot_reader *reader, struct ms_err *err)
@@ -356,24 +354,16 @@ static int convert(struct exporter *exporter, struct snapshot_reader *reader, st
     /* etcd's database has no index by key, so it does not need the keys' lists of revisions. */
     const struct engine_sink sink = {
         .record = on_record, .key = engine_discard_key, .change = on_change, .ctx = exporter};
-    int rc = snapshot_reader_header(reader, &exporter->info, err);
 
-    if (rc == MS_OK) {
-        rc = snapshot_reader_run(reader, &sink, err);
+    MS_TRY(snapshot_reader_header(reader, &exporter->info, err));
+    MS_TRY(snapshot_reader_run(reader, &sink, err));
+    MS_TRY(end_keys(exporter, err));
+    MS_TRY(write_auth(exporter, err));
+    MS_TRY(write_meta(exporter, err));
+    for (size_t i = 0; i < sizeof(empty_buckets) / sizeof(empty_buckets[0]); i++) {
+        MS_TRY(bolt_writer_end_bucket(exporter->writer, empty_buckets[i], err));
     }
-    if (rc == MS_OK) {
-        rc = end_keys(exporter, err);
-    }
-    if (rc == MS_OK) {
-        rc = write_auth(exporter, err);
-    }
-    if (rc == MS_OK) {
-        rc = write_meta(exporter, err);
-    }
-    for (size_t i = 0; i < sizeof(empty_buckets) / sizeof(empty_buckets[0]) && rc == MS_OK; i++) {
-        rc = bolt_writer_end_bucket(exporter->writer, empty_buckets[i], err);
-    }
-    return rc == MS_OK ? bolt_writer_finish(exporter->writer, err) : rc;
+    return bolt_writer_finish(exporter->writer, err);
 }
 
 int etcd_export(const struct snapshot_input *input, const struct snapshot_output *output,

@@ -130,9 +130,11 @@ static int copy(struct export_stream *stream)
         const ssize_t got =
             ms_file_read_at(stream->fd, part, len_bytes, (off_t)stream->produced_bytes);
 
-        MS_TRY(got == (ssize_t)len_bytes ? produce(stream, part, len_bytes, &stream->err)
-                                         : ms_err_set(&stream->err, MS_EIO, got < 0 ? errno : 0,
-                                                      "cannot read all of the snapshot"));
+        if (got != (ssize_t)len_bytes) {
+            return ms_err_set(&stream->err, MS_EIO, got < 0 ? errno : 0,
+                              "cannot read all of the snapshot");
+        }
+        MS_TRY(produce(stream, part, len_bytes, &stream->err));
     }
     publish(stream);
     return MS_OK;

@@ -133,16 +133,15 @@ static int on_role(void *ctx, struct ms_bytes name, struct ms_bytes message, str
     const struct ms_auth_change add = {.action = MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
     struct reading *reading = ctx;
     struct v3_proto_field field;
-    int rc;
 
     begin_item(reading, "role", name);
-    rc = apply(reading, &add, err);
-    while (rc == MS_OK && v3_proto_next_field(&message, &field)) {
+    MS_TRY(apply(reading, &add, err));
+    while (v3_proto_next_field(&message, &field)) {
         if (field.number == ETCD_ROLE_PERMISSIONS) {
-            rc = add_permission(reading, name, field.bytes, err);
+            MS_TRY(add_permission(reading, name, field.bytes, err));
         }
     }
-    return rc == MS_OK && message.len_bytes > 0 ? malformed(reading, err) : rc;
+    return message.len_bytes > 0 ? malformed(reading, err) : MS_OK;
 }
 
 /* ---- users ---- */
@@ -229,18 +228,13 @@ int etcd_auth_read(const struct bolt_reader *bolt, const struct etcd_read_events
 {
     static const struct ms_auth_change enable = {.action = MS_AUTH_ENABLE};
     struct reading reading = {.auth = auth, .events = events};
-    int rc;
 
     ms_auth_init(&auth->state);
-    rc = bolt_reader_scan(bolt, ETCD_BUCKET_AUTH, false, on_setting, &reading, err);
-    if (rc == MS_OK) {
-        rc = bolt_reader_scan(bolt, ETCD_BUCKET_ROLES, false, on_role, &reading, err);
-    }
-    if (rc == MS_OK) {
-        rc = bolt_reader_scan(bolt, ETCD_BUCKET_USERS, false, on_user, &reading, err);
-    }
-    if (rc != MS_OK || !reading.is_enabled) {
-        return rc;
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_AUTH, false, on_setting, &reading, err));
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_ROLES, false, on_role, &reading, err));
+    MS_TRY(bolt_reader_scan(bolt, ETCD_BUCKET_USERS, false, on_user, &reading, err));
+    if (!reading.is_enabled) {
+        return MS_OK;
     }
     if (!ms_auth_has_role(&auth->state, MS_AUTH_ROOT, MS_AUTH_ROOT)) {
         return ms_err_set(

@@ -145,10 +145,10 @@ static int export_lease(void *ctx, struct ms_bytes name, struct ms_bytes message
 {
     const struct etcd_keys *keys = ctx;
     struct lease lease = {.ttl_s = 0};
-    const int rc = decode_lease(name, message, &lease, err);
 
+    MS_TRY(decode_lease(name, message, &lease, err));
     lease.renewal_index = keys->meta.applied;
-    return rc == MS_OK ? lease_table_export(keys->sink, &lease, err) : rc;
+    return lease_table_export(keys->sink, &lease, err);
 }
 
 static int create_sorter(const struct etcd_keys *keys, struct sorter **out, struct ms_err *err)
@@ -162,19 +162,17 @@ static int create_sorter(const struct etcd_keys *keys, struct sorter **out, stru
 /* Calls `visit` for each of the sorter's items, in order. */
 static int scan_sorted(struct sorter *sorter, bolt_visitor *visit, void *ctx, struct ms_err *err)
 {
-    int rc = sorter_rewind(sorter, err);
-
-    while (rc == MS_OK) {
+    MS_TRY(sorter_rewind(sorter, err));
+    for (;;) {
         struct sorter_item item;
+        const int rc = sorter_next(sorter, &item, err);
 
-        rc = sorter_next(sorter, &item, err);
         if (rc != MS_OK) {
             return rc == MS_ENOENT ? MS_OK : rc;
         }
-        rc = visit(ctx, (struct ms_bytes){item.key, item.key_bytes},
-                   (struct ms_bytes){item.value, item.value_bytes}, err);
+        MS_TRY(visit(ctx, (struct ms_bytes){item.key, item.key_bytes},
+                     (struct ms_bytes){item.value, item.value_bytes}, err));
     }
-    return rc;
 }
 
 static int export_attachment(void *ctx, struct ms_bytes name, struct ms_bytes key,
@@ -224,9 +222,9 @@ static int decode_change(struct etcd_keys *keys, struct ms_bytes name, struct ms
     struct v3_proto_field fields[ETCD_KV_LEASE + 1];
     const bool is_valid = v3_proto_read_fields(message, fields, ETCD_KV_LEASE + 1);
     const struct ms_bytes key = fields[ETCD_KV_KEY].bytes;
-    const int rc = decode_revision(keys, name, err);
     struct ms_kv *kv = &out->kv;
 
+    MS_TRY(decode_revision(keys, name, err));
     *out = (struct engine_change){.kv = {.mod_revision = rev->revision, .sub = rev->sub},
                                   .sub = rev->sub,
                                   .tombstone = rev->tombstone};
@@ -236,9 +234,8 @@ static int decode_change(struct etcd_keys *keys, struct ms_bytes name, struct ms
      * revision. Also skip tombstones of keys that are too long for metastore. Such a tombstone can
      * remain even after the key was deleted and compacted.
      */
-    if (rc != MS_OK || message.len_bytes == 0 ||
-        (out->tombstone && key.len_bytes > MS_KEY_BYTES_MAX)) {
-        return rc;
+    if (message.len_bytes == 0 || (out->tombstone && key.len_bytes > MS_KEY_BYTES_MAX)) {
+        return MS_OK;
     }
     kv->key = key.data;
     kv->key_bytes = key.len_bytes;
@@ -273,10 +270,10 @@ static int collect_change(void *ctx, struct ms_bytes name, struct ms_bytes messa
     const struct bolt_reader *bolt = keys->options.bolt;
     struct engine_change change;
     struct version version;
-    const int rc = decode_change(keys, name, message, &change, err);
 
-    if (rc != MS_OK || change.kv.key_bytes == 0) {
-        return rc;
+    MS_TRY(decode_change(keys, name, message, &change, err));
+    if (change.kv.key_bytes == 0) {
+        return MS_OK;
     }
     show_progress(keys, "reading etcd's keys", keys->done_bytes, bolt->pages * bolt->page_bytes);
     version = (struct version){.revision = change.kv.mod_revision,
@@ -297,10 +294,10 @@ static int export_change(void *ctx, struct ms_bytes name, struct ms_bytes messag
     struct etcd_keys *keys = ctx;
     const uint64_t ordinal = keys->done;
     struct engine_change change;
-    const int rc = decode_change(keys, name, message, &change, err);
 
-    if (rc != MS_OK || change.kv.key_bytes == 0) {
-        return rc;
+    MS_TRY(decode_change(keys, name, message, &change, err));
+    if (change.kv.key_bytes == 0) {
+        return MS_OK;
     }
     if (keys->done++ == keys->changes) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the file changed while it was being read");
@@ -480,27 +477,21 @@ int etcd_keys_create(const struct etcd_keys_options *options, struct ms_store_me
     }
     keys->options = *options;
     keys->meta = *meta;
-    rc = collect(keys, err);
-    if (rc == MS_OK) {
-        rc = classify_all(keys, err);
-    }
+    MS_TRY_GOTO(fail, collect(keys, err));
+    MS_TRY_GOTO(fail, classify_all(keys, err));
     /*
      * metastore's engines cannot store two changes of one key in the same revision. If etcd's
      * history has such a revision, compact the history up to it, which leaves only the key's final
      * state. This happens when a transaction deletes an open-ended range and also puts a key in
      * that range.
      */
-    if (rc == MS_OK && keys->repeated_at > keys->meta.compact_revision) {
+    if (keys->repeated_at > keys->meta.compact_revision) {
         etcd_warn(options->events,
                   "the history before revision %" PRIu64 " is not converted, because that revision "
                   "changes a key twice; the current keys are not affected",
                   keys->repeated_at);
         keys->meta.compact_revision = keys->repeated_at;
-        rc = classify_all(keys, err);
-    }
-    if (rc != MS_OK) {
-        etcd_keys_destroy(keys);
-        return rc;
+        MS_TRY_GOTO(fail, classify_all(keys, err));
     }
     if (keys->orphans > 0) {
         etcd_warn(options->events,
@@ -511,6 +502,9 @@ int etcd_keys_create(const struct etcd_keys_options *options, struct ms_store_me
     *meta = keys->meta;
     *out = keys;
     return MS_OK;
+fail:
+    etcd_keys_destroy(keys);
+    return rc;
 }
 
 void etcd_keys_destroy(struct etcd_keys *keys)

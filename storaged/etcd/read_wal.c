@@ -382,25 +382,27 @@ static int read_file(struct wal_scan *scan, struct wal_file *file, struct ms_err
 {
     bool is_end = false;
     struct stat st;
-    int rc = MS_OK;
+    int rc;
 
     file->fd = ms_file_open(AT_FDCWD, file->path, O_RDONLY);
     if (file->fd < 0 || fstat(file->fd, &st) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", file->path);
-    } else {
-        file->size_bytes = (uint64_t)st.st_size;
+        goto out;
     }
-    while (rc == MS_OK && !is_end) {
+    file->size_bytes = (uint64_t)st.st_size;
+    while (!is_end) {
         scan->events->progress(scan->events->ctx, "reading etcd's WAL", file->offset,
                                file->size_bytes);
-        rc = read_frame(scan, file, &is_end, err);
+        MS_TRY_GOTO(out, read_frame(scan, file, &is_end, err));
     }
-    ms_file_close(file->fd);
     /*
      * A file without records is corrupt, because etcd gives a file its final name only after the
      * first records are durable.
      */
-    return rc == MS_OK && file->offset == 0 ? corrupt_frame(file, err) : rc;
+    rc = file->offset == 0 ? corrupt_frame(file, err) : MS_OK;
+out:
+    ms_file_close(file->fd);
+    return rc;
 }
 
 static int is_wal_file(const struct dirent *entry)
@@ -441,9 +443,10 @@ static int read_files(struct wal_scan *scan, const char *dir, struct ms_err *err
         struct wal_file file = {.is_last = i == count - 1};
 
         (void)snprintf(file.path, sizeof(file.path), "%s/%s", dir, entries[i]->d_name);
-        if (rc == MS_OK) {
-            rc = read_file(scan, &file, err);
-        }
+        MS_TRY_GOTO(out, read_file(scan, &file, err));
+    }
+out:
+    for (int i = 0; i < count; i++) {
         free(entries[i]);
     }
     free(entries);

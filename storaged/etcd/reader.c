@@ -98,9 +98,11 @@ static int verify_sha256(const struct reader *reader, uint64_t size_bytes, struc
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
     int rc;
 
-    MS_TRY_GOTO(out, sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
-                         ? hash_file(reader, size_bytes, sum, err)
-                         : ms_err_set(err, MS_ENOMEM, 0, "out of memory"));
+    if (sum == NULL || EVP_DigestInit_ex(sum, EVP_sha256(), NULL) != 1) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+        goto out;
+    }
+    MS_TRY_GOTO(out, hash_file(reader, size_bytes, sum, err));
     if (EVP_DigestFinal_ex(sum, computed, NULL) != 1 ||
         ms_file_read_at(reader->fd, stored, sizeof(stored), (off_t)size_bytes) !=
             (ssize_t)sizeof(stored)) {
@@ -119,7 +121,6 @@ static int open_database(struct reader *reader, struct ms_err *err)
 {
     uint64_t size_bytes;
     struct stat st;
-    int rc;
 
     reader->fd = ms_file_open(AT_FDCWD, reader->files.database, O_RDONLY);
     if (reader->fd < 0 && errno == ENOENT && reader->files.is_dir) {
@@ -146,10 +147,10 @@ static int open_database(struct reader *reader, struct ms_err *err)
     reader->summary.is_snapshot =
         size_bytes % ETCD_SNAPSHOT_ALIGN_BYTES == ETCD_SNAPSHOT_SHA256_BYTES;
     size_bytes -= reader->summary.is_snapshot ? ETCD_SNAPSHOT_SHA256_BYTES : 0;
-    rc = bolt_reader_init(&reader->bolt, reader->fd, size_bytes, err);
-    return rc == MS_OK && reader->summary.is_snapshot && !reader->options->skips_hash_check
+    MS_TRY(bolt_reader_init(&reader->bolt, reader->fd, size_bytes, err));
+    return reader->summary.is_snapshot && !reader->options->skips_hash_check
                ? verify_sha256(reader, size_bytes, err)
-               : rc;
+               : MS_OK;
 }
 
 /* ---- metadata ---- */
@@ -322,18 +323,21 @@ static int check_member(struct reader *reader, struct ms_err *err)
                           "acknowledged writes");
         return MS_OK;
     }
-    if (rc == MS_OK && named_dir != NULL) {
-        rc = check_wal_owner(reader, report.member_id, err);
+    reader->summary.cluster_id = report.cluster_id;
+    if (rc != MS_OK) {
+        return rc;
     }
-    if (rc == MS_OK && !report.has_v2_writes && files->snap_dir[0] != '\0') {
-        rc = etcd_member_files_find_v2_keys(files->snap_dir, &report.has_v2_writes, err);
+    if (named_dir != NULL) {
+        MS_TRY(check_wal_owner(reader, report.member_id, err));
     }
-    if (rc == MS_OK && report.has_v2_writes) {
+    if (!report.has_v2_writes && files->snap_dir[0] != '\0') {
+        MS_TRY(etcd_member_files_find_v2_keys(files->snap_dir, &report.has_v2_writes, err));
+    }
+    if (report.has_v2_writes) {
         etcd_warn(events, "this member has stored keys through etcd's v2 API; they are not "
                           "converted, because metastore has only the v3 API");
     }
-    reader->summary.cluster_id = report.cluster_id;
-    return rc;
+    return MS_OK;
 }
 
 /* ---- the converted snapshot ---- */
@@ -363,7 +367,7 @@ static int write_snapshot(struct reader *reader, struct ms_err *err)
     uint64_t content_bytes;
     int rc;
 
-    MS_TRY_GOTO(out, snapshot_writer_create(reader->options->output, &writer, err));
+    MS_TRY(snapshot_writer_create(reader->options->output, &writer, err));
     snapshot_writer_disable_compression(writer);
     MS_TRY_GOTO(out, snapshot_writer_begin(writer, &reader->info, ENGINE_NAME, err));
     snapshot_writer_sink(writer, &sink);

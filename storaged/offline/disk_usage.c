@@ -30,6 +30,13 @@ static int write_report(struct ms_usage *usage, int fd, struct ms_err *err)
     return rc;
 }
 
+static int measure_page(const struct ms_kv_reader *reader, struct ms_size_cursor *cursor,
+                        struct ms_result_writer *page, struct ms_usage *usage)
+{
+    MS_TRY(ms_size_scan_read(reader, cursor, page));
+    return ms_size_scan_add(usage, page->data, page->used, cursor);
+}
+
 int disk_usage_write(struct engine *engine, const char *prefix, const struct check_events *events,
                      int fd, struct ms_err *err)
 {
@@ -40,17 +47,20 @@ int disk_usage_write(struct engine *engine, const char *prefix, const struct che
     struct ms_result_writer page = {0};
     struct ms_size_cursor cursor;
     struct ms_usage usage;
-    int rc = MS_OK;
+    int rc;
 
     ms_usage_init(&usage, &request);
     ms_size_scan_begin(&cursor, request.prefix);
-    while (rc == MS_OK && cursor.phase != MS_SIZE_DONE) {
-        rc = ms_size_scan_read(&reader, &cursor, &page);
-        rc = rc == MS_OK ? ms_size_scan_add(&usage, page.data, page.used, &cursor) : rc;
+    while (cursor.phase != MS_SIZE_DONE) {
+        rc = measure_page(&reader, &cursor, &page, &usage);
         events->progress(events->ctx, "measuring", 0, 0);
+        if (rc != MS_OK) {
+            (void)ms_err_set(err, rc, 0, "cannot measure the keys: %s", ms_status_text(rc));
+            goto out;
+        }
     }
-    rc = rc == MS_OK ? write_report(&usage, fd, err)
-                     : ms_err_set(err, rc, 0, "cannot measure the keys: %s", ms_status_text(rc));
+    rc = write_report(&usage, fd, err);
+out:
     ms_result_writer_fini(&page);
     ms_usage_fini(&usage);
     return rc;

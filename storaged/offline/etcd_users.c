@@ -55,10 +55,10 @@ int etcd_users_extract(int fd, const struct check_events *events, struct ms_err 
     struct bolt_reader bolt;
     int rc;
 
-    MS_TRY_GOTO(out,
-                size >= ETCD_SNAPSHOT_SHA256_BYTES
-                    ? bolt_reader_init(&bolt, fd, (uint64_t)size - ETCD_SNAPSHOT_SHA256_BYTES, err)
-                    : ms_err_set(err, MS_ECORRUPT, 0, "the snapshot is truncated"));
+    if (size < ETCD_SNAPSHOT_SHA256_BYTES) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the snapshot is truncated");
+    }
+    MS_TRY(bolt_reader_init(&bolt, fd, (uint64_t)size - ETCD_SNAPSHOT_SHA256_BYTES, err));
     MS_TRY_GOTO(out, etcd_auth_read(&bolt, &read_events, &auth, err));
     if (!write_state(fd, &auth.state)) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot write the temporary file");

@@ -88,20 +88,32 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
     struct extract *extract = ctx;
     struct engine_snapshot_info info = summary->info;
     raft_index committed;
-    int rc = find_committed(extract->source, &info, &committed, err);
 
-    if (rc == MS_OK) {
-        rc = snapshot_log_suffix_base(extract->source->log, &info, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_writer_begin(extract->writer, &info, summary->engine_name, err);
-    }
+    MS_TRY(find_committed(extract->source, &info, &committed, err));
+    MS_TRY(snapshot_log_suffix_base(extract->source->log, &info, err));
+    MS_TRY(snapshot_writer_begin(extract->writer, &info, summary->engine_name, err));
     snapshot_writer_sink(extract->writer, &extract->sink);
     *next = (struct engine_sink){
         .record = copy_record, .key = copy_key, .change = copy_change, .ctx = &extract->sink};
-    return rc == MS_OK ? snapshot_log_suffix_write(extract->source->log, &info, committed,
-                                                   &extract->sink, err)
-                       : rc;
+    return snapshot_log_suffix_write(extract->source->log, &info, committed, &extract->sink, err);
+}
+
+/* Writes a backup that consists of an empty state and the whole log. */
+static int write_log_only(struct extract *extract, struct snapshot_summary *summary,
+                          struct ms_err *err)
+{
+    struct engine_sink sink;
+    struct log_state log;
+    raft_index index;
+    int rc;
+
+    log_store_state(extract->source->log, &log);
+    rc = log_store_conf(extract->source->log, log.last_index, summary->info.conf,
+                        sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        return rc;
+    }
+    return begin(extract, summary, &sink, err);
 }
 
 static int write_content(struct extract *extract, struct ms_err *err)
@@ -114,19 +126,9 @@ static int write_content(struct extract *extract, struct ms_err *err)
     if (summary == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while copying the state");
     }
-    if (source->state->kind != SAVED_STATE_NONE) {
-        rc = saved_state_read(source->state, &options, summary, err);
-    } else {
-        /* The backup consists of an empty state and the whole log. */
-        struct engine_sink sink;
-        struct log_state log;
-        raft_index index;
-
-        log_store_state(source->log, &log);
-        rc = log_store_conf(source->log, log.last_index, summary->info.conf,
-                            sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
-        rc = rc == MS_OK || rc == MS_ENOENT ? begin(extract, summary, &sink, err) : rc;
-    }
+    rc = source->state->kind == SAVED_STATE_NONE
+             ? write_log_only(extract, summary, err)
+             : saved_state_read(source->state, &options, summary, err);
     free(summary);
     return rc;
 }
@@ -138,7 +140,7 @@ int extract_write(const struct extract_source *source, int fd, struct ms_err *er
     uint64_t content_bytes;
     int rc;
 
-    MS_TRY_GOTO(out, snapshot_writer_create(&output, &extract.writer, err));
+    MS_TRY(snapshot_writer_create(&output, &extract.writer, err));
     MS_TRY_GOTO(out, write_content(&extract, err));
     rc = snapshot_writer_finish(extract.writer, &content_bytes, err);
 out:
@@ -178,35 +180,28 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
 {
     struct check check = {.options = options};
     struct saved_state state = {.kind = SAVED_STATE_NONE};
+    struct extract_source source = {
+        .state = &state, .member = options->config->id, .events = &options->events};
     struct quarantine quarantine;
-    int rc = quarantine_load(options->config, &quarantine, err);
+    int rc;
 
-    if (rc == MS_OK && quarantine.is_active) {
+    MS_TRY(quarantine_load(options->config, &quarantine, err));
+    if (quarantine.is_active) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "the state in %s has diverged from the other members; use another "
                           "member's directory, or delete the file " NODE_FILE_QUARANTINE
                           " in it to use this state anyway",
                           options->config->node_dir);
     }
-    if (rc == MS_OK) {
-        rc = check_parts(&check, err);
+    MS_TRY_GOTO(out, check_parts(&check, err));
+    MS_TRY_GOTO(out, check_complete(&check, err));
+    if (check.base != 0) {
+        MS_TRY_GOTO(out, saved_state_locate(options->config, check.base_name, &state, err));
     }
-    if (rc == MS_OK) {
-        rc = check_complete(&check, err);
-    }
-    if (rc == MS_OK && check.base != 0) {
-        rc = saved_state_locate(options->config, check.base_name, &state, err);
-    }
-    if (rc == MS_OK) {
-        const struct extract_source source = {
-            .state = &state,
-            .log = check.log,
-            .hint = commit_hint_read(options->config->node_dir, options->data_id),
-            .member = options->config->id,
-            .events = &options->events};
-
-        rc = extract_write(&source, fd, err);
-    }
+    source.log = check.log;
+    source.hint = commit_hint_read(options->config->node_dir, options->data_id);
+    rc = extract_write(&source, fd, err);
+out:
     log_store_destroy(check.log);
     return rc;
 }

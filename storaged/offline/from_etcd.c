@@ -66,11 +66,11 @@ static int write_seed(struct etcd_read_options options, uint64_t revision, int f
 {
     struct seed_writer writer;
     struct engine_sink sink;
-    const int rc = seed_writer_open(&writer, fd, revision, &sink, err);
 
+    MS_TRY(seed_writer_open(&writer, fd, revision, &sink, err));
     options.output = NULL;
     options.sink = &sink;
-    return rc == MS_OK ? seed_writer_close(&writer, etcd_reader_run(&options, out, err), err) : rc;
+    return seed_writer_close(&writer, etcd_reader_run(&options, out, err), err);
 }
 
 int from_etcd_run(const struct ms_offline_request *request, int fd,

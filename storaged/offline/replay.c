@@ -92,23 +92,25 @@ int replay_begin(struct replay *replay, const struct ms_offline_request *request
 
     replay_fini(replay);
     replay->target = request->target;
-    if (rc == MS_OK) {
-        rc = memory_engine_create(directory, ENGINE_LIMIT_BYTES, &replay->engine, err);
-        saved_state_remove_scratch(directory); /* The open files last as long as the engine. */
+    if (rc != MS_OK) {
+        goto fail;
     }
-    rc = rc == MS_OK ? engine_install_begin(replay->engine, &pass.sink, err) : rc;
-    rc = rc == MS_OK ? run_pass(&pass, err) : rc;
-    rc = rc == MS_OK ? engine_install_finish(replay->engine, &pass.summary.info, err) : rc;
-    rc = rc == MS_OK ? apply_create(replay->engine, &replay->apply, err) : rc;
-    if (rc == MS_OK) {
-        update_position(replay);
-        if (!is_too_late(replay, replay->position.time_s) &&
-            (replay->target.revision == 0 ||
-             replay->position.revision <= replay->target.revision)) {
-            return MS_OK;
-        }
-        rc = ms_err_set(err, MS_ERANGE, 0, "%s has writes after the target", pass.name);
+    rc = memory_engine_create(directory, ENGINE_LIMIT_BYTES, &replay->engine, err);
+    saved_state_remove_scratch(directory); /* The open files last as long as the engine. */
+    if (rc != MS_OK) {
+        goto fail;
     }
+    MS_TRY_GOTO(fail, engine_install_begin(replay->engine, &pass.sink, err));
+    MS_TRY_GOTO(fail, run_pass(&pass, err));
+    MS_TRY_GOTO(fail, engine_install_finish(replay->engine, &pass.summary.info, err));
+    MS_TRY_GOTO(fail, apply_create(replay->engine, &replay->apply, err));
+    update_position(replay);
+    if (!is_too_late(replay, replay->position.time_s) &&
+        (replay->target.revision == 0 || replay->position.revision <= replay->target.revision)) {
+        return MS_OK;
+    }
+    rc = ms_err_set(err, MS_ERANGE, 0, "%s has writes after the target", pass.name);
+fail:
     replay_fini(replay);
     return rc;
 }
@@ -148,14 +150,16 @@ static int apply_one(struct replay *replay, const struct log_entry *from, struct
     const int rc = apply_entries(replay->apply, &entry, 1, &result, &result_count, err);
 
     update_position(replay);
-    if (rc == MS_OK && replay->target.revision != 0 &&
-        replay->position.revision > replay->target.revision) {
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (replay->target.revision != 0 && replay->position.revision > replay->target.revision) {
         return ms_err_set(err, MS_ERANGE, 0,
                           "the cluster was never at revision %" PRIu64 ": it went from %" PRIu64
                           " to %" PRIu64,
                           replay->target.revision, before, replay->position.revision);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
@@ -163,14 +167,13 @@ static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const
 {
     struct replay *replay = ctx;
     struct snapshot_log_suffix_entry found;
-    int rc;
 
     if (replay->position.is_at_target || !snapshot_log_suffix_is_record(name)) {
         return MS_OK;
     }
-    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err);
-    if (rc != MS_OK || found.entry.index <= replay->position.index) {
-        return rc;
+    MS_TRY(snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &found, err));
+    if (found.entry.index <= replay->position.index) {
+        return MS_OK;
     }
     replay->position.next_time_s =
         timeline_time_of(found.entry.data, found.entry.data_bytes) / 1000;
@@ -187,11 +190,9 @@ int replay_segment(struct replay *replay, int fd, const char *name, struct ms_er
                         .index = replay->position.index,
                         .computed = *apply_timeline(replay->apply)};
     const struct ms_store_meta *end = &pass.summary.info.meta;
-    int rc = run_pass(&pass, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(run_pass(&pass, err));
     if (pass.index == replay->position.index || pass.index != end->applied ||
         pass.computed.hash != pass.summary.timeline.hash) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -200,19 +201,19 @@ int replay_segment(struct replay *replay, int fd, const char *name, struct ms_er
                           name, replay->position.index);
     }
     pass.sink = (struct engine_sink){.record = apply_record, .ctx = replay};
-    rc = run_pass(&pass, err);
-    if (rc == MS_OK && replay->position.index == end->applied &&
-        replay->position.revision != end->revision) {
+    MS_TRY_GOTO(fail, run_pass(&pass, err));
+    if (replay->position.index == end->applied && replay->position.revision != end->revision) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
                         "replaying %s gives revision %" PRIu64 ", but the cluster had %" PRIu64,
                         name, replay->position.revision, end->revision);
+        goto fail;
     }
-    for (bool more = true; rc == MS_OK && more;) {
-        rc = engine_compact_step(replay->engine, COMPACT_BUDGET, &more, err);
+    for (bool more = true; more;) {
+        MS_TRY_GOTO(fail, engine_compact_step(replay->engine, COMPACT_BUDGET, &more, err));
     }
-    if (rc != MS_OK) {
-        replay_fini(replay);
-    }
+    return MS_OK;
+fail:
+    replay_fini(replay);
     return rc;
 }
 

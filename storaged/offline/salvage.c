@@ -37,32 +37,35 @@ static void close_log(struct scratch_log *log)
     saved_state_remove_scratch(log->directory);
 }
 
+/* Creates a WAL for entries of up to entry_bytes in log->directory, and salvages logs into it. */
+static int fill_log(struct log_salvage_options options, uint64_t entry_bytes,
+                    struct scratch_log *log, struct ms_err *err)
+{
+    const struct log_store_install install = {
+        .index = options.base.index, .term = options.base.term, .conf = (const uint8_t *)""};
+    const struct wal_options wal = {.directory = log->directory,
+                                    .segment_bytes = wal_segment_bytes_for(entry_bytes)};
+
+    log->store = NULL;
+    MS_TRY(wal_open(&wal, &log->store, NULL, err));
+    if (install.index > 0) {
+        MS_TRY(log_store_install(log->store, &install, err));
+    }
+    options.target = log->store;
+    return log_salvage_run(&options, &log->result, err);
+}
+
 /* Salvages logs into a temporary WAL. On success, the caller must call close_log(). */
 static int build_log(struct log_salvage_options options, const char *scratch_dir,
                      struct scratch_log *log, struct ms_err *err)
 {
-    const struct log_store_install install = {
-        .index = options.base.index, .term = options.base.term, .conf = (const uint8_t *)""};
-    struct wal_options wal = {.directory = log->directory};
     int rc = MS_ERANGE;
 
     /* The old cluster's --max-request-bytes is unknown, so try again if an entry does not fit. */
     for (uint64_t bytes = ENTRY_BYTES_GUESS;
          rc == MS_ERANGE && bytes / 4 < MS_CONFIG_REQUEST_BYTES_MAX; bytes *= 4) {
-        log->store = NULL;
-        rc = saved_state_make_scratch(scratch_dir, log->directory, err);
-        if (rc != MS_OK) {
-            break;
-        }
-        wal.segment_bytes = wal_segment_bytes_for(MIN(bytes, MS_CONFIG_REQUEST_BYTES_MAX));
-        rc = wal_open(&wal, &log->store, NULL, err);
-        if (rc == MS_OK && install.index > 0) {
-            rc = log_store_install(log->store, &install, err);
-        }
-        if (rc == MS_OK) {
-            options.target = log->store;
-            rc = log_salvage_run(&options, &log->result, err);
-        }
+        MS_TRY(saved_state_make_scratch(scratch_dir, log->directory, err));
+        rc = fill_log(options, MIN(bytes, MS_CONFIG_REQUEST_BYTES_MAX), log, err);
         if (rc != MS_OK) {
             close_log(log);
         }
@@ -139,21 +142,25 @@ static void on_state(struct check *check, const char *name, const struct engine_
     }
 }
 
-static int add_checkpoint(struct check *check, const char *scratch_dir, struct ms_err *err)
+static int read_shutdown_copy(const struct check_options *options, const char *scratch_dir,
+                              struct snapshot_summary *summary, struct ms_err *err)
 {
     const struct snapshot_verify_options all = {.on_header = NULL};
+    struct saved_state state;
+
+    MS_TRY(saved_state_locate(options->config, NODE_FILE_SHUTDOWN_COPY, &state, err));
+    state.data_id = options->data_id;
+    state.scratch_dir = scratch_dir;
+    return saved_state_read(&state, &all, summary, err);
+}
+
+static int add_checkpoint(struct check *check, const char *scratch_dir, struct ms_err *err)
+{
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     struct ms_err cause = {.status = MS_OK};
-    struct saved_state state;
-    int rc = summary != NULL ? saved_state_locate(check->options->config, NODE_FILE_SHUTDOWN_COPY,
-                                                  &state, &cause)
+    int rc = summary != NULL ? read_shutdown_copy(check->options, scratch_dir, summary, &cause)
                              : ms_err_set(&cause, MS_ENOMEM, 0, "out of memory");
 
-    if (rc == MS_OK) {
-        state.data_id = check->options->data_id;
-        state.scratch_dir = scratch_dir;
-        rc = saved_state_read(&state, &all, summary, &cause);
-    }
     if (rc == MS_OK) {
         check_record_state(check, NODE_FILE_SHUTDOWN_COPY, &summary->info);
         check_record_index(check, summary->info.meta.applied);
@@ -196,47 +203,55 @@ static int identify_by_corrupt_log(struct directory *directory, size_t first,
     return MS_OK;
 }
 
+/* Looks for states in the directory. An I/O error is only a finding. */
+static int add_states(struct check *check, const char *scratch_dir, struct ms_err *err)
+{
+    struct ms_err cause = {.status = MS_OK};
+    const int rc = check_parts(check, &cause);
+
+    if (rc == MS_EIO) {
+        check_report(check, MS_OFFLINE_CORRUPT, "overall", ".", "%s", cause.text);
+    } else if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
+    }
+    return add_checkpoint(check, scratch_dir, err);
+}
+
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,
                           const char *scratch_dir, struct ms_err *err)
 {
     struct directory directory = {.check = {.options = options, .on_state = on_state},
                                   .salvage = salvage};
     const size_t first_log = salvage->logs.count;
-    struct ms_err cause = {.status = MS_OK};
     struct quarantine quarantine;
     int rc;
 
     directory.is_quarantined =
         quarantine_load(options->config, &quarantine, NULL) != MS_OK || quarantine.is_active;
-    rc = check_parts(&directory.check, &cause);
-    if (rc == MS_EIO) {
-        check_report(&directory.check, MS_OFFLINE_CORRUPT, "overall", ".", "%s", cause.text);
-    } else if (rc != MS_OK) {
-        (void)ms_err_set(err, rc, 0, "%s", cause.text);
-    }
-    if (rc == MS_OK || rc == MS_EIO) {
-        rc = add_checkpoint(&directory.check, scratch_dir, err);
-    }
+    rc = add_states(&directory.check, scratch_dir, err);
     if (directory.check.log != NULL) {
         identify_by_log(&directory, directory.check.log);
     }
     log_store_destroy(directory.check.log);
-    if (rc == MS_OK) {
-        rc = corrupt_log_sources_add(&salvage->logs, options->config, err);
+    if (rc != MS_OK) {
+        goto out;
     }
-    if (rc == MS_OK && !directory.has_cluster_id) {
-        rc = identify_by_corrupt_log(&directory, first_log, scratch_dir, err);
+    MS_TRY_GOTO(out, corrupt_log_sources_add(&salvage->logs, options->config, err));
+    if (!directory.has_cluster_id) {
+        MS_TRY_GOTO(out, identify_by_corrupt_log(&directory, first_log, scratch_dir, err));
     }
-    if (rc == MS_OK && !directory.has_cluster_id) {
+    if (!directory.has_cluster_id) {
         check_report(&directory.check, MS_OFFLINE_CORRUPT, "overall", options->config->node_dir,
                      "no file shows the cluster id; make sure that all sources are of one cluster");
     }
+    rc = check_cluster(salvage, options->config->node_dir, err);
+out:
     salvage->seen_index = MAX(salvage->seen_index, directory.check.min_last_index);
     salvage->hint = ms_log_position_max(
         salvage->hint, commit_hint_read(options->config->node_dir, options->data_id));
     salvage->member = options->config->id;
     salvage->directory_count++;
-    return rc == MS_OK ? check_cluster(salvage, options->config->node_dir, err) : rc;
+    return rc;
 }
 
 int salvage_add_backup(struct salvage *salvage, int fd, const char *name, struct ms_err *err)
@@ -249,17 +264,17 @@ int salvage_add_backup(struct salvage *salvage, int fd, const char *name, struct
     (void)snprintf(state.path, sizeof(state.path), "%s", name);
     if (state.fd < 0 || summary == NULL) {
         rc = ms_err_set(err, MS_ENOMEM, errno, "cannot keep %s open", name);
-    } else {
-        rc = saved_state_read(&state, &all, summary, err);
-        if (rc == MS_OK) {
-            (void)note_cluster(salvage, summary->info.conf, summary->info.conf_bytes);
-            take_state(salvage, &state, &summary->info.meta);
-            state.fd = -1;
-        }
+        goto out;
     }
+    MS_TRY_GOTO(out, saved_state_read(&state, &all, summary, err));
+    (void)note_cluster(salvage, summary->info.conf, summary->info.conf_bytes);
+    take_state(salvage, &state, &summary->info.meta);
+    state.fd = -1;
+    rc = check_cluster(salvage, name, err);
+out:
     ms_file_close(state.fd);
     free(summary);
-    return rc == MS_OK ? check_cluster(salvage, name, err) : rc;
+    return rc;
 }
 
 /* ---- the result ---- */

@@ -96,10 +96,8 @@ static int read_rocks(const struct saved_state *state,
 
     rocks_engine_defaults(state->path, &rocks);
     rocks.read_only = true;
-    rc = rocks_engine_open(&rocks, &engine, err);
-    if (rc == MS_OK) {
-        rc = read_content(engine, state->cancel, options, summary, err);
-    }
+    MS_TRY(rocks_engine_open(&rocks, &engine, err));
+    rc = read_content(engine, state->cancel, options, summary, err);
     engine_close(engine);
     return rc;
 #else

@@ -71,11 +71,10 @@ static int on_change(void *ctx, const struct engine_change *change, struct ms_er
                                            .lease = kv->lease,
                                            .key_bytes = (uint32_t)kv->key_bytes,
                                            .value_bytes = (uint32_t)kv->value_bytes};
-    const int rc = end_key(writer, err);
 
-    return rc == MS_OK && kv->mod_revision > writer->revision
-               ? write_item(writer, &item, kv->key, kv->value, err)
-               : rc;
+    MS_TRY(end_key(writer, err));
+    return kv->mod_revision > writer->revision ? write_item(writer, &item, kv->key, kv->value, err)
+                                               : MS_OK;
 }
 
 int seed_writer_open(struct seed_writer *writer, int fd, uint64_t revision,
@@ -96,5 +95,8 @@ int seed_writer_open(struct seed_writer *writer, int fd, uint64_t revision,
 
 int seed_writer_close(struct seed_writer *writer, int status, struct ms_err *err)
 {
-    return fclose(writer->file) != 0 && status == MS_OK ? write_error(err) : status;
+    const bool is_written = fclose(writer->file) == 0;
+
+    MS_TRY(status);
+    return is_written ? MS_OK : write_error(err);
 }

@@ -24,37 +24,30 @@ static int read_snapshot(const struct snapshot_files *files, const struct snapsh
     struct snapshot_reader *reader = NULL;
     struct engine_sink sink;
     struct ms_err cause = {0};
-    int rc = snapshot_files_read(files, file, &source.fd, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(snapshot_files_read(files, file, &source.fd, err));
     snapshot_files_name(file, name);
     (void)snprintf(path, sizeof(path), "%s/%s", snapshot_files_path(files), name);
-    rc = snapshot_reader_create(&input, &reader, err);
-    if (rc == MS_OK) {
-        rc = snapshot_reader_header(reader, out, err);
-    }
-    if (rc == MS_OK && (out->meta.applied != file->index || out->meta.applied_term != file->term)) {
+    MS_TRY_GOTO(out, snapshot_reader_create(&input, &reader, err));
+    MS_TRY_GOTO(out, snapshot_reader_header(reader, out, err));
+    if (out->meta.applied != file->index || out->meta.applied_term != file->term) {
         rc =
             ms_err_set(err, MS_ECORRUPT, 0,
                        "snapshot %s: at byte 0: header has index %" PRIu64 " and term %" PRIu64 ", "
                        "which do not match the file name",
                        path, out->meta.applied, out->meta.applied_term);
-    }
-    if (rc != MS_OK || engine == NULL) {
         goto out;
     }
-    rc = engine_install_begin(engine, &sink, err);
-    if (rc == MS_OK) {
-        rc = snapshot_reader_run(reader, &sink, err);
+    if (engine == NULL) {
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = engine_install_finish(engine, out, &cause);
-        if (rc != MS_OK) {
-            (void)ms_err_set(err, rc, 0, "snapshot %s: consistency check failed after loading: %s",
-                             path, cause.text);
-        }
+    MS_TRY_GOTO(out, engine_install_begin(engine, &sink, err));
+    MS_TRY_GOTO(out, snapshot_reader_run(reader, &sink, err));
+    rc = engine_install_finish(engine, out, &cause);
+    if (rc != MS_OK) {
+        (void)ms_err_set(err, rc, 0, "snapshot %s: consistency check failed after loading: %s",
+                         path, cause.text);
     }
 
 out:
@@ -69,6 +62,15 @@ int snapshot_files_info(const struct snapshot_files *files, const struct snapsho
     const int rc = read_snapshot(files, file, NULL, NULL, out, err);
 
     return rc == MS_OK ? MS_OK : read_snapshot(files, file, NULL, NULL, out, err);
+}
+
+int snapshot_files_read_with_info(const struct snapshot_files *files,
+                                  const struct snapshot_file *file,
+                                  struct engine_snapshot_info *info, int *out_fd,
+                                  struct ms_err *err)
+{
+    MS_TRY(snapshot_files_info(files, file, info, err));
+    return snapshot_files_read(files, file, out_fd, err);
 }
 
 int snapshot_files_load(const struct snapshot_files *files, const struct snapshot_file *file,

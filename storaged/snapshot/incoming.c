@@ -214,17 +214,15 @@ bool snapshot_incoming_is_due(const struct snapshot_incoming *in)
 
 int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link *link)
 {
-    int rc = MS_OK;
-
     if (in->due) {
-        rc = ms_link_send(link, MS_IPC_SNAP_PROGRESS, &in->progress);
-        in->due = rc != MS_OK;
+        MS_TRY(ms_link_send(link, MS_IPC_SNAP_PROGRESS, &in->progress));
+        in->due = false;
     }
     /* End the transfer if the status that was sent is final, that is, an error or completion. */
-    if (rc == MS_OK && (in->progress.status != MS_OK || in->progress.complete != 0)) {
+    if (in->progress.status != MS_OK || in->progress.complete != 0) {
         in->active = false;
     }
-    return rc;
+    return MS_OK;
 }
 
 bool snapshot_incoming_completed(const struct snapshot_incoming *in, struct snapshot_file *out)

@@ -195,18 +195,23 @@ static bool scan_version(void *ctx, const struct log_entry *entry)
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                              struct ms_err *err)
 {
-    int rc = info->meta.applied == 0 ? skip_first_entry(log, info, err) : MS_OK;
-    struct version_scan scan = {.next = info->meta.applied + 1, .highest = info->cluster_version};
+    struct version_scan scan = {.highest = info->cluster_version};
     struct log_state before;
     struct log_state after;
+    int rc = MS_OK;
 
+    if (info->meta.applied == 0) {
+        MS_TRY(skip_first_entry(log, info, err));
+    }
+    scan.next = info->meta.applied + 1;
     log_store_state(log, &before);
-    while (rc == MS_OK && scan.next <= before.last_index) {
+    while (scan.next <= before.last_index) {
         const struct log_store_range range = {
             .low = scan.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
 
-        rc = log_store_entries(log, &range, scan_version, &scan, err);
+        MS_TRY_GOTO(out, log_store_entries(log, &range, scan_version, &scan, err));
     }
+out:
     info->cluster_version = scan.highest;
     log_store_state(log, &after);
     return before.truncations == after.truncations ? rc : overwritten(err);

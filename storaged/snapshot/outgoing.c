@@ -86,17 +86,14 @@ int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgo
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         atomic_init(&outgoing->closing_fds[i], -1);
     }
-    rc = snapshot_reverify_create(&outgoing->reverify, err);
-    if (rc == MS_OK) {
-        rc = ms_work_thread_init(&outgoing->closer, close_files, outgoing, err);
-    }
-    if (rc != MS_OK) {
-        snapshot_outgoing_destroy(outgoing);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, snapshot_reverify_create(&outgoing->reverify, err));
+    MS_TRY_GOTO(fail, ms_work_thread_init(&outgoing->closer, close_files, outgoing, err));
     outgoing->files = files;
     *out = outgoing;
     return MS_OK;
+fail:
+    snapshot_outgoing_destroy(outgoing);
+    return rc;
 }
 
 static void free_session(struct snapshot_outgoing *out, struct session *session)
@@ -289,10 +286,7 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
     if (snapshot_files_get(out->files, 0, &newest) != MS_OK || newest.index < session->min_index) {
         return;
     }
-    rc = snapshot_files_info(out->files, &newest, &out->info, &err);
-    if (rc == MS_OK) {
-        rc = snapshot_files_read(out->files, &newest, &fd, &err);
-    }
+    rc = snapshot_files_read_with_info(out->files, &newest, &out->info, &fd, &err);
     if (rc == MS_ECORRUPT || rc == MS_ENOENT) {
         /* The transfer keeps waiting until a new snapshot replaces the corrupt snapshot. */
         quarantine_snapshot(out, &newest, &err);

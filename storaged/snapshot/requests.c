@@ -67,10 +67,7 @@ static void respond(const struct snapshot_requests *requests, const struct snaps
     if (info == NULL) {
         rc = ms_err_set(&err, MS_ENOMEM, 0, "out of memory while opening a snapshot");
     } else {
-        rc = snapshot_files_info(files, file, info, &err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_files_read(files, file, &fd, &err);
+        rc = snapshot_files_read_with_info(files, file, info, &fd, &err);
     }
     if (rc == MS_OK) {
         const struct ms_control_snapshot_taken taken = {.request = req->id,

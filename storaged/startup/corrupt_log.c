@@ -47,10 +47,9 @@ static int kept_path(const struct ms_config *config, uint64_t generation, bool i
 int corrupt_log_path(const struct ms_config *config, uint64_t generation,
                      char path[MS_CONFIG_PATH_BYTES], struct ms_err *err)
 {
-    const int rc = kept_path(config, generation, true, path, err);
-
-    if (rc != MS_OK || access(path, F_OK) == 0) {
-        return rc;
+    MS_TRY(kept_path(config, generation, true, path, err));
+    if (access(path, F_OK) == 0) {
+        return MS_OK;
     }
     return errno == ENOENT ? kept_path(config, generation, false, path, err)
                            : DISK_IO_ERROR(err, "cannot access %s", path);
@@ -86,6 +85,27 @@ struct transfer {
     bool must_link; /* If true, a file that cannot be linked gives MS_EAGAIN instead of a copy. */
 };
 
+static int transfer_file(const struct ms_dir *dir, const char *from, const struct transfer *how,
+                         int to_fd, struct ms_err *err)
+{
+    int rc;
+
+    if (how->only == NULL && linkat(dir->fd, dir->name, to_fd, dir->name, 0) == 0) {
+        return MS_OK;
+    }
+    if (how->must_link) {
+        return MS_EAGAIN;
+    }
+    rc = disk_io_copy_readable(dir->fd, dir->name, to_fd, dir->name, err);
+    if (rc == MS_ECORRUPT && how->needs_all) {
+        return ms_err_set(err, MS_EIO, 0,
+                          "cannot read %s/%s, which may hold the last copy of an entry; if the "
+                          "other members are healthy, delete it or replace this member",
+                          from, dir->name);
+    }
+    return rc == MS_ECORRUPT ? MS_OK : rc;
+}
+
 /* Durably links or copies the files in `from` to to_fd. */
 static int transfer_files(const char *from, const struct transfer *how, int to_fd,
                           struct ms_err *err)
@@ -96,29 +116,19 @@ static int transfer_files(const char *from, const struct transfer *how, int to_f
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         struct stat st;
 
         if ((how->only != NULL && strcmp(dir.name, how->only) != 0) ||
             (fstatat(dir.fd, dir.name, &st, 0) == 0 && !S_ISREG(st.st_mode))) {
             continue;
         }
-        if (how->only != NULL || linkat(dir.fd, dir.name, to_fd, dir.name, 0) != 0) {
-            rc = how->must_link ? MS_EAGAIN
-                                : disk_io_copy_readable(dir.fd, dir.name, to_fd, dir.name, err);
-        }
-        if (rc == MS_ECORRUPT && how->needs_all) {
-            rc = ms_err_set(err, MS_EIO, 0,
-                            "cannot read %s/%s, which may hold the last copy of an entry; if the "
-                            "other members are healthy, delete it or replace this member",
-                            from, dir.name);
-        } else if (rc == MS_ECORRUPT) {
-            rc = MS_OK;
-        }
+        MS_TRY_GOTO(out, transfer_file(&dir, from, how, to_fd, err));
     }
-    if (rc == MS_OK && fsync(to_fd) != 0) {
+    if (fsync(to_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync the copy of %s", from);
     }
+out:
     return ms_dir_close(&dir, rc, from, err);
 }
 
@@ -130,10 +140,10 @@ static int keep_in(const struct ms_config *config, const char *to, const struct 
     int to_fd = -1;
     int rc;
 
-    MS_TRY_GOTO(out, node_dirs_path(config, corrupt_log_store_name(config), from, err));
+    MS_TRY(node_dirs_path(config, corrupt_log_store_name(config), from, err));
     MS_TRY_GOTO(out, disk_dir_open(to, &to_fd, err));
-    MS_TRY_GOTO(out,
-                ms_dir_remove_files(to_fd, NULL, to, err)); /* Left by an interrupted attempt. */
+    /* An interrupted attempt may have left files. */
+    MS_TRY_GOTO(out, ms_dir_remove_files(to_fd, NULL, to, err));
     rc = transfer_files(from, how, to_fd, err);
 out:
     ms_file_close(to_fd);
@@ -146,27 +156,20 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
     const uint64_t generation = mark->record.generation + 1;
     struct transfer how = {.only = only, .needs_all = needs_all, .must_link = only == NULL};
     char path[MS_CONFIG_PATH_BYTES];
-    int rc = node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err);
+    int rc;
 
-    if (rc == MS_OK && !ms_log_loss_is_pending(&mark->record.loss)) {
+    MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));
+    if (!ms_log_loss_is_pending(&mark->record.loss)) {
         corrupt_log_discard(config);
     }
-    if (rc == MS_OK) {
-        rc = disk_dir_open(path, NULL, err);
-    }
-    if (rc == MS_OK) {
-        rc = corrupt_log_path(config, generation, path, err);
-    }
-    if (rc == MS_OK) {
-        rc = keep_in(config, path, &how, err);
-    }
+    MS_TRY(disk_dir_open(path, NULL, err));
+    MS_TRY(corrupt_log_path(config, generation, path, err));
+    rc = keep_in(config, path, &how, err);
     /* A copy to another file system would make a passing read fault permanent. */
     if (rc == MS_EAGAIN) {
         how.must_link = false;
-        rc = kept_path(config, generation, true, path, err);
-        if (rc == MS_OK) {
-            rc = keep_in(config, path, &how, err);
-        }
+        MS_TRY(kept_path(config, generation, true, path, err));
+        rc = keep_in(config, path, &how, err);
     }
     mark->record.generation += rc == MS_OK;
     return rc;
@@ -183,7 +186,7 @@ int corrupt_log_replace(const struct ms_config *config, const char *kept, struct
     int dir_fd = -1;
     int rc;
 
-    MS_TRY_GOTO(out, node_dirs_path(config, corrupt_log_store_name(config), path, err));
+    MS_TRY(node_dirs_path(config, corrupt_log_store_name(config), path, err));
     MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
     MS_TRY_GOTO(out, ms_dir_remove_files(dir_fd, is_store_file, path, err));
     if (fsync(dir_fd) != 0) {
@@ -211,18 +214,20 @@ int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err
     char path[MS_CONFIG_PATH_BYTES];
     uint64_t epoch = 0;
     int dir_fd = -1;
-    int rc = node_dirs_path(config, KEPT_STATE, kept, err);
+    int rc;
 
-    if (rc != MS_OK || (access(kept, F_OK) != 0 && errno == ENOENT)) {
-        return rc;
+    MS_TRY(node_dirs_path(config, KEPT_STATE, kept, err));
+    if (access(kept, F_OK) != 0 && errno == ENOENT) {
+        return MS_OK;
     }
-    rc = node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err);
-    rc = rc == MS_OK ? disk_dir_open(path, &dir_fd, err) : rc;
-    rc = rc == MS_OK ? state_epochs_create(dir_fd, 0, &epoch, err) : rc;
+    MS_TRY(node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err));
+    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
+    MS_TRY_GOTO(out, state_epochs_create(dir_fd, 0, &epoch, err));
     (void)snprintf(path, sizeof(path), STATE_EPOCH_FORMAT, epoch);
-    if (rc == MS_OK && (renameat(AT_FDCWD, kept, dir_fd, path) != 0 || fsync(dir_fd) != 0)) {
+    if (renameat(AT_FDCWD, kept, dir_fd, path) != 0 || fsync(dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot move %s back", kept);
     }
+out:
     ms_file_close(dir_fd);
     return rc;
 }
@@ -248,29 +253,24 @@ int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms
     char path[MS_CONFIG_PATH_BYTES];
     struct log_mark mark;
     bool is_unrepaired;
-    int rc = log_mark_load(config->node_dir, 0, &mark, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(log_mark_load(config->node_dir, 0, &mark, err));
     log_mark_close(&mark);
     is_unrepaired =
         ms_log_loss_is_pending(&mark.record.loss) || (mark.record.flags & LOG_MARK_REBUILDING) != 0;
     sources->stored = ms_log_position_max(
         sources->stored, ms_log_position_max(mark.record.end, mark.record.loss.end));
     sources->is_uncertain |= !mark.is_exact || mark.record.loss.uncertain_term != 0;
-    rc = node_dirs_path(config, corrupt_log_store_name(config), path, err);
-    if (rc == MS_OK) {
-        rc = add_source(sources, config, path, err);
-    }
-    for (uint64_t at = mark.record.generation; rc == MS_OK && is_unrepaired && at > 0; at--) {
-        rc = corrupt_log_path(config, at, path, err);
-        if (rc != MS_OK || access(path, F_OK) != 0) {
+    MS_TRY(node_dirs_path(config, corrupt_log_store_name(config), path, err));
+    MS_TRY(add_source(sources, config, path, err));
+    for (uint64_t at = mark.record.generation; is_unrepaired && at > 0; at--) {
+        MS_TRY(corrupt_log_path(config, at, path, err));
+        if (access(path, F_OK) != 0) {
             break;
         }
-        rc = add_source(sources, config, path, err);
+        MS_TRY(add_source(sources, config, path, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 void corrupt_log_sources_fini(struct corrupt_log_sources *sources)

@@ -31,24 +31,20 @@ static int from_engine(const struct state_dir *state_dir, struct engine *engine,
     struct engine_snapshot *snapshot = NULL;
     struct snapshot_file file;
     struct ms_store_meta meta;
-    int rc;
+    int rc = MS_OK;
 
     engine_meta(engine, &meta);
     if (meta.applied <= out->meta.applied) {
         return MS_OK;
     }
-    rc = engine_snapshot_begin(engine, &snapshot, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(engine_snapshot_begin(engine, &snapshot, err));
     if (!state_dir->ops->durable) {
         ms_log(MS_LOG_INFO, "saving the state before the corrupt log is replaced",
                MS_F_U64("applied", meta.applied));
-        rc = snapshot_files_write(files, engine, snapshot, NULL, &file, err);
+        MS_TRY_GOTO(out, snapshot_files_write(files, engine, snapshot, NULL, &file, err));
     }
-    if (rc == MS_OK) {
-        engine_snapshot_info(engine, snapshot, out);
-    }
+    engine_snapshot_info(engine, snapshot, out);
+out:
     engine_snapshot_end(engine, snapshot);
     return rc;
 }
@@ -58,15 +54,14 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
 {
     const char *invalid_reason = NULL;
     struct engine *engine = NULL;
-    int rc = from_snapshots(files, out, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = state_dir_open_existing(state_dir, &engine, &invalid_reason, err);
-    if (rc == MS_OK && engine != NULL) {
+    MS_TRY(from_snapshots(files, out, err));
+    MS_TRY_GOTO(out, state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
+    if (engine != NULL) {
         rc = from_engine(state_dir, engine, files, out, err);
     }
+out:
     engine_close(engine);
     return engine_is_corruption(rc, err) ? MS_OK : rc;
 }

@@ -87,23 +87,27 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
     int rc = log_salvage_run(&options, &result, err);
 
     out->end = result.source_end;
-    if (rc != MS_OK || result.corruption.status == MS_OK ||
-        (out->end.index == 0 && mark->record.term == 0)) {
-        /* If nothing was ever stored, RocksDB decides whether it can create the database. */
+    if (rc != MS_OK) {
         return rc;
+    }
+    if (result.corruption.status == MS_OK || (out->end.index == 0 && mark->record.term == 0)) {
+        /* If nothing was ever stored, RocksDB decides whether it can create the database. */
+        return MS_OK;
     }
     rc = rocks_torn_write_detect(path, ROCKS_TORN_WRITE_SINGLE, &torn, err);
     out->has_invalid_tail = torn.log[0] != '\0' || torn.manifest[0] != '\0';
     out->is_tail_torn = !torn.is_corrupt;
     (void)snprintf(out->tail_file, sizeof(out->tail_file), "%s",
                    torn.log[0] != '\0' ? torn.log : torn.manifest);
-    if (rc == MS_OK && torn.manifest[0] != '\0') {
-        out->end = mark->record.end; /* Unknown until the MANIFEST is truncated. */
-    } else if (rc == MS_OK &&
-               (!out->has_invalid_tail || ms_log_position_before(out->end, mark->record.end))) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "%s", result.corruption.text);
+    if (rc != MS_OK) {
+        return rc;
     }
-    return rc;
+    if (torn.manifest[0] != '\0') {
+        out->end = mark->record.end; /* Unknown until the MANIFEST is truncated. */
+    } else if (!out->has_invalid_tail || ms_log_position_before(out->end, mark->record.end)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s", result.corruption.text);
+    }
+    return MS_OK;
 }
 
 int log_recovery_verify(const struct ms_config *config, const char *path,
@@ -198,13 +202,11 @@ static int handle_torn_write(const struct ms_config *config, const char *path,
 
     if (rc == MS_ENOSPC) {
         ms_log_err(MS_LOG_WARN, "cannot keep a copy of the torn write", err);
-        rc = MS_OK;
-    }
-    if (rc == MS_OK && !is_in_rocks(config) && !mark->is_exact) {
-        rc = wal_tail_correct(path, found->tail_file, found->tail_offset, &is_corrected, err);
-    }
-    if (rc != MS_OK) {
+    } else if (rc != MS_OK) {
         return rc;
+    }
+    if (!is_in_rocks(config) && !mark->is_exact) {
+        MS_TRY(wal_tail_correct(path, found->tail_file, found->tail_offset, &is_corrected, err));
     }
     (void)snprintf(event.cause, sizeof(event.cause), "%s",
                    is_corrected ? "log_corrupt" : "torn_write");
@@ -262,11 +264,11 @@ static int verify_and_truncate(const struct ms_config *config, const char *path,
     if (is_in_rocks(config)) {
         struct log_verification left;
         struct rocks_torn_writes torn;
-        const int rc = rocks_torn_write_repair(path, ROCKS_TORN_WRITE_SINGLE, &torn, err);
 
+        MS_TRY(rocks_torn_write_repair(path, ROCKS_TORN_WRITE_SINGLE, &torn, err));
         /* Opening the database deletes files, so first see what the truncation has left. */
-        if (rc != MS_OK || !verifies(config, path, mark, &left, corruption)) {
-            return rc != MS_OK ? rc : rocks_torn_write_undo(path, &torn, err);
+        if (!verifies(config, path, mark, &left, corruption)) {
+            return rocks_torn_write_undo(path, &torn, err);
         }
     }
     return handle_torn_write(config, path, mark, found, err);
@@ -289,37 +291,35 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
     char path[MS_CONFIG_PATH_BYTES];
     struct log_store *store = NULL;
     struct log_state state;
-    int rc = log_path(config, path, err);
+    int rc = MS_OK;
 
     *out = NULL;
     *corruption = (struct ms_err){.status = MS_OK};
-    if (rc == MS_OK) {
-        rc = check_kind(config, path, err);
-    }
-    if (rc == MS_OK &&
-        (must_verify || (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0 ||
-         may_drop_tail(config, path))) {
-        rc = verify_and_truncate(config, path, mark, &found, corruption, err);
+    MS_TRY(log_path(config, path, err));
+    MS_TRY(check_kind(config, path, err));
+    if (must_verify || (mark->record.flags & (LOG_MARK_CORRUPT | LOG_MARK_REBUILDING)) != 0 ||
+        may_drop_tail(config, path)) {
+        MS_TRY(verify_and_truncate(config, path, mark, &found, corruption, err));
     }
     /* The reclaimer does not know yet how much disk space must stay free for other files. */
-    if (rc == MS_OK && corruption->status == MS_OK &&
-        open_store(config, path, found.end, WAL_PREALLOC_RESERVE_ALL, &store, corruption) ==
-            MS_OK) {
+    if (corruption->status == MS_OK && open_store(config, path, found.end, WAL_PREALLOC_RESERVE_ALL,
+                                                  &store, corruption) == MS_OK) {
         log_store_state(store, &state);
         *corruption = (struct ms_err){.status = MS_OK};
         if (check_reaches_mark(path, log_state_end(&state), mark, corruption) == MS_OK) {
-            rc = restore_vote(store, mark, err);
+            MS_TRY_GOTO(fail, restore_vote(store, mark, err));
         }
     }
-    if (rc == MS_OK && corruption->status == MS_OK) {
+    if (corruption->status == MS_OK) {
         *out = store;
         return MS_OK;
     }
-    log_store_destroy(store);
-    if (rc == MS_OK && !may_be_corruption(corruption->status)) {
+    if (!may_be_corruption(corruption->status)) {
         *err = *corruption;
-        return err->status;
+        rc = err->status;
     }
+fail:
+    log_store_destroy(store);
     return rc;
 }
 
@@ -374,8 +374,10 @@ static int fill_store(const struct log_mark *mark, const struct engine_snapshot_
         .conf = base->conf,
         .conf_bytes = base->conf_bytes};
     struct log_salvage_result result;
-    int rc = install.index > 0 ? log_store_install(options->target, &install, err) : MS_OK;
 
+    if (install.index > 0) {
+        MS_TRY(log_store_install(options->target, &install, err));
+    }
     /*
      * After a loss, the salvaged entries may include some that the lost ones had overwritten. Keep
      * only those that are known to be committed, because shared memory may call the rest committed.
@@ -383,20 +385,14 @@ static int fill_store(const struct log_mark *mark, const struct engine_snapshot_
     options->target_index_max = ms_log_position_before(salvaged->end, mark->record.loss.end)
                                     ? salvaged->hard_state.commit
                                     : UINT64_MAX;
-    if (rc == MS_OK) {
-        rc = log_salvage_run(options, &result, err);
+    MS_TRY(log_salvage_run(options, &result, err));
+    if (ms_log_position_before(result.end, salvaged->end) ||
+        result.hard_state.commit < salvaged->hard_state.commit) {
+        return ms_err_set(err, MS_EIO, 0, "more of the log became unreadable while it was rebuilt");
     }
-    if (rc == MS_OK && (ms_log_position_before(result.end, salvaged->end) ||
-                        result.hard_state.commit < salvaged->hard_state.commit)) {
-        rc = ms_err_set(err, MS_EIO, 0, "more of the log became unreadable while it was rebuilt");
-    }
-    if (rc == MS_OK) {
-        rc = log_store_append(options->target, NULL, 0, &salvaged->hard_state, err);
-    }
-    if (rc == MS_OK) {
-        rc = log_salvage_sync(options->target, err);
-    }
-    return rc == MS_OK ? restore_vote(options->target, mark, err) : rc;
+    MS_TRY(log_store_append(options->target, NULL, 0, &salvaged->hard_state, err));
+    MS_TRY(log_salvage_sync(options->target, err));
+    return restore_vote(options->target, mark, err);
 }
 
 /* Builds the new log from the files that are kept aside, and moves the mark to it. */
@@ -407,19 +403,16 @@ static int replace_store(const struct ms_config *config, struct log_mark *mark,
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct log_state state;
-    int rc = log_path(config, path, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = corrupt_log_replace(config, NULL, err);
-    }
-    if (rc == MS_OK) {
-        rc = open_store(config, path, (struct ms_log_position){0}, 0, &options->target, err);
-    }
-    if (rc == MS_OK) {
-        rc = fill_store(mark, base, options, salvaged, err);
-        log_store_state(options->target, &state);
-        log_store_destroy(options->target);
-    }
+    MS_TRY(log_path(config, path, err));
+    MS_TRY(corrupt_log_replace(config, NULL, err));
+    MS_TRY_GOTO(out,
+                open_store(config, path, (struct ms_log_position){0}, 0, &options->target, err));
+    rc = fill_store(mark, base, options, salvaged, err);
+    log_store_state(options->target, &state);
+    log_store_destroy(options->target);
+out:
     if (rc == MS_EAGAIN) {
         return ms_err_set(err, MS_ENOSPC, 0, "not enough disk space to rebuild %s", path);
     }
@@ -475,15 +468,17 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     if (salvaged.corruption.status != MS_OK && (mark->record.flags & LOG_MARK_CORRUPT) != 0) {
         corruption = &salvaged.corruption;
     } else if (salvaged.corruption.status == MS_OK && corruption->status == MS_EIO) {
-        *err =
-            *corruption; /* Everything is readable, so this failure was not caused by corruption. */
+        /* Everything is readable, so this failure was not caused by corruption. */
+        *err = *corruption;
         return err->status;
     }
     is_vote_safe = log_recovery_assess(mark, &salvaged, &loss);
     if (!is_vote_safe || (loss.end.index != 0 && (mark->record.flags & LOG_MARK_HAS_PEERS) == 0)) {
         return reject(is_vote_safe, &salvaged, corruption, err);
     }
-    MS_TRY(is_kept ? MS_OK : corrupt_log_keep(config, mark, NULL, loss.end.index != 0, err));
+    if (!is_kept) {
+        MS_TRY(corrupt_log_keep(config, mark, NULL, loss.end.index != 0, err));
+    }
     mark->record.loss = loss;
     log_mark_set_flag(mark, LOG_MARK_REBUILDING, true);
     /* An exact mark stays exact, even if the power fails before the log is in use again. */

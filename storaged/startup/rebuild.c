@@ -189,13 +189,14 @@ static int from_snapshots(const struct rebuild_options *options, struct rebuild_
     struct engine_snapshot_info info;
     struct snapshot_file corrupt[SNAPSHOT_FILES_KEPT];
     size_t corrupt_count = 0;
-    int rc = snapshot_files_reinstate(options->snapshots, options->log->first_index - 1,
-                                      options->log->last_index, err);
 
+    MS_TRY(snapshot_files_reinstate(options->snapshots, options->log->first_index - 1,
+                                    options->log->last_index, err));
     /* Each snapshot gets two attempts, because one failed read proves nothing. */
-    for (size_t attempt = 0; rc == MS_OK; attempt++) {
+    for (size_t attempt = 0;; attempt++) {
         struct snapshot_file file = {0};
         const bool none = snapshot_files_get(options->snapshots, attempt / 2, &file) != MS_OK;
+        int rc;
 
         if (file.index + 1 < options->log->first_index) {
             return fail_as_lost(options, result, err);
@@ -203,13 +204,14 @@ static int from_snapshots(const struct rebuild_options *options, struct rebuild_
         if (!none && !is_contiguous(options->log, &file)) {
             continue;
         }
-        rc = state_dir_reset(options->state_dir, &result->engine, err);
-        if (rc != MS_OK || none) {
+        MS_TRY(state_dir_reset(options->state_dir, &result->engine, err));
+        if (none) {
             break;
         }
         rc = snapshot_files_load(options->snapshots, &file, result->engine, NULL, &info, err);
         if (!engine_is_corruption(rc, err)) {
             result->snapshot_index = file.index;
+            MS_TRY(rc);
             break;
         }
         engine_close(result->engine);
@@ -220,21 +222,18 @@ static int from_snapshots(const struct rebuild_options *options, struct rebuild_
             result->is_lost = false;
         }
         /* The partial state would hide the previous one from the next startup. */
-        rc = state_dir_remove(options->state_dir, state_dir_epoch(options->state_dir), err);
+        MS_TRY(state_dir_remove(options->state_dir, state_dir_epoch(options->state_dir), err));
     }
-    if (rc == MS_OK) {
-        set_aside(options, corrupt, corrupt_count);
-    }
-    return rc;
+    set_aside(options, corrupt, corrupt_count);
+    return MS_OK;
 }
 
 static int from_placeholder(const struct rebuild_options *options, struct rebuild_result *result,
                             struct ms_err *err)
 {
-    const int rc = state_dir_reset(options->state_dir, &result->engine, err);
-
     result->invalid_reason = "the state is waiting for its repair";
-    return rc == MS_OK ? placeholder_install(result->engine, options->placeholder, err) : rc;
+    MS_TRY(state_dir_reset(options->state_dir, &result->engine, err));
+    return placeholder_install(result->engine, options->placeholder, err);
 }
 
 /* ---- log replay ---- */
@@ -308,33 +307,29 @@ static int catch_up(const struct rebuild_options *options, raft_index committed,
         if (meta.applied >= target) {
             break;
         }
-        rc = log->read(log->ctx, meta.applied + 1, target + 1, BATCH_BYTES, work->entries, &count,
-                       err);
-        if (rc == MS_OK && (count == 0 || count > BATCH_ENTRIES)) {
+        MS_TRY_GOTO(out, log->read(log->ctx, meta.applied + 1, target + 1, BATCH_BYTES,
+                                   work->entries, &count, err));
+        if (count == 0 || count > BATCH_ENTRIES) {
             rc = ms_err_set(err, MS_ECORRUPT, 0, "the log has no entry %llu",
                             (unsigned long long)meta.applied + 1);
+            goto out;
         }
-        if (rc == MS_OK) {
-            count = limit_confs(log, work->entries, count);
-            if (count == 0) {
-                break;
-            }
-            rc = apply_confs(result->apply, log, work, count, err);
-        }
-        if (rc == MS_OK) {
-            do {
-                /*
-                 * apply_entries() returns MS_EAGAIN when the caller should send the operation
-                 * results to clients before it continues. A replay discards all results, so just
-                 * call the function again.
-                 */
-                rc = apply_entries(result->apply, work->entries, count, work->results, &results,
-                                   err);
-            } while (rc == MS_EAGAIN);
-            note_corruption(result, rc, err);
-        }
-        if (rc != MS_OK) {
+        count = limit_confs(log, work->entries, count);
+        if (count == 0) {
             break;
+        }
+        MS_TRY_GOTO(out, apply_confs(result->apply, log, work, count, err));
+        do {
+            /*
+             * apply_entries() returns MS_EAGAIN when the caller should send the operation
+             * results to clients before it continues. A replay discards all results, so just
+             * call the function again.
+             */
+            rc = apply_entries(result->apply, work->entries, count, work->results, &results, err);
+        } while (rc == MS_EAGAIN);
+        note_corruption(result, rc, err);
+        if (rc != MS_OK) {
+            goto out;
         }
         result->entries += count;
         if (options->is_stopped != NULL && options->is_stopped(options->ctx)) {
@@ -346,8 +341,21 @@ static int catch_up(const struct rebuild_options *options, raft_index committed,
             options->progress(options->ctx, meta.applied + count, target);
         }
     }
+out:
     free(work);
     return rc;
+}
+
+/* Creates the state machine. If the log is full, also describes the state in *info. */
+static int load(const struct rebuild_options *options, struct rebuild_result *result,
+                struct engine_snapshot_info *info, struct ms_err *err)
+{
+    MS_TRY(apply_create(result->engine, &result->apply, err));
+    if (options->full_log == NULL) {
+        return MS_OK;
+    }
+    engine_meta(result->engine, &info->meta);
+    return engine_conf(result->engine, info->conf, &info->conf_bytes, err);
 }
 
 /* Loads the state machine from result->engine, and replays the committed entries. */
@@ -356,17 +364,14 @@ static int start(const struct rebuild_options *options, struct rebuild_result *r
 {
     struct engine_snapshot_info info = {.conf_bytes = 0};
     raft_index committed = options->log->commit_index;
-    int rc = apply_create(result->engine, &result->apply, err);
+    const int rc = load(options, result, &info, err);
 
-    if (rc == MS_OK && options->full_log != NULL) {
-        engine_meta(result->engine, &info.meta);
-        rc = engine_conf(result->engine, info.conf, &info.conf_bytes, err);
-    }
     note_corruption(result, rc, err);
-    if (rc == MS_OK && options->full_log != NULL) {
-        rc = replay_log_raise_commit(options->full_log, options->self, &info, &committed, err);
+    MS_TRY(rc);
+    if (options->full_log != NULL) {
+        MS_TRY(replay_log_raise_commit(options->full_log, options->self, &info, &committed, err));
     }
-    return rc == MS_OK ? catch_up(options, committed, result, err) : rc;
+    return catch_up(options, committed, result, err);
 }
 
 static void close_state(struct rebuild_result *result)
@@ -381,12 +386,14 @@ static void close_state(struct rebuild_result *result)
 static int reuse(const struct rebuild_options *options, struct rebuild_result *result,
                  struct ms_err *err)
 {
-    int rc = try_existing(options, result, err);
+    int rc;
 
-    if (rc == MS_OK && result->engine != NULL) {
-        rc = start(options, result, err);
-        result->reused = rc == MS_OK;
+    MS_TRY_GOTO(out, try_existing(options, result, err));
+    if (result->engine != NULL) {
+        MS_TRY_GOTO(out, start(options, result, err));
+        result->reused = true;
     }
+out:
     if (!result->is_lost) {
         return rc;
     }
@@ -424,20 +431,19 @@ int rebuild_open(const struct rebuild_options *options, struct rebuild_result *o
     int rc;
 
     *out = (struct rebuild_result){0};
-    rc = options->placeholder == NULL ? reuse(options, out, used_err) : MS_OK;
-    if (rc == MS_OK && !out->reused && options->placeholder == NULL &&
-        options->state_dir->ops->durable) {
-        *out = (struct rebuild_result){0};
-        rc = reuse(options, out, used_err); /* One failed read proves nothing. */
+    if (options->placeholder == NULL) {
+        MS_TRY_GOTO(fail, reuse(options, out, used_err));
+        if (!out->reused && options->state_dir->ops->durable) {
+            *out = (struct rebuild_result){0};
+            MS_TRY_GOTO(fail, reuse(options, out, used_err)); /* One failed read proves nothing. */
+        }
     }
-    if (rc == MS_OK && !out->reused) {
-        rc = build(options, out, used_err);
+    if (!out->reused) {
+        MS_TRY_GOTO(fail, build(options, out, used_err));
     }
-    if (rc == MS_OK) {
-        rc = state_dir_remove_unused(options->state_dir, used_err);
-    }
-    if (rc != MS_OK) {
-        close_state(out);
-    }
+    MS_TRY_GOTO(fail, state_dir_remove_unused(options->state_dir, used_err));
+    return MS_OK;
+fail:
+    close_state(out);
     return rc;
 }

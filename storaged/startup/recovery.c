@@ -60,11 +60,8 @@ static int open_memory_state_dir(const struct recovery_options *options, struct 
          */
         .previous_end = must_rebuild ? MS_END_CRASHED : options->previous_end,
     };
-    int rc = memory_state_dir_open(&memory, &out->state_dir, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_state_dir_open(&memory, &out->state_dir, err));
     if (memory_state_dir_fallback_reason(out->state_dir) != NULL) {
         ms_log(MS_LOG_WARN,
                "cannot use the memory directory; storing the memory engine's file "
@@ -77,8 +74,8 @@ static int open_memory_state_dir(const struct recovery_options *options, struct 
      * a crash sets the marker. Set it now if the file is just an empty placeholder for a corrupt
      * state, because a placeholder must never be mistaken for real data.
      */
-    rc = crash_marker_install(memory_state_dir_marker_fd(out->state_dir), err);
-    return rc == MS_OK && placeholder_is_used(&out->quarantine) ? crash_marker_set(err) : rc;
+    MS_TRY(crash_marker_install(memory_state_dir_marker_fd(out->state_dir), err));
+    return placeholder_is_used(&out->quarantine) ? crash_marker_set(err) : MS_OK;
 }
 
 static int open_state_dir(const struct recovery_options *options, struct recovered *out,
@@ -128,21 +125,17 @@ static int finish_repair(const struct recovery_options *options, struct recovere
                          struct ms_err *err)
 {
     const raft_index index = out->quarantine.index;
-    int rc = quarantine_end(options->config, &out->quarantine, err);
+    const struct ms_node_event event = {
+        .kind = MS_EVENT_QUARANTINE, .cause = "repaired", .member = options->config->id};
 
-    if (rc == MS_OK) {
-        const struct ms_node_event event = {
-            .kind = MS_EVENT_QUARANTINE, .cause = "repaired", .member = options->config->id};
-
-        ms_event_record(
-            &event,
-            "the quarantine of member %ju ended: its state was replaced with the leader's snapshot",
-            (uintmax_t)event.member);
-        ms_log(MS_LOG_WARN, "replaced the diverged state with the leader's snapshot",
-               MS_F_U64("index", index));
-        rc = placeholder_remove(options->config, err);
-    }
-    return rc;
+    MS_TRY(quarantine_end(options->config, &out->quarantine, err));
+    ms_event_record(
+        &event,
+        "the quarantine of member %ju ended: its state was replaced with the leader's snapshot",
+        (uintmax_t)event.member);
+    ms_log(MS_LOG_WARN, "replaced the diverged state with the leader's snapshot",
+           MS_F_U64("index", index));
+    return placeholder_remove(options->config, err);
 }
 
 /*
@@ -152,7 +145,9 @@ static int finish_repair(const struct recovery_options *options, struct recovere
 static int repair_from_log(const struct ms_config *config, struct recovered *out,
                            struct ms_err *err)
 {
-    MS_TRY(out->quarantine.is_state_kept ? MS_OK : quarantine_discard_kept(config, err));
+    if (!out->quarantine.is_state_kept) {
+        MS_TRY(quarantine_discard_kept(config, err));
+    }
     MS_TRY(quarantine_move_state(config, err));
     MS_TRY(snapshot_files_trim(out->files, UINT64_MAX, true, err));
     return quarantine_end(config, &out->quarantine, err);
@@ -167,28 +162,24 @@ static int open_snapshots(const struct recovery_options *options, struct recover
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct log_state state;
-    int rc = node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err);
 
+    MS_TRY(node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
     log_store_state(out->store, &state);
-    if (rc == MS_OK) {
-        rc = received_files_open(path, state.snapshot_index, state.snapshot_term, &out->received,
-                                 err);
+    MS_TRY(
+        received_files_open(path, state.snapshot_index, state.snapshot_term, &out->received, err));
+    if (out->quarantine.index != 0) {
+        MS_TRY(adopt_repair_snapshot(out, err));
     }
-    if (rc == MS_OK && out->quarantine.index != 0) {
-        rc = adopt_repair_snapshot(out, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_files_open(path, &out->files, err);
-    }
-    if (rc == MS_OK && out->quarantine.index != 0) {
+    MS_TRY(snapshot_files_open(path, &out->files, err));
+    if (out->quarantine.index != 0) {
         /*
          * This member's state has diverged and is being repaired from the leader's snapshot. Remove
          * all older snapshots, because they may contain the diverged data. A rebuild must never use
          * them.
          */
-        rc = snapshot_files_trim(out->files, out->quarantine.index + 1, true, err);
+        MS_TRY(snapshot_files_trim(out->files, out->quarantine.index + 1, true, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static void keep_corrupt_state(const void *config, const char *path)
@@ -233,25 +224,25 @@ static int open_engine(const struct recovery_options *options, struct recovered 
     };
     bool is_unreadable = false;
     raft_index hinted;
-    int rc = uses_placeholder
-                 ? placeholder_describe(options->config, out->store, out->files, &lost, err)
-                 : MS_OK;
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
+    if (uses_placeholder) {
+        MS_TRY(placeholder_describe(options->config, out->store, out->files, &lost, err));
     }
     hinted = commit_hint_index(commit_hint_read(options->config->node_dir, options->data_id),
                                out->store);
-    rc = replay_log_init(&log, out->store, MAX(options->applying, hinted), &is_unreadable, err);
-    if (rc == MS_OK) {
-        rc = rebuild_open(&rebuild, result, err);
-        replay_log_fini(&log);
+    MS_TRY_GOTO(fail, replay_log_init(&log, out->store, MAX(options->applying, hinted),
+                                      &is_unreadable, err));
+    rc = rebuild_open(&rebuild, result, err);
+    replay_log_fini(&log);
+    if (rc != MS_OK) {
+        goto fail;
     }
-    result->is_log_corrupt |= rc != MS_OK && is_unreadable;
-    if (rc == MS_OK) {
-        out->engine = result->engine;
-        out->apply = result->apply;
-    }
+    out->engine = result->engine;
+    out->apply = result->apply;
+    return MS_OK;
+fail:
+    result->is_log_corrupt |= is_unreadable;
     return rc;
 }
 
@@ -369,42 +360,28 @@ static void close_state(struct recovered *recovered, bool stopped)
     recovered->state_dir = NULL;
 }
 
-/* Replaces the corrupt log, which must not be open, and opens the new one. */
+/* Replaces the corrupt log, which must not be open. */
 static int rebuild_log(const struct recovery_options *options, struct recovered *recovered,
                        const struct ms_err *corruption, struct ms_err *err)
 {
     struct engine_snapshot_info *base = malloc(sizeof(*base));
     struct snapshot_files *files = NULL;
     char path[MS_CONFIG_PATH_BYTES];
-    struct ms_err again;
     int rc;
 
     if (base == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while rebuilding the log");
     }
-    rc = node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err);
-    if (rc == MS_OK) {
-        rc = snapshot_files_open(path, &files, err);
-    }
-    if (rc == MS_OK) {
-        rc = open_state_dir(options, recovered, err);
-    }
-    if (rc == MS_OK) {
-        rc = log_base_find(recovered->state_dir, files, base, err);
-    }
-    if (rc == MS_OK) {
-        rc = log_recovery_rebuild(options->config, &recovered->mark, base, corruption, err);
-    }
+    MS_TRY_GOTO(out, node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
+    MS_TRY_GOTO(out, snapshot_files_open(path, &files, err));
+    MS_TRY_GOTO(out, open_state_dir(options, recovered, err));
+    MS_TRY_GOTO(out, log_base_find(recovered->state_dir, files, base, err));
+    rc = log_recovery_rebuild(options->config, &recovered->mark, base, corruption, err);
+out:
     close_state(recovered, false);
     snapshot_files_close(files);
     free(base);
-    if (rc == MS_OK) {
-        rc = log_recovery_open(options->config, false, &recovered->mark, &recovered->store, &again,
-                               err);
-    }
-    return rc == MS_OK && recovered->store == NULL
-               ? ms_err_set(err, again.status, 0, "%s", again.text)
-               : rc;
+    return rc;
 }
 
 /* Opens the snapshots and the state, to match the log. */
@@ -455,6 +432,11 @@ static int open_all(const struct recovery_options *options, struct recovered *re
         recovered->store = NULL;
     }
     MS_TRY(rebuild_log(options, recovered, &corruption, err));
+    MS_TRY(log_recovery_open(options->config, false, &recovered->mark, &recovered->store,
+                             &corruption, err));
+    if (recovered->store == NULL) {
+        return ms_err_set(err, corruption.status, 0, "%s", corruption.text);
+    }
     return open_rest(options, recovered, result, err);
 }
 
@@ -480,40 +462,25 @@ int recovery_open(const struct recovery_options *options, struct recovered *out,
     struct ms_store_meta meta;
     struct log_state state;
     struct ms_err cause;
-    int rc = log_mark_load(options->config->node_dir, options->data_id, &recovered.mark, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = open_all(options, &recovered, &result, err);
+    MS_TRY_GOTO(fail,
+                log_mark_load(options->config->node_dir, options->data_id, &recovered.mark, err));
+    MS_TRY_GOTO(fail, open_all(options, &recovered, &result, err));
+    MS_TRY_GOTO(fail, start_mark(options, &recovered, err));
+    /*
+     * Record the cluster version of the recovered state in the data directory's identity file.
+     * The file may lack that version if the installation of a snapshot was interrupted.
+     */
+    MS_TRY_GOTO(fail, ms_identity_file_require_version(
+                          options->config->node_dir, apply_cluster_version(recovered.apply), err));
+    remove_shutdown_copy(options);
+    if (recovered.quarantine.index != 0) {
+        MS_TRY_GOTO(fail, finish_repair(options, &recovered, err));
     }
-    if (rc == MS_OK) {
-        rc = start_mark(options, &recovered, err);
-    }
-    if (rc == MS_OK) {
-        /*
-         * Record the cluster version of the recovered state in the data directory's identity file.
-         * The file may lack that version if the installation of a snapshot was interrupted.
-         */
-        rc = ms_identity_file_require_version(options->config->node_dir,
-                                              apply_cluster_version(recovered.apply), err);
-    }
-    if (rc == MS_OK) {
-        remove_shutdown_copy(options);
-    }
-    if (rc == MS_OK && recovered.quarantine.index != 0) {
-        rc = finish_repair(options, &recovered, err);
-    }
-    if (rc == MS_OK && !recovered.quarantine.is_active &&
+    if (!recovered.quarantine.is_active &&
         snapshot_files_remove_checkpoints(recovered.files, &cause) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot remove an installed checkpoint", &cause);
-    }
-    if (rc != MS_OK) {
-        /*
-         * If the state was too large for memory and now does not fit on disk either, delete its
-         * file from the disk. The next startup then tries memory again, which helps if the operator
-         * has added memory.
-         */
-        recovery_close(&recovered, recovered.exceeds_memory && rc == MS_ENOSPC);
-        return rc;
     }
     if (result.corruption.status != MS_OK) {
         ms_log_err(MS_LOG_WARN, "skipped a corrupt state or snapshot and recovered from older data",
@@ -538,6 +505,14 @@ int recovery_open(const struct recovery_options *options, struct recovered *out,
                                     options->config->storage == MS_STORAGE_MEMORY;
     *out = recovered;
     return MS_OK;
+fail:
+    /*
+     * If the state was too large for memory and now does not fit on disk either, delete its
+     * file from the disk. The next startup then tries memory again, which helps if the operator
+     * has added memory.
+     */
+    recovery_close(&recovered, recovered.exceeds_memory && rc == MS_ENOSPC);
+    return rc;
 }
 
 void recovery_write_shutdown_copy(const struct recovered *recovered, uint64_t budget_ms)

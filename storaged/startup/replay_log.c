@@ -202,24 +202,25 @@ int replay_log_raise_commit(struct log_store *store, node_id self,
     log_store_state(store, &log);
     rc = log_store_conf(store, log.last_index, encoded, sizeof(encoded), &conf_bytes, &scan.last,
                         err);
-    if (rc == MS_ENOENT ||
-        (rc == MS_OK && scan.last <= info->meta.applied && info->meta.applied > 0)) {
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        return rc;
+    }
+    if (rc == MS_ENOENT || (scan.last <= info->meta.applied && info->meta.applied > 0)) {
         scan.last = info->meta.applied;
         rc = ms_conf_state_decode(info->conf, info->conf_bytes, &conf);
-    } else if (rc == MS_OK) {
-        rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
     } else {
-        return rc;
+        rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
     }
     if (rc != MS_OK || !is_sole_voter(&conf, self)) {
         return MS_OK; /* A node that has only begun to join has no configuration. */
     }
-    while (rc == MS_OK && !scan.found_conf_change && scan.last < log.last_index) {
+    while (!scan.found_conf_change && scan.last < log.last_index) {
         const struct log_store_range range = {
             .low = scan.last + 1, .high = log.last_index + 1, .max_bytes = REPLAY_BYTES};
 
-        rc = log_store_entries(store, &range, scan_entry, &scan, err);
+        MS_TRY_GOTO(out, log_store_entries(store, &range, scan_entry, &scan, err));
     }
+out:
     *committed = MAX(*committed, scan.last);
     return rc;
 }
