@@ -154,7 +154,7 @@ static int read_shutdown_copy(const struct check_options *options, const char *s
     return saved_state_read(&state, &all, summary, err);
 }
 
-static int add_checkpoint(struct check *check, const char *scratch_dir, struct ms_err *err)
+static int add_shutdown_copy(struct check *check, const char *scratch_dir, struct ms_err *err)
 {
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     struct ms_err cause = {.status = MS_OK};
@@ -214,7 +214,7 @@ static int add_states(struct check *check, const char *scratch_dir, struct ms_er
     } else if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     }
-    return add_checkpoint(check, scratch_dir, err);
+    return add_shutdown_copy(check, scratch_dir, err);
 }
 
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,

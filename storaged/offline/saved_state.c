@@ -18,8 +18,8 @@
 #include "storaged/engine/rocks/engine.h"
 #endif
 
-/* The space that the memory engine gets beyond the size of a checkpoint. */
-#define CHECKPOINT_SLACK_BYTES (UINT64_C(64) << 20)
+/* The space that the memory engine gets beyond the size of a shutdown copy. */
+#define ENGINE_SLACK_BYTES (UINT64_C(64) << 20)
 
 int saved_state_locate(const struct ms_config *config, const char *name, struct saved_state *out,
                        struct ms_err *err)
@@ -108,9 +108,9 @@ static int read_rocks(const struct saved_state *state,
 #endif
 }
 
-static int read_checkpoint(const struct saved_state *state,
-                           const struct snapshot_verify_options *options,
-                           struct snapshot_summary *summary, struct ms_err *err)
+static int read_shutdown_copy(const struct saved_state *state,
+                              const struct snapshot_verify_options *options,
+                              struct snapshot_summary *summary, struct ms_err *err)
 {
     char directory[MS_CONFIG_PATH_BYTES];
     struct engine *engine = NULL;
@@ -123,7 +123,7 @@ static int read_checkpoint(const struct saved_state *state,
     }
     MS_TRY(saved_state_make_scratch(state->scratch_dir, directory, err));
     MS_TRY_GOTO(out, shutdown_copy_read(state->path, state->data_id, directory, err));
-    MS_TRY_GOTO(out, memory_engine_open(directory, (uint64_t)file.st_size + CHECKPOINT_SLACK_BYTES,
+    MS_TRY_GOTO(out, memory_engine_open(directory, (uint64_t)file.st_size + ENGINE_SLACK_BYTES,
                                         &engine, err));
     rc = read_content(engine, state->cancel, options, summary, err);
 out:
@@ -166,7 +166,7 @@ int saved_state_read(const struct saved_state *state, const struct snapshot_veri
     case SAVED_STATE_ROCKS:
         return read_rocks(state, options, summary, err);
     case SAVED_STATE_SHUTDOWN_COPY:
-        return read_checkpoint(state, options, summary, err);
+        return read_shutdown_copy(state, options, summary, err);
     case SAVED_STATE_NONE:
         break;
     }

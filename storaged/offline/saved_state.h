@@ -20,13 +20,13 @@ struct saved_state {
     char path[MS_CONFIG_PATH_BYTES];
     int fd;                    /* A borrowed descriptor of a snapshot, or -1 to open `path`. */
     const atomic_bool *cancel; /* Optional flag that cancels the reading with MS_EAGAIN. */
-    /* Only for a checkpoint: */
+    /* Only for a shutdown copy: */
     uint64_t data_id;        /* Id of its data directory, or 0 if that is unknown. */
-    const char *scratch_dir; /* Borrowed. It needs space for a copy of the checkpoint. */
+    const char *scratch_dir; /* Borrowed. It needs space for the whole state. */
 };
 
 /*
- * Describes the snapshot, database or checkpoint whose path is `name`, relative to the node's
+ * Describes the snapshot, database or shutdown copy whose path is `name`, relative to the node's
  * directory. Returns MS_EINVAL if the path is too long.
  */
 int saved_state_locate(const struct ms_config *config, const char *name, struct saved_state *out,
@@ -34,7 +34,7 @@ int saved_state_locate(const struct ms_config *config, const char *name, struct 
 
 /*
  * Reads and verifies the whole state like snapshot_verify(), and returns its errors.
- * options->input is not used. Returns MS_ENOENT if a database or a checkpoint does not exist.
+ * options->input is not used. Returns MS_ENOENT if a database or a shutdown copy does not exist.
  */
 int saved_state_read(const struct saved_state *state, const struct snapshot_verify_options *options,
                      struct snapshot_summary *summary, struct ms_err *err);

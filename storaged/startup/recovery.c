@@ -267,10 +267,7 @@ static int check_log_not_lost(const struct recovery_options *options,
         options->config->node_dir);
 }
 
-/*
- * Removes the shutdown copy (the copy of the memory engine's data saved at shutdown). A
- * checkpoint is valid only for the first startup after it was written.
- */
+/* A shutdown copy is valid only for the first startup after it was written. */
 static void remove_shutdown_copy(const struct recovery_options *options)
 {
     char path[MS_CONFIG_PATH_BYTES];
@@ -523,7 +520,7 @@ void recovery_write_shutdown_copy(const struct recovered *recovered, uint64_t bu
 
     if (recovered->quarantine.has_placeholder) {
         /*
-         * Write no checkpoint. The member's state is corrupt, and the engine holds only an empty
+         * Write no copy. The member's state is corrupt, and the engine holds only an empty
          * placeholder. That placeholder must never be mistaken for the member's real state.
          */
         return;
