@@ -19,7 +19,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -30,6 +29,7 @@
 #include "common/base/le.h"
 #include "common/kv/op.h"
 #include "common/node/files.h"
+#include "common/os/disk.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 
@@ -193,10 +193,9 @@ static int open_file(struct sorter *sorter, struct ms_err *err)
 static int check_space(const struct sorter *sorter, uint64_t bytes, struct ms_err *err)
 {
     const uint64_t keep_free_bytes = sorter->options.keep_free_bytes;
-    struct statvfs fs;
 
-    if (keep_free_bytes == 0 || (fstatvfs(sorter->fd, &fs) == 0 &&
-                                 (uint64_t)fs.f_bavail * fs.f_frsize >= keep_free_bytes + bytes)) {
+    if (keep_free_bytes == 0 ||
+        ms_disk_measure(sorter->fd, NULL).free_bytes >= keep_free_bytes + bytes) {
         return MS_OK;
     }
     return ms_err_set(err, MS_ENOSPC, 0, "not enough disk space for a temporary file in %s",

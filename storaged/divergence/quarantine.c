@@ -14,6 +14,7 @@
 #include <xxhash.h>
 
 #include "common/base/le.h"
+#include "common/node/disk_policy.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
@@ -221,11 +222,7 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
 
     MS_TRY_GOTO(out, node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
     MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
-    /*
-     * Require free space for twice the size of the state. One half is for the saved copy of the
-     * diverged state, and the other half is for the snapshot that the leader will send.
-     */
-    if (disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
+    if (!ms_disk_fits(MS_DISK_STATE_COPY, state_bytes, disk_dir_free_bytes(dir_fd))) {
         rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
         goto out;
     }

@@ -12,9 +12,9 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/resource.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "common/node/disk_policy.h"
 #include "common/os/dir.h"
 #include "storaged/disk/dir.h"
 #include "storaged/librocksdb/library.h"
@@ -54,9 +54,6 @@
  * several seconds between its recovery attempts.
  */
 #define CLOSE_S 15
-
-/* Minimum free disk space required to open a database. */
-#define OPEN_BYTES (UINT64_C(1) << 20)
 
 /*
  * Options for the whole database.
@@ -454,10 +451,9 @@ static int open_in_overlay(struct rocks *db, const struct rocks_options *options
  */
 static int check_space(const struct rocks_options *options, struct ms_err *err)
 {
-    struct statvfs fs;
+    const struct ms_disk disk = ms_disk_measure(-1, options->directory);
 
-    if (statvfs(options->directory, &fs) != 0 ||
-        (uint64_t)fs.f_bavail * fs.f_frsize >= OPEN_BYTES) {
+    if (!disk.is_known || ms_disk_fits(MS_DISK_ROCKS_OPEN, 0, disk.free_bytes)) {
         return MS_OK;
     }
     return ms_err_set(err, MS_ENOSPC, 0, "cannot open %s: not enough disk space",

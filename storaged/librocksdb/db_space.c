@@ -7,20 +7,20 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 
 #include "common/os/dir.h"
+#include "common/os/disk.h"
 #include "storaged/librocksdb/library.h"
 
 int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
 {
-    struct statvfs fs;
+    const struct ms_disk disk = ms_disk_measure(-1, db->directory);
 
-    if (statvfs(db->directory, &fs) != 0) {
+    if (!disk.is_known) {
         return ms_err_set(err, MS_EIO, errno, "cannot determine free disk space in %s",
                           db->directory);
     }
-    *out = db->writes_files ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
+    *out = db->writes_files ? disk.free_bytes : 0;
     return MS_OK;
 }
 

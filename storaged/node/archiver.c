@@ -1,14 +1,10 @@
 #include "storaged/node/archiver.h"
 
-#include <sys/statvfs.h>
-
+#include "common/node/disk_policy.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/snapshot/format.h"
 #include "storaged/snapshot/log_suffix.h"
-
-/* A segment may take at most this part of the free disk space. */
-#define FREE_SPACE_SHARE 4
 
 static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
 {
@@ -24,17 +20,23 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     return MS_OK;
 }
 
+static bool has_space(const struct archiver *archiver, raft_index after)
+{
+    const struct ms_disk disk = ms_disk_measure(archiver->fd, NULL);
+
+    return !disk.is_known ||
+           ms_disk_fits(MS_DISK_ARCHIVE_SEGMENT,
+                        log_store_disk_bytes(archiver->options.store, after), disk.free_bytes);
+}
+
 static raft_index choose_first_index(const struct archiver *archiver)
 {
     const raft_index after = archiver->request.after_index;
     struct log_state log;
-    struct statvfs disk;
 
     log_store_state(archiver->options.store, &log);
     if (after + 1 < log.first_index || after > archiver->info.meta.applied ||
-        (fstatvfs(archiver->fd, &disk) == 0 &&
-         log_store_disk_bytes(archiver->options.store, after) >
-             (uint64_t)disk.f_bavail * disk.f_frsize / FREE_SPACE_SHARE)) {
+        !has_space(archiver, after)) {
         return archiver->info.meta.applied + 1;
     }
     return after + 1;

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "common/node/disk_policy.h"
 #include "storaged/node/events.h"
 
 /*
@@ -14,8 +15,7 @@ static int check_disk_space(const struct backup_router *router, struct ms_err *e
     const struct engine *engine = applier_engine(router->options.applier);
     struct snapshot_file newest;
     struct engine_stats stats;
-    uint64_t needed_bytes;
-    uint64_t free_bytes;
+    struct ms_disk_facts facts;
 
     if (!engine_is_on_disk(engine) ||
         (snapshot_files_get(router->options.files, 0, &newest) == MS_OK &&
@@ -23,21 +23,16 @@ static int check_disk_space(const struct backup_router *router, struct ms_err *e
         return MS_OK;
     }
     engine_stats(engine, &stats);
-    free_bytes = snapshot_files_free_bytes(router->options.files);
-    /*
-     * The snapshot needs about as much space as the engine's files. Normally, also require that the
-     * engine's reserve and scratch space stay free, so that the snapshot does not block writes. If
-     * less than that is free, writes are blocked already, so require twice the snapshot's size
-     * instead.
-     */
-    needed_bytes = stats.used_bytes + (free_bytes < stats.reserve_bytes + stats.scratch_bytes
-                                           ? stats.used_bytes
-                                           : stats.reserve_bytes + stats.scratch_bytes);
-    if (free_bytes < needed_bytes) {
+    facts = (struct ms_disk_facts){.free_bytes = snapshot_files_free_bytes(router->options.files),
+                                   .used_bytes = stats.used_bytes,
+                                   .reserve_bytes = stats.reserve_bytes,
+                                   .claimed_bytes = stats.scratch_bytes};
+    if (!ms_disk_allows(MS_DISK_CLIENT_SNAPSHOT, 0, facts)) {
         return ms_err_set(err, MS_ENOSPC, 0,
                           "the snapshot needs %" PRIu64 " bytes of free disk space, but only "
                           "%" PRIu64 " are free; free some space or use another member",
-                          needed_bytes, free_bytes);
+                          ms_disk_needed_bytes(MS_DISK_CLIENT_SNAPSHOT, 0, facts),
+                          facts.free_bytes);
     }
     return MS_OK;
 }

@@ -1,10 +1,9 @@
 #include "storaged/node/publisher.h"
 
-#include <sys/statvfs.h>
-
 #include "common/auth/state.h"
 #include "common/base/clock.h"
 #include "common/kv/standby.h"
+#include "common/os/disk.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/state_machine/lease_table.h"
 
@@ -78,11 +77,11 @@ void publisher_publish_log(const struct publisher *publisher)
 static void publish_space(struct ms_metrics *metrics, const char *path, enum ms_metric free_metric,
                           enum ms_metric size_metric)
 {
-    struct statvfs fs;
+    const struct ms_disk disk = ms_disk_measure(-1, path);
 
-    if (statvfs(path, &fs) == 0) {
-        ms_metrics_set(metrics, free_metric, (uint64_t)fs.f_bavail * fs.f_frsize);
-        ms_metrics_set(metrics, size_metric, (uint64_t)fs.f_blocks * fs.f_frsize);
+    if (disk.is_known) {
+        ms_metrics_set(metrics, free_metric, disk.free_bytes);
+        ms_metrics_set(metrics, size_metric, disk.total_bytes);
     }
 }
 

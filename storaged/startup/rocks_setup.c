@@ -6,25 +6,16 @@
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
-#include <sys/statvfs.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/config/memory_budget.h"
 #include "common/memdb/dirs.h"
+#include "common/node/disk_policy.h"
 #include "storaged/disk/dir.h"
 #include "storaged/engine/rocks/engine.h"
 #include "storaged/engine/rocks/state_dir.h"
 #include "storaged/log/rocks/log.h"
-
-/*
- * Normal minimum of the disk space reserve, measured in RocksDB write buffers: two for each of the
- * two large column families.
- */
-#define RESERVE_BUFFERS 4
-
-/* The disk space reserve is limited to 1/RESERVE_DISK_SHARE of the disk's size. */
-#define RESERVE_DISK_SHARE 8
 
 /* Time between two checks for free space. It also limits how often storaged restarts for it. */
 #define SHORTAGE_CHECK_MS 2000
@@ -43,23 +34,21 @@ static bool avoids_state_disk;
 
 static void note_shortage(struct shortage *shortage, const char *directory, uint64_t reserve_bytes)
 {
+    shortage->needed_bytes = ms_disk_needed_bytes(
+        MS_DISK_ROCKS_REOPEN, 0, (struct ms_disk_facts){.reserve_bytes = reserve_bytes});
     ms_log(MS_LOG_ERROR, "the disk is full; this node only serves reads until space is freed",
-           MS_F_STR("dir", directory), MS_F_U64("needed_bytes", reserve_bytes / 2));
+           MS_F_STR("dir", directory), MS_F_U64("needed_bytes", shortage->needed_bytes));
     (void)snprintf(shortage->directory, sizeof(shortage->directory), "%s", directory);
-    shortage->needed_bytes = reserve_bytes / 2;
     shortage->check_at = ms_clock_add_ms(ms_clock_now(), SHORTAGE_CHECK_MS);
 }
 
 static bool has_ended(struct shortage *shortage, struct ms_instant now)
 {
-    struct statvfs fs;
-
     if (shortage->directory[0] == '\0' || now.ns < shortage->check_at.ns) {
         return false;
     }
     shortage->check_at = ms_clock_add_ms(now, SHORTAGE_CHECK_MS);
-    return statvfs(shortage->directory, &fs) == 0 &&
-           (uint64_t)fs.f_bavail * fs.f_frsize >= shortage->needed_bytes;
+    return ms_disk_measure(-1, shortage->directory).free_bytes >= shortage->needed_bytes;
 }
 
 bool rocks_setup_has_space_again(struct ms_instant now)
@@ -72,22 +61,14 @@ void rocks_setup_avoid_state_disk(void)
     avoids_state_disk = true;
 }
 
-/*
- * Returns the disk space reserve to use for `directory`: wanted_bytes, or less if the disk is
- * small. The directory does not need to exist yet.
- */
-static uint64_t reserve_for(const char *directory, uint64_t wanted_bytes)
+/* Returns the size of the disk for `directory`, which need not exist yet, or 0 if it is unknown. */
+static uint64_t disk_bytes(const char *directory)
 {
+    const struct ms_disk disk = ms_disk_measure(-1, directory);
     char path[PATH_MAX];
-    struct statvfs fs;
-    uint64_t share;
 
     (void)snprintf(path, sizeof(path), "%s", directory);
-    if (statvfs(path, &fs) != 0 && statvfs(dirname(path), &fs) != 0) {
-        return wanted_bytes;
-    }
-    share = (uint64_t)fs.f_blocks * fs.f_frsize / RESERVE_DISK_SHARE;
-    return share > 0 && share < wanted_bytes ? share : wanted_bytes;
+    return disk.is_known ? disk.total_bytes : ms_disk_measure(-1, dirname(path)).total_bytes;
 }
 
 int rocks_setup_open_log(const struct ms_config *config, const char *directory,
@@ -96,7 +77,7 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     struct rocks_log_options options = {
         .directory = directory,
         .batch_bytes = rocks_log_batch_bytes_for(config->max_request_bytes),
-        .reserve_bytes = reserve_for(directory, ROCKS_LOG_RESERVE_BYTES),
+        .reserve_bytes = ms_disk_reserve_bytes(0, disk_bytes(directory)),
         .buffer_bytes_max = ms_memory_budget_of(config).rocks_log_buffer_bytes,
         .background_jobs = ROCKS_LOG_JOBS,
         .read_only = disk_dir_is_read_only(directory),
@@ -162,13 +143,12 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
 {
     struct rocks_engine_options options;
     struct ms_memdb_dirs dirs;
-    uint64_t buffers = tuning_of(config).write_buffer_bytes * RESERVE_BUFFERS;
 
     rocks_engine_defaults(NULL, &options);
     options.tuning = tuning_of(config);
     options.batch_bytes_max = ms_memory_budget_of(config).rocks_batch_bytes;
-    options.reserve_bytes = reserve_for(
-        directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
+    options.reserve_bytes =
+        ms_disk_reserve_bytes(options.tuning.write_buffer_bytes, disk_bytes(directory));
     if (avoids_state_disk) {
         note_shortage(&state_shortage, directory, options.reserve_bytes);
     }

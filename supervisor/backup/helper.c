@@ -10,12 +10,12 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
 #include "common/ipc/fds.h"
+#include "common/node/disk_policy.h"
 #include "common/os/file.h"
 #include "common/sandbox/sandbox.h"
 #include "supervisor/backup/job.h"
@@ -27,9 +27,6 @@
 #define NICE 10
 
 #define LINEAGE_MAX 256
-
-/* A check downloads a file only if it takes at most this part of the node's free disk space. */
-#define FREE_SPACE_SHARE 4
 
 /* What the checks may list and read again in one archive interval. */
 #define LISTED_FILES_PER_TICK 500
@@ -94,11 +91,9 @@ static int read_file(const struct backup_helper_request *request, const struct b
 static bool has_space_to_read(const struct backup_helper_request *request,
                               const struct backup_dir *dir, const struct backup_name *file)
 {
-    struct statvfs disk;
-
     return dir->s3 == NULL ||
-           (statvfs(request->config.node_dir, &disk) == 0 &&
-            file->size_bytes < (uint64_t)disk.f_bavail * disk.f_frsize / FREE_SPACE_SHARE);
+           ms_disk_fits(MS_DISK_BACKUP_DOWNLOAD, file->size_bytes,
+                        ms_disk_measure(-1, request->config.node_dir).free_bytes);
 }
 
 static void count_file(struct backup_chain *chain, const struct backup_name *file)

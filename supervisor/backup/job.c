@@ -8,21 +8,14 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/node/disk_policy.h"
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/file.h"
 #include "supervisor/backup/snapshot.h"
-
-/*
- * A backup on the node's own disk must leave enough free space for this many snapshots and for the
- * Raft log. The log's share is NODE_LOG_BYTES or half of the disk, whichever is less.
- */
-#define NODE_SNAPSHOTS 2
-#define NODE_LOG_BYTES (UINT64_C(512) << 20)
 
 /*
  * Maximum number of attempts to name a new backup file. An attempt fails if another process has
@@ -149,37 +142,38 @@ static bool shares_disk_with_node(const struct backup_job *job, int snapshot_fd)
 
 /*
  * Returns MS_ENOSPC if the backup directory is on the node's disk and this backup would leave too
- * little space for the node's snapshots and log. A segment must also leave space for a backup of
- * twice the previous size, because only a new backup lets old segments be deleted.
+ * little space for the node's snapshots and log. A segment must also leave space for the next
+ * backup.
  */
 static int check_space(const struct backup_job *job, const struct backup_snapshot *snapshot,
                        struct ms_err *err)
 {
     const struct backup_options *options = job->options;
-    const uint64_t size_bytes = snapshot->size_bytes + 2 * options->backup_bytes;
-    struct statvfs disk;
-    uint64_t free_bytes;
-    uint64_t node_bytes;
+    const bool is_in_dir = options->dir != NULL && job->destination == TO_FILE;
+    const struct ms_disk disk =
+        is_in_dir ? ms_disk_measure(job->file.dir_fd, NULL) : (struct ms_disk){0};
+    const struct ms_disk_facts facts = {.total_bytes = disk.total_bytes,
+                                        .used_bytes = options->backup_bytes};
+    const uint64_t size_bytes =
+        ms_disk_needed_bytes(MS_DISK_BACKUP_WRITE, snapshot->size_bytes, facts);
+    const uint64_t node_bytes =
+        ms_disk_needed_bytes(MS_DISK_BACKUP_ON_NODE, snapshot->size_bytes, facts);
 
-    if (options->dir == NULL || job->destination != TO_FILE ||
-        fstatvfs(job->file.dir_fd, &disk) != 0 || disk.f_blocks == 0) {
+    if (disk.total_bytes == 0) {
         return MS_OK;
     }
-    free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    if (options->is_segment && free_bytes < size_bytes) {
+    if (options->is_segment && disk.free_bytes < size_bytes) {
         return ms_err_set(err, MS_ENOSPC, ENOSPC, "the next backup needs the rest of %s",
                           options->dir);
     }
-    node_bytes = NODE_SNAPSHOTS * MAX(snapshot->size_bytes, options->backup_bytes) +
-                 MIN(NODE_LOG_BYTES, (uint64_t)disk.f_blocks * disk.f_frsize / 2);
-    if (free_bytes >= size_bytes + node_bytes || !shares_disk_with_node(job, snapshot->fd)) {
+    if (disk.free_bytes >= size_bytes + node_bytes || !shares_disk_with_node(job, snapshot->fd)) {
         return MS_OK;
     }
     return ms_err_set(err, MS_ENOSPC, 0,
                       "not enough space in %s, which shares its disk with the node's data: %" PRIu64
                       " bytes are free, the backup needs %" PRIu64 " and the node needs %" PRIu64
                       "; free some space or use another disk",
-                      job->options->dir, free_bytes, size_bytes, node_bytes);
+                      job->options->dir, disk.free_bytes, size_bytes, node_bytes);
 }
 
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)

@@ -21,7 +21,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -29,6 +28,7 @@
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/memdb/layout.h"
+#include "common/node/disk_policy.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 
@@ -137,19 +137,15 @@ out:
 
 /* ---- writing ------------------------------------------------------------------------------- */
 
-/*
- * Fails if the checkpoint would use more than half of the free disk space. The remaining space is
- * left for the Raft log.
- */
 static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
 {
-    struct statvfs fs;
+    const struct ms_disk disk = ms_disk_measure(fd, NULL);
 
-    if (fstatvfs(fd, &fs) != 0) {
+    if (!disk.is_known) {
         return ms_err_set(err, MS_EIO, errno,
                           "cannot determine free disk space for the shutdown checkpoint");
     }
-    if ((uint64_t)fs.f_bavail * fs.f_frsize / 2 < len_bytes) {
+    if (!ms_disk_fits(MS_DISK_STATE_COPY, len_bytes, disk.free_bytes)) {
         return ms_err_set(err, MS_ENOSPC, 0,
                           "not enough disk space for a shutdown checkpoint of %" PRIu64 " bytes",
                           len_bytes);

@@ -14,11 +14,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/memdb/layout.h"
+#include "common/node/disk_policy.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
@@ -186,13 +187,6 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
 
 /* ---- opening ------------------------------------------------------------------------------- */
 
-static uint64_t free_bytes(int fd)
-{
-    struct statvfs fs;
-
-    return fstatvfs(fd, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
-}
-
 static const char not_enough_space[] = "the memory directory has too little free space";
 
 /*
@@ -259,8 +253,9 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
         return rc;
     }
     occupied = occupied_bytes(dir);
-    available = free_bytes(dir->parent_fd) + occupied;
-    dir->limit_bytes = options->limit_bytes != 0 ? options->limit_bytes : available / 2;
+    available = ms_disk_measure(dir->parent_fd, NULL).free_bytes + occupied;
+    dir->limit_bytes =
+        options->limit_bytes != 0 ? options->limit_bytes : available / MS_DISK_STATE_SHARE;
     if (dir->base.in_use.epoch != 0) {
         /*
          * Raise the memory limit to at least the size of the existing state, so that the state is
@@ -298,11 +293,11 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
                                           const struct memory_state_dir_options *options)
 {
     struct stat checkpoint;
-    struct statvfs disk;
 
     if (options->limit_bytes == 0 && dir->base.in_use.epoch == 0 &&
-        dir->limit_bytes < options->wanted_bytes && statvfs(dir->node_dir, &disk) == 0 &&
-        (uint64_t)disk.f_bavail * disk.f_frsize / 3 > dir->limit_bytes) {
+        dir->limit_bytes < options->wanted_bytes &&
+        ms_disk_fits(MS_DISK_STATE_FALLBACK, dir->limit_bytes,
+                     ms_disk_measure(-1, dir->node_dir).free_bytes)) {
         return "the memory directory or the cgroup is too small for --quota-backend-bytes";
     }
     if (options->files_bytes_max != 0 &&
@@ -554,26 +549,24 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
 {
     const struct memory_state_dir *dir = (const struct memory_state_dir *)base;
     const uint64_t wanted = memory_engine_wanted_bytes(engine);
-    uint64_t needed = wanted > dir->limit_bytes ? wanted : dir->limit_bytes;
+    struct ms_disk_facts facts = {0};
+    uint64_t bytes;
     struct engine_stats stats;
-    struct statvfs fs;
     int owner_fd;
 
     if (dir->fallback_reason != NULL || wanted > memory_space_map_bytes(dir->limit_bytes)) {
         return ms_err_set(err, MS_ENOSPC, 0, "the file in %s cannot grow to %" PRIu64 " bytes",
                           base->directory, wanted);
     }
-    /*
-     * To move the state, storaged writes a shutdown copy, restarts, and loads the checkpoint.
-     * The disk must have space for both the checkpoint and the moved state, in addition to the Raft
-     * log.
-     */
+    /* To move the state, storaged writes a shutdown copy, restarts, and loads the copy. */
     engine_stats(engine, &stats);
-    needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;
-    if (statvfs(dir->node_dir, &fs) != 0 || (uint64_t)fs.f_bavail * fs.f_frsize < needed) {
+    bytes = MAX(wanted, dir->limit_bytes) + stats.file_bytes;
+    facts.free_bytes = ms_disk_measure(-1, dir->node_dir).free_bytes;
+    if (!ms_disk_allows(MS_DISK_STATE_MOVE, bytes, facts)) {
         return ms_err_set(err, MS_ENOSPC, 0,
                           "the memory engine's file needs %" PRIu64 " free bytes to move to %s",
-                          needed, dir->fallback_path);
+                          ms_disk_needed_bytes(MS_DISK_STATE_MOVE, bytes, facts),
+                          dir->fallback_path);
     }
     if (mkdir(dir->fallback_path, 0700) != 0 && errno != EEXIST) {
         return DISK_IO_ERROR(err, "cannot create directory %s", dir->fallback_path);

@@ -169,15 +169,11 @@ static int measure_durable(struct rocks_engine *engine, struct ms_err *err)
 static uint64_t scratch_bytes(const struct rocks_engine *engine, const struct rocks_stats *stats)
 {
     const uint64_t bytes =
-        stats->write_buffer_bytes + rocks_engine_rewritten_bytes(engine->used_bytes);
+        stats->write_buffer_bytes + rocks_engine_rewritten_bytes(engine->disk.used_bytes);
     uint64_t taken;
 
-    if (engine->free_bytes / 2 >= engine->reserve_bytes + bytes) {
-        /*
-         * Free space is plentiful, so an overestimate does no harm. Skip the costly step of
-         * measuring and subtracting the files that a running flush or compaction has already
-         * written.
-         */
+    if (ms_disk_allows(MS_DISK_ENGINE_GUESS, bytes, engine->disk)) {
+        /* Measuring what a running flush or compaction has already written is costly. */
         return bytes;
     }
     taken = rocks_table_file_bytes(engine->db);
@@ -192,12 +188,12 @@ int rocks_engine_measure(struct rocks_engine *engine, struct ms_err *err)
 
     engine->compacting = rocks_manual_compaction_running(engine->db);
     if (rc == MS_OK) {
-        rc = rocks_free_bytes(engine->db, &engine->free_bytes, err);
+        rc = rocks_free_bytes(engine->db, &engine->disk.free_bytes, err);
     }
     if (rc == MS_OK) {
         rocks_stats(engine->db, &stats);
-        engine->used_bytes = stats.file_bytes + stats.write_buffer_bytes;
-        engine->scratch_bytes = scratch_bytes(engine, &stats);
+        engine->disk.used_bytes = stats.file_bytes + stats.write_buffer_bytes;
+        engine->disk.claimed_bytes = scratch_bytes(engine, &stats);
         engine->has_failed |= stats.background_errors > engine->background_errors;
         engine->background_errors = stats.background_errors;
         engine->unmeasured_bytes = 0;

@@ -129,9 +129,7 @@ static void reclaim(struct rocks_engine *engine)
 int rocks_engine_tick_conversion(struct rocks_engine *engine, struct ms_err *err)
 {
     struct rocks_conversion *conversion = &engine->conversion;
-    const uint64_t needed_bytes = engine->reserve_bytes + engine->scratch_bytes;
-    /* Leave spare disk space, because client writes are rejected once the store is full. */
-    const bool has_space = engine->free_bytes >= needed_bytes + 4 * TICK_BYTES;
+    const bool has_space = ms_disk_allows(MS_DISK_ENGINE_CONVERT, 0, engine->disk);
     const bool is_scanned = conversion->stage == ROCKS_CONVERSION_SCANNED;
 
     conversion->allowed_bytes = 0;

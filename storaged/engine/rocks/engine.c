@@ -13,18 +13,6 @@
 #include "storaged/engine/rocks/private.h"
 #include "storaged/librocksdb/torn_write_repair.h"
 
-/*
- * A write batch or a flush starts only if at least reserve_bytes / RESERVE_SHARE bytes of disk
- * space are free. reserve_bytes is the engine's disk space reserve.
- */
-#define RESERVE_SHARE 4
-
-/*
- * Free disk space is measured on every tick. A disk can fill up between two ticks, so free space is
- * also measured each time the engine has written reserve_bytes / MEASURE_SHARE bytes.
- */
-#define MEASURE_SHARE 16
-
 /* The key cache gets 1/KEY_CACHE_SHARE of the configured cache size. */
 #define KEY_CACHE_SHARE 8
 
@@ -50,12 +38,12 @@ static const struct rocks_cf cfs[ROCKS_LAYOUT_CF_COUNT] = {
  */
 static bool has_space_to_flush(const struct rocks_engine *engine)
 {
-    return engine->free_bytes >= engine->reserve_bytes / RESERVE_SHARE;
+    return ms_disk_allows(MS_DISK_ENGINE_WRITE, 0, engine->disk);
 }
 
 static bool may_flush_on_close(struct rocks_engine *engine)
 {
-    return rocks_free_bytes(engine->db, &engine->free_bytes, NULL) == MS_OK &&
+    return rocks_free_bytes(engine->db, &engine->disk.free_bytes, NULL) == MS_OK &&
            has_space_to_flush(engine) && !disk_dir_is_read_only(rocks_directory(engine->db));
 }
 
@@ -136,7 +124,7 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the RocksDB engine");
     }
     engine->base.ops = &rocks_engine_ops;
-    engine->reserve_bytes = options->reserve_bytes;
+    engine->disk.reserve_bytes = options->reserve_bytes;
     engine->checkpoint_dir = options->checkpoint_dir;
     engine->batch_bytes_max = options->batch_bytes_max;
     engine->flush_entries = options->flush_entries;
@@ -201,7 +189,7 @@ void rocks_engine_defaults(const char *directory, struct rocks_engine_options *o
                    .background_jobs = ROCKS_ENGINE_JOBS,
                    .bloom_bits = ROCKS_ENGINE_BLOOM_BITS,
                    .compression = ROCKS_LZ4},
-        .reserve_bytes = ROCKS_ENGINE_RESERVE_BYTES,
+        .reserve_bytes = MS_DISK_RESERVE_BYTES,
         .flush_entries = ROCKS_ENGINE_FLUSH_ENTRIES,
         .flush_seconds = ROCKS_ENGINE_FLUSH_SECONDS,
         .batch_bytes_max = UINT64_MAX,
@@ -471,14 +459,15 @@ static int rocks_engine_begin(struct engine *base, const struct engine_batch_siz
 
     assert(!engine->in_batch && engine->install == NULL);
     engine->unmeasured_bytes += batch_size->bytes;
-    if (engine->unmeasured_bytes > engine->reserve_bytes / MEASURE_SHARE ||
-        engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE + batch_size->bytes) {
-        /* Measure the free disk space again, because it may have changed. */
+    if (engine->unmeasured_bytes > engine->disk.reserve_bytes / MS_DISK_MEASURE_SHARE ||
+        !ms_disk_allows(MS_DISK_ENGINE_WRITE, batch_size->bytes, engine->disk)) {
+        /* Every tick measures the free space, but a disk can fill up between two ticks. */
         MS_TRY(rocks_engine_measure(engine, err));
         if (!engine->in_overlay &&
-            engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE + batch_size->bytes) {
+            !ms_disk_allows(MS_DISK_ENGINE_WRITE, batch_size->bytes, engine->disk)) {
             return ms_err_set(err, MS_ENOSPC, 0, "%s: not enough disk space (%llu bytes free)",
-                              rocks_directory(engine->db), (unsigned long long)engine->free_bytes);
+                              rocks_directory(engine->db),
+                              (unsigned long long)engine->disk.free_bytes);
         }
     }
     engine->in_batch = true;
@@ -568,15 +557,13 @@ static int rocks_engine_records(struct engine *base, const struct engine_record_
 static void rocks_engine_stats(const struct engine *base, struct engine_stats *out)
 {
     const struct rocks_engine *engine = (const struct rocks_engine *)base;
-    uint64_t wanted_bytes = engine->reserve_bytes + engine->scratch_bytes;
-    bool full = rocks_engine_is_full(engine);
 
     *out = (struct engine_stats){
-        .used_bytes = engine->used_bytes,
-        .file_bytes = engine->used_bytes,
-        .limit_bytes = engine->used_bytes + (full ? 0 : (engine->free_bytes - wanted_bytes) / 2),
-        .reserve_bytes = engine->reserve_bytes,
-        .scratch_bytes = engine->scratch_bytes,
+        .used_bytes = engine->disk.used_bytes,
+        .file_bytes = engine->disk.used_bytes,
+        .limit_bytes = engine->disk.used_bytes + ms_disk_growth_bytes(engine->disk),
+        .reserve_bytes = engine->disk.reserve_bytes,
+        .scratch_bytes = engine->disk.claimed_bytes,
         .commits = engine->commits,
         .compacted_to = rocks_engine_is_vacuumed(engine) ? engine->meta.meta.compact_revision
                                                          : engine->meta.compacted_to,
@@ -585,8 +572,8 @@ static void rocks_engine_stats(const struct engine *base, struct engine_stats *o
         .has_failed = engine->has_failed,
         .has_maintenance = rocks_engine_has_maintenance(engine),
         .can_checkpoint = engine->checkpoint_dir != NULL && !engine->has_failed &&
-                          engine->free_bytes > wanted_bytes + engine->used_bytes,
-        .memory_full = full,
+                          ms_disk_allows(MS_DISK_CHECKPOINT_SEND, 0, engine->disk),
+        .memory_full = rocks_engine_is_full(engine),
     };
 }
 
@@ -604,10 +591,12 @@ static int rocks_engine_flush(struct engine *base, struct ms_err *err)
 static bool rocks_engine_manual_compaction(struct engine *base, uint64_t dead_bytes)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    uint64_t live_bytes = engine->used_bytes > dead_bytes ? engine->used_bytes - dead_bytes : 0;
+    uint64_t live_bytes =
+        engine->disk.used_bytes > dead_bytes ? engine->disk.used_bytes - dead_bytes : 0;
 
-    if (engine->compacting || engine->free_bytes < engine->reserve_bytes / RESERVE_SHARE +
-                                                       rocks_engine_rewritten_bytes(live_bytes)) {
+    if (engine->compacting ||
+        !ms_disk_allows(MS_DISK_ENGINE_WRITE, rocks_engine_rewritten_bytes(live_bytes),
+                        engine->disk)) {
         return false;
     }
     return rocks_engine_start_compaction(engine, NULL);

@@ -20,12 +20,7 @@ struct rocks_engine_options {
     /* Database directory, which is created if missing. Its parent directory must exist. */
     const char *directory;
     struct rocks_tuning tuning;
-    /*
-     * Disk space that is kept free so that committed entries can still be applied. The engine is
-     * full when the free space is less than the sum of this reserve and the space needed for
-     * pending flushes and one RocksDB compaction.
-     */
-    uint64_t reserve_bytes;
+    uint64_t reserve_bytes; /* See ms_disk_reserve_bytes(). */
     /*
      * A flush is due when the number of applied but unflushed log entries reaches flush_entries. A
      * flush is also due flush_seconds after the first of those entries was applied.
@@ -57,7 +52,6 @@ struct rocks_engine_options {
 #define ROCKS_ENGINE_WRITE_BUFFER_BYTES (UINT64_C(16) << 20)
 #define ROCKS_ENGINE_JOBS               2
 #define ROCKS_ENGINE_BLOOM_BITS         10
-#define ROCKS_ENGINE_RESERVE_BYTES      (UINT64_C(128) << 20)
 #define ROCKS_ENGINE_FLUSH_ENTRIES      50000
 #define ROCKS_ENGINE_FLUSH_SECONDS      60
 

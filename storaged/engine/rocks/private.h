@@ -16,6 +16,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/node/disk_policy.h"
 #include "common/os/work_thread.h"
 #include "storaged/engine/content_check.h"
 #include "storaged/engine/engine.h"
@@ -144,15 +145,8 @@ struct rocks_engine {
     struct ms_instant dirty_since;
     uint64_t flushes; /* Number of flushes observed by rocks_engine_measure(). */
 
-    uint64_t reserve_bytes;
-    /* Used and free disk space, as measured by the last call to rocks_engine_measure(). */
-    uint64_t used_bytes;
-    uint64_t free_bytes;
-    /*
-     * The part of free_bytes that RocksDB may still need as working space, for its flushes and for
-     * one RocksDB compaction.
-     */
-    uint64_t scratch_bytes;
+    /* As of the last rocks_engine_measure(). The claimed space is RocksDB's scratch space. */
+    struct ms_disk_facts disk;
     /* Total size of the batches written since disk space was last measured. */
     uint64_t unmeasured_bytes;
     /* True if a manual RocksDB compaction was running when rocks_engine_measure() last ran. */
@@ -180,7 +174,7 @@ static inline uint64_t rocks_engine_rewritten_bytes(uint64_t bytes)
  */
 static inline bool rocks_engine_is_full(const struct rocks_engine *engine)
 {
-    return engine->free_bytes < engine->reserve_bytes + engine->scratch_bytes;
+    return !ms_disk_allows(MS_DISK_GROW, 0, engine->disk);
 }
 
 /*

@@ -115,14 +115,11 @@ int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **ou
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
     snapshot->engine = engine;
-    /*
-     * The sorter leaves disk space for the engine and for the export's output. The repair of a
-     * diverged member needs the most: a copy of its own state, and a snapshot from the leader.
-     */
     snapshot->sorter_options = (struct sorter_options){
         .directory = rocks_is_writable(engine->db) ? rocks_directory(engine->db) : NULL,
         .memory_bytes = MIN(engine->batch_bytes_max, SORTER_BYTES),
-        .keep_free_bytes = engine->reserve_bytes + ROCKS_COMPACTION_BYTES + 2 * engine->used_bytes,
+        .keep_free_bytes =
+            ms_disk_needed_bytes(MS_DISK_ENGINE_SORT, ROCKS_COMPACTION_BYTES, engine->disk),
     };
     snapshot->view = rocks_view_take(engine->db);
     snapshot->info.meta = engine->meta.meta;

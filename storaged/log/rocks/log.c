@@ -14,6 +14,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "common/node/disk_policy.h"
 #include "common/os/eventfd.h"
 #include "common/os/file.h"
 #include "storaged/log/rocks/private.h"
@@ -24,11 +25,6 @@
 #define CACHE_BYTES            (UINT64_C(8) << 20)
 #define WRITE_BUFFER_BYTES     (UINT64_C(32) << 20)
 #define WRITE_BUFFER_BYTES_MIN (UINT64_C(1) << 20)
-/*
- * A full RocksDB write buffer is flushed to disk. The buffer size is chosen so that this many
- * buffers fit in the disk space that the node keeps free.
- */
-#define RESERVE_BUFFERS 4
 
 #define BATCH_BYTES_DEFAULT (UINT64_C(4) << 20)
 #define REQUESTS_PER_BATCH  4
@@ -38,9 +34,10 @@
 
 static const struct rocks_cf cfs[] = {{.name = "raft-log"}};
 
+/* Returns a write buffer size whose flushes fit in the reserve. */
 static uint64_t buffer_bytes_for(uint64_t reserve_bytes)
 {
-    const uint64_t share = reserve_bytes / RESERVE_BUFFERS;
+    const uint64_t share = reserve_bytes / MS_DISK_RESERVE_BUFFERS;
 
     return share >= WRITE_BUFFER_BYTES_MIN && share < WRITE_BUFFER_BYTES ? share
                                                                          : WRITE_BUFFER_BYTES;
@@ -143,15 +140,11 @@ static int check_space(const struct rocks_log *log, uint64_t bytes, struct ms_er
                       rocks_directory(log->db), available, bytes);
 }
 
-/*
- * Returns the disk space that appends must leave free for other files.
- *
- * When space runs low, the first appends are exempt, up to a total of reserve_bytes / 4, and the
- * result is 0. The exemption lets clients free space by deleting keys.
- */
-static uint64_t external_reserve(const struct rocks_log *log)
+static struct ms_disk_facts disk_facts(const struct rocks_log *log)
 {
-    return log->low_space_written_bytes < log->reserve_bytes / 4 ? 0 : log->external_reserve_bytes;
+    return (struct ms_disk_facts){.reserve_bytes = log->reserve_bytes,
+                                  .claimed_bytes = log->external_reserve_bytes,
+                                  .low_written_bytes = log->low_space_written_bytes};
 }
 
 /*
@@ -223,7 +216,7 @@ static int rocks_log_sync(struct log_store *store, struct ms_err *err)
         return rc;
     }
     MS_TRY(write_batch(log, log->batch, &log->staged,
-                       log->reserve_bytes / 2 + external_reserve(log), err));
+                       ms_disk_needed_bytes(MS_DISK_LOG_APPEND, 0, disk_facts(log)), err));
     log->low_space_written_bytes += log->batch_bytes;
     log->stats.entries += log->staged_entries;
     unstage(log);
@@ -326,6 +319,7 @@ static void reclaim_space(struct rocks_log *log)
     uint8_t first[ROCKS_LOG_KEY_BYTES];
     uint8_t last[ROCKS_LOG_KEY_BYTES];
     struct rocks_stats stats;
+    uint64_t needed_bytes;
 
     if (!log->has_reclaimable) {
         return;
@@ -334,8 +328,10 @@ static void reclaim_space(struct rocks_log *log)
     rocks_log_put_key(last, ROCKS_LOG_KEY_ENTRY, log->durable.state.first_index - 1);
     rocks_drop_files(log->db, ROCKS_LOG_CF, first, sizeof(first), last, sizeof(last));
     rocks_stats(log->db, &stats);
+    needed_bytes =
+        ms_disk_needed_bytes(MS_DISK_LOG_RECLAIM, stats.write_buffer_bytes, disk_facts(log));
     if (stats.file_bytes < buffer_bytes_for(log->reserve_bytes) / 2 ||
-        (check_space(log, log->reserve_bytes / 2 + stats.write_buffer_bytes, NULL) == MS_OK &&
+        (check_space(log, needed_bytes, NULL) == MS_OK &&
          rocks_manual_compaction_start(log->db, NULL, NULL, NULL))) {
         log->has_reclaimable = false;
         log->written_at_compaction = log->stats.written_bytes;
@@ -487,14 +483,14 @@ static int rocks_log_event_fd(const struct log_store *store)
 static enum ms_log_space_level rocks_log_space(struct log_store *store, struct ms_err *reason)
 {
     struct rocks_log *log = (struct rocks_log *)store;
+    uint64_t needed_bytes = ms_disk_needed_bytes(MS_DISK_GROW, 0, disk_facts(log));
 
-    if (check_space(log, log->reserve_bytes + log->external_reserve_bytes, reason) == MS_OK) {
+    if (check_space(log, needed_bytes, reason) == MS_OK) {
         log->low_space_written_bytes = 0;
         return MS_LOG_SPACE_OK;
     }
-    return check_space(log, log->reserve_bytes / 4 * 3 + external_reserve(log), NULL) == MS_OK
-               ? MS_LOG_SPACE_LOW
-               : MS_LOG_SPACE_FULL;
+    needed_bytes = ms_disk_needed_bytes(MS_DISK_LOG_ACCEPT, 0, disk_facts(log));
+    return check_space(log, needed_bytes, NULL) == MS_OK ? MS_LOG_SPACE_LOW : MS_LOG_SPACE_FULL;
 }
 
 /*

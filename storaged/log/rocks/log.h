@@ -34,7 +34,6 @@ struct rocks_log_options {
 };
 
 #define ROCKS_LOG_BATCH_BYTES_MIN (UINT64_C(64) << 10)
-#define ROCKS_LOG_RESERVE_BYTES   (UINT64_C(128) << 20)
 #define ROCKS_LOG_JOBS            1
 
 /* Returns the batch size to use for requests of up to max_request_bytes. */

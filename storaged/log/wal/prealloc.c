@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/node/disk_policy.h"
 #include "common/os/dir.h"
 #include "common/os/eventfd.h"
 #include "common/os/thread_name.h"
@@ -131,7 +132,11 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
                                    struct ms_err *err)
 {
     size_t keep = task->needs_segment ? 1 : 0;
-    uint64_t min_free = task->reserve_bytes;
+    const struct ms_disk_facts facts = {.claimed_bytes = task->reserve_bytes,
+                                        .segment_bytes = prealloc->disk.segment_bytes};
+    const uint64_t min_free = ms_disk_needed_bytes(
+        task->was_low ? MS_DISK_WAL_RESUME : MS_DISK_WAL_EXTEND,
+        task->needs_segment && prealloc->retired_count == 0 ? facts.segment_bytes : 0, facts);
 
     if (task->reserve_bytes == WAL_PREALLOC_RESERVE_ALL) {
         /*
@@ -139,16 +144,6 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
          * space.
          */
         return MS_OK;
-    }
-    if (task->needs_segment && prealloc->retired_count == 0) {
-        min_free += prealloc->disk.segment_bytes;
-    }
-    if (task->was_low) {
-        /*
-         * To leave the low-space state, require one extra segment of free space. This margin keeps
-         * the WAL from returning to that state immediately.
-         */
-        min_free += prealloc->disk.segment_bytes;
     }
     while (disk_dir_free_bytes(prealloc->disk.dir_fd) < min_free) {
         if (prealloc->retired_count <= keep) {

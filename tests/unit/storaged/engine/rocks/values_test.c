@@ -195,11 +195,11 @@ Test(rocks_values, conversion_waits_for_snapshots_and_for_disk_space)
     MUST(engine_tick(store.engine, err));
     run_all_steps();
     engine_snapshot_end(store.engine, snapshot);
-    rocks()->reserve_bytes = UINT64_MAX / 2;
+    rocks()->disk.reserve_bytes = UINT64_MAX / 2;
     MUST(engine_tick(store.engine, err));
     run_all_steps();
     cr_assert_eq(count_rows().values, 0);
-    rocks()->reserve_bytes = 0;
+    rocks()->disk.reserve_bytes = 0;
     MUST(engine_tick(store.engine, err));
     engine_stats(store.engine, &stats);
     cr_assert(stats.has_maintenance);
