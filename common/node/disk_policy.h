@@ -16,7 +16,7 @@
 /* A reserve holds two write buffers for each of the engine's two large column families. */
 #define MS_DISK_RESERVE_BUFFERS  4
 #define MS_DISK_RESERVE_BYTES    (UINT64_C(128) << 20) /* the minimum reserve on a large disk */
-#define MS_DISK_OPEN_BYTES       (UINT64_C(1) << 20) /* for the files that RocksDB creates to open */
+#define MS_DISK_OPEN_BYTES       (UINT64_C(1) << 20)   /* for the files that opening creates */
 #define MS_DISK_REPLAY_BYTES     (UINT64_C(1) << 30)   /* more than any replay of the log needs */
 #define MS_DISK_SLACK_BYTES      (UINT64_C(128) << 20) /* for other writes during a long task */
 #define MS_DISK_MOVE_LOG_BYTES   (UINT64_C(64) << 20)  /* for the log, beside a moved state */
