@@ -133,7 +133,7 @@ int reclaimer_create(const struct reclaimer_options *options, struct reclaimer *
     int rc;
 
     if (reclaimer == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory creating the reclaimer");
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory creating the checkpointer");
     }
     reclaimer->options = *options;
     reclaimer->history = (struct history_compactor){.config = options->config,
