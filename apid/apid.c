@@ -40,18 +40,18 @@ static void count_events(void *ctx, const struct watch_stream *stream,
 static bool is_turned_off(const struct ms_restrictions *restrictions,
                           const struct http_exchange *exchange, const struct request_input *input)
 {
-    struct request_text target = input->target;
+    struct ms_bytes target = input->target;
     enum api_kind kind;
 
     if (restrictions->grpc_only == 0 && restrictions->grpc_urls_bytes == 0) {
         return false;
     }
-    if (request_text_starts_with(input->content_type, "application/grpc")) {
+    if (ms_bytes_starts_with(input->content_type, "application/grpc")) {
         return http_forbids_grpc(exchange);
     }
     return (restrictions->grpc_only != 0 || !http_forbids_grpc(exchange)) &&
            (target.data == NULL ||
-            !request_is_status_endpoint(request_text_split(&target, '?'), &kind));
+            !request_is_status_endpoint(ms_bytes_split(&target, '?'), &kind));
 }
 
 /* Routes a request to the etcd v3 API, the web console or the REST API. */
@@ -104,8 +104,8 @@ static void on_blocked(void *ctx, struct http_exchange *exchange, const struct r
     struct ms_audit_record record = {0};
 
     if (input->target.data != NULL) {
-        struct request_text target = input->target;
-        const struct request_text path = request_text_split(&target, '?');
+        struct ms_bytes target = input->target;
+        const struct ms_bytes path = ms_bytes_split(&target, '?');
 
         ms_audit_set_bytes(&record, MS_AUDIT_DETAIL, path.data, path.len_bytes);
     }

@@ -439,7 +439,7 @@ struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchang
                                         const char *api, const char *method)
 {
     struct audit_origin *origin = http_alloc(exchange, sizeof(*origin));
-    const struct request_text name = http_client_name(exchange);
+    const struct ms_bytes name = http_client_name(exchange);
 
     *origin = (struct audit_origin){.audit = audit,
                                     .api = api,

@@ -6,11 +6,11 @@
  * If *text starts with `scheme` (compared case-insensitively), removes the scheme and the spaces
  * that follow it.
  */
-static bool skip_scheme(struct request_text *text, const char *scheme)
+static bool skip_scheme(struct ms_bytes *text, const char *scheme)
 {
     size_t at = strlen(scheme);
 
-    if (text->len_bytes < at || strncasecmp(text->data, scheme, at) != 0) {
+    if (text->len_bytes < at || strncasecmp(ms_bytes_chars(*text), scheme, at) != 0) {
         return false;
     }
     while (at < text->len_bytes && text->data[at] == ' ') {
@@ -21,13 +21,13 @@ static bool skip_scheme(struct request_text *text, const char *scheme)
     return true;
 }
 
-static bool parse_basic(struct request_text text, struct credentials *out)
+static bool parse_basic(struct ms_bytes text, struct credentials *out)
 {
     const uint8_t *colon;
     size_t len_bytes;
 
     if (text.len_bytes > CREDENTIALS_BASIC_BYTES_MAX ||
-        !ms_base64_decode(text.data, text.len_bytes, out->decoded, &len_bytes)) {
+        !ms_base64_decode(ms_bytes_chars(text), text.len_bytes, out->decoded, &len_bytes)) {
         return false;
     }
     colon = memchr(out->decoded, ':', len_bytes);
@@ -40,7 +40,7 @@ static bool parse_basic(struct request_text text, struct credentials *out)
            out->password.len_bytes <= MS_PASSWORD_BYTES_MAX;
 }
 
-void credentials_parse(struct request_text header, struct credentials *out)
+void credentials_parse(struct ms_bytes header, struct credentials *out)
 {
     if (header.len_bytes == 0) {
         out->kind = CREDENTIALS_NONE;

@@ -21,8 +21,8 @@ enum credentials_kind {
 
 struct credentials {
     enum credentials_kind kind;
-    struct request_text token; /* points into the header */
-    struct ms_bytes name;      /* `name` and `password` point into `decoded` */
+    struct ms_bytes token; /* points into the header */
+    struct ms_bytes name;  /* `name` and `password` point into `decoded` */
     struct ms_bytes password;
     uint8_t decoded[MS_BASE64_DECODED_BYTES(CREDENTIALS_BASIC_BYTES_MAX)];
 };
@@ -31,6 +31,6 @@ struct credentials {
  * Parses "Basic BASE64" (RFC 7617), "Bearer TOKEN" (RFC 6750), or a token without a scheme, which
  * etcd's clients send. An absent or empty header has no credentials.
  */
-void credentials_parse(struct request_text header, struct credentials *out);
+void credentials_parse(struct ms_bytes header, struct credentials *out);
 
 #endif

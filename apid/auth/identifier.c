@@ -17,7 +17,7 @@ struct remembered {
 
 /* ---- the credentials of a connection ---- */
 
-static void remember(struct http_exchange *exchange, struct request_text text,
+static void remember(struct http_exchange *exchange, struct ms_bytes text,
                      struct remembered remembered)
 {
     struct remembered *out = text.len_bytes <= REMEMBERED_BYTES_MAX
@@ -41,7 +41,7 @@ void identifier_remember_password(struct http_exchange *exchange, uint32_t user)
  * check. The comparison does not need constant time, because a miss erases the secret.
  */
 static uint32_t recall(const struct ms_auth *state, const struct http_exchange *exchange,
-                       struct request_text text)
+                       struct ms_bytes text)
 {
     struct remembered *last = http_attached_to_connection(exchange);
 
@@ -116,7 +116,7 @@ static bool is_authentic(const struct identifier *identifier, const struct ms_au
 
 /* Also sets *extend_at_ms if the token is valid. */
 static struct identity identify_token(struct identifier *identifier, const struct ms_auth *state,
-                                      struct request_text text, uint64_t *extend_at_ms)
+                                      struct ms_bytes text, uint64_t *extend_at_ms)
 {
     const struct token_claims *cached =
         secret_cache_find(&identifier->tokens, text.data, text.len_bytes);
@@ -152,7 +152,7 @@ static struct identity identify_certificate(const struct identifier *identifier,
                                             const struct ms_auth *state,
                                             const struct http_exchange *exchange)
 {
-    struct request_text name = {0};
+    struct ms_bytes name = {0};
     const struct ms_auth_row *user;
 
     if (!identifier->ignores_certificates && (state->count > 0 || !identifier->has_caught_up)) {
@@ -161,8 +161,7 @@ static struct identity identify_certificate(const struct identifier *identifier,
     if (name.len_bytes == 0) {
         return (struct identity){.code = MS_RESULT_NO_CREDENTIALS};
     }
-    user = ms_auth_find(state, MS_AUTH_ADD_USER,
-                        (struct ms_bytes){(const uint8_t *)name.data, name.len_bytes});
+    user = ms_auth_find(state, MS_AUTH_ADD_USER, name);
     if (user == NULL) {
         return (struct identity){.code = MS_RESULT_PERMISSION_DENIED,
                                  .suggests_newer_state = !identifier->has_caught_up};
@@ -194,7 +193,7 @@ struct identity identifier_identify(struct identifier *identifier, const struct 
                                     struct http_exchange *exchange, uint32_t previous,
                                     struct credentials *credentials)
 {
-    const struct request_text text = http_credentials(exchange);
+    const struct ms_bytes text = http_credentials(exchange);
     const bool is_known =
         previous != MS_USER_ANONYMOUS && ms_auth_find_id(state, MS_AUTH_ADD_USER, previous) != NULL;
     struct identity identity = {.code = MS_RESULT_WRONG_PASSWORD};

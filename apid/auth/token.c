@@ -20,13 +20,13 @@ void token_sign(const struct token_claims *claims,
                             sodium_base64_VARIANT_URLSAFE_NO_PADDING);
 }
 
-bool token_parse(struct request_text text, struct token *out)
+bool token_parse(struct ms_bytes text, struct token *out)
 {
     size_t len_bytes;
 
     if (text.len_bytes != TOKEN_TEXT_BYTES - 1 ||
-        sodium_base642bin(out->encoded, sizeof(out->encoded), text.data, text.len_bytes, NULL,
-                          &len_bytes, NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) != 0 ||
+        sodium_base642bin(out->encoded, sizeof(out->encoded), ms_bytes_chars(text), text.len_bytes,
+                          NULL, &len_bytes, NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) != 0 ||
         len_bytes != TOKEN_BYTES || out->encoded[0] != TOKEN_FORMAT) {
         return false;
     }

@@ -21,7 +21,7 @@
 
 #include <sodium.h>
 
-#include "apid/http/request.h"
+#include "common/base/bytes.h"
 
 #define TOKEN_CLAIMS_BYTES 25
 #define TOKEN_BYTES        (TOKEN_CLAIMS_BYTES + crypto_sign_BYTES)
@@ -48,7 +48,7 @@ void token_sign(const struct token_claims *claims,
                 const uint8_t secret_key[crypto_sign_SECRETKEYBYTES], char text[TOKEN_TEXT_BYTES]);
 
 /* Decodes a token without verifying it. Returns false if the text is not a token. */
-bool token_parse(struct request_text text, struct token *out);
+bool token_parse(struct ms_bytes text, struct token *out);
 
 /*
  * Returns true if the token's signature is valid. The check is slow: it costs about as much time as

@@ -45,14 +45,14 @@ void console_init(struct console *console)
 
 bool console_matches_request(const struct request_input *input)
 {
-    struct request_text target = input->target;
+    struct ms_bytes target = input->target;
 
     /* Check the prefix first, so that most requests skip the search for '?'. */
-    return request_text_starts_with(target, BARE_ROOT) &&
-           request_is_console_path(request_text_split(&target, '?')) &&
+    return ms_bytes_starts_with(target, BARE_ROOT) &&
+           request_is_console_path(ms_bytes_split(&target, '?')) &&
            input->framing == FRAMING_VALID && !input->is_too_large &&
-           (request_text_equals(input->method, "GET") ||
-            request_text_equals(input->method, "HEAD"));
+           (ms_bytes_equal_text(input->method, "GET") ||
+            ms_bytes_equal_text(input->method, "HEAD"));
 }
 
 static struct response response_of(const struct console_file *file)
@@ -81,12 +81,12 @@ static struct response page_response(const struct console *console, struct http_
     return response;
 }
 
-static struct response file_response(const struct console *console, struct request_text path)
+static struct response file_response(const struct console *console, struct ms_bytes path)
 {
-    if (request_text_skip(&path, ROOT) && request_text_skip(&path, console->version) &&
-        request_text_skip(&path, "/")) {
+    if (ms_bytes_skip(&path, ROOT) && ms_bytes_skip(&path, console->version) &&
+        ms_bytes_skip(&path, "/")) {
         for (size_t i = 0; i < console_file_count; i++) {
-            if (request_text_equals(path, console_files[i].name)) {
+            if (ms_bytes_equal_text(path, console_files[i].name)) {
                 return response_of(&console_files[i]);
             }
         }
@@ -98,7 +98,7 @@ static struct response file_response(const struct console *console, struct reque
  * Redirects /ui to /ui/ with the same query. The location is relative, so that it is also correct
  * behind a proxy that serves the node under a path prefix.
  */
-static struct response redirect_response(struct http_exchange *exchange, struct request_text query)
+static struct response redirect_response(struct http_exchange *exchange, struct ms_bytes query)
 {
     static const char relative_root[] = "." ROOT;
     char *location = http_alloc(exchange, sizeof(relative_root) + 1 + 3 * query.len_bytes);
@@ -108,7 +108,7 @@ static struct response redirect_response(struct http_exchange *exchange, struct 
         *at++ = '?';
     }
     for (size_t i = 0; i < query.len_bytes; i++) {
-        const unsigned char byte = (unsigned char)query.data[i];
+        const uint8_t byte = query.data[i];
 
         if (byte > ' ' && byte <= '~') {
             *at++ = (char)byte;
@@ -123,14 +123,14 @@ static struct response redirect_response(struct http_exchange *exchange, struct 
 void console_on_request(const struct console *console, struct http_exchange *exchange,
                         const struct request_input *input)
 {
-    struct request_text query = input->target;
+    struct ms_bytes query = input->target;
     /* Accept any query string, because mail and chat programs add parameters to links. */
-    const struct request_text path = request_text_split(&query, '?');
+    const struct ms_bytes path = ms_bytes_split(&query, '?');
     struct response response;
 
-    if (request_text_equals(path, BARE_ROOT)) {
+    if (ms_bytes_equal_text(path, BARE_ROOT)) {
         response = redirect_response(exchange, query);
-    } else if (request_text_equals(path, ROOT)) {
+    } else if (ms_bytes_equal_text(path, ROOT)) {
         response = page_response(console, exchange);
     } else {
         response = file_response(console, path);

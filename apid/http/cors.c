@@ -26,12 +26,12 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
  * has the same host in its Origin and Host headers. A proxy can rewrite Host, so "Sec-Fetch-Site:
  * same-origin" also counts as proof. A web page cannot forge that header.
  */
-static bool is_same_origin(struct http_exchange *exchange, struct request_text origin)
+static bool is_same_origin(struct http_exchange *exchange, struct ms_bytes origin)
 {
-    const char *slash = memrchr(origin.data, '/', origin.len_bytes);
-    const struct request_text host = exchange->authority;
+    const uint8_t *slash = memrchr(origin.data, '/', origin.len_bytes);
+    const struct ms_bytes host = exchange->authority;
 
-    if (request_text_equals(http_header(exchange, "sec-fetch-site"), "same-origin")) {
+    if (ms_bytes_equal_text(http_header(exchange, "sec-fetch-site"), "same-origin")) {
         return true;
     }
     return slash != NULL && host.len_bytes > 0 &&
@@ -46,10 +46,10 @@ static bool is_same_origin(struct http_exchange *exchange, struct request_text o
  */
 static bool is_embedded_by_other_site(struct http_exchange *exchange)
 {
-    const struct request_text site = http_header(exchange, "sec-fetch-site");
+    const struct ms_bytes site = http_header(exchange, "sec-fetch-site");
 
-    return (request_text_equals(site, "cross-site") || request_text_equals(site, "same-site")) &&
-           !request_text_equals(http_header(exchange, "sec-fetch-mode"), "navigate");
+    return (ms_bytes_equal_text(site, "cross-site") || ms_bytes_equal_text(site, "same-site")) &&
+           !ms_bytes_equal_text(http_header(exchange, "sec-fetch-mode"), "navigate");
 }
 
 /*
@@ -60,7 +60,7 @@ static bool is_embedded_by_other_site(struct http_exchange *exchange)
 static bool is_disallowed(struct http_exchange *exchange)
 {
     const char *allowed = exchange->connection->server->options.origins;
-    struct request_text origin;
+    struct ms_bytes origin;
 
     if (strcmp(allowed, "*") == 0) {
         return false;
@@ -69,7 +69,8 @@ static bool is_disallowed(struct http_exchange *exchange)
     if (origin.data == NULL) {
         return is_embedded_by_other_site(exchange);
     }
-    return !is_listed(allowed, origin.data, origin.len_bytes) && !is_same_origin(exchange, origin);
+    return !is_listed(allowed, ms_bytes_chars(origin), origin.len_bytes) &&
+           !is_same_origin(exchange, origin);
 }
 
 /*
@@ -89,10 +90,10 @@ static bool is_misdirected(const struct http_exchange *exchange, const struct re
     if (allowed == NULL || connection->tls != NULL || connection->is_monitoring ||
         connection->is_unix || input->framing != FRAMING_VALID ||
         (http_is_multiplexed(exchange) &&
-         request_text_starts_with(input->content_type, "application/grpc"))) {
+         ms_bytes_starts_with(input->content_type, "application/grpc"))) {
         return false;
     }
-    return !ms_allowed_hosts_match(allowed, exchange->authority.data,
+    return !ms_allowed_hosts_match(allowed, (const char *)exchange->authority.data,
                                    exchange->authority.len_bytes) &&
            (options->requires_credentials == NULL || !options->requires_credentials(options->ctx));
 }
@@ -119,7 +120,7 @@ bool http_handle_cors(struct http_exchange *exchange, const struct request_input
         block(exchange, input, API_ERROR_ORIGIN, "origin not allowed");
         return true;
     }
-    if (request_text_equals(input->method, "OPTIONS") &&
+    if (ms_bytes_equal_text(input->method, "OPTIONS") &&
         http_header(exchange, "access-control-request-method").data != NULL) {
         http_respond(exchange, &(struct response){.status = 200, .type = RESPONSE_TEXT});
         return true;

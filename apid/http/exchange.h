@@ -57,14 +57,14 @@ bool http_is_head(struct http_exchange *exchange);
  * pointer is NULL if the header is absent. The value stays valid for as long as the request's
  * struct request_input does.
  */
-struct request_text http_header(struct http_exchange *exchange, const char *name);
+struct ms_bytes http_header(struct http_exchange *exchange, const char *name);
 
 /*
  * Returns the client's credentials. They come from the `token` header, which etcd's gRPC clients
  * send, or else from the Authorization header. Either header name may have the prefix
  * "grpc-metadata-".
  */
-struct request_text http_credentials(const struct http_exchange *exchange);
+struct ms_bytes http_credentials(const struct http_exchange *exchange);
 
 /*
  * Returns memory that lives as long as the request's connection, or NULL if memory is exhausted.
@@ -92,7 +92,7 @@ struct http_address http_client_address(const struct http_exchange *exchange);
 void http_client_socket_address(const struct http_exchange *exchange, struct sockaddr *dst);
 
 /* Returns the common name of the verified client certificate. It is empty if there is none. */
-struct request_text http_client_name(const struct http_exchange *exchange);
+struct ms_bytes http_client_name(const struct http_exchange *exchange);
 
 /* Allocates memory from the request's pool. The memory is freed when the request ends. */
 void *http_alloc(struct http_exchange *exchange, size_t size_bytes);

@@ -88,20 +88,21 @@ static bool is_valid_value(const uint8_t *value, size_t value_bytes)
 static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value,
                        size_t value_bytes)
 {
-    const struct request_text text = {.data = (const char *)value, .len_bytes = value_bytes};
+    const struct ms_bytes text = ms_bytes_of(value, value_bytes);
 
     switch (flag) {
     case METHOD:
-        check->flags |= request_text_equals(text, "CONNECT") ? CONNECT : 0;
-        check->flags |= request_text_equals(text, "OPTIONS") ? OPTIONS : 0;
+        check->flags |= ms_bytes_equal_text(text, "CONNECT") ? CONNECT : 0;
+        check->flags |= ms_bytes_equal_text(text, "OPTIONS") ? OPTIONS : 0;
         return nghttp2_check_method(value, value_bytes) != 0;
     case PATH:
-        check->flags |= request_text_equals(text, "*") ? ASTERISK : 0;
+        check->flags |= ms_bytes_equal_text(text, "*") ? ASTERISK : 0;
         return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
                (value[0] == '/' || (check->flags & ASTERISK) != 0);
     case LENGTH:
-        check->has_length = value_bytes <= LENGTH_DIGITS_MAX &&
-                            ms_decimal_parse(text.data, text.len_bytes, &check->length_bytes);
+        check->has_length =
+            value_bytes <= LENGTH_DIGITS_MAX &&
+            ms_decimal_parse((const char *)value, value_bytes, &check->length_bytes);
         return check->has_length;
     case TE:
         return value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0;

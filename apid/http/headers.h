@@ -8,10 +8,10 @@
 #include "apid/http/private.h"
 #include "apid/http/response.h"
 
-/* Returns a request_text that borrows `bytes`. */
-static inline struct request_text http_text_of(h2o_iovec_t bytes)
+/* Borrows a string of libh2o. */
+static inline struct ms_bytes http_text_of(h2o_iovec_t bytes)
 {
-    return (struct request_text){.data = bytes.base, .len_bytes = bytes.len};
+    return ms_bytes_of(bytes.base, bytes.len);
 }
 
 /* Copies the request headers that apid uses into `input`. */

@@ -57,11 +57,11 @@ static void on_read_ahead(h2o_socket_t *socket, const char *error)
 }
 
 /* Returns the request's Host header, or no text if an HTTP/1.0 client sent none. */
-static struct request_text authority_of(const h2o_req_t *request)
+static struct ms_bytes authority_of(const h2o_req_t *request)
 {
     /* libh2o substitutes its configured host name for a missing header. */
     if (request->input.authority.base == request->hostconf->authority.hostport.base) {
-        return (struct request_text){0};
+        return (struct ms_bytes){0};
     }
     return http_text_of(request->input.authority);
 }

@@ -168,33 +168,34 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t code, 
 
 /* ---- headers ---- */
 
-static struct request_text copy_text(struct http2_stream *stream, nghttp2_vec text)
+static struct ms_bytes copy_text(struct http2_stream *stream, nghttp2_vec text)
 {
     return http_text_of(h2o_strdup(&stream->pool, (const char *)text.base, text.len));
 }
 
 static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_vec value)
 {
-    const struct request_text name_text = {.data = (const char *)name.base, .len_bytes = name.len};
+    const struct ms_bytes name_text = ms_bytes_of(name.base, name.len);
 
     account_memory(stream, name.len + value.len + HEADER_MEMORY_BYTES);
-    if (request_text_equals(name_text, ":method")) {
+    if (ms_bytes_equal_text(name_text, ":method")) {
         stream->base.method = copy_text(stream, value);
-    } else if (request_text_equals(name_text, ":path")) {
+    } else if (ms_bytes_equal_text(name_text, ":path")) {
         stream->input.target = copy_text(stream, value);
-    } else if (request_text_equals(name_text, ":authority")) {
+    } else if (ms_bytes_equal_text(name_text, ":authority")) {
         stream->base.authority = copy_text(stream, value);
-    } else if (!request_text_equals(name_text, ":scheme") &&
-               !request_text_equals(name_text, "te")) {
+    } else if (!ms_bytes_equal_text(name_text, ":scheme") &&
+               !ms_bytes_equal_text(name_text, "te")) {
         /* ":scheme" and "te" are not stored, because nothing reads them after validation. */
-        const h2o_token_t *token = h2o_lookup_token(name_text.data, name.len);
-        const char *text = copy_text(stream, value).data;
+        const h2o_token_t *token = h2o_lookup_token((const char *)name.base, name.len);
+        const char *text = (const char *)copy_text(stream, value).data;
 
         if (token != NULL) {
             h2o_add_header(&stream->pool, &stream->headers, token, NULL, text, value.len);
         } else {
-            h2o_add_header_by_str(&stream->pool, &stream->headers, copy_text(stream, name).data,
-                                  name.len, 0, NULL, text, value.len);
+            h2o_add_header_by_str(&stream->pool, &stream->headers,
+                                  (const char *)copy_text(stream, name).data, name.len, 0, NULL,
+                                  text, value.len);
         }
     }
 }
@@ -234,8 +235,7 @@ static void dispatch(struct http2_stream *stream)
 
 static void dispatch_complete(struct http2_stream *stream)
 {
-    stream->input.body =
-        (struct request_text){.data = stream->body, .len_bytes = stream->body_bytes};
+    stream->input.body = ms_bytes_of(stream->body, stream->body_bytes);
     dispatch(stream);
     if (!stream->response_started && stream->base.events == NULL) {
         stream->is_pending = true;
@@ -373,7 +373,7 @@ static void on_request_headers(struct http2_stream *stream, bool is_complete)
     stream->has_headers = true;
     stream->input.method = stream->base.method;
     if (stream->input.target.data == NULL) {
-        stream->input.target.data = ""; /* A CONNECT request has no path. */
+        stream->input.target = MS_BYTES_LITERAL(""); /* A CONNECT request has no path. */
     }
     http_read_headers(&stream->headers, &stream->input);
     if (stream->header_bytes > HTTP2_HEADER_LIST_BYTES_MAX) {

@@ -7,59 +7,14 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <string.h>
 
 #include "apid/http/framing.h"
-
-/* An unparsed part of a request. `data` is NULL if the part is absent. */
-struct request_text {
-    const char *data;
-    size_t len_bytes;
-};
-
-/* Returns true if `text` starts with `prefix`, which must not be empty. */
-static inline bool request_text_starts_with(struct request_text text, const char *prefix)
-{
-    return text.len_bytes >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
-}
-
-/* If *text starts with `prefix`, which must not be empty, removes the prefix and returns true. */
-static inline bool request_text_skip(struct request_text *text, const char *prefix)
-{
-    if (!request_text_starts_with(*text, prefix)) {
-        return false;
-    }
-    text->data += strlen(prefix);
-    text->len_bytes -= strlen(prefix);
-    return true;
-}
-
-/* Returns true if `text` equals `word`, which must not be empty. */
-static inline bool request_text_equals(struct request_text text, const char *word)
-{
-    return text.len_bytes == strlen(word) && memcmp(text.data, word, strlen(word)) == 0;
-}
-
-/*
- * Returns the part of *text before the first `separator`, and advances *text past that separator.
- * If there is no separator, returns all of *text and sets *text to empty.
- */
-static inline struct request_text request_text_split(struct request_text *text, char separator)
-{
-    const char *at = memchr(text->data, separator, text->len_bytes);
-    const struct request_text part = {
-        .data = text->data, .len_bytes = at != NULL ? (size_t)(at - text->data) : text->len_bytes};
-    const size_t used_bytes = part.len_bytes + (at != NULL);
-
-    text->data += used_bytes;
-    text->len_bytes -= used_bytes;
-    return part;
-}
+#include "common/base/bytes.h"
 
 /* Returns true if `path`, which has no query string, is /ui or lies under /ui/. */
-static inline bool request_is_console_path(struct request_text path)
+static inline bool request_is_console_path(struct ms_bytes path)
 {
-    return request_text_skip(&path, "/ui") && (path.len_bytes == 0 || path.data[0] == '/');
+    return ms_bytes_skip(&path, "/ui") && (path.len_bytes == 0 || path.data[0] == '/');
 }
 
 /*
@@ -71,20 +26,21 @@ struct http_address {
     uint8_t bytes[16];
 };
 
+/* The unparsed parts of a request. The `data` of an absent part is NULL. */
 struct request_input {
-    struct request_text method;
-    struct request_text target; /* Path and query string, not percent-decoded. */
-    struct request_text if_match;
-    struct request_text if_none_match;
+    struct ms_bytes method;
+    struct ms_bytes target; /* Path and query string, not percent-decoded. */
+    struct ms_bytes if_match;
+    struct ms_bytes if_none_match;
     /* The request has more than one If-Match header; if_match holds only the last. */
     bool if_match_repeated;
     bool if_none_match_repeated;
-    struct request_text content_type;
+    struct ms_bytes content_type;
     uint64_t timeout_ms; /* Client timeout from the grpc-timeout header, or 0 if there is none. */
     bool has_content_range;
     bool is_encoded; /* The request has a Content-Encoding other than "identity". */
     enum framing_defect framing;
-    struct request_text body;
+    struct ms_bytes body;
     bool is_too_large; /* The body exceeded the size limit and was discarded. */
     bool is_partial;   /* The body has not arrived yet and will be streamed; see http_stream(). */
 };

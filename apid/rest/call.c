@@ -191,7 +191,7 @@ static void reject_denied(const struct call *call, const struct store_result *re
          * open a password dialog.
          */
         response.challenge =
-            request_text_equals(http_header(call->exchange, "sec-fetch-dest"), "empty") ||
+            ms_bytes_equal_text(http_header(call->exchange, "sec-fetch-dest"), "empty") ||
                     result->code == MS_RESULT_INVALID_TOKEN
                 ? "Bearer realm=\"metastore\""
                 : "Basic realm=\"metastore\", charset=\"UTF-8\", Bearer realm=\"metastore\"";

@@ -8,10 +8,10 @@
 #include "common/base/hex.h"
 #include "common/kv/command.h"
 
-int query_unescape(struct request_text source, bool plus_is_space, char **scratch,
-                   struct request_text *out)
+int query_unescape(struct ms_bytes source, bool plus_is_space, uint8_t **scratch,
+                   struct ms_bytes *out)
 {
-    char *dst = *scratch;
+    uint8_t *dst = *scratch;
     size_t len_bytes = 0;
 
     if (memchr(source.data, '%', source.len_bytes) == NULL &&
@@ -20,11 +20,11 @@ int query_unescape(struct request_text source, bool plus_is_space, char **scratc
         return MS_OK;
     }
     for (size_t i = 0; i < source.len_bytes; i++) {
-        char byte = source.data[i];
+        uint8_t byte = source.data[i];
 
         if (byte == '%') {
             if (source.len_bytes - i < 3 ||
-                !ms_hex_decode(&source.data[i + 1], (uint8_t *)&byte, 1)) {
+                !ms_hex_decode((const char *)&source.data[i + 1], &byte, 1)) {
                 return MS_EINVAL;
             }
             i += 2;
@@ -33,7 +33,7 @@ int query_unescape(struct request_text source, bool plus_is_space, char **scratc
         }
         dst[len_bytes++] = byte;
     }
-    *out = (struct request_text){.data = dst, .len_bytes = len_bytes};
+    *out = ms_bytes_of(dst, len_bytes);
     *scratch = dst + len_bytes;
     return MS_OK;
 }
@@ -42,34 +42,33 @@ int query_unescape(struct request_text source, bool plus_is_space, char **scratc
  * Parses a parameter that has two allowed values. Sets *out to true if `value` equals the `yes`
  * argument, and to false if it equals the `no` argument. Returns false for any other value.
  */
-static bool parse_choice(const struct request_text *value, const char *yes, const char *no,
-                         bool *out)
+static bool parse_choice(const struct ms_bytes *value, const char *yes, const char *no, bool *out)
 {
-    *out = request_text_equals(*value, yes);
-    return *out || request_text_equals(*value, no);
+    *out = ms_bytes_equal_text(*value, yes);
+    return *out || ms_bytes_equal_text(*value, no);
 }
 
-static bool parse_number(const struct request_text *value, uint64_t *out)
+static bool parse_number(const struct ms_bytes *value, uint64_t *out)
 {
-    return ms_decimal_parse(value->data, value->len_bytes, out) && *out > 0;
+    return ms_decimal_parse(ms_bytes_chars(*value), value->len_bytes, out) && *out > 0;
 }
 
 /* Records the name of an alarm or a check. The valid names depend on the endpoint. */
-static void parse_exclude(const struct request_text *value, struct query *out)
+static void parse_exclude(const struct ms_bytes *value, struct query *out)
 {
-    const uint32_t alarm = request_text_equals(*value, "NOSPACE") ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
-                           : request_text_equals(*value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
+    const uint32_t alarm = ms_bytes_equal_text(*value, "NOSPACE") ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
+                           : ms_bytes_equal_text(*value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
                                                                     : 0;
 
     out->excluded |= alarm;
     out->excludes_non_alarm |= alarm == 0;
 #define ROW(enumerator, name) \
-    out->excluded_checks |= request_text_equals(*value, name) ? PROBE_BIT(PROBE_##enumerator) : 0;
+    out->excluded_checks |= ms_bytes_equal_text(*value, name) ? PROBE_BIT(PROBE_##enumerator) : 0;
     PROBE_CHECK_LIST(ROW)
 #undef ROW
 }
 
-static bool parse_value(enum query_parameter parameter, const struct request_text *value,
+static bool parse_value(enum query_parameter parameter, const struct ms_bytes *value,
                         struct query *out)
 {
     switch (parameter) {
@@ -103,7 +102,7 @@ static bool parse_value(enum query_parameter parameter, const struct request_tex
     return false;
 }
 
-static int set_parameter(const struct request_text *name, const struct request_text *value,
+static int set_parameter(const struct ms_bytes *name, const struct ms_bytes *value,
                          struct query *out, enum api_error *error)
 {
     static const struct {
@@ -127,7 +126,7 @@ static int set_parameter(const struct request_text *name, const struct request_t
 
     *error = API_ERROR_BAD_PARAMETER;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        if (!request_text_equals(*name, rows[i].name)) {
+        if (!ms_bytes_equal_text(*name, rows[i].name)) {
             continue;
         }
         if ((out->given & rows[i].parameter & ~(unsigned)QUERY_EXCLUDE) != 0) {
@@ -142,11 +141,11 @@ static int set_parameter(const struct request_text *name, const struct request_t
 }
 
 /* Parses one name=value pair. */
-static int parse_part(struct request_text part, char **scratch, struct query *out,
+static int parse_part(struct ms_bytes part, uint8_t **scratch, struct query *out,
                       enum api_error *error)
 {
-    struct request_text name = request_text_split(&part, '=');
-    struct request_text value = part;
+    struct ms_bytes name = ms_bytes_split(&part, '=');
+    struct ms_bytes value = part;
 
     if (query_unescape(name, true, scratch, &name) != MS_OK ||
         query_unescape(value, true, scratch, &value) != MS_OK) {
@@ -156,10 +155,10 @@ static int parse_part(struct request_text part, char **scratch, struct query *ou
     return set_parameter(&name, &value, out, error);
 }
 
-int query_parse(struct request_text text, char **scratch, struct query *out, enum api_error *error)
+int query_parse(struct ms_bytes text, uint8_t **scratch, struct query *out, enum api_error *error)
 {
     while (text.len_bytes > 0) {
-        const struct request_text part = request_text_split(&text, '&');
+        const struct ms_bytes part = ms_bytes_split(&text, '&');
 
         if (part.len_bytes > 0 && parse_part(part, scratch, out, error) != MS_OK) {
             return MS_EINVAL;

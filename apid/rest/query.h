@@ -44,7 +44,7 @@ struct query {
     uint32_t excluded;
     bool excludes_non_alarm;  /* True if an `exclude` parameter names anything but an alarm. */
     uint32_t excluded_checks; /* Checks named by `exclude`, as a set of PROBE_BIT() values. */
-    struct request_text after;
+    struct ms_bytes after;
 };
 
 /*
@@ -52,14 +52,14 @@ struct query {
  * *scratch, which must hold text.len_bytes. *scratch is advanced past the decoded text. On failure,
  * returns MS_EINVAL and sets *error.
  */
-int query_parse(struct request_text text, char **scratch, struct query *out, enum api_error *error);
+int query_parse(struct ms_bytes text, uint8_t **scratch, struct query *out, enum api_error *error);
 
 /*
  * Decodes percent escapes, and converts '+' to a space if plus_is_space is set. If nothing needs
  * decoding, *out points into `source`. Otherwise the result is written to *scratch, which is
  * advanced. Returns MS_EINVAL for a malformed escape.
  */
-int query_unescape(struct request_text source, bool plus_is_space, char **scratch,
-                   struct request_text *out);
+int query_unescape(struct ms_bytes source, bool plus_is_space, uint8_t **scratch,
+                   struct ms_bytes *out);
 
 #endif

@@ -8,9 +8,9 @@
 #include "common/base/clock.h"
 
 /* Returns true if the target is one of the endpoints that --listen-metrics serves. */
-static bool is_monitoring_target(struct request_text target)
+static bool is_monitoring_target(struct ms_bytes target)
 {
-    return request_is_monitoring_path(request_text_split(&target, '?'));
+    return request_is_monitoring_path(ms_bytes_split(&target, '?'));
 }
 
 /*

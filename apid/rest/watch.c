@@ -267,13 +267,13 @@ static void on_gone(void *memory)
  */
 static bool apply_last_event_id(const struct call *call, uint64_t *from)
 {
-    const struct request_text id = http_header(call->exchange, "last-event-id");
+    const struct ms_bytes id = http_header(call->exchange, "last-event-id");
     uint64_t revision;
 
     if (id.len_bytes == 0) {
         return true;
     }
-    if (!ms_decimal_parse(id.data, id.len_bytes, &revision) || revision == UINT64_MAX) {
+    if (!ms_decimal_parse(ms_bytes_chars(id), id.len_bytes, &revision) || revision == UINT64_MAX) {
         return false;
     }
     *from = revision + 1;

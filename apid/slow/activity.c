@@ -71,23 +71,21 @@ static uint64_t checksum_of(const struct sample *sample)
 static void name_client(const struct activity *activity, const struct activity_item *item,
                         char dst[static CLIENT_BYTES])
 {
-    struct request_text name = http_client_name(item->client);
+    struct ms_bytes name = http_client_name(item->client);
     struct audit_origin origin = {0};
     char host[AUDIT_ADDRESS_BYTES];
     char *end;
 
     auth_name_user(activity->auth, item->user, &origin);
     if (origin.user_bytes > 0) {
-        name = (struct request_text){(const char *)origin.user,
-                                     MIN(origin.user_bytes, sizeof(origin.user))};
+        name = ms_bytes_of(origin.user, MIN(origin.user_bytes, sizeof(origin.user)));
     }
     origin.is_unix = http_client_process(item->client, &origin.process);
     http_client_socket_address(item->client, &origin.address.any);
     audit_format_address(&origin, host);
     end = strrchr(host, origin.is_unix ? ',' : ':');
-    (void)snprintf(dst, CLIENT_BYTES, "%.*s%s%.*s", (int)name.len_bytes,
-                   name.len_bytes > 0 ? name.data : "", name.len_bytes > 0 ? "@" : "",
-                   end != NULL ? (int)(end - host) : 0, host);
+    (void)snprintf(dst, CLIENT_BYTES, "%.*s%s%.*s", (int)name.len_bytes, ms_bytes_chars(name),
+                   name.len_bytes > 0 ? "@" : "", end != NULL ? (int)(end - host) : 0, host);
 }
 
 /* Doubles the threshold, and samples the reservoir's content again. */
@@ -181,8 +179,7 @@ static void collect_reservoir(const struct query *query, const struct activity_r
 
         if (sample.checksum == checksum_of(&sample) && may_see(query, &sample) &&
             ms_usage_add_key(query->usage, &row) && query->is_root) {
-            row.name = (struct ms_bytes){(const uint8_t *)sample.client,
-                                         strnlen(sample.client, CLIENT_BYTES)};
+            row.name = ms_bytes_of(sample.client, strnlen(sample.client, CLIENT_BYTES));
             ms_usage_add(query->usage, MS_USAGE_CLIENTS, &row);
         }
     }

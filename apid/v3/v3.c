@@ -118,7 +118,7 @@ int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)
 
 static bool is_grpc(const struct request_input *input)
 {
-    return request_text_starts_with(input->content_type, "application/grpc");
+    return ms_bytes_starts_with(input->content_type, "application/grpc");
 }
 
 bool v3_matches_request(const struct request_input *input)
@@ -131,7 +131,7 @@ bool v3_wants_stream(const struct request_input *input)
     const struct v3_call *call = NULL;
 
     if (is_grpc(input)) {
-        call = v3_call_by_grpc(input->target.data, input->target.len_bytes);
+        call = v3_call_by_grpc(input->target);
     }
     return call != NULL && call->streams == V3_STREAMS_BOTH;
 }
@@ -157,7 +157,7 @@ static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
                     const struct request_input *input)
 {
     static const struct v3_call none = {.streams = V3_STREAMS_NOTHING};
-    const struct v3_call *call = v3_call_by_grpc(input->target.data, input->target.len_bytes);
+    const struct v3_call *call = v3_call_by_grpc(input->target);
     const struct reply reply = {
         .exchange = exchange, .call = call != NULL ? call : &none, .codec = &v3_proto};
     enum v3_error error = V3_ERROR_NONE;
@@ -183,19 +183,18 @@ static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
 static void on_json(struct v3 *v3, struct http_exchange *exchange,
                     const struct request_input *input)
 {
-    struct request_text target = input->target;
-    const struct request_text path = request_text_split(&target, '?');
-    const struct reply reply = {.exchange = exchange,
-                                .call = v3_call_by_json(path.data, path.len_bytes),
-                                .codec = &v3_json};
+    struct ms_bytes target = input->target;
+    const struct ms_bytes path = ms_bytes_split(&target, '?');
+    const struct reply reply = {
+        .exchange = exchange, .call = v3_call_by_json(path), .codec = &v3_json};
 
     if (input->framing != FRAMING_VALID) {
         respond_plain_text(exchange, 400, "Bad Request\n");
     } else if (reply.call == NULL) {
         respond_plain_text(exchange, 404, "Not Found\n");
-    } else if (request_text_equals(input->method, "OPTIONS")) {
+    } else if (ms_bytes_equal_text(input->method, "OPTIONS")) {
         respond_plain_text(exchange, 200, "");
-    } else if (!request_text_equals(input->method, "POST")) {
+    } else if (!ms_bytes_equal_text(input->method, "POST")) {
         respond_plain_text(exchange, 405, "Method Not Allowed\n");
     } else if (input->is_too_large) {
         respond_plain_text(exchange, 413, "Request Entity Too Large\n");

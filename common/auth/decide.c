@@ -56,13 +56,13 @@ static struct interval interval_of(const struct ms_auth_change *permission)
 static bool reaches(const struct interval *interval, struct ms_bytes end)
 {
     return interval->end.len_bytes == 0 ||
-           (end.len_bytes > 0 && ms_auth_bytes_compare(interval->end, end) >= 0);
+           (end.len_bytes > 0 && ms_bytes_compare(interval->end, end) >= 0);
 }
 
 static int compare_starts(const void *a, const void *b)
 {
-    return ms_auth_bytes_compare(((const struct interval *)a)->start,
-                                 ((const struct interval *)b)->start);
+    return ms_bytes_compare(((const struct interval *)a)->start,
+                            ((const struct interval *)b)->start);
 }
 
 /* Sorts the intervals, and joins those that overlap or touch. */
@@ -153,13 +153,13 @@ static bool covers(const struct intervals *list, const struct ms_key_range *rang
     if (start.len_bytes == 0) {
         start = (struct ms_bytes){&lowest_key, 1};
     }
-    if (end.len_bytes > 0 && ms_auth_bytes_compare(end, start) <= 0) {
+    if (end.len_bytes > 0 && ms_bytes_compare(end, start) <= 0) {
         return true; /* the range is empty */
     }
     while (low < high) {
         const size_t middle = low + (high - low) / 2;
 
-        if (ms_auth_bytes_compare(list->items[middle].start, start) <= 0) {
+        if (ms_bytes_compare(list->items[middle].start, start) <= 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -170,7 +170,7 @@ static bool covers(const struct intervals *list, const struct ms_key_range *rang
     }
     found = &list->items[low - 1];
     if (ms_key_range_is_single(range)) {
-        return found->end.len_bytes == 0 || ms_auth_bytes_compare(start, found->end) < 0;
+        return found->end.len_bytes == 0 || ms_bytes_compare(start, found->end) < 0;
     }
     return reaches(found, end);
 }
@@ -286,7 +286,7 @@ static int check_request(struct check *check, const struct ms_auth *auth, struct
     case MS_NEED_COMMAND:
         return check_command(check, request->command);
     case MS_NEED_OWN_USER:
-        return ms_auth_bytes_compare(user, request->name) == 0 ? MS_OK : MS_EPERM;
+        return ms_bytes_equal(user, request->name) ? MS_OK : MS_EPERM;
     case MS_NEED_OWN_ROLE:
         return ms_auth_has_role(auth, user, request->name) ? MS_OK : MS_EPERM;
     case MS_NEED_ROOT:

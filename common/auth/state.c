@@ -44,15 +44,15 @@ static int compare(const struct ms_auth_change *a, const struct ms_auth_change *
     int order = (int)a->action - (int)b->action;
 
     if (order == 0 && depth >= BY_NAME) {
-        order = ms_auth_bytes_compare(a->name, b->name);
+        order = ms_bytes_compare(a->name, b->name);
     }
     /*
      * Do not compare the `argument` field of user rows. That field holds the password hash, which
      * is not part of a user's identity.
      */
     if (order == 0 && depth == BY_ALL && a->action != MS_AUTH_ADD_USER) {
-        order = ms_auth_bytes_compare(a->argument, b->argument);
-        order = order != 0 ? order : ms_auth_bytes_compare(a->range_end, b->range_end);
+        order = ms_bytes_compare(a->argument, b->argument);
+        order = order != 0 ? order : ms_bytes_compare(a->range_end, b->range_end);
     }
     return order;
 }

@@ -30,7 +30,7 @@
 #include "common/kv/auth_change.h"
 
 /* The name of the administrator, and of the role that permits everything. */
-#define MS_AUTH_ROOT ((struct ms_bytes){(const uint8_t *)"root", 4})
+#define MS_AUTH_ROOT MS_BYTES_LITERAL("root")
 
 /* Maximum size of the state, counting each row as its encoding plus MS_AUTH_ROW_COST_BYTES. */
 #define MS_AUTH_STATE_BYTES_MAX ((size_t)16 << 20)

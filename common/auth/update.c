@@ -4,11 +4,6 @@
  */
 #include "common/auth/private.h"
 
-static bool is_equal(struct ms_bytes a, struct ms_bytes b)
-{
-    return ms_auth_bytes_compare(a, b) == 0;
-}
-
 /*
  * Returns the row of the auth state (state.h) that the change adds or removes. The result is a copy
  * of the change with the action that creates the row. For example, MS_AUTH_DELETE_USER becomes
@@ -42,9 +37,10 @@ static bool adds_row(const struct ms_auth_change *change)
 /* Returns true if the change would leave a cluster with authentication but no administrator. */
 static bool removes_root(const struct ms_auth *auth, const struct ms_auth_change *change)
 {
-    return auth->is_enabled && is_equal(change->name, MS_AUTH_ROOT) &&
+    return auth->is_enabled && ms_bytes_equal(change->name, MS_AUTH_ROOT) &&
            (change->action == MS_AUTH_DELETE_USER || change->action == MS_AUTH_DELETE_ROLE ||
-            (change->action == MS_AUTH_REVOKE_ROLE && is_equal(change->argument, MS_AUTH_ROOT)));
+            (change->action == MS_AUTH_REVOKE_ROLE &&
+             ms_bytes_equal(change->argument, MS_AUTH_ROOT)));
 }
 
 static enum ms_result_code unless(bool condition, enum ms_result_code failure)
@@ -79,7 +75,7 @@ static enum ms_result_code check(const struct ms_auth *auth, const struct ms_aut
         /* As in etcd, the root role can be granted even if it was never created. */
         return !has_user
                    ? MS_RESULT_USER_NOT_FOUND
-                   : unless(is_equal(change->argument, MS_AUTH_ROOT) ||
+                   : unless(ms_bytes_equal(change->argument, MS_AUTH_ROOT) ||
                                 ms_auth_find(auth, MS_AUTH_ADD_ROLE, change->argument) != NULL,
                             MS_RESULT_ROLE_NOT_FOUND);
     case MS_AUTH_REVOKE_ROLE:
@@ -153,11 +149,11 @@ static const struct ms_auth_row *find_replaced(const struct ms_auth *auth,
 static bool is_dependent(const struct ms_auth_change *change, const struct ms_auth_change *row)
 {
     if (change->action == MS_AUTH_DELETE_USER) {
-        return row->action == MS_AUTH_GRANT_ROLE && is_equal(row->name, change->name);
+        return row->action == MS_AUTH_GRANT_ROLE && ms_bytes_equal(row->name, change->name);
     }
     if (change->action == MS_AUTH_DELETE_ROLE) {
-        return (row->action == MS_AUTH_GRANT_ROLE && is_equal(row->argument, change->name)) ||
-               (row->action == MS_AUTH_GRANT_PERMISSION && is_equal(row->name, change->name));
+        return (row->action == MS_AUTH_GRANT_ROLE && ms_bytes_equal(row->argument, change->name)) ||
+               (row->action == MS_AUTH_GRANT_PERMISSION && ms_bytes_equal(row->name, change->name));
     }
     /* As in etcd, disabling authentication invalidates all tokens. */
     return change->action == MS_AUTH_DISABLE && row->action == MS_AUTH_ADD_TOKEN_KEY;

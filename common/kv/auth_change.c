@@ -5,14 +5,6 @@
 #include "common/base/le.h"
 #include "common/base/utf8.h"
 
-int ms_auth_bytes_compare(struct ms_bytes a, struct ms_bytes b)
-{
-    if (a.len_bytes == 0 || b.len_bytes == 0) {
-        return (a.len_bytes > 0) - (b.len_bytes > 0);
-    }
-    return ms_key_compare(a.data, a.len_bytes, b.data, b.len_bytes);
-}
-
 struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change)
 {
     return (struct ms_key_range){.key = change->argument.data,
@@ -54,7 +46,7 @@ static enum ms_result_code check_permission(const struct ms_auth_change *change)
     return require(change->access >= MS_AUTH_READ && change->access <= MS_AUTH_READ_WRITE &&
                    range.key_bytes > 0 &&
                    (ms_key_range_is_single(&range) || ms_key_range_is_open(&range) ||
-                    ms_auth_bytes_compare(change->argument, change->range_end) < 0));
+                    ms_bytes_compare(change->argument, change->range_end) < 0));
 }
 
 /* Checks all fields except the characters of change->name. */

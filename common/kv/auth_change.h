@@ -87,7 +87,4 @@ int ms_auth_change_decode(const uint8_t *data, size_t len_bytes, struct ms_auth_
  */
 struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change);
 
-/* Compares two byte strings in the order of ms_key_compare(). */
-int ms_auth_bytes_compare(struct ms_bytes a, struct ms_bytes b);
-
 #endif

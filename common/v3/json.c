@@ -20,15 +20,15 @@ static size_t message_max_bytes(const struct v3_type *type, const void *message)
 /* Returns the maximum encoded size of one value, including the comma after it. */
 static size_t value_max_bytes(const struct v3_field *field, const void *value)
 {
-    const struct ms_bytes *span = value;
+    const struct ms_bytes *content = value;
 
     switch ((enum v3_kind)field->kind) {
     case V3_SUB:
         return message_max_bytes(field->type, v3_sub_get(field, value)) + 1;
     case V3_BYTES:
-        return MS_BASE64_ENCODED_BYTES(span->len_bytes) + 3;
+        return MS_BASE64_ENCODED_BYTES(content->len_bytes) + 3;
     case V3_STRING:
-        return MS_JSON_ESCAPED_BYTES(span->len_bytes) + 3;
+        return MS_JSON_ESCAPED_BYTES(content->len_bytes) + 3;
     case V3_INT64:
     case V3_UINT64:
     case V3_UINT32:
@@ -99,7 +99,7 @@ static char *write_message(char *at, const struct v3_type *type, const void *mes
 
 static char *write_value(char *at, const struct v3_field *field, const void *value)
 {
-    const struct ms_bytes *span = value;
+    const struct ms_bytes *content = value;
 
     switch ((enum v3_kind)field->kind) {
     case V3_INT64:
@@ -118,11 +118,11 @@ static char *write_value(char *at, const struct v3_field *field, const void *val
         return write_enumeration(at, field->enumeration, *(const int32_t *)value);
     case V3_BYTES:
         *at++ = '"';
-        at += ms_base64_encode(span->data, span->len_bytes, at);
+        at += ms_base64_encode(content->data, content->len_bytes, at);
         break;
     case V3_STRING:
         *at++ = '"';
-        at += ms_json_escape(span->data, span->len_bytes, MS_JSON_MINIMAL, at);
+        at += ms_json_escape(content->data, content->len_bytes, MS_JSON_MINIMAL, at);
         break;
     case V3_SUB:
         return write_message(at, field->type, v3_sub_get(field, value));

@@ -68,7 +68,7 @@ static bool skip_bytes(struct reader *reader, uint64_t count)
     return true;
 }
 
-static bool read_span(struct reader *reader, struct ms_bytes *out)
+static bool read_delimited(struct reader *reader, struct ms_bytes *out)
 {
     uint64_t length;
 
@@ -98,7 +98,7 @@ static bool skip_value(struct reader *reader, unsigned wire_type)
 
     for (;;) {
         uint64_t number;
-        struct ms_bytes span;
+        struct ms_bytes content;
         bool is_valid;
 
         switch (wire_type) {
@@ -109,7 +109,7 @@ static bool skip_value(struct reader *reader, unsigned wire_type)
             is_valid = skip_bytes(reader, 8);
             break;
         case WIRE_BYTES:
-            is_valid = read_span(reader, &span);
+            is_valid = read_delimited(reader, &content);
             break;
         case WIRE_FIXED32:
             is_valid = skip_bytes(reader, 4);
@@ -138,12 +138,12 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
                        const struct v3_field *field, struct v3_list *list)
 {
     struct reader inner = *reader;
-    struct ms_bytes span;
+    struct ms_bytes content;
 
-    if (!read_span(reader, &span)) {
+    if (!read_delimited(reader, &content)) {
         return reject(reader, type, "truncated packed field");
     }
-    inner.at = span.data;
+    inner.at = content.data;
     inner.end = reader->at;
     while (inner.at < inner.end) {
         void *item = v3_list_add(reader->arena, list, field->item_bytes);
@@ -169,12 +169,12 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
 static int read_sub(struct reader *reader, const struct v3_type *type, void *message)
 {
     struct reader inner = *reader;
-    struct ms_bytes span;
+    struct ms_bytes content;
 
-    if (!read_span(reader, &span)) {
+    if (!read_delimited(reader, &content)) {
         return reject(reader, type, "message length exceeds the enclosing data");
     }
-    inner.at = span.data;
+    inner.at = content.data;
     inner.end = reader->at;
     if (++inner.depth > V3_DEPTH_MAX) {
         return reject_size(reader, type);
@@ -185,7 +185,7 @@ static int read_sub(struct reader *reader, const struct v3_type *type, void *mes
 static int read_text(struct reader *reader, const struct v3_type *type,
                      const struct v3_field *field, struct ms_bytes *out)
 {
-    if (!read_span(reader, out)) {
+    if (!read_delimited(reader, out)) {
         return reject(reader, type, "field length exceeds the enclosing message");
     }
     if (field->kind == V3_STRING && !ms_utf8_is_valid(out->data, out->len_bytes)) {
@@ -270,7 +270,7 @@ bool v3_proto_next_field(struct ms_bytes *message, struct v3_proto_field *out)
     *out = (struct v3_proto_field){.bytes = MS_BYTES_LITERAL("")};
     if (!read_tag(&reader, &out->number, &wire_type) ||
         !(wire_type == WIRE_VARINT  ? read_varint(&reader, &out->integer)
-          : wire_type == WIRE_BYTES ? read_span(&reader, &out->bytes)
+          : wire_type == WIRE_BYTES ? read_delimited(&reader, &out->bytes)
                                     : skip_value(&reader, wire_type))) {
         return false;
     }

@@ -117,7 +117,7 @@ V3_INLINE uint8_t *write_tag(uint8_t *end, const struct v3_field *field, unsigne
 /* Writes one value, excluding its tag. */
 V3_INLINE uint8_t *write_value(uint8_t *end, const struct v3_field *field, const void *value)
 {
-    const struct ms_bytes *span = value;
+    const struct ms_bytes *content = value;
     uint8_t *start;
 
     if (wire_type_of(field) == WIRE_VARINT) {
@@ -126,9 +126,9 @@ V3_INLINE uint8_t *write_value(uint8_t *end, const struct v3_field *field, const
     if (field->kind == V3_SUB) {
         start = field->type->proto_write(end, v3_sub_get(field, value));
     } else {
-        start = end - span->len_bytes;
-        if (span->len_bytes > 0) {
-            memcpy(start, span->data, span->len_bytes);
+        start = end - content->len_bytes;
+        if (content->len_bytes > 0) {
+            memcpy(start, content->data, content->len_bytes);
         }
     }
     return write_varint(start, (uint64_t)(end - start));

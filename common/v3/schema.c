@@ -142,46 +142,31 @@ const struct v3_field *v3_field_by_name(const struct v3_type *type, struct ms_by
 
 /* ---- calls ---------------------------------------------------------------------------------- */
 
-static bool is_text(const char *text, const char *data, size_t len_bytes)
-{
-    return text != NULL && strlen(text) == len_bytes && memcmp(text, data, len_bytes) == 0;
-}
-
-const struct v3_call *v3_call_by_grpc(const char *path, size_t len_bytes)
+const struct v3_call *v3_call_by_grpc(struct ms_bytes path)
 {
     for (size_t i = 0; i < V3_CALL_COUNT; i++) {
-        if (v3_calls[i].grpc_path_bytes == len_bytes &&
-            memcmp(v3_calls[i].grpc_path, path, len_bytes) == 0) {
+        if (v3_calls[i].grpc_path_bytes == path.len_bytes &&
+            memcmp(v3_calls[i].grpc_path, path.data, path.len_bytes) == 0) {
             return &v3_calls[i];
         }
     }
     return NULL;
 }
 
-/* Returns the path after its version prefix, or NULL if it has no such prefix. */
-static const char *skip_version(const char *path, size_t len_bytes)
+static bool is_json_path(struct ms_bytes path, const char *json_path)
 {
-    static const char *const versions[] = {"/v3", "/v3beta", "/v3alpha"};
-
-    for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++) {
-        size_t version_bytes = strlen(versions[i]);
-
-        if (len_bytes > version_bytes && path[version_bytes] == '/' &&
-            memcmp(path, versions[i], version_bytes) == 0) {
-            return path + version_bytes;
-        }
-    }
-    return NULL;
+    return json_path != NULL && ms_bytes_equal_text(path, json_path);
 }
 
-const struct v3_call *v3_call_by_json(const char *path, size_t len_bytes)
+const struct v3_call *v3_call_by_json(struct ms_bytes path)
 {
-    const char *rest = skip_version(path, len_bytes);
-    size_t rest_bytes = rest != NULL ? len_bytes - (size_t)(rest - path) : 0;
-
-    for (size_t i = 0; rest != NULL && i < V3_CALL_COUNT; i++) {
-        if (is_text(v3_calls[i].json_paths[0], rest, rest_bytes) ||
-            is_text(v3_calls[i].json_paths[1], rest, rest_bytes)) {
+    if (!ms_bytes_skip(&path, "/v3alpha") && !ms_bytes_skip(&path, "/v3beta") &&
+        !ms_bytes_skip(&path, "/v3")) {
+        return NULL;
+    }
+    for (size_t i = 0; i < V3_CALL_COUNT; i++) {
+        if (is_json_path(path, v3_calls[i].json_paths[0]) ||
+            is_json_path(path, v3_calls[i].json_paths[1])) {
             return &v3_calls[i];
         }
     }

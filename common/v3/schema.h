@@ -122,12 +122,12 @@ struct v3_call {
 extern const struct v3_call v3_calls[V3_CALL_COUNT];
 
 /* Returns the method for a gRPC path, or NULL if there is none. */
-const struct v3_call *v3_call_by_grpc(const char *path, size_t len_bytes);
+const struct v3_call *v3_call_by_grpc(struct ms_bytes path);
 
 /*
  * Returns the method for a JSON gateway path, or NULL if there is none. The path must not include
  * the query string, and may start with /v3, /v3beta or /v3alpha.
  */
-const struct v3_call *v3_call_by_json(const char *path, size_t len_bytes);
+const struct v3_call *v3_call_by_json(struct ms_bytes path);
 
 #endif

@@ -48,10 +48,9 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
 {
     static const uint8_t zeros[sizeof(uint64_t)];
     const struct ms_ipc_entry header = header_of(entry);
-    const struct ms_link_chunk chunks[] = {
-        {&header, sizeof(header)},
-        {entry->data, entry->len_bytes},
-        {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes}};
+    const struct ms_bytes chunks[] = {
+        ms_bytes_of(&header, sizeof(header)), ms_bytes_of(entry->data, entry->len_bytes),
+        ms_bytes_of(zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes)};
     /*
      * The payload id ties the parts of a large entry together. Use the entry's index and term as
      * that id, because they identify the entry uniquely (Raft 5.3).

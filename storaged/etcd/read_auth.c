@@ -80,12 +80,12 @@ static unsigned granted_access(const struct ms_auth *state, const struct ms_auth
      */
     for (size_t i = rows.count; i > 0; i--) {
         const struct ms_auth_change *row = &rows.items[i - 1]->value;
-        const int order = ms_auth_bytes_compare(row->argument, grant->argument);
+        const int order = ms_bytes_compare(row->argument, grant->argument);
 
         if (order < 0) {
             break;
         }
-        if (order == 0 && ms_auth_bytes_compare(row->range_end, grant->range_end) == 0) {
+        if (order == 0 && ms_bytes_equal(row->range_end, grant->range_end)) {
             return row->access;
         }
     }
@@ -177,7 +177,7 @@ static int grant_role(struct reading *reading, struct ms_bytes user, struct ms_b
     const struct ms_auth_change grant = {
         .action = MS_AUTH_GRANT_ROLE, .name = auth_bytes(user), .argument = auth_bytes(role)};
 
-    if (ms_auth_bytes_compare(grant.argument, MS_AUTH_ROOT) != 0 &&
+    if (!ms_bytes_equal(grant.argument, MS_AUTH_ROOT) &&
         ms_auth_find(&reading->auth->state, MS_AUTH_ADD_ROLE, grant.argument) == NULL) {
         etcd_warn(reading->events,
                   "a role of the user \"%s\" is not converted, because the role does not exist",

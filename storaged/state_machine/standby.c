@@ -316,7 +316,7 @@ static int change_user(struct apply_step *step, const struct ms_auth_change *cha
      * invalidates the user's tokens.
      */
     if (change->action == MS_AUTH_CHANGE_PASSWORD && user != NULL &&
-        ms_auth_bytes_compare(user->value.argument, change->argument) == 0) {
+        ms_bytes_equal(user->value.argument, change->argument)) {
         return MS_OK;
     }
     return apply_auth_change(step, change);

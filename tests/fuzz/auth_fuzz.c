@@ -24,7 +24,7 @@ static void fuzz_header(const uint8_t *data, size_t size)
     struct credentials credentials;
     struct token token;
 
-    credentials_parse((struct request_text){(const char *)data, size}, &credentials);
+    credentials_parse(ms_bytes_of(data, size), &credentials);
     if (credentials.kind == CREDENTIALS_PASSWORD) {
         require(credentials.name.len_bytes <= MS_AUTH_NAME_BYTES_MAX &&
                 credentials.password.len_bytes <= MS_PASSWORD_BYTES_MAX &&

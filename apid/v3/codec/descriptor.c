@@ -60,7 +60,7 @@ static bool make_type_reference(const char *name, struct v3_arena *arena, struct
     if (text != NULL) {
         text[0] = '.';
         memcpy(text + 1, name, name_bytes);
-        *out = (struct ms_bytes){.data = (uint8_t *)text, .len_bytes = name_bytes + 1};
+        *out = ms_bytes_of(text, name_bytes + 1);
     }
     return text != NULL;
 }
@@ -68,10 +68,9 @@ static bool make_type_reference(const char *name, struct v3_arena *arena, struct
 /* Returns "package.Service" from the method's gRPC path, which is "/package.Service/Method". */
 static struct ms_bytes service_of(const struct v3_call *call)
 {
-    const char *name = call->grpc_path + 1;
+    struct ms_bytes path = ms_bytes_of_text(call->grpc_path + 1);
 
-    return (struct ms_bytes){.data = (const uint8_t *)name,
-                             .len_bytes = (size_t)(strchr(name, '/') - name)};
+    return ms_bytes_split(&path, '/');
 }
 
 static struct ms_bytes method_of(const struct v3_call *call)
@@ -85,29 +84,22 @@ static struct ms_bytes method_of(const struct v3_call *call)
  */
 static bool is_first_of_service(const struct v3_call *call)
 {
-    const struct ms_bytes service = service_of(call);
-
-    return call == v3_calls || service_of(call - 1).len_bytes != service.len_bytes ||
-           memcmp(service_of(call - 1).data, service.data, service.len_bytes) != 0;
+    return call == v3_calls || !ms_bytes_equal(service_of(call - 1), service_of(call));
 }
 
 /*
  * Returns the unqualified name of the service that the method `call` belongs to. Returns an empty
- * span if that service is not in `package`.
+ * string if that service is not in `package`.
  */
 static struct ms_bytes service_in(const struct v3_call *call, const char *package)
 {
-    const struct ms_bytes service = service_of(call);
-    const size_t skipped_bytes = strlen(package) + 1;
+    struct ms_bytes service = service_of(call);
 
-    if (service.len_bytes <= skipped_bytes ||
-        memcmp(service.data, package, skipped_bytes - 1) != 0 ||
-        service.data[skipped_bytes - 1] != '.' ||
-        memchr(service.data + skipped_bytes, '.', service.len_bytes - skipped_bytes) != NULL) {
+    if (!ms_bytes_skip(&service, package) || !ms_bytes_skip(&service, ".") ||
+        memchr(service.data, '.', service.len_bytes) != NULL) {
         return (struct ms_bytes){0};
     }
-    return (struct ms_bytes){.data = service.data + skipped_bytes,
-                             .len_bytes = service.len_bytes - skipped_bytes};
+    return service;
 }
 
 /* ---- finding files --------------------------------------------------------------------------- */
@@ -126,10 +118,9 @@ const struct v3_file *v3_file_by_name(struct ms_bytes name)
 static const struct v3_file *file_of(struct ms_bytes symbol)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {
-        const size_t package_bytes = strlen(files[i].package);
+        struct ms_bytes rest = symbol;
 
-        if (symbol.len_bytes > package_bytes && symbol.data[package_bytes] == '.' &&
-            memcmp(symbol.data, files[i].package, package_bytes) == 0) {
+        if (ms_bytes_skip(&rest, files[i].package) && ms_bytes_starts_with(rest, ".")) {
             return &files[i];
         }
     }

@@ -107,11 +107,9 @@ static struct ms_auth_request request_of(struct rpc *rpc, enum ms_auth_need need
     struct ms_auth_request request = {.need = need};
 
     if (need == MS_NEED_OWN_USER) {
-        request.name =
-            rpc_auth_bytes(((const struct v3_auth_user_get_request *)rpc->request)->name);
+        request.name = ((const struct v3_auth_user_get_request *)rpc->request)->name;
     } else if (need == MS_NEED_OWN_ROLE) {
-        request.name =
-            rpc_auth_bytes(((const struct v3_auth_role_get_request *)rpc->request)->role);
+        request.name = ((const struct v3_auth_role_get_request *)rpc->request)->role;
     } else if (watch != NULL) {
         rpc->op = (struct ms_op){.kind = MS_OP_RANGE,
                                  .range = {.key = watch->key.data,

@@ -46,16 +46,16 @@ bool decompress_may_begin(struct rpc *rpc)
 
 enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct ms_bytes *message)
 {
-    const struct request_text encoding = http_header(rpc->reply.exchange, "grpc-encoding");
+    const struct ms_bytes encoding = http_header(rpc->reply.exchange, "grpc-encoding");
     struct v3 *v3 = rpc->v3;
     size_t len_bytes;
     uint8_t *data;
     int rc;
 
-    if (encoding.data == NULL || request_text_equals(encoding, "identity")) {
+    if (encoding.data == NULL || ms_bytes_equal_text(encoding, "identity")) {
         return V3_ERROR_NOT_COMPRESSED;
     }
-    if (!request_text_equals(encoding, "gzip")) {
+    if (!ms_bytes_equal_text(encoding, "gzip")) {
         rpc->reply.send_accept_encoding = true;
         return V3_ERROR_COMPRESSED;
     }

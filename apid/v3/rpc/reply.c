@@ -47,7 +47,7 @@ static void write_frame(uint8_t dst[static REPLY_FRAME_BYTES], size_t len_bytes)
 }
 
 /*
- * Encodes a message with its gRPC prefix or JSON envelope. Returns an empty span if `alloc` fails.
+ * Encodes a message with its gRPC prefix or JSON envelope. Returns no bytes if `alloc` fails.
  */
 static struct ms_bytes write_message(const struct reply *reply, const struct envelope *envelope,
                                      const struct v3_type *type, const void *message,

@@ -60,7 +60,7 @@ struct response reply_end(const struct reply *reply, enum v3_code code, const ch
 
 /*
  * Returns the line that reports an error at the end of a JSON stream, because JSON streams have no
- * trailers. Returns an empty span for gRPC.
+ * trailers. Returns no bytes for gRPC.
  */
 struct ms_bytes reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text);
 

@@ -430,15 +430,15 @@ void rpc_stream_response(struct rpc *rpc)
 /* Reads the metadata `hasleader`. The value "if-needed" is an extension of etcd's API. */
 static void read_leader_option(struct rpc *rpc)
 {
-    struct request_text value = http_header(rpc->reply.exchange, "hasleader");
+    struct ms_bytes value = http_header(rpc->reply.exchange, "hasleader");
 
     if (value.data == NULL) {
         /* etcd's JSON gateway uses this header name. */
         value = http_header(rpc->reply.exchange, "grpc-metadata-hasleader");
     }
-    rpc->requires_leader = request_text_equals(value, "true");
+    rpc->requires_leader = ms_bytes_equal_text(value, "true");
     rpc->waits_for_leader = rpc->requires_leader ? access_election_of(rpc) == ACCESS_ELECTION_DELAYS
-                                                 : !request_text_equals(value, "if-needed");
+                                                 : !ms_bytes_equal_text(value, "if-needed");
 }
 
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
@@ -446,8 +446,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
 {
     static const struct http_stream_events events = {
         .on_body = on_body, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
-    const struct ms_bytes body = {.data = (const uint8_t *)input->body.data,
-                                  .len_bytes = input->body.len_bytes};
+    const struct ms_bytes body = input->body;
     struct http_exchange *exchange = reply->exchange;
     struct rpc *rpc = rpc_is_long_lived(reply->call) ? http_stream(exchange, sizeof(*rpc), &events)
                                                      : http_attach(exchange, sizeof(*rpc), on_gone);

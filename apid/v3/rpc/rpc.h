@@ -187,12 +187,6 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next);
  */
 struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next);
 
-/* Converts a field of a message to the type that common/auth/ uses. */
-static inline struct ms_bytes rpc_auth_bytes(struct ms_bytes span)
-{
-    return (struct ms_bytes){.data = span.data, .len_bytes = span.len_bytes};
-}
-
 /* ---- errors and streaming responses ---- */
 
 /* Ends the call with the status code and message of `error`. */

@@ -5,11 +5,6 @@
 #include "apid/v3/services/services.h"
 #include "common/base/base64.h"
 
-static struct ms_bytes span_of(struct ms_bytes bytes)
-{
-    return (struct ms_bytes){.data = bytes.data, .len_bytes = bytes.len_bytes};
-}
-
 static struct v3_response_header *current_header(struct rpc *rpc)
 {
     return rpc_header(rpc, ms_status_get(&rpc->v3->status_page->storaged.revision));
@@ -49,9 +44,8 @@ static void propose_change(struct rpc *rpc, const struct ms_auth_change *change)
 static void propose(struct rpc *rpc, enum ms_auth_action action, struct ms_bytes name,
                     struct ms_bytes argument)
 {
-    propose_change(rpc, &(struct ms_auth_change){.action = action,
-                                                 .name = rpc_auth_bytes(name),
-                                                 .argument = rpc_auth_bytes(argument)});
+    propose_change(rpc,
+                   &(struct ms_auth_change){.action = action, .name = name, .argument = argument});
 }
 
 static const struct ms_bytes nothing;
@@ -115,12 +109,11 @@ void v3_auth_role_grant_permission(struct rpc *rpc)
         rpc_reject(rpc, V3_ERROR_NO_PERMISSION);
         return;
     }
-    propose_change(rpc,
-                   &(struct ms_auth_change){.action = MS_AUTH_GRANT_PERMISSION,
-                                            .access = (unsigned)permission->perm_type + 1,
-                                            .name = rpc_auth_bytes(request->name),
-                                            .argument = rpc_auth_bytes(permission->key),
-                                            .range_end = rpc_auth_bytes(permission->range_end)});
+    propose_change(rpc, &(struct ms_auth_change){.action = MS_AUTH_GRANT_PERMISSION,
+                                                 .access = (unsigned)permission->perm_type + 1,
+                                                 .name = request->name,
+                                                 .argument = permission->key,
+                                                 .range_end = permission->range_end});
 }
 
 void v3_auth_role_revoke_permission(struct rpc *rpc)
@@ -128,9 +121,9 @@ void v3_auth_role_revoke_permission(struct rpc *rpc)
     const struct v3_auth_role_revoke_permission_request *request = rpc->request;
 
     propose_change(rpc, &(struct ms_auth_change){.action = MS_AUTH_REVOKE_PERMISSION,
-                                                 .name = rpc_auth_bytes(request->role),
-                                                 .argument = rpc_auth_bytes(request->key),
-                                                 .range_end = rpc_auth_bytes(request->range_end)});
+                                                 .name = request->role,
+                                                 .argument = request->key,
+                                                 .range_end = request->range_end});
 }
 
 /* ---- passwords ---- */
@@ -175,20 +168,19 @@ static void set_password(struct rpc *rpc, struct ms_auth_change change, struct m
         propose_with_hash(rpc, &change, hashed_password);
     } else if (password.len_bytes == 0) {
         propose_change(rpc, &change);
-    } else if (rpc->v3->uses_bcrypt && !ms_password_fits_bcrypt(rpc_auth_bytes(password))) {
+    } else if (rpc->v3->uses_bcrypt && !ms_password_fits_bcrypt(password)) {
         rpc_reject(rpc, V3_ERROR_BCRYPT_PASSWORD);
     } else if (rpc_alloc_state(rpc, sizeof(change)) != NULL &&
                (call = rpc_begin_auth_call(rpc, on_hashed)) != NULL) {
         *(struct ms_auth_change *)rpc->state = change;
-        auth_hash_password(rpc->v3->auth, call, rpc_auth_bytes(password));
+        auth_hash_password(rpc->v3->auth, call, password);
     }
 }
 
 void v3_auth_user_add(struct rpc *rpc)
 {
     const struct v3_auth_user_add_request *request = rpc->request;
-    const struct ms_auth_change change = {.action = MS_AUTH_ADD_USER,
-                                          .name = rpc_auth_bytes(request->name)};
+    const struct ms_auth_change change = {.action = MS_AUTH_ADD_USER, .name = request->name};
 
     if (request->options != NULL && request->options->no_password) {
         propose_change(rpc, &change);
@@ -200,8 +192,7 @@ void v3_auth_user_add(struct rpc *rpc)
 void v3_auth_user_change_password(struct rpc *rpc)
 {
     const struct v3_auth_user_change_password_request *request = rpc->request;
-    const struct ms_auth_change change = {.action = MS_AUTH_CHANGE_PASSWORD,
-                                          .name = rpc_auth_bytes(request->name)};
+    const struct ms_auth_change change = {.action = MS_AUTH_CHANGE_PASSWORD, .name = request->name};
 
     set_password(rpc, change, request->password, request->hashed_password);
 }
@@ -232,8 +223,7 @@ void v3_auth_authenticate(struct rpc *rpc)
             audit_set_user(rpc->origin, request->name.data, request->name.len_bytes);
         }
         call->done = on_login_done;
-        auth_login(rpc->v3->auth, call, rpc_auth_bytes(request->name),
-                   rpc_auth_bytes(request->password));
+        auth_login(rpc->v3->auth, call, request->name, request->password);
     }
 }
 
@@ -272,7 +262,7 @@ static void respond_with_names(struct rpc *rpc, struct ms_auth_rows rows)
     for (size_t i = 0; i < rows.count; i++) {
         const struct ms_auth_change *row = &rows.items[i]->value;
 
-        names[i] = span_of(row->action == MS_AUTH_GRANT_ROLE ? row->argument : row->name);
+        names[i] = row->action == MS_AUTH_GRANT_ROLE ? row->argument : row->name;
     }
     rpc_respond(rpc, &(struct v3_auth_role_list_response){.header = current_header(rpc),
                                                           .roles = {names, rows.count}});
@@ -291,7 +281,7 @@ void v3_auth_role_list(struct rpc *rpc)
 void v3_auth_user_get(struct rpc *rpc)
 {
     const struct v3_auth_user_get_request *request = rpc->request;
-    const struct ms_bytes name = rpc_auth_bytes(request->name);
+    const struct ms_bytes name = request->name;
     const struct ms_auth *state = store_auth(rpc->v3->store);
 
     if (ms_auth_find(state, MS_AUTH_ADD_USER, name) == NULL) {
@@ -304,7 +294,7 @@ void v3_auth_user_get(struct rpc *rpc)
 void v3_auth_role_get(struct rpc *rpc)
 {
     const struct v3_auth_role_get_request *request = rpc->request;
-    const struct ms_bytes name = rpc_auth_bytes(request->role);
+    const struct ms_bytes name = request->role;
     const struct ms_auth *state = store_auth(rpc->v3->store);
     struct ms_auth_rows rows = ms_auth_named(state, MS_AUTH_GRANT_PERMISSION, name);
     struct v3_permission *permissions;
@@ -321,10 +311,10 @@ void v3_auth_role_get(struct rpc *rpc)
         const struct ms_auth_change *row = &rows.items[i]->value;
 
         permissions[i] = (struct v3_permission){.perm_type = (int32_t)row->access - 1,
-                                                .key = span_of(row->argument),
-                                                .range_end = span_of(row->range_end)};
+                                                .key = row->argument,
+                                                .range_end = row->range_end};
     }
-    if (ms_auth_bytes_compare(name, MS_AUTH_ROOT) == 0) {
+    if (ms_bytes_equal(name, MS_AUTH_ROOT)) {
         /* As in etcd, the root role is shown with one permission, which covers all keys. */
         permissions[0] = (struct v3_permission){.perm_type = V3_PERMISSION_READWRITE,
                                                 .range_end = MS_BYTES_LITERAL("\0")};

@@ -22,11 +22,6 @@ struct watcher {
 
 /* ---- events ---- */
 
-static struct ms_bytes span(const uint8_t *data, size_t len_bytes)
-{
-    return (struct ms_bytes){.data = data, .len_bytes = len_bytes};
-}
-
 /* Storage for the messages that an Event message points to. */
 struct event_kvs {
     struct v3_key_value kv;
@@ -84,7 +79,7 @@ static void send_one_event(struct rpc *rpc, const struct watch_message *message,
     struct v3_event event;
 
     if (encoding != NULL) {
-        rpc_send_with_fields(rpc, response, span(encoding->data, encoding->len_bytes));
+        rpc_send_with_fields(rpc, response, ms_bytes_of(encoding->data, encoding->len_bytes));
         return;
     }
     event = convert_event(message, 0, &kvs);
@@ -258,7 +253,7 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
     const uint64_t current = watch_revision(rpc->v3->watches);
     /* As in etcd, an empty key means the key that consists of one zero byte. */
     const struct ms_bytes key =
-        request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
+        request->key.len_bytes > 0 ? request->key : ms_bytes_of(zero, sizeof(zero));
     const struct watch_request watch = {
         .range = {.key = key.data,
                   .key_bytes = key.len_bytes,

@@ -147,9 +147,8 @@ static const struct ms_auth_change *find(const struct ms_auth *auth,
     for (size_t i = 0; i < rows.count; i++) {
         const struct ms_auth_change *found = &rows.items[i]->value;
 
-        if (row->action == MS_AUTH_ADD_USER ||
-            (ms_auth_bytes_compare(found->argument, row->argument) == 0 &&
-             ms_auth_bytes_compare(found->range_end, row->range_end) == 0)) {
+        if (row->action == MS_AUTH_ADD_USER || (ms_bytes_equal(found->argument, row->argument) &&
+                                                ms_bytes_equal(found->range_end, row->range_end))) {
             /* cppcheck-suppress returnDanglingLifetime ; the row belongs to `auth` */
             return found;
         }
@@ -194,7 +193,7 @@ int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_au
 
             if (old == NULL || old->access != row.access || is_revoked_with_role(from, to, &row)) {
                 rc = visit(ctx, &row, err);
-            } else if (ms_auth_bytes_compare(old->argument, row.argument) != 0) {
+            } else if (!ms_bytes_equal(old->argument, row.argument)) {
                 row.action = MS_AUTH_CHANGE_PASSWORD;
                 rc = visit(ctx, &row, err);
             }
@@ -233,7 +232,7 @@ void copy_auth_print(const struct ms_auth_change *change)
         [MS_AUTH_REVOKE_PERMISSION] = "role revoke-permission"};
     static const char *const accesses[] = {"", " read", " write", " readwrite"};
     const struct ms_bytes zero = {(const uint8_t *)"", 1};
-    const bool is_open = ms_auth_bytes_compare(change->range_end, zero) == 0;
+    const bool is_open = ms_bytes_equal(change->range_end, zero);
 
     (void)fprintf(stderr, "%s%s%s", commands[change->action], is_open ? " --from-key" : "",
                   change->name.len_bytes > 0 ? " --" : "");

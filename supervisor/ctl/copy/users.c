@@ -114,11 +114,11 @@ static bool accepts_password(const struct pass *pass, const struct ms_auth_chang
 /* Returns the reason why a standby with authentication must not get a change, or NULL. */
 static const char *find_reason_to_skip(const struct pass *pass, const struct ms_auth_change *change)
 {
-    const bool is_login = ms_auth_bytes_compare(change->name, auth_text(pass->login)) == 0;
-    const bool is_root = ms_auth_bytes_compare(change->name, MS_AUTH_ROOT) == 0;
-    const bool demotes = change->action == MS_AUTH_DELETE_USER ||
-                         (change->action == MS_AUTH_REVOKE_ROLE &&
-                          ms_auth_bytes_compare(change->argument, MS_AUTH_ROOT) == 0);
+    const bool is_login = ms_bytes_equal(change->name, auth_text(pass->login));
+    const bool is_root = ms_bytes_equal(change->name, MS_AUTH_ROOT);
+    const bool demotes =
+        change->action == MS_AUTH_DELETE_USER ||
+        (change->action == MS_AUTH_REVOKE_ROLE && ms_bytes_equal(change->argument, MS_AUTH_ROOT));
 
     if (change->action == MS_AUTH_DISABLE || (is_root && demotes)) {
         return "authentication is disabled in the source, but stays enabled in the standby until a takeover";

@@ -7,11 +7,6 @@
 
 #include "apid/auth/credentials.h"
 
-static struct request_text text_of(const char *string)
-{
-    return (struct request_text){string, strlen(string)};
-}
-
 Test(token, any_change_invalidates_a_token)
 {
     const struct token_claims claims = {.cluster_id = 1, .key_id = 2, .user = 3, .expires_ms = 4};
@@ -22,19 +17,21 @@ Test(token, any_change_invalidates_a_token)
 
     cr_assert_eq(crypto_sign_keypair(public_key, secret_key), 0);
     token_sign(&claims, secret_key, text);
-    cr_assert(token_parse(text_of(text), &token) && token_is_signed_by(&token, public_key));
+    cr_assert(token_parse(ms_bytes_of_text(text), &token) &&
+              token_is_signed_by(&token, public_key));
     cr_assert_arr_eq(&token.claims, &claims, offsetof(struct token_claims, id));
     for (size_t i = 0; text[i] != '\0'; i++) {
         const char original = text[i];
 
-        cr_assert_not(token_parse((struct request_text){text, i}, &token), "%zu bytes", i);
+        cr_assert_not(token_parse(ms_bytes_of(text, i), &token), "%zu bytes", i);
         text[i] = original == 'A' ? 'B' : 'A';
-        cr_assert_not(token_parse(text_of(text), &token) && token_is_signed_by(&token, public_key),
+        cr_assert_not(token_parse(ms_bytes_of_text(text), &token) &&
+                          token_is_signed_by(&token, public_key),
                       "byte %zu", i);
         text[i] = original;
     }
     cr_assert_eq(crypto_sign_keypair(public_key, secret_key), 0);
-    cr_assert(token_parse(text_of(text), &token));
+    cr_assert(token_parse(ms_bytes_of_text(text), &token));
     cr_assert_not(token_is_signed_by(&token, public_key));
 }
 
@@ -44,11 +41,11 @@ Test(token, the_scheme_of_a_token_is_optional)
     struct credentials credentials;
 
     for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
-        credentials_parse(text_of(headers[i]), &credentials);
+        credentials_parse(ms_bytes_of_text(headers[i]), &credentials);
         cr_assert_eq(credentials.kind, CREDENTIALS_TOKEN);
-        cr_assert(request_text_equals(credentials.token, "abc"));
+        cr_assert(ms_bytes_equal_text(credentials.token, "abc"));
     }
-    credentials_parse((struct request_text){0}, &credentials);
+    credentials_parse((struct ms_bytes){0}, &credentials);
     cr_assert_eq(credentials.kind, CREDENTIALS_NONE);
 }
 
@@ -56,12 +53,12 @@ Test(token, a_basic_password_may_contain_colons)
 {
     struct credentials credentials;
 
-    credentials_parse(text_of("basic dTpwOnE="), &credentials); /* u:p:q */
+    credentials_parse(ms_bytes_of_text("basic dTpwOnE="), &credentials); /* u:p:q */
     cr_assert_eq(credentials.kind, CREDENTIALS_PASSWORD);
     cr_assert_eq(credentials.name.len_bytes, 1);
     cr_assert_eq(credentials.password.len_bytes, 3);
-    credentials_parse(text_of("Basic dXA="), &credentials); /* up */
+    credentials_parse(ms_bytes_of_text("Basic dXA="), &credentials); /* up */
     cr_assert_eq(credentials.kind, CREDENTIALS_MALFORMED);
-    credentials_parse(text_of("Basic !!!!"), &credentials);
+    credentials_parse(ms_bytes_of_text("Basic !!!!"), &credentials);
     cr_assert_eq(credentials.kind, CREDENTIALS_MALFORMED);
 }

@@ -109,7 +109,7 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
         is_echo_partial = input->is_partial;
         start_call(exchange, &echo_events);
         if (!input->is_partial) {
-            (void)echo(last_call, (const uint8_t *)input->body.data, input->body.len_bytes, true);
+            (void)echo(last_call, input->body.data, input->body.len_bytes, true);
         }
     } else if (is_for(input, "/count")) {
         send_next_digit(start_call(exchange, &count_events));
@@ -130,7 +130,7 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
         response.trailers = &ok_trailer;
         response.trailer_count = 1;
         if (is_for(input, "/whole")) {
-            response.body = input->is_too_large ? "too large" : input->body.data;
+            response.body = input->is_too_large ? "too large" : (const char *)input->body.data;
             response.body_bytes = input->is_too_large ? 9 : input->body.len_bytes;
             cr_assert_eq(input->timeout_ms, 3);
             cr_assert_eq(http_header(exchange, "x-word").len_bytes, 3);

@@ -18,9 +18,9 @@ struct translated {
     uint8_t scratch[32768];
 };
 
-static struct request_text text(const char *string)
+static struct ms_bytes text(const char *string)
 {
-    return (struct request_text){.data = string, .len_bytes = string != NULL ? strlen(string) : 0};
+    return ms_bytes_of(string, string != NULL ? strlen(string) : 0);
 }
 
 static struct translated *translate(const struct request_input *input)
@@ -69,8 +69,9 @@ Test(request, key_includes_the_leading_slash)
 
 Test(request, put_value_is_the_unmodified_body)
 {
-    struct request_input input = {
-        .method = text("PUT"), .target = text("/a"), .body = {.data = "v\0w", .len_bytes = 3}};
+    struct request_input input = {.method = text("PUT"),
+                                  .target = text("/a"),
+                                  .body = ms_bytes_of(.data = "v\0w", .len_bytes = 3)};
     struct translated *t = translate(&input);
 
     expect_key(t, "/a", 2);
@@ -91,8 +92,9 @@ Test(request, put_without_body_is_an_empty_value)
 Test(request, body_over_the_limit_is_too_large)
 {
     static char body[BODY_MAX + 1];
-    struct request_input input = {
-        .method = text("PUT"), .target = text("/a"), .body = {.data = body, .len_bytes = BODY_MAX}};
+    struct request_input input = {.method = text("PUT"),
+                                  .target = text("/a"),
+                                  .body = ms_bytes_of(.data = body, .len_bytes = BODY_MAX)};
 
     cr_assert_eq(translate(&input)->rc, MS_OK);
     input.body.len_bytes = BODY_MAX + 1;

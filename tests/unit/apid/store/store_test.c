@@ -278,7 +278,7 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
 static void send_first_parts(uint64_t request, const struct ms_result_writer *body)
 {
     const struct ms_store_result result = {.request = request, .code = MS_RESULT_OK};
-    const struct ms_link_chunk chunk = {body->data, body->used};
+    const struct ms_bytes chunk = ms_bytes_of(body->data, body->used);
     const struct ms_link_payload payload = {.chunks = &chunk, .count = 1, .id = {request}};
 
     cr_assert_eq(ms_link_send_long(&fixture.storaged, MS_IPC_STORE_RESULT, &result, &payload),

@@ -40,7 +40,8 @@ static void fini(struct fixture *f)
 static int send(struct fixture *f, uint64_t number, size_t len_bytes)
 {
     const struct ms_log_entries body = {.request = number};
-    const struct ms_link_chunk chunks[] = {{f->data, 5}, {f->data + 5, len_bytes - 5}};
+    const struct ms_bytes chunks[] = {ms_bytes_of(f->data, 5),
+                                      ms_bytes_of(f->data + 5, len_bytes - 5)};
     const struct ms_link_payload payload = {.chunks = chunks, .count = 2, .id = {number}};
 
     return ms_link_send_long(&f->storaged, MS_IPC_LOG_ENTRIES, &body, &payload);
@@ -118,7 +119,7 @@ Test(reassembly, payloads_of_different_types_are_independent)
     link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &storaged, &apid);
     for (size_t round = 0; received < 2; round++) {
         const size_t i = round % 2;
-        const struct ms_link_chunk chunk = {f.data + i, LONG_BYTES - i};
+        const struct ms_bytes chunk = ms_bytes_of(f.data + i, LONG_BYTES - i);
         const struct ms_link_payload payload = {.chunks = &chunk, .count = 1, .id = {1}};
         struct ms_ipc_message message;
 
@@ -128,7 +129,7 @@ Test(reassembly, payloads_of_different_types_are_independent)
             cr_assert_gt(round, 3);
             cr_assert_eq(message.type, types[i]);
             cr_assert_eq(message.payload_bytes, chunk.len_bytes);
-            cr_assert_eq(memcmp(message.payload, chunk.bytes, chunk.len_bytes), 0);
+            cr_assert_eq(memcmp(message.payload, chunk.data, chunk.len_bytes), 0);
             ms_link_release(&apid);
             received++;
         }

@@ -94,15 +94,15 @@ Test(v3_schema, fields_are_found_by_number_and_by_both_names)
 
 static const struct v3_call *by_json(const char *path)
 {
-    return v3_call_by_json(path, strlen(path));
+    return v3_call_by_json(ms_bytes_of_text(path));
 }
 
 Test(v3_schema, paths_resolve_to_calls)
 {
     const char *put = "/etcdserverpb.KV/Put";
 
-    cr_assert_eq(v3_call_by_grpc(put, strlen(put)), &v3_calls[V3_CALL_PUT]);
-    cr_assert_null(v3_call_by_grpc(put, strlen(put) - 1));
+    cr_assert_eq(v3_call_by_grpc(ms_bytes_of_text(put)), &v3_calls[V3_CALL_PUT]);
+    cr_assert_null(v3_call_by_grpc(ms_bytes_of(put, strlen(put) - 1)));
     cr_assert_eq(by_json("/v3/kv/put"), &v3_calls[V3_CALL_PUT]);
     cr_assert_eq(by_json("/v3beta/kv/put"), &v3_calls[V3_CALL_PUT]);
     cr_assert_eq(by_json("/v3alpha/kv/put"), &v3_calls[V3_CALL_PUT]);

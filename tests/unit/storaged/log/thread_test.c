@@ -153,7 +153,8 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
 {
     const struct ms_ipc_entry header = {.term = 1, .index = 1, .len_bytes = (uint32_t)len_bytes};
     const struct ms_log_append append = {.seq = 1, .first_index = 1, .count = 1};
-    const struct ms_link_chunk chunks[] = {{&header, sizeof(header)}, {data, len_bytes}};
+    const struct ms_bytes chunks[] = {ms_bytes_of(&header, sizeof(header)),
+                                      ms_bytes_of(data, len_bytes)};
     const struct ms_link_payload payload = {.chunks = chunks, .count = 2, .id = {1, 1}};
     int rc = MS_EAGAIN;
 
