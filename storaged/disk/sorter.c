@@ -236,7 +236,7 @@ static int write_records(const struct sorter *sorter, uint64_t offset, struct ms
     if (piece == NULL) {
         return out_of_memory(err);
     }
-    for (size_t i = 0; i < sorter->entry_count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < sorter->entry_count; i++) {
         const uint8_t *record = sorter->entries[i].record;
 
         memcpy(piece + piece_bytes, record, size_of(record));
@@ -247,6 +247,7 @@ static int write_records(const struct sorter *sorter, uint64_t offset, struct ms
                 !disk_io_write_back(sorter->fd, offset, piece_bytes)) {
                 rc = DISK_IO_ERROR(err, "cannot write a temporary file in %s",
                                    sorter->options.directory);
+                break;
             }
             offset += piece_bytes;
             piece_bytes = 0;
@@ -260,15 +261,17 @@ static int write_records(const struct sorter *sorter, uint64_t offset, struct ms
 static int write_run(struct sorter *sorter, struct ms_err *err)
 {
     const uint64_t start = sorter->run_count > 0 ? sorter->runs[sorter->run_count - 1].end : 0;
-    int rc = MS_OK;
+    int rc;
 
     if (sorter->run_count == RUNS_MAX) {
         rc = ms_err_set(err, MS_EFULL, 0, "there are too many items to sort");
         goto out;
-    } else if (MS_ARRAY_RESERVE(&sorter->runs, &sorter->run_capacity, sorter->run_count + 1) !=
-               MS_OK) {
-        MS_TRY_GOTO(out, out_of_memory(err));
-    } else if (sorter->fd < 0) {
+    }
+    if (MS_ARRAY_RESERVE(&sorter->runs, &sorter->run_capacity, sorter->run_count + 1) != MS_OK) {
+        rc = out_of_memory(err);
+        goto out;
+    }
+    if (sorter->fd < 0) {
         MS_TRY_GOTO(out, open_file(sorter, err));
     }
     MS_TRY_GOTO(out, check_space(sorter, start + 2 * (uint64_t)sorter->used_bytes, err));
@@ -288,15 +291,11 @@ int sorter_add(struct sorter *sorter, const struct sorter_item *item, struct ms_
     /* The entries count twice, because qsort() can allocate a copy of them. */
     const size_t entry_bytes = 2 * sorter->entry_count * sizeof(struct entry);
     uint8_t *record;
-    int rc = yield_space(sorter, err);
 
     assert(item->key_bytes + item->value_bytes <= SORTER_ITEM_BYTES_MAX);
-    if (rc == MS_OK &&
-        sorter->used_bytes + record_bytes + entry_bytes > sorter->options.memory_bytes) {
-        rc = write_run(sorter, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(yield_space(sorter, err));
+    if (sorter->used_bytes + record_bytes + entry_bytes > sorter->options.memory_bytes) {
+        MS_TRY(write_run(sorter, err));
     }
     if (MS_ARRAY_RESERVE(&sorter->entries, &sorter->entry_capacity, sorter->entry_count + 1) !=
         MS_OK) {
@@ -377,7 +376,9 @@ int sorter_rewind(struct sorter *sorter, struct ms_err *err)
         sort_buffer(sorter);
         return MS_OK;
     }
-    MS_TRY(sorter->entry_count > 0 ? write_run(sorter, err) : MS_OK);
+    if (sorter->entry_count > 0) {
+        MS_TRY(write_run(sorter, err));
+    }
     return start_merge(sorter, err);
 }
 

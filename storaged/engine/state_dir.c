@@ -72,8 +72,9 @@ int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_
 {
     struct state_location location;
 
-    MS_TRY(state_dir->is_incomplete ? state_dir_remove(state_dir, state_dir->in_use.epoch, err)
-                                    : MS_OK);
+    if (state_dir->is_incomplete) {
+        MS_TRY(state_dir_remove(state_dir, state_dir->in_use.epoch, err));
+    }
     MS_TRY(state_dir_new_epoch(state_dir, &location, err));
     state_dir->is_incomplete = false;
     state_dir->from_shutdown_copy = false;

@@ -140,20 +140,20 @@ static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct 
 {
     const uint64_t key_hash = XXH3_64bits_withSeed(key, key_bytes, SEED_KEY);
     struct hasher *hasher = ctx;
-    int rc = check_canceled(hasher, err);
 
+    MS_TRY(check_canceled(hasher, err));
     if (key_hash != hasher->key_hash) {
         end_key(hasher);
         hasher->key_hash = key_hash;
     }
-    for (size_t i = 0; i < count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < count; i++) {
         if (revs[i].revision > hasher->compact_revision) {
             add_rev(hasher, &revs[i]);
         } else {
-            rc = replace_base(hasher, &revs[i], err);
+            MS_TRY(replace_base(hasher, &revs[i], err));
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- changes ---- */

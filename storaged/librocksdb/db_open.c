@@ -263,7 +263,6 @@ static int cf_options(struct rocks *db, const struct rocks_options *options,
             : (unsigned)MIN(MAX(LEVEL0_FILE_BYTES / MAX(buffer_bytes, 1), 1), LEVEL0_SCALE_MAX);
     char levels[256];
     char text[sizeof(CF_OPTIONS) + sizeof(levels) + 384];
-    int rc;
 
     level_options(options, levels, sizeof(levels));
     (void)snprintf(text, sizeof(text),
@@ -274,15 +273,14 @@ static int cf_options(struct rocks *db, const struct rocks_options *options,
                    (unsigned long long)buffer_bytes, cf->suffix_bytes > 0 ? "0.05" : "0",
                    compression->upper, compression->last, levels, in_overlay,
                    LEVEL0_DELAY_FILES * level0_scale, LEVEL0_STOP_FILES * level0_scale);
-    rc = options_from(db, text, &created, err);
-    if (rc == MS_OK && cf->suffix_bytes > 0) {
-        rc = set_suffix(db, created, cf->suffix_bytes, err);
+    MS_TRY(options_from(db, text, &created, err));
+    if (cf->suffix_bytes > 0) {
+        const int rc = set_suffix(db, created, cf->suffix_bytes, err);
+
         if (rc != MS_OK) {
             db->lib.options_destroy(created);
+            return rc;
         }
-    }
-    if (rc != MS_OK) {
-        return rc;
     }
     /*
      * Set the table options with function calls, because an options string cannot refer to the
@@ -397,19 +395,18 @@ static int open_with_repair(struct rocks *db, const struct rocks_options *option
     int rc = open_cfs(db, options, &corruption);
 
     if (rc == MS_ECORRUPT && options->read_only) {
-        rc = rocks_torn_write_detect(options->directory, rule, &files, err);
-        if (rc == MS_OK && (files.log[0] != '\0' || files.manifest[0] != '\0')) {
+        const int detected = rocks_torn_write_detect(options->directory, rule, &files, err);
+
+        if (detected != MS_OK) {
+            rc = detected;
+        } else if (files.log[0] != '\0' || files.manifest[0] != '\0') {
             return ms_err_set(
                 err, MS_EUNAVAILABLE, 0,
                 "%s ends with a torn or corrupt write; the next startup will truncate it",
                 options->directory);
         }
-        rc = rc == MS_OK ? MS_ECORRUPT : rc;
     } else if (rc == MS_ECORRUPT) {
-        rc = rocks_torn_write_repair(options->directory, rule, &files, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(rocks_torn_write_repair(options->directory, rule, &files, err));
         rc = open_cfs(db, options, &corruption);
     }
     if (rc != MS_OK && err != NULL) {
@@ -430,19 +427,14 @@ static int open_in_overlay(struct rocks *db, const struct rocks_options *options
 {
     struct rocks_options overlay_options = *options;
     struct rocks_overlay overlay;
-    int rc = rocks_overlay_init(&overlay, options, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        overlay_options.directory = overlay.path;
-        rc = open_cfs(db, &overlay_options, err);
-        rocks_overlay_fini(&overlay);
-    }
-    return rc == MS_ECORRUPT ? MS_EIO
-                             /*
-                              * Do not report corruption. The error may be only a torn write, which
-                              * can be repaired once the disk is writable.
-                              */
-                             : rc;
+    MS_TRY(rocks_overlay_init(&overlay, options, err));
+    overlay_options.directory = overlay.path;
+    rc = open_cfs(db, &overlay_options, err);
+    rocks_overlay_fini(&overlay);
+    /* What looks like corruption may be a torn write, which is repaired on a writable disk. */
+    return rc == MS_ECORRUPT ? MS_EIO : rc;
 }
 
 /*
@@ -463,7 +455,7 @@ static int check_space(const struct rocks_options *options, struct ms_err *err)
 int rocks_open(const struct rocks_options *options, struct rocks **out, struct ms_err *err)
 {
     struct rocks *db = calloc(1, sizeof(*db));
-    int rc = MS_OK;
+    int rc;
 
     assert(options->cf_count >= 1 && options->cf_count <= ROCKS_CFS_MAX);
     if (db == NULL || (db->directory = strdup(options->directory)) == NULL) {

@@ -39,7 +39,7 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
         return ms_err_set(err, MS_EIO, errno, "cannot read directory %s", directory);
     }
     dir = ms_dir_open(AT_FDCWD, absolute);
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         char target[PATH_MAX];
         char name[PATH_MAX];
 
@@ -48,6 +48,7 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
              symlinkat(target, AT_FDCWD, name) != 0)) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", dir.name,
                             overlay->path);
+            break;
         }
     }
     return ms_dir_close(&dir, rc, directory, err);

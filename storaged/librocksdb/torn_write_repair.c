@@ -245,28 +245,31 @@ int rocks_wal_read_writes(const uint8_t *data, size_t len_bytes, rocks_wal_write
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to read a RocksDB log file");
     }
     init_crc(&log);
-    for (size_t at = 0; rc == MS_OK && at < len_bytes; at = next_record(at)) {
+    for (size_t at = 0; at < len_bytes; at = next_record(at)) {
         const size_t end = record_end(&log, at);
 
         if (end == 0 || begins_write(&log, at) == is_in_write) {
-            rc = visit(ctx, NULL, 0, err);
+            MS_TRY_GOTO(out, visit(ctx, NULL, 0, err));
             is_in_write = false;
         }
         if (end != 0 && begins_write(&log, at)) {
             is_in_write = true;
             write_bytes = 0;
         }
-        if (rc == MS_OK && is_in_write) {
+        if (is_in_write) {
             memcpy(write + write_bytes, data + at + HEADER_BYTES, end - at - HEADER_BYTES);
             write_bytes += end - at - HEADER_BYTES;
             is_in_write = data[at + 6] == RECORD_FIRST || data[at + 6] == RECORD_MIDDLE;
-            rc = is_in_write ? MS_OK : visit(ctx, write, write_bytes, err);
+            if (!is_in_write) {
+                MS_TRY_GOTO(out, visit(ctx, write, write_bytes, err));
+            }
         }
         at = end != 0 ? end : resume_after(&log, at);
     }
-    if (rc == MS_OK && is_in_write) {
+    if (is_in_write) {
         rc = visit(ctx, NULL, 0, err);
     }
+out:
     free(write);
     return rc;
 }
@@ -291,7 +294,7 @@ static int list_logs(int dir_fd, struct log_files *files, struct ms_err *err)
     struct ms_dir dir = ms_dir_open(dir_fd, ".");
     int rc = MS_OK;
 
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         const uint64_t number = strtoull(dir.name, NULL, 10);
         char name[NAME_BYTES];
         struct stat st;
@@ -303,14 +306,28 @@ static int list_logs(int dir_fd, struct log_files *files, struct ms_err *err)
         }
         if (MS_ARRAY_RESERVE(&files->numbers, &files->capacity, files->count + 1) != MS_OK) {
             rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to list RocksDB's files");
-        } else {
-            files->numbers[files->count++] = number;
+            break;
         }
+        files->numbers[files->count++] = number;
     }
     if (files->count > 0) {
         qsort(files->numbers, files->count, sizeof(*files->numbers), ms_array_compare_u64);
     }
     return ms_dir_close(&dir, rc, "of the database", err);
+}
+
+static int visit_file(int dir_fd, uint64_t number, rocks_wal_file_visit *visit, void *ctx,
+                      struct ms_err *err)
+{
+    struct disk_content content;
+    char name[NAME_BYTES];
+    int rc;
+
+    log_name(number, name);
+    MS_TRY(disk_io_read_readable(dir_fd, name, UINT64_MAX, &content, err));
+    rc = visit(ctx, name, &content, err);
+    free(content.data);
+    return rc;
 }
 
 int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, void *ctx,
@@ -323,18 +340,11 @@ int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, voi
     if (dir_fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
     }
-    rc = list_logs(dir_fd, &files, err);
-    for (size_t i = 0; rc == MS_OK && i < files.count; i++) {
-        struct disk_content content;
-        char name[NAME_BYTES];
-
-        log_name(files.numbers[i], name);
-        rc = disk_io_read_readable(dir_fd, name, UINT64_MAX, &content, err);
-        if (rc == MS_OK) {
-            rc = visit(ctx, name, &content, err);
-            free(content.data);
-        }
+    MS_TRY_GOTO(out, list_logs(dir_fd, &files, err));
+    for (size_t i = 0; i < files.count; i++) {
+        MS_TRY_GOTO(out, visit_file(dir_fd, files.numbers[i], visit, ctx, err));
     }
+out:
     free(files.numbers);
     (void)close(dir_fd);
     return rc;

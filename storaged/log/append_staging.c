@@ -98,7 +98,9 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
     for (;;) {
         const struct ms_hard_state *hard_state;
 
-        MS_TRY(staging->has_chunk ? MS_OK : decode_chunk(staging));
+        if (!staging->has_chunk) {
+            MS_TRY(decode_chunk(staging));
+        }
         MS_TRY(require_versions(staging, err));
         if (staging->chunk_count > 0) {
             const struct log_entry *first = &staging->chunk[0];
@@ -122,6 +124,16 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
     }
 }
 
+static int install_snapshot(struct append_staging *staging, struct log_store *store,
+                            const struct log_store_install *install, struct ms_err *err)
+{
+    const struct ms_log_position position = {.term = install->term, .index = install->index};
+
+    MS_TRY(log_mark_prepare(staging->mark, position, err));
+    log_mark_set_conf(staging->mark, staging->self, install->conf, install->conf_bytes);
+    return log_store_install(store, install, err);
+}
+
 static int stage_snapshot(struct append_staging *staging, struct log_store *store,
                           struct ms_err *err)
 {
@@ -138,12 +150,7 @@ static int stage_snapshot(struct append_staging *staging, struct log_store *stor
         !staging->claim(staging->ctx, snapshot->index, snapshot->term)) {
         return MS_EPROTO;
     }
-    rc = log_mark_prepare(
-        staging->mark, (struct ms_log_position){.term = install.term, .index = install.index}, err);
-    if (rc == MS_OK) {
-        log_mark_set_conf(staging->mark, staging->self, install.conf, install.conf_bytes);
-        rc = log_store_install(store, &install, err);
-    }
+    rc = install_snapshot(staging, store, &install, err);
     switch (rc) {
     case MS_EBUSY:
         return MS_EAGAIN;

@@ -117,21 +117,40 @@ static int load_loss(struct log_mark *mark, int dir_fd, uint64_t data_id, struct
     struct log_mark_record *record = &mark->record;
     struct disk_content content = {0};
     struct log_mark_record copy;
-    int rc = disk_io_read_readable(dir_fd, LOSS_NAME, LOG_MARK_RECORD_BYTES, &content, err);
-    const bool is_valid = rc == MS_OK && content.len_bytes == LOG_MARK_RECORD_BYTES &&
-                          log_mark_decode(content.data, &copy);
+    bool is_valid;
 
+    MS_TRY(disk_io_read_readable(dir_fd, LOSS_NAME, LOG_MARK_RECORD_BYTES, &content, err));
+    is_valid = content.len_bytes == LOG_MARK_RECORD_BYTES && log_mark_decode(content.data, &copy);
+    free(content.data);
     if (is_valid && (data_id == 0 || copy.data_id == data_id)) {
         record->loss.end = ms_log_position_max(record->loss.end, copy.loss.end);
         record->loss.uncertain_term = MAX(record->loss.uncertain_term, copy.loss.uncertain_term);
         record->generation = MAX(record->generation, copy.generation);
-    } else if (rc == MS_OK && !mark->is_known && !is_valid) {
-        rc = ms_err_set(err, MS_EIO, 0,
-                        "cannot read %s/" NAME " or " LOSS_NAME
-                        "; if that persists, replace this member",
-                        mark->node_dir);
+    } else if (!mark->is_known && !is_valid) {
+        return ms_err_set(err, MS_EIO, 0,
+                          "cannot read %s/" NAME " or " LOSS_NAME
+                          "; if that persists, replace this member",
+                          mark->node_dir);
     }
+    return MS_OK;
+}
+
+/* Reads the mark and the copy of its loss. If a file is missing, cause->sys_errno is ENOENT. */
+static int load_files(struct log_mark *mark, uint64_t data_id, struct ms_err *cause)
+{
+    struct disk_content content = {0};
+    int dir_fd = -1;
+    int rc;
+
+    MS_TRY(open_node_dir(mark, &dir_fd, cause));
+    rc = disk_io_read_readable(dir_fd, NAME, SLOTS * DISK_BLOCK_BYTES, &content, cause);
+    mark->exists = rc == MS_OK;
+    choose_slot(mark, &content, data_id);
     free(content.data);
+    if (rc == MS_OK || cause->sys_errno == ENOENT) {
+        rc = load_loss(mark, dir_fd, data_id, cause);
+    }
+    ms_file_close(dir_fd);
     return rc;
 }
 
@@ -139,20 +158,8 @@ int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, 
 {
     struct log_mark mark = {.record.data_id = data_id, .node_dir = node_dir, .fd = -1};
     struct ms_err cause = {.status = MS_OK};
-    struct disk_content content = {0};
-    int dir_fd = -1;
-    int rc = open_node_dir(&mark, &dir_fd, &cause);
+    const int rc = load_files(&mark, data_id, &cause);
 
-    if (rc == MS_OK) {
-        rc = disk_io_read_readable(dir_fd, NAME, SLOTS * DISK_BLOCK_BYTES, &content, &cause);
-    }
-    mark.exists = rc == MS_OK;
-    choose_slot(&mark, &content, data_id);
-    free(content.data);
-    if (dir_fd >= 0 && (rc == MS_OK || cause.sys_errno == ENOENT)) {
-        rc = load_loss(&mark, dir_fd, data_id, &cause);
-    }
-    ms_file_close(dir_fd);
     if (rc != MS_OK && cause.sys_errno != ENOENT) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     }
@@ -234,11 +241,9 @@ int log_mark_sync(struct log_mark *mark, struct ms_err *err)
     const bool has_loss = mark->record.loss.end.index != 0;
     const bool was_open = mark->fd >= 0;
     int dir_fd = -1;
-    int rc = open_node_dir(mark, &dir_fd, err);
+    int rc = MS_OK;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(open_node_dir(mark, &dir_fd, err));
     if ((!has_loss && !remove_loss(dir_fd)) || !write_mark(mark, dir_fd) ||
         (has_loss && !write_loss(mark, dir_fd)) || fsync(dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot write %s/" NAME, mark->node_dir);

@@ -213,26 +213,24 @@ int log_salvage_run(const struct log_salvage_options *options, struct log_salvag
      * Go around the sources until each has seen the final log. A source is used only if it makes
      * the log more up to date, or knows more of it to be committed.
      */
-    for (size_t at = 0, unchanged = 0; rc == MS_OK && unchanged < count; at = (at + 1) % count) {
+    for (size_t at = 0, unchanged = 0; unchanged < count; at = (at + 1) % count) {
         const struct log_salvage_result *now = &salvage.result;
         struct log_salvage_result trial = {0};
 
-        rc = try_source(&salvage, &sources[at], &trial, err);
-        if (rc != MS_OK) {
-            break;
-        }
+        MS_TRY_GOTO(out, try_source(&salvage, &sources[at], &trial, err));
         summarize(&summary, &trial);
         if (ms_log_position_before(now->end, trial.end) ||
             (!ms_log_position_before(trial.end, now->end) &&
              trial.hard_state.commit > now->hard_state.commit)) {
-            rc = read_source(&salvage, &sources[at], err);
+            MS_TRY_GOTO(out, read_source(&salvage, &sources[at], err));
             unchanged = 0;
         }
         unchanged++;
     }
-    if (rc == MS_OK && options->target != NULL) {
+    if (options->target != NULL) {
         rc = log_salvage_sync(options->target, err);
     }
+out:
     *out = summary;
     out->end = salvage.result.end;
     out->hard_state.commit = salvage.result.hard_state.commit;

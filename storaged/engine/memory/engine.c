@@ -91,6 +91,16 @@ static int recover_last_commit(MDB_env *env, struct ms_err *err)
 
 static const struct engine_ops memory_ops;
 
+/* Returns an LMDB error code. The caller closes *env even after a failure. */
+static int create_env(const char *directory, uint64_t map_bytes, MDB_env **env)
+{
+    MS_TRY(mdb_env_create(env));
+    MS_TRY(mdb_env_set_maxdbs(*env, MS_MEMDB_DBS));
+    MS_TRY(mdb_env_set_maxreaders(*env, MS_MEMDB_READERS_MAX));
+    MS_TRY(mdb_env_set_mapsize(*env, map_bytes));
+    return mdb_env_open(*env, directory, ENV_FLAGS, 0600);
+}
+
 static int open_env(const char *directory, uint64_t limit_bytes, bool create, struct engine **out,
                     struct ms_err *err)
 {
@@ -103,54 +113,29 @@ static int open_env(const char *directory, uint64_t limit_bytes, bool create, st
         return ms_err_set(err, MS_ENOMEM, 0, "memory engine: out of memory");
     }
     engine->base.ops = &memory_ops;
-    code = mdb_env_create(&engine->env);
-    if (code == MDB_SUCCESS) {
-        code = mdb_env_set_maxdbs(engine->env, MS_MEMDB_DBS);
-    }
-    if (code == MDB_SUCCESS) {
-        code = mdb_env_set_maxreaders(engine->env, MS_MEMDB_READERS_MAX);
-    }
-    if (code == MDB_SUCCESS) {
-        code = mdb_env_set_mapsize(engine->env, map_bytes);
-    }
-    if (code == MDB_SUCCESS) {
-        code = mdb_env_open(engine->env, directory, ENV_FLAGS, 0600);
-    }
+    code = create_env(directory, map_bytes, &engine->env);
     if (code != MDB_SUCCESS) {
         rc = ms_err_set(err, ms_memdb_status(code), 0, "memory engine: cannot open %s: %s",
                         directory, mdb_strerror(code));
-        goto out;
+        goto fail;
     }
-    rc = memory_space_init(&engine->space, engine->env, limit_bytes, map_bytes, err);
-    if (rc == MS_OK) {
-        rc = create ? create_store(engine->env, err) : recover_last_commit(engine->env, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_memdb_attach(engine->env, &engine->db, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_memdb_read_create(engine->db, &engine->read, err);
-    }
-    if (rc == MS_OK) {
-        rc = memory_begin_read(engine, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_memdb_load_meta(engine->db, ms_memdb_read_txn(engine->read), &engine->meta);
-        memory_end_read(engine);
-    }
-    if (rc == MS_OK) {
-        rc = memory_space_measure(&engine->space, err);
-    }
+    MS_TRY_GOTO(fail, memory_space_init(&engine->space, engine->env, limit_bytes, map_bytes, err));
+    MS_TRY_GOTO(fail,
+                create ? create_store(engine->env, err) : recover_last_commit(engine->env, err));
+    MS_TRY_GOTO(fail, ms_memdb_attach(engine->env, &engine->db, err));
+    MS_TRY_GOTO(fail, ms_memdb_read_create(engine->db, &engine->read, err));
+    MS_TRY_GOTO(fail, memory_begin_read(engine, err));
+    rc = ms_memdb_load_meta(engine->db, ms_memdb_read_txn(engine->read), &engine->meta);
+    memory_end_read(engine);
     if (rc != MS_OK) {
-        goto out;
+        goto fail;
     }
+    MS_TRY_GOTO(fail, memory_space_measure(&engine->space, err));
     *out = &engine->base;
-    engine = NULL;
+    return MS_OK;
 
-out:
-    if (engine != NULL) {
-        memory_ops.close(&engine->base);
-    }
+fail:
+    memory_ops.close(&engine->base);
     return rc;
 }
 
@@ -349,11 +334,9 @@ static int memory_get(struct engine *base, const uint8_t *key, size_t key_bytes,
                       struct ms_kv *out, struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int rc = memory_begin_read(engine, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_begin_read(engine, err));
     rc = ms_memdb_get(engine->read, key, key_bytes, revision, out);
     return rc == MS_OK ? MS_OK
                        : ms_err_set(err, rc, 0, "memory engine: cannot read a key at revision %llu",
@@ -365,11 +348,9 @@ static int memory_range(struct engine *base, const struct ms_scan *range,
                         struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int rc = memory_begin_read(engine, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_begin_read(engine, err));
     rc = ms_memdb_walk(engine->read, range, visit, ctx);
     memory_end_read(engine);
     return rc == MS_OK
@@ -395,11 +376,9 @@ static int memory_history(struct engine *base, const struct ms_history_pos *from
                           struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int rc = memory_begin_read(engine, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(memory_begin_read(engine, err));
     rc = ms_memdb_history(engine->read, from, visit, ctx);
     memory_end_read(engine);
     return rc == MS_OK

@@ -22,6 +22,8 @@
 #include "storaged/engine/engine.h"
 #include "storaged/engine/memory/space.h"
 
+_Static_assert(MDB_SUCCESS == MS_OK, "MS_TRY() must also work for LMDB's error codes");
+
 #define MEMORY_CONF_KEY "conf"
 
 /* State of a snapshot installation in progress. */

@@ -169,16 +169,13 @@ int shutdown_copy_write(const char *path, const struct shutdown_copy_source *sou
     if (copy.to < 0) {
         return DISK_IO_ERROR(err, "cannot create %s", path);
     }
-    rc = check_space(copy.to, source->len_bytes, err);
-    if (rc == MS_OK) {
-        rc = copy_all(&copy, &header.checksum, err);
+    MS_TRY_GOTO(out, check_space(copy.to, source->len_bytes, err));
+    MS_TRY_GOTO(out, copy_all(&copy, &header.checksum, err));
+    encode(&header, encoded);
+    if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
+        rc = DISK_IO_ERROR(err, "cannot write %s", path);
     }
-    if (rc == MS_OK) {
-        encode(&header, encoded);
-        if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
-            rc = DISK_IO_ERROR(err, "cannot write %s", path);
-        }
-    }
+out:
     (void)close(copy.to);
     if (rc != MS_OK) {
         /*
@@ -236,12 +233,13 @@ static int copy_verified(int from, const struct header *header, int to, struct m
     const struct copy copy = {
         .from = from, .from_at = CONTENT_AT, .to = to, .len_bytes = header->len_bytes};
     uint64_t checksum = 0;
-    const int rc = copy_all(&copy, &checksum, err);
 
-    return rc == MS_OK && checksum != header->checksum
-               ? ms_err_set(err, MS_ECORRUPT, 0,
-                            "the shutdown checkpoint is corrupt: checksum mismatch")
-               : rc;
+    MS_TRY(copy_all(&copy, &checksum, err));
+    if (checksum != header->checksum) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the shutdown checkpoint is corrupt: checksum mismatch");
+    }
+    return MS_OK;
 }
 
 /*

@@ -71,20 +71,26 @@ int memory_walk_records(const struct ms_memdb *db, MDB_txn *txn,
         return memory_fail(code, "cannot read the metadata records", err);
     }
     code = mdb_cursor_get(cursor, &key, &value, range->from_bytes > 0 ? MDB_SET_RANGE : MDB_FIRST);
-    while (code == MDB_SUCCESS && rc == MS_OK) {
+    while (code == MDB_SUCCESS) {
         if (key.mv_size < prefix_bytes ||
             (prefix_bytes > 0 && memcmp(key.mv_data, range->from, prefix_bytes) != 0)) {
-            code = MDB_NOTFOUND;
-            break;
+            goto out;
         }
-        rc = visit(ctx, key.mv_data, key.mv_size, value.mv_data, value.mv_size, err);
+        MS_TRY_GOTO(out, visit(ctx, key.mv_data, key.mv_size, value.mv_data, value.mv_size, err));
         code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
     }
-    if (rc == MS_OK && code != MDB_NOTFOUND) {
+    if (code != MDB_NOTFOUND) {
         rc = memory_fail(code, "cannot read the metadata records", err);
     }
+out:
     mdb_cursor_close(cursor);
     return rc;
+}
+
+static int begin_read_view(struct engine_snapshot *snapshot)
+{
+    MS_TRY(ms_memdb_read_begin(snapshot->read));
+    return ms_memdb_read_meta(snapshot->read, &snapshot->info.meta);
 }
 
 int memory_snapshot_begin(struct engine *base, struct engine_snapshot **out, struct ms_err *err)
@@ -99,35 +105,22 @@ int memory_snapshot_begin(struct engine *base, struct engine_snapshot **out, str
     }
     snapshot->engine = engine;
     snapshot->info.compacted_to = engine->meta.compacted_to;
-    rc = version_record_load(base, &snapshot->info.cluster_version, err);
-    if (rc == MS_OK) {
-        rc = ms_memdb_read_create(engine->db, &snapshot->read, err);
-    }
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc = ms_memdb_read_begin(snapshot->read);
-    if (rc == MS_OK) {
-        rc = ms_memdb_read_meta(snapshot->read, &snapshot->info.meta);
-    }
+    MS_TRY_GOTO(fail, version_record_load(base, &snapshot->info.cluster_version, err));
+    MS_TRY_GOTO(fail, ms_memdb_read_create(engine->db, &snapshot->read, err));
+    rc = begin_read_view(snapshot);
     if (rc != MS_OK) {
         (void)ms_err_set(err, rc, 0, "memory engine: cannot begin a snapshot");
-        goto out;
+        goto fail;
     }
-    rc = memory_read_conf(engine->db, ms_memdb_read_txn(snapshot->read), snapshot->info.conf,
-                          &snapshot->info.conf_bytes, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(fail, memory_read_conf(engine->db, ms_memdb_read_txn(snapshot->read),
+                                       snapshot->info.conf, &snapshot->info.conf_bytes, err));
     engine->snapshots++;
     *out = snapshot;
-    snapshot = NULL;
+    return MS_OK;
 
-out:
-    if (snapshot != NULL) {
-        ms_memdb_read_destroy(snapshot->read);
-        free(snapshot);
-    }
+fail:
+    ms_memdb_read_destroy(snapshot->read);
+    free(snapshot);
     return rc;
 }
 
@@ -146,15 +139,17 @@ void memory_snapshot_end(struct engine *base, struct engine_snapshot *snapshot)
     free(snapshot);
 }
 
+static int restart_read(struct ms_memdb_read *read)
+{
+    ms_memdb_read_end(read);
+    MS_TRY(ms_memdb_read_begin(read));
+    return ms_memdb_read_cursors(read) != NULL ? MS_OK : MS_ECORRUPT;
+}
+
 static int renew_read_view(struct engine_snapshot *snapshot, struct ms_err *err)
 {
-    int rc;
+    const int rc = restart_read(snapshot->read);
 
-    ms_memdb_read_end(snapshot->read);
-    rc = ms_memdb_read_begin(snapshot->read);
-    if (rc == MS_OK && ms_memdb_read_cursors(snapshot->read) == NULL) {
-        rc = MS_ECORRUPT;
-    }
     return rc == MS_OK ? MS_OK
                        : ms_err_set(err, rc, 0,
                                     "memory engine: cannot renew the snapshot's read transaction");
@@ -207,32 +202,27 @@ static int export_keys(struct engine_snapshot *snapshot, const struct engine_sin
     struct ms_memdb_walker walker;
     uint8_t last[MS_KEY_BYTES_MAX];
     size_t items = 0;
-    int rc;
+    int found;
 
     ms_memdb_walker_init(&walker, ms_memdb_read_cursors(snapshot->read));
-    rc = ms_memdb_walker_seek(&walker, NULL, 0, false);
-    while (rc == MS_OK) {
+    found = ms_memdb_walker_seek(&walker, NULL, 0, false);
+    while (found == MS_OK) {
         size_t count = 0;
 
-        rc = export_revs(snapshot, &walker, sink, &count, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(export_revs(snapshot, &walker, sink, &count, err));
         items += count + 1;
         if (items < SLICE_ITEMS) {
-            rc = ms_memdb_walker_next(&walker);
+            found = ms_memdb_walker_next(&walker);
             continue;
         }
         items = 0;
         memcpy(last, walker.key, walker.key_bytes);
-        rc = renew_read_view(snapshot, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
-        rc = ms_memdb_walker_seek(&walker, last, walker.key_bytes, true);
+        MS_TRY(renew_read_view(snapshot, err));
+        found = ms_memdb_walker_seek(&walker, last, walker.key_bytes, true);
     }
-    return rc == MS_ENOENT ? MS_OK
-                           : ms_err_set(err, rc, 0, "memory engine: cannot iterate over the keys");
+    return found == MS_ENOENT
+               ? MS_OK
+               : ms_err_set(err, found, 0, "memory engine: cannot iterate over the keys");
 }
 
 static int export_change(const struct engine_snapshot *snapshot, const MDB_val *key,

@@ -102,6 +102,13 @@ static void close_all(struct memory_state_dir *dir)
     }
 }
 
+/* Returns MS_EAGAIN if the directory was removed before it could be locked. */
+static int try_lock(struct memory_state_dir *dir, struct ms_err *err)
+{
+    MS_TRY(ms_memdb_dirs_open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err));
+    return state_files_lock_owner(dir->base.dir_fd, O_CREAT, &dir->owner_fd, err);
+}
+
 static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
 {
     int rc = MS_EAGAIN;
@@ -112,10 +119,7 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
         if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
             return DISK_IO_ERROR(err, "cannot create directory %s", dir->base.directory);
         }
-        rc = ms_memdb_dirs_open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
-        if (rc == MS_OK) {
-            rc = state_files_lock_owner(dir->base.dir_fd, O_CREAT, &dir->owner_fd, err);
-        }
+        rc = try_lock(dir, err);
     }
     if (rc != MS_OK) {
         return rc == MS_EAGAIN ? MS_EIO : rc;
@@ -204,6 +208,21 @@ static const char *fallback_reason_for(int rc, int sys_errno)
     return rc == MS_ENOSPC ? not_enough_space : NULL;
 }
 
+/* Locks the directory, and empties it unless it holds a valid state of the `expected` owner. */
+static int claim_directory(struct memory_state_dir *dir,
+                           const struct memory_state_dir_options *options, const char *expected,
+                           struct ms_err *err)
+{
+    MS_TRY(open_and_lock(dir, err));
+    MS_TRY(state_epochs_scan(dir->base.dir_fd, false, 0, &dir->base.in_use.epoch, err));
+    MS_TRY(find_invalid_reason(dir, options, expected, &dir->invalid_reason, err));
+    if (dir->invalid_reason == NULL) {
+        return MS_OK;
+    }
+    dir->base.in_use.epoch = 0;
+    return reset_directory(dir, expected, err);
+}
+
 /*
  * Opens, locks and validates the state directory in `parent`. If `parent` is unusable and the
  * caller should try another location, sets *unusable_reason to the reason.
@@ -215,11 +234,9 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     struct ms_err local_err = {0};
     uint64_t occupied;
     uint64_t available;
-    int rc = state_files_owner_text(options, expected, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(state_files_owner_text(options, expected, err));
     *unusable_reason = NULL;
     /*
      * If the caller passed no err, use a local one. err->sys_errno is needed to decide whether to
@@ -237,17 +254,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
         }
         return ms_err_set(err, MS_EIO, errno, "cannot open memory directory %s", parent);
     }
-    rc = open_and_lock(dir, err);
-    if (rc == MS_OK) {
-        rc = state_epochs_scan(dir->base.dir_fd, false, 0, &dir->base.in_use.epoch, err);
-    }
-    if (rc == MS_OK) {
-        rc = find_invalid_reason(dir, options, expected, &dir->invalid_reason, err);
-    }
-    if (rc == MS_OK && dir->invalid_reason != NULL) {
-        rc = reset_directory(dir, expected, err);
-        dir->base.in_use.epoch = 0;
-    }
+    rc = claim_directory(dir, options, expected, err);
     if (rc != MS_OK) {
         *unusable_reason = fallback_reason_for(rc, err->sys_errno);
         return rc;
@@ -348,12 +355,11 @@ static int open_engine(const struct state_dir *base, const char *path, bool crea
 {
     struct memory_state_dir *dir = (struct memory_state_dir *)base;
     struct engine *engine = NULL;
-    int rc =
-        (create ? memory_engine_create : memory_engine_open)(path, dir->limit_bytes, &engine, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = state_files_share_lock(base->dir_fd, strrchr(path, '/') + 1, err);
-    }
+    MS_TRY(
+        (create ? memory_engine_create : memory_engine_open)(path, dir->limit_bytes, &engine, err));
+    rc = state_files_share_lock(base->dir_fd, strrchr(path, '/') + 1, err);
     if (rc != MS_OK) {
         engine_close(engine);
         return rc;
@@ -420,32 +426,23 @@ static int open_checkpoint(struct memory_state_dir *dir, struct engine **out,
                            const char **invalid_reason, struct ms_err *err)
 {
     struct state_location location;
-    int rc;
 
     if (dir->checkpoint_is_suspect || access(dir->checkpoint_path, F_OK) != 0) {
         return MS_OK;
     }
     /* Discard the existing state, which is unusable, to free its space. */
     dir->base.in_use.epoch = 0;
-    rc = state_dir_remove_unused(&dir->base, err);
-    if (rc == MS_OK) {
-        rc = state_dir_new_epoch(&dir->base, &location, err);
+    MS_TRY(state_dir_remove_unused(&dir->base, err));
+    MS_TRY(state_dir_new_epoch(&dir->base, &location, err));
+    if (shutdown_copy_read(dir->checkpoint_path, dir->data_id, location.path, err) != MS_OK ||
+        open_engine(&dir->base, location.path, false, out, err) != MS_OK) {
+        *out = NULL;
+        *invalid_reason = "the shutdown checkpoint could not be loaded";
+        return state_dir_remove(&dir->base, location.epoch, err);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = shutdown_copy_read(dir->checkpoint_path, dir->data_id, location.path, err);
-    if (rc == MS_OK) {
-        rc = open_engine(&dir->base, location.path, false, out, err);
-    }
-    if (rc == MS_OK) {
-        dir->base.from_shutdown_copy = true;
-        (void)state_dir_switch(&dir->base, &location);
-        return MS_OK;
-    }
-    *out = NULL;
-    *invalid_reason = "the shutdown checkpoint could not be loaded";
-    return state_dir_remove(&dir->base, location.epoch, err);
+    dir->base.from_shutdown_copy = true;
+    (void)state_dir_switch(&dir->base, &location);
+    return MS_OK;
 }
 
 static int memory_state_dir_open_existing(struct state_dir *base, struct engine **out,
@@ -476,6 +473,14 @@ static const struct state_dir_ops memory_state_dir_ops = {
     .shared = true,
 };
 
+static int open_in_memory(struct memory_state_dir *dir,
+                          const struct memory_state_dir_options *options,
+                          const char **unusable_reason, struct ms_err *err)
+{
+    MS_TRY(open_in(dir, options, options->memory_dir, unusable_reason, err));
+    return settle_in_memory(dir, options, unusable_reason);
+}
+
 int memory_state_dir_open(const struct memory_state_dir_options *options, struct state_dir **out,
                           struct ms_err *err)
 {
@@ -498,10 +503,7 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
                    "%s/" NODE_DIR_MEMORY "/" OWNER_FILE, options->node_dir);
     dir->base.dir_fd = dir->parent_fd = dir->owner_fd = dir->marker_fd = -1;
     ms_memdb_dirs_name(options->node_dir, dir->name);
-    rc = open_in(dir, options, options->memory_dir, &unusable_reason, err);
-    if (rc == MS_OK) {
-        rc = settle_in_memory(dir, options, &unusable_reason);
-    }
+    rc = open_in_memory(dir, options, &unusable_reason, err);
     if (rc != MS_OK && unusable_reason != NULL) {
         close_all(dir);
         dir->fallback_reason = unusable_reason;
@@ -509,16 +511,19 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
         (void)snprintf(dir->name, sizeof(dir->name), NODE_DIR_MEMORY);
         rc = open_in(dir, options, options->node_dir, &unusable_reason, err);
     }
-    if (rc == MS_OK && dir->base.in_use.epoch != 0) {
-        state_dir_use(&dir->base, dir->base.in_use.epoch);
-        rc = state_dir_remove_unused(&dir->base, err);
-    }
     if (rc != MS_OK) {
-        close_state_dir(dir);
-        return rc;
+        goto fail;
+    }
+    if (dir->base.in_use.epoch != 0) {
+        state_dir_use(&dir->base, dir->base.in_use.epoch);
+        MS_TRY_GOTO(fail, state_dir_remove_unused(&dir->base, err));
     }
     *out = &dir->base;
     return MS_OK;
+
+fail:
+    close_state_dir(dir);
+    return rc;
 }
 
 void memory_state_dir_remove_leftovers(const char *memory_dir, const char *node_dir)

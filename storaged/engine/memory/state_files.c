@@ -97,11 +97,12 @@ static int remove_unused_locks(int dir_fd, struct ms_err *err)
     if (locks.error == ENOENT) {
         return MS_OK;
     }
-    while (rc == MS_OK && ms_dir_next(&locks)) {
+    while (ms_dir_next(&locks)) {
         if (faccessat(dir_fd, locks.name, F_OK, 0) != 0 && errno == ENOENT &&
             unlinkat(locks.fd, locks.name, 0) != 0 && errno != ENOENT) {
             rc = ms_err_set(err, MS_EIO, errno, "memory directory: cannot remove lock file %s",
                             locks.name);
+            break;
         }
     }
     return ms_dir_close(&locks, rc, "of the memory engine's lock files", err);

@@ -43,6 +43,20 @@ void memory_abort(struct memory_engine *engine)
     engine->cursors = (struct ms_memdb_cursors){0};
 }
 
+/* Begins the write transaction and opens its cursors. Returns an LMDB error code. */
+static int open_txn(struct memory_engine *engine)
+{
+    const int code = mdb_txn_begin(engine->env, NULL, 0, &engine->txn);
+
+    ms_memdb_fence(engine->env);
+    if (code != MDB_SUCCESS) {
+        return code;
+    }
+    MS_TRY(mdb_cursor_open(engine->txn, engine->db->index, &engine->cursors.index));
+    MS_TRY(mdb_cursor_open(engine->txn, engine->db->branches, &engine->cursors.branches));
+    return mdb_cursor_open(engine->txn, engine->db->history, &engine->cursors.history);
+}
+
 int memory_begin(struct memory_engine *engine, uint64_t need_bytes, struct ms_err *err)
 {
     int code;
@@ -50,17 +64,7 @@ int memory_begin(struct memory_engine *engine, uint64_t need_bytes, struct ms_er
     assert(engine->txn == NULL);
     memory_end_read(engine);
     MS_TRY(memory_space_ensure(&engine->space, need_bytes, err));
-    code = mdb_txn_begin(engine->env, NULL, 0, &engine->txn);
-    ms_memdb_fence(engine->env);
-    if (code == MDB_SUCCESS) {
-        code = mdb_cursor_open(engine->txn, engine->db->index, &engine->cursors.index);
-    }
-    if (code == MDB_SUCCESS) {
-        code = mdb_cursor_open(engine->txn, engine->db->branches, &engine->cursors.branches);
-    }
-    if (code == MDB_SUCCESS) {
-        code = mdb_cursor_open(engine->txn, engine->db->history, &engine->cursors.history);
-    }
+    code = open_txn(engine);
     if (code != MDB_SUCCESS) {
         memory_abort(engine);
         return memory_fail(code, "cannot begin a write transaction", err);

@@ -41,25 +41,27 @@ static int find_revs(struct memory_engine *engine, const uint8_t *key, size_t ke
                                                                                     : MS_ENOENT;
 }
 
+/* Loads the newest version of a key. Returns MS_ENOENT if there is none, or it is a tombstone. */
+static int load_newest(struct memory_engine *engine, const uint8_t *key, size_t key_bytes,
+                       struct ms_kv *out)
+{
+    struct ms_memdb_rev rev;
+    MDB_cursor *at;
+
+    MS_TRY(find_revs(engine, key, key_bytes, &at));
+    MS_TRY(ms_memdb_rev_at(at, 0, &rev));
+    return rev.tombstone ? MS_ENOENT
+                         : ms_memdb_load_change(&engine->cursors, &rev, key, key_bytes, out);
+}
+
 int memory_find(struct engine *base, const uint8_t *key, size_t key_bytes, struct ms_kv *out,
                 struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    struct ms_memdb_rev rev;
-    MDB_cursor *at;
     int rc;
 
     assert(engine->txn != NULL);
-    rc = find_revs(engine, key, key_bytes, &at);
-    if (rc == MS_OK) {
-        rc = ms_memdb_rev_at(at, 0, &rev);
-    }
-    if (rc == MS_OK && rev.tombstone) {
-        return MS_ENOENT;
-    }
-    if (rc == MS_OK) {
-        rc = ms_memdb_load_change(&engine->cursors, &rev, key, key_bytes, out);
-    }
+    rc = load_newest(engine, key, key_bytes, out);
     if (rc != MS_OK && rc != MS_ENOENT) {
         (void)ms_err_set(err, rc, 0, "memory engine: cannot look up a key of %zu bytes", key_bytes);
     }
@@ -187,7 +189,10 @@ int memory_change(struct engine *base, const struct engine_change *change, struc
     assert(!change->tombstone || change->kv.value_bytes == 0);
     rc = memory_put_rev(engine, change->kv.key, change->kv.key_bytes, &rev, engine->at_end, err);
     engine->at_end = false;
-    return rc == MS_OK ? memory_put_history(engine, change, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    return memory_put_history(engine, change, err);
 }
 
 /* ---- compaction ---------------------------------------------------------------------------- */
@@ -347,12 +352,9 @@ static int vacuum_key(struct vacuum *work, const uint8_t *key, size_t key_bytes,
             return MS_OK;
         }
         work->budget--;
-        rc = remove_change(work, at, &first);
-        if (rc == MS_OK && only && key_bytes > MS_MEMDB_ROOT_CHUNK) {
-            rc = prune_branches(work->engine, key, key_bytes, work->err);
-        }
-        if (rc != MS_OK) {
-            return rc;
+        MS_TRY(remove_change(work, at, &first));
+        if (only && key_bytes > MS_MEMDB_ROOT_CHUNK) {
+            MS_TRY(prune_branches(work->engine, key, key_bytes, work->err));
         }
     }
 }
@@ -397,7 +399,6 @@ static int vacuum_history(struct vacuum *work)
         MDB_val at = {ms_memdb_history_key(next, name), name};
         MDB_val value;
         int code = mdb_cursor_get(work->engine->cursors.history, &at, &value, MDB_SET_RANGE);
-        int rc;
 
         if (code != MDB_SUCCESS && code != MDB_NOTFOUND) {
             return memory_fail(code, "cannot read the history", work->err);
@@ -418,9 +419,9 @@ static int vacuum_history(struct vacuum *work)
         work->budget--;
         /* Copy the key, because its page may be rewritten below. */
         memcpy(key, kv.key, kv.key_bytes);
-        rc = vacuum_key(work, key, kv.key_bytes, rev.revision, &done);
-        if (rc != MS_OK || !done) {
-            return rc;
+        MS_TRY(vacuum_key(work, key, kv.key_bytes, rev.revision, &done));
+        if (!done) {
+            return MS_OK;
         }
         next->sub++;
     }
@@ -476,21 +477,8 @@ int memory_compact_step(struct engine *base, size_t budget, bool *more, struct m
     if (rc != MS_OK) {
         return rc;
     }
-    rc = vacuum_history(&work);
-    if (rc == MS_OK) {
-        rc = memory_commit(engine, err);
-    }
-    if (rc != MS_OK) {
-        /*
-         * The abort undoes this step's removals, so reset the scan position to the last committed
-         * value.
-         */
-        memory_abort(engine);
-        engine->meta.compacted_to = compacted_to;
-        engine->vacuum_at = (struct ms_memdb_rev){.revision = compacted_to};
-        engine->vacuum_done = false;
-        return rc;
-    }
+    MS_TRY_GOTO(fail, vacuum_history(&work));
+    MS_TRY_GOTO(fail, memory_commit(engine, err));
     *more = !engine->vacuum_done;
     /*
      * Measure the memory usage again if physical compaction has just finished freeing space in a
@@ -503,4 +491,12 @@ int memory_compact_step(struct engine *base, size_t budget, bool *more, struct m
         return memory_space_measure(&engine->space, err);
     }
     return MS_OK;
+
+fail:
+    /* The abort undoes this step's removals, so the scan returns to its committed position. */
+    memory_abort(engine);
+    engine->meta.compacted_to = compacted_to;
+    engine->vacuum_at = (struct ms_memdb_rev){.revision = compacted_to};
+    engine->vacuum_done = false;
+    return rc;
 }

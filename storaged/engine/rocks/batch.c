@@ -187,16 +187,15 @@ int rocks_engine_measure(struct rocks_engine *engine, struct ms_err *err)
     int rc = measure_durable(engine, err);
 
     engine->compacting = rocks_manual_compaction_running(engine->db);
-    if (rc == MS_OK) {
-        rc = rocks_free_bytes(engine->db, &engine->disk.free_bytes, err);
+    if (rc != MS_OK) {
+        return rc;
     }
-    if (rc == MS_OK) {
-        rocks_stats(engine->db, &stats);
-        engine->disk.used_bytes = stats.file_bytes + stats.write_buffer_bytes;
-        engine->disk.claimed_bytes = scratch_bytes(engine, &stats);
-        engine->has_failed |= stats.background_errors > engine->background_errors;
-        engine->background_errors = stats.background_errors;
-        engine->unmeasured_bytes = 0;
-    }
-    return rc;
+    MS_TRY(rocks_free_bytes(engine->db, &engine->disk.free_bytes, err));
+    rocks_stats(engine->db, &stats);
+    engine->disk.used_bytes = stats.file_bytes + stats.write_buffer_bytes;
+    engine->disk.claimed_bytes = scratch_bytes(engine, &stats);
+    engine->has_failed |= stats.background_errors > engine->background_errors;
+    engine->background_errors = stats.background_errors;
+    engine->unmeasured_bytes = 0;
+    return MS_OK;
 }

@@ -35,10 +35,10 @@ struct rocks_checkpoint_writer {
 int rocks_checkpoint_remove(const char *directory, struct ms_err *err)
 {
     char unfinished[PATH_MAX + sizeof(UNFINISHED_SUFFIX)];
-    const int rc = ms_dir_remove(AT_FDCWD, directory, err);
 
+    MS_TRY(ms_dir_remove(AT_FDCWD, directory, err));
     (void)snprintf(unfinished, sizeof(unfinished), "%s" UNFINISHED_SUFFIX, directory);
-    return rc == MS_OK ? ms_dir_remove(AT_FDCWD, unfinished, err) : rc;
+    return ms_dir_remove(AT_FDCWD, unfinished, err);
 }
 
 static int read_file(const char *directory, const char *name, uint8_t *buffer,
@@ -54,12 +54,13 @@ static int read_file(const char *directory, const char *name, uint8_t *buffer,
     if (fd >= 0) {
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL); /* only a hint */
     }
-    while (fd >= 0 && rc == MS_OK && (got = ms_file_read(fd, buffer, ENGINE_FILE_PART_MAX)) > 0) {
-        rc = sink->file(sink->ctx, name, buffer, (size_t)got, err);
+    while (fd >= 0 && (got = ms_file_read(fd, buffer, ENGINE_FILE_PART_MAX)) > 0) {
+        MS_TRY_GOTO(out, sink->file(sink->ctx, name, buffer, (size_t)got, err));
     }
     if (got < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
     }
+out:
     ms_file_close(fd);
     return rc;
 }
@@ -87,11 +88,13 @@ int rocks_checkpoint_read(const char *directory, const struct engine_sink *sink,
     buffer = malloc(ENGINE_FILE_PART_MAX);
     if (buffer == NULL) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while reading a checkpoint");
+        goto out;
     }
     for (int i = 0; i < count; i++) {
-        if (rc == MS_OK) {
-            rc = read_file(directory, entries[i]->d_name, buffer, sink, err);
-        }
+        MS_TRY_GOTO(out, read_file(directory, entries[i]->d_name, buffer, sink, err));
+    }
+out:
+    for (int i = 0; i < count; i++) {
         free(entries[i]);
     }
     free(entries);
@@ -149,28 +152,24 @@ int rocks_checkpoint_writer_create(const char *directory, struct rocks_checkpoin
     }
     *writer = (struct rocks_checkpoint_writer){.dir_fd = -1, .fd = -1};
     (void)snprintf(writer->directory, sizeof(writer->directory), "%s", directory);
-    rc = disk_dir_open(directory, &writer->dir_fd, err);
-    if (rc == MS_OK) {
-        rc = begin_file(writer, INCOMPLETE_MARKER, err);
-    }
-    if (rc == MS_OK) {
-        rc = sync_directory(writer, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_dir_remove_files(writer->dir_fd, is_not_marker, directory, err);
-    }
-    if (rc != MS_OK) {
-        rocks_checkpoint_writer_destroy(writer);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, disk_dir_open(directory, &writer->dir_fd, err));
+    MS_TRY_GOTO(fail, begin_file(writer, INCOMPLETE_MARKER, err));
+    MS_TRY_GOTO(fail, sync_directory(writer, err));
+    MS_TRY_GOTO(fail, ms_dir_remove_files(writer->dir_fd, is_not_marker, directory, err));
     *out = writer;
     return MS_OK;
+
+fail:
+    rocks_checkpoint_writer_destroy(writer);
+    return rc;
 }
 
 int rocks_checkpoint_writer_append(struct rocks_checkpoint_writer *writer, const char *name,
                                    const uint8_t *data, size_t len_bytes, struct ms_err *err)
 {
-    MS_TRY(strcmp(name, writer->name) == 0 ? MS_OK : begin_file(writer, name, err));
+    if (strcmp(name, writer->name) != 0) {
+        MS_TRY(begin_file(writer, name, err));
+    }
     if (!ms_file_write_at(writer->fd, data, len_bytes, (off_t)writer->written_bytes)) {
         return write_failed(writer, "write", err);
     }

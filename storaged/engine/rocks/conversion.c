@@ -92,13 +92,12 @@ static int load_progress(struct rocks_engine *engine, struct ms_err *err)
 int rocks_engine_check_version(struct rocks_engine *engine, struct ms_err *err)
 {
     uint32_t version = 0;
-    int rc;
 
     if (rocks_engine_separates(engine)) {
         return MS_OK;
     }
-    rc = version_record_load(&engine->base, &version, err);
-    return rc == MS_OK && version >= MS_CLUSTER_VERSION_3 ? load_progress(engine, err) : rc;
+    MS_TRY(version_record_load(&engine->base, &version, err));
+    return version >= MS_CLUSTER_VERSION_3 ? load_progress(engine, err) : MS_OK;
 }
 
 void rocks_engine_finish_conversion(struct rocks_engine *engine)
@@ -213,18 +212,21 @@ int rocks_engine_convert_step(struct rocks_engine *engine, size_t budget, struct
     struct rocks_iter *iter = rocks_iter_create(engine->db, &options);
     uint64_t examined_bytes = 0;
     bool valid;
-    int rc = MS_OK;
+    int rc;
 
     if (iter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
     for (valid = rocks_iter_seek(iter, conversion->next, conversion->next_bytes);
-         valid && rc == MS_OK && examined_bytes < step_bytes; valid = rocks_iter_next(iter)) {
+         valid && examined_bytes < step_bytes;) {
         rc = convert_row(engine, iter, &examined_bytes, err);
+        valid = rocks_iter_next(iter);
+        if (rc != MS_OK) {
+            goto out;
+        }
     }
-    if (rc == MS_OK) {
-        rc = valid ? set_next(engine, iter, err) : rocks_iter_status(iter, err);
-    }
+    rc = valid ? set_next(engine, iter, err) : rocks_iter_status(iter, err);
+out:
     rocks_iter_destroy(iter);
     if (rc != MS_OK) {
         return rc;

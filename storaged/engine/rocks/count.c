@@ -80,15 +80,14 @@ static int split_bucket(struct rocks_engine *engine, struct ms_err *err)
                            .without_values = true,
                            .include_deleted = true};
     struct split split = {.engine = engine, .rc = MS_ENOENT};
-    int rc;
 
     if (engine->split_at + 1 < counts->count) {
         scan.to = counts->buckets[engine->split_at + 1]->start;
         scan.to_bytes = counts->buckets[engine->split_at + 1]->start_bytes;
     }
-    rc = rocks_engine_range(&engine->base, &scan, on_key, &split, err);
-    if (rc != MS_OK || split.rc == MS_OK) {
-        return rc;
+    MS_TRY(rocks_engine_range(&engine->base, &scan, on_key, &split, err));
+    if (split.rc == MS_OK) {
+        return MS_OK;
     }
     if (split.rc == MS_ENOMEM) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the count index");

@@ -130,21 +130,19 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
     engine->flush_entries = options->flush_entries;
     engine->flush_ns = options->flush_seconds * UINT64_C(1000000000);
     rocks_read_ahead_init(&engine->read_ahead, rocks_engine_prefetch_value, engine);
-    rc = open_rocks(engine, options, must_exist, err);
-    if (rc == MS_OK &&
-        (rocks_change_map_init(&engine->batch_index) != MS_OK ||
-         rocks_key_cache_init(&engine->key_cache, key_cache_bytes(&options->tuning)) != MS_OK)) {
+    MS_TRY_GOTO(fail, open_rocks(engine, options, must_exist, err));
+    if (rocks_change_map_init(&engine->batch_index) != MS_OK ||
+        rocks_key_cache_init(&engine->key_cache, key_cache_bytes(&options->tuning)) != MS_OK) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the RocksDB engine");
+        goto fail;
     }
-    if (rc == MS_OK) {
-        rc = ms_work_thread_init(&engine->flusher, rocks_engine_run_flush, engine, err);
-    }
-    if (rc != MS_OK) {
-        rocks_engine_close(&engine->base);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, ms_work_thread_init(&engine->flusher, rocks_engine_run_flush, engine, err));
     *out = engine;
     return MS_OK;
+
+fail:
+    rocks_engine_close(&engine->base);
+    return rc;
 }
 
 /*
@@ -159,25 +157,10 @@ static void set_last(struct rocks_engine *engine)
 /* Initializes what is derived from the database and from engine->meta. */
 static int load_derived(struct rocks_engine *engine, struct ms_err *err)
 {
-    int rc = rocks_engine_measure(engine, err);
-
-    if (rc == MS_OK) {
-        rc = rocks_engine_check_version(engine, err);
-    }
     set_last(engine);
-    return rc == MS_OK ? rocks_engine_reset_counts(engine, err) : rc;
-}
-
-static int finish_open(struct rocks_engine *engine, struct engine **out, struct ms_err *err)
-{
-    const int rc = load_derived(engine, err);
-
-    if (rc != MS_OK) {
-        rocks_engine_close(&engine->base);
-        return rc;
-    }
-    *out = &engine->base;
-    return MS_OK;
+    MS_TRY(rocks_engine_measure(engine, err));
+    MS_TRY(rocks_engine_check_version(engine, err));
+    return rocks_engine_reset_counts(engine, err);
 }
 
 void rocks_engine_defaults(const char *directory, struct rocks_engine_options *out)
@@ -202,58 +185,71 @@ static int write_empty_store(struct rocks_engine *engine, struct ms_err *err)
     return rocks_engine_write_batch(engine, err);
 }
 
-int rocks_engine_create(const struct rocks_engine_options *options, struct engine **out,
+static int create_store(struct rocks_engine *engine, const struct rocks_engine_options *options,
                         struct ms_err *err)
 {
-    struct rocks_engine *engine;
-    int rc = open_database(options, false, &engine, err);
+    const int rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
     if (rc == MS_OK) {
-        rc = ms_err_set(err, MS_EEXIST, 0, "%s: a store already exists", options->directory);
-    } else if (rc == MS_ENOENT) {
-        rc = write_empty_store(engine, err);
+        return ms_err_set(err, MS_EEXIST, 0, "%s: a store already exists", options->directory);
     }
-    if (rc != MS_OK) {
-        rocks_engine_close(&engine->base);
-        return rc;
-    }
-    return finish_open(engine, out, err);
+    return rc == MS_ENOENT ? write_empty_store(engine, err) : rc;
 }
 
-int rocks_engine_open(const struct rocks_engine_options *options, struct engine **out,
+static int load_store(struct rocks_engine *engine, const struct rocks_engine_options *options,
                       struct ms_err *err)
 {
-    struct rocks_engine *engine;
-    int rc = open_database(options, true, &engine, err);
+    const int rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
 
-    if (rc != MS_OK) {
+    if (rc != MS_OK && rc != MS_ENOENT) {
         return rc;
     }
-    rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
     if (rc == MS_ENOENT && engine->in_overlay) {
         /*
          * The database holds no store, because it was never flushed. It cannot be recreated on this
          * read-only disk, so create an empty store in RocksDB's in-memory write buffers.
          */
-        rc = write_empty_store(engine, err);
-    } else if (rc == MS_ENOENT || (rc == MS_OK && !engine->meta.complete)) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
-    } else if (rc == MS_OK && !options->read_only) {
-        rc = rocks_engine_resolve_parts(engine, err);
-    } else if (rc == MS_OK && engine->meta.is_publishing) {
-        rc = ms_err_set(err, MS_EUNAVAILABLE, 0,
-                        "%s: a large write was interrupted; the next startup will finish it",
-                        options->directory);
+        return write_empty_store(engine, err);
     }
-    if (rc != MS_OK) {
-        rocks_engine_close(&engine->base);
-        return rc;
+    if (rc == MS_ENOENT || !engine->meta.complete) {
+        return ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
     }
-    return finish_open(engine, out, err);
+    if (options->read_only && engine->meta.is_publishing) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0,
+                          "%s: a large write was interrupted; the next startup will finish it",
+                          options->directory);
+    }
+    return options->read_only ? MS_OK : rocks_engine_resolve_parts(engine, err);
+}
+
+static int open_engine(const struct rocks_engine_options *options, bool must_exist,
+                       struct engine **out, struct ms_err *err)
+{
+    struct rocks_engine *engine;
+    int rc;
+
+    MS_TRY(open_database(options, must_exist, &engine, err));
+    MS_TRY_GOTO(fail,
+                must_exist ? load_store(engine, options, err) : create_store(engine, options, err));
+    MS_TRY_GOTO(fail, load_derived(engine, err));
+    *out = &engine->base;
+    return MS_OK;
+
+fail:
+    rocks_engine_close(&engine->base);
+    return rc;
+}
+
+int rocks_engine_create(const struct rocks_engine_options *options, struct engine **out,
+                        struct ms_err *err)
+{
+    return open_engine(options, false, out, err);
+}
+
+int rocks_engine_open(const struct rocks_engine_options *options, struct engine **out,
+                      struct ms_err *err)
+{
+    return open_engine(options, true, out, err);
 }
 
 static int read_applied(const struct rocks_engine_options *options, raft_index *out,
@@ -264,15 +260,16 @@ static int read_applied(const struct rocks_engine_options *options, raft_index *
     int rc;
 
     reading.read_only = true;
-    rc = open_database(&reading, true, &engine, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(open_database(&reading, true, &engine, err));
     rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
     *out = engine->meta.meta.applied;
-    if (rc == MS_OK && !engine->meta.complete) {
+    if (rc != MS_OK) {
+        goto out;
+    }
+    if (!engine->meta.complete) {
         rc = ms_err_set(err, MS_ENOENT, 0, "%s: the store is incomplete", options->directory);
     }
+out:
     rocks_engine_close(&engine->base);
     return rc;
 }
@@ -286,10 +283,7 @@ int rocks_engine_peek(const struct rocks_engine_options *options, raft_index min
     if (rc != MS_EUNAVAILABLE) {
         return rc;
     }
-    rc = rocks_torn_write_repair(options->directory, ROCKS_TORN_WRITE_MULTIPLE, &torn, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_torn_write_repair(options->directory, ROCKS_TORN_WRITE_MULTIPLE, &torn, err));
     rc = read_applied(options, out, err);
     if (rc == MS_OK && *out >= min_applied) {
         return MS_OK;
@@ -342,24 +336,21 @@ static int checkpoint_open(const struct engine *base, struct engine **out, struc
 {
     const struct rocks_engine *engine = (const struct rocks_engine *)base;
     struct rocks_engine_options options;
-    int rc = rocks_checkpoint_remove(engine->checkpoint_dir, err);
+    int rc;
 
     rocks_engine_defaults(engine->checkpoint_dir, &options);
     options.checkpoint_dir = engine->checkpoint_dir;
     options.read_only = true;
     options.tuning.cache_bytes = CHECKPOINT_CACHE_BYTES;
     options.tuning.bloom_bits = 0; /* A scan needs no filters in memory. */
-    if (rc == MS_OK) {
-        rc = rocks_checkpoint(engine->db, options.directory, err);
-    }
-    if (rc == MS_OK) {
-        rc = rocks_engine_open(&options, out, err);
-    }
-    if (rc == MS_OK) {
-        ((struct rocks_engine *)*out)->is_checkpoint = true;
-    } else {
-        (void)rocks_checkpoint_remove(options.directory, NULL); /* as in rocks_engine_close() */
-    }
+    MS_TRY_GOTO(fail, rocks_checkpoint_remove(options.directory, err));
+    MS_TRY_GOTO(fail, rocks_checkpoint(engine->db, options.directory, err));
+    MS_TRY_GOTO(fail, rocks_engine_open(&options, out, err));
+    ((struct rocks_engine *)*out)->is_checkpoint = true;
+    return MS_OK;
+
+fail:
+    (void)rocks_checkpoint_remove(options.directory, NULL); /* as in rocks_engine_close() */
     return rc;
 }
 
@@ -368,10 +359,10 @@ static int checkpoint_export(const struct engine *base, const struct engine_sink
                              const atomic_bool *cancel, struct ms_err *err)
 {
     const struct rocks_engine *engine = (const struct rocks_engine *)base;
-    const int rc = rocks_checkpoint_read(engine->checkpoint_dir, sink, err);
 
     assert(engine->is_checkpoint);
-    return rc == MS_OK ? rocks_verify(engine->db, cancel, err) : rc;
+    MS_TRY(rocks_checkpoint_read(engine->checkpoint_dir, sink, err));
+    return rocks_verify(engine->db, cancel, err);
 }
 
 /* The first file of a checkpoint replaces the empty database. */
@@ -402,30 +393,36 @@ static int install_begin(struct engine *base, struct engine_sink *out, struct ms
     return rc;
 }
 
+/* Returns MS_ENOENT unless the installed files hold a complete store with the expected metadata. */
+static int load_installed_meta(struct rocks_engine *engine,
+                               const struct rocks_engine_options *options,
+                               const struct ms_store_meta *expected, struct ms_err *err)
+{
+    MS_TRY(rocks_checkpoint_writer_finish(engine->installed_files, err));
+    MS_TRY(open_rocks(engine, options, true, err));
+    MS_TRY(rocks_engine_load_meta(engine->db, NULL, &engine->meta, err));
+    return engine->meta.complete && memcmp(&engine->meta.meta, expected, sizeof(*expected)) == 0
+               ? MS_OK
+               : MS_ENOENT;
+}
+
 static int open_installed_files(struct rocks_engine *engine, const struct ms_store_meta *expected,
                                 struct ms_err *err)
 {
     const struct rocks_engine_options options = {
         .directory = rocks_checkpoint_writer_directory(engine->installed_files),
         .tuning = engine->opened_tuning};
-    int rc = rocks_checkpoint_writer_finish(engine->installed_files, err);
+    const int rc = load_installed_meta(engine, &options, expected, err);
 
-    if (rc == MS_OK) {
-        rc = open_rocks(engine, &options, true, err);
+    if (rc == MS_ENOENT) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s: the checkpoint does not match its header",
+                          options.directory);
     }
-    if (rc == MS_OK) {
-        rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
+    if (rc != MS_OK) {
+        return rc;
     }
-    if (rc == MS_ENOENT ||
-        (rc == MS_OK && (!engine->meta.complete ||
-                         memcmp(&engine->meta.meta, expected, sizeof(*expected)) != 0))) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "%s: the checkpoint does not match its header",
-                        options.directory);
-    }
-    if (rc == MS_OK) {
-        rc = rocks_engine_resolve_parts(engine, err);
-    }
-    return rc == MS_OK ? load_derived(engine, err) : rc;
+    MS_TRY(rocks_engine_resolve_parts(engine, err));
+    return load_derived(engine, err);
 }
 
 static int install_finish(struct engine *base, const struct engine_snapshot_info *info,
@@ -524,19 +521,19 @@ static int rocks_engine_commit(struct engine *base, const struct ms_store_meta *
     engine->meta.meta = *meta;
     rc = engine->is_staged ? rocks_engine_commit_staged(engine, err)
                            : rocks_engine_write_batch(engine, err);
-    if (rc == MS_OK) {
-        rocks_key_cache_take_all(&engine->key_cache, &engine->batch_index);
-        engine->found.key_bytes = 0;
-        set_last(engine);
-        engine->in_batch = false;
-    } else {
+    if (rc != MS_OK) {
         engine->meta.meta = committed;
+        return rc;
     }
-    if (rc == MS_OK && engine->version_changed) {
-        engine->version_changed = false;
-        rc = rocks_engine_check_version(engine, err);
+    rocks_key_cache_take_all(&engine->key_cache, &engine->batch_index);
+    engine->found.key_bytes = 0;
+    set_last(engine);
+    engine->in_batch = false;
+    if (!engine->version_changed) {
+        return MS_OK;
     }
-    return rc;
+    engine->version_changed = false;
+    return rocks_engine_check_version(engine, err);
 }
 
 static int rocks_engine_conf(struct engine *base, uint8_t *dst, size_t *len_bytes,

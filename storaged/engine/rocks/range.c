@@ -246,10 +246,7 @@ static int walk_range(struct walk *walk, struct ms_err *err)
             return rc;
         }
         has_version = rc == MS_OK;
-        rc = split_key(engine, &walk->key_bytes, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(split_key(engine, &walk->key_bytes, err));
         resume = skip_buckets(walk);
         if (resume != NULL) {
             rocks_layout_set_key(&engine->seek_key, resume->start, resume->start_bytes);

@@ -243,14 +243,10 @@ static int visit_change(struct rocks_engine *engine, const struct rocks_iter *it
         *keep_going = visit(ctx, &change);
         return MS_OK;
     }
-    rc = rocks_engine_load_change(engine, NULL, &engine->seek_key, &change, &value, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = rocks_engine_load_value(engine, &change.kv, true, err);
-    if (rc == MS_OK) {
-        *keep_going = visit(ctx, &change);
-    }
+    MS_TRY(rocks_engine_load_change(engine, NULL, &engine->seek_key, &change, &value, err));
+    MS_TRY_GOTO(out, rocks_engine_load_value(engine, &change.kv, true, err));
+    *keep_going = visit(ctx, &change);
+out:
     rocks_value_release(engine->db, &value);
     return rc;
 }
@@ -265,7 +261,7 @@ int rocks_engine_history(struct engine *base, const struct ms_history_pos *from,
     uint8_t position[ROCKS_LAYOUT_REV_BYTES];
     struct rocks_iter *iter;
     bool keep_going = true;
-    int rc = MS_OK;
+    int rc;
 
     if (from->revision < meta->compact_revision ||
         (engine->meta.compacted_to > 0 && from->revision <= engine->meta.compacted_to)) {
@@ -277,13 +273,15 @@ int rocks_engine_history(struct engine *base, const struct ms_history_pos *from,
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
     rocks_layout_history_key(from->revision, from->sub, position);
-    for (bool valid = rocks_iter_seek(iter, position, sizeof(position));
-         valid && keep_going && rc == MS_OK; valid = rocks_iter_next(iter)) {
+    for (bool valid = rocks_iter_seek(iter, position, sizeof(position)); valid && keep_going;) {
         rc = visit_change(engine, iter, visit, ctx, &keep_going, err);
+        valid = rocks_iter_next(iter);
+        if (rc != MS_OK) {
+            goto out;
+        }
     }
-    if (rc == MS_OK) {
-        rc = rocks_iter_status(iter, err);
-    }
+    rc = rocks_iter_status(iter, err);
+out:
     rocks_iter_destroy(iter);
     return rc;
 }
@@ -300,11 +298,9 @@ int rocks_engine_load_meta(struct rocks *db, const struct rocks_view *view,
 {
     const struct rocks_key key = meta_key(ROCKS_LAYOUT_META_KEY);
     struct rocks_value value;
-    int rc = rocks_get(db, view, &key, &value, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_get(db, view, &key, &value, err));
     rc = rocks_layout_decode_meta(value.data, value.bytes, out);
     rocks_value_release(db, &value);
     return rc == MS_OK
@@ -367,23 +363,25 @@ int rocks_engine_walk_records(struct rocks *db, const struct rocks_view *view,
     const struct rocks_iter_options options = {
         .cf = ROCKS_LAYOUT_RECORDS, .view = view, .end = {end, records_end(range, end)}};
     struct rocks_iter *iter = rocks_iter_create(db, &options);
-    int rc = MS_OK;
+    int rc;
 
     if (iter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    for (bool valid = rocks_iter_seek(iter, from, range->from_bytes); valid && rc == MS_OK;
-         valid = rocks_iter_next(iter)) {
+    for (bool valid = rocks_iter_seek(iter, from, range->from_bytes); valid;) {
         size_t name_bytes = 0;
         size_t bytes = 0;
         const uint8_t *name = rocks_iter_key(iter, &name_bytes);
         const uint8_t *value = rocks_iter_value(iter, &bytes);
 
         rc = visit(ctx, name, name_bytes, value, bytes, err);
+        valid = rocks_iter_next(iter);
+        if (rc != MS_OK) {
+            goto out;
+        }
     }
-    if (rc == MS_OK) {
-        rc = rocks_iter_status(iter, err);
-    }
+    rc = rocks_iter_status(iter, err);
+out:
     rocks_iter_destroy(iter);
     return rc;
 }

@@ -124,19 +124,17 @@ int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **ou
     snapshot->view = rocks_view_take(engine->db);
     snapshot->info.meta = engine->meta.meta;
     snapshot->info.compacted_to = engine->meta.compacted_to;
-    rc = rocks_engine_load_conf(engine->db, snapshot->view, snapshot->info.conf,
-                                &snapshot->info.conf_bytes, err);
-    if (rc == MS_OK) {
-        rc = version_record_load(base, &snapshot->info.cluster_version, err);
-    }
-    if (rc != MS_OK) {
-        rocks_view_release(engine->db, snapshot->view);
-        free(snapshot);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, rocks_engine_load_conf(engine->db, snapshot->view, snapshot->info.conf,
+                                             &snapshot->info.conf_bytes, err));
+    MS_TRY_GOTO(fail, version_record_load(base, &snapshot->info.cluster_version, err));
     engine->snapshots++;
     *out = snapshot;
     return MS_OK;
+
+fail:
+    rocks_view_release(engine->db, snapshot->view);
+    free(snapshot);
+    return rc;
 }
 
 void rocks_engine_snapshot_info(const struct engine_snapshot *snapshot,
@@ -209,26 +207,26 @@ static int send_backwards(const struct engine_snapshot *snapshot, const struct k
     memcpy(after_key.data, at->prefix, at->prefix_bytes);
     rocks_layout_skip_key(&after_key);
     for (valid = rocks_iter_seek_before(iter, after_key.data, after_key.prefix_bytes);
-         valid && left > 0 && rc == MS_OK; valid = rocks_iter_previous(iter)) {
+         valid && left > 0;) {
         struct rocks_version version;
 
-        rc = rocks_engine_version(snapshot->engine, iter, &version, err);
-        if (rc != MS_OK) {
-            break;
-        }
+        MS_TRY_GOTO(out, rocks_engine_version(snapshot->engine, iter, &version, err));
         revs[buffered++] = version.rev;
         left--;
         if (buffered == ENGINE_REVS_MAX || left == 0) {
             rc = sink->key(sink->ctx, at->key, at->key_bytes, revs, buffered, err);
             buffered = 0;
         }
-    }
-    if (rc == MS_OK && left > 0) {
-        rc = rocks_iter_status(iter, err);
-        if (rc == MS_OK) {
-            rc = rocks_engine_corrupt(snapshot->engine, "the versions of a key", err);
+        valid = rocks_iter_previous(iter);
+        if (rc != MS_OK) {
+            goto out;
         }
     }
+    if (left > 0) {
+        MS_TRY_GOTO(out, rocks_iter_status(iter, err));
+        rc = rocks_engine_corrupt(snapshot->engine, "the versions of a key", err);
+    }
+out:
     rocks_iter_destroy(iter);
     return rc;
 }
@@ -260,9 +258,7 @@ static int enter_key(const struct engine_snapshot *snapshot, const uint8_t *key,
 static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *iter,
                      struct key_revs *at, const struct engine_sink *sink, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid && rc == MS_OK;
+    for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid;
          valid = rocks_iter_next(iter)) {
         struct rocks_version version;
         struct rocks_slice row;
@@ -271,17 +267,10 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
 
         if (at->prefix_bytes == 0 || bytes < at->prefix_bytes ||
             memcmp(key, at->prefix, at->prefix_bytes) != 0) {
-            rc = send_key(snapshot, at, sink, err);
-            if (rc == MS_OK) {
-                rc = enter_key(snapshot, key, bytes, at, err);
-            }
+            MS_TRY(send_key(snapshot, at, sink, err));
+            MS_TRY(enter_key(snapshot, key, bytes, at, err));
         }
-        if (rc == MS_OK) {
-            rc = rocks_engine_version(snapshot->engine, iter, &version, err);
-        }
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(rocks_engine_version(snapshot->engine, iter, &version, err));
         if (at->count < ENGINE_REVS_MAX) {
             at->revs[at->count] = version.rev;
         }
@@ -289,10 +278,8 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
         row.data = rocks_iter_value(iter, &row.bytes);
         add_row(snapshot->rows, version.rev, row);
     }
-    if (rc == MS_OK) {
-        rc = rocks_iter_status(iter, err);
-    }
-    return rc == MS_OK ? send_key(snapshot, at, sink, err) : rc;
+    MS_TRY(rocks_iter_status(iter, err));
+    return send_key(snapshot, at, sink, err);
 }
 
 static int export_keys(const struct engine_snapshot *snapshot, const struct engine_sink *sink,
@@ -353,15 +340,14 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
     struct rocks_iter *iter = rocks_iter_create(snapshot->engine->db, &options);
     struct rocks_iter *values = rocks_iter_create(snapshot->engine->db, &value_options);
     struct rocks_layout_key name;
-    int rc = MS_OK;
+    int rc;
 
     if (iter == NULL || values == NULL) {
         rocks_iter_destroy(iter);
         rocks_iter_destroy(values);
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
-    for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid && rc == MS_OK;
-         valid = rocks_iter_next(iter)) {
+    for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid;) {
         struct ms_change change = {0};
         struct rocks_layout_prev prev;
         size_t bytes = 0;
@@ -370,19 +356,22 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
         if (rocks_layout_decode_history_key(position, bytes, &change.kv.mod_revision,
                                             &change.kv.sub) != MS_OK) {
             rc = rocks_engine_corrupt(snapshot->engine, "a revision in the history", err);
-            break;
+            goto out;
         }
         position = rocks_iter_value(iter, &bytes);
         if (rocks_layout_decode_prev(position, bytes, &prev, &change.kv.key,
                                      &change.kv.key_bytes) != MS_OK) {
             rc = rocks_engine_corrupt(snapshot->engine, "a change in the history", err);
-            break;
+            goto out;
         }
         rc = export_change(snapshot, &name, values, &change, sink, err);
+        valid = rocks_iter_next(iter);
+        if (rc != MS_OK) {
+            goto out;
+        }
     }
-    if (rc == MS_OK) {
-        rc = rocks_iter_status(iter, err);
-    }
+    rc = rocks_iter_status(iter, err);
+out:
     rocks_iter_destroy(values);
     rocks_iter_destroy(iter);
     return rc;

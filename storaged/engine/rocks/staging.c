@@ -90,6 +90,19 @@ static int publish(struct rocks_engine *engine, const struct rocks_iter *parts, 
     return rocks_engine_write(engine, engine->batch, err);
 }
 
+/* Publishes the part at the iterator if its batch was committed. Sets *has_parts if it exists. */
+static int resolve_part(struct rocks_engine *engine, struct rocks_iter *iter, bool *has_parts,
+                        struct ms_err *err)
+{
+    const int rc = rocks_iter_check_exists(iter, err);
+
+    if (rc != MS_OK) {
+        return rc == MS_ENOENT ? MS_OK : rc; /* A deleted part belonged to an earlier batch. */
+    }
+    *has_parts = true;
+    return engine->meta.is_publishing ? publish(engine, iter, err) : MS_OK;
+}
+
 int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
 {
     uint8_t first[NAME_BYTES];
@@ -98,7 +111,7 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
         .cf = ROCKS_LAYOUT_META, .bulk = true, .end = {end, sizeof(end)}};
     struct rocks_iter *parts;
     bool has_parts = false;
-    int rc = MS_OK;
+    int rc;
 
     part_name(0, first);
     part_name(UINT64_MAX, end);
@@ -106,19 +119,15 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
     if (parts == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    for (bool valid = rocks_iter_seek(parts, first, sizeof(first)); valid && rc == MS_OK;
-         valid = rocks_iter_next(parts)) {
-        rc = rocks_iter_check_exists(parts, err);
-        has_parts |= rc == MS_OK;
-        if (rc == MS_ENOENT) {
-            rc = MS_OK; /* The part belonged to an earlier batch. */
-        } else if (rc == MS_OK && engine->meta.is_publishing) {
-            rc = publish(engine, parts, err);
+    for (bool valid = rocks_iter_seek(parts, first, sizeof(first)); valid;) {
+        rc = resolve_part(engine, parts, &has_parts, err);
+        valid = rocks_iter_next(parts);
+        if (rc != MS_OK) {
+            goto out;
         }
     }
-    if (rc == MS_OK) {
-        rc = rocks_iter_status(parts, err);
-    }
+    rc = rocks_iter_status(parts, err);
+out:
     rocks_iter_destroy(parts);
     if (rc != MS_OK) {
         return rc;
@@ -147,9 +156,10 @@ int rocks_engine_commit_staged(struct rocks_engine *engine, struct ms_err *err)
      * batch's changes, but a large batch does not keep its changes in memory.
      */
     rocks_change_map_clear(&engine->key_cache.map);
-    if (rc == MS_OK) {
-        engine->meta.is_publishing = true;
-        rc = rocks_engine_write_batch(engine, err);
+    if (rc != MS_OK) {
+        return rc;
     }
-    return rc == MS_OK ? rocks_engine_resolve_parts(engine, err) : rc;
+    engine->meta.is_publishing = true;
+    MS_TRY(rocks_engine_write_batch(engine, err));
+    return rocks_engine_resolve_parts(engine, err);
 }

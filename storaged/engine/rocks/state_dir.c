@@ -39,23 +39,13 @@ static int rocks_state_dir_create(const struct state_dir *base, const char *path
     return rocks_engine_create(&options, out, err);
 }
 
-static int open_newest(struct state_dir *base, struct engine **out, const char **invalid_reason,
-                       struct ms_err *err)
+/* Opens the state in use unless it is outdated. Returns MS_ENOENT if it is incomplete. */
+static int open_in_use(const struct state_dir *base, bool has_older, struct engine **out,
+                       const char **invalid_reason, struct ms_err *err)
 {
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
     raft_index applied = base->min_applied;
-    uint64_t newest = 0;
-    bool has_older;
-    int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
 
-    *out = NULL;
-    base->is_incomplete = false;
-    *invalid_reason = "no previous state exists";
-    if (rc != MS_OK || newest == 0) {
-        return rc;
-    }
-    has_older = state_epochs_has_older(base->dir_fd, newest);
-    state_dir_use(base, newest);
     options.directory = base->in_use.path;
     /*
      * A corrupt MANIFEST can look like an intact one from before the last flushes. Opening the
@@ -63,21 +53,42 @@ static int open_newest(struct state_dir *base, struct engine **out, const char *
      * log can replace them.
      */
     if ((base->min_applied > 0 || has_older) && options.overlay_dir == NULL) {
-        rc = rocks_engine_peek(&options, base->min_applied, &applied, err);
-        if (rc == MS_OK && applied == 0 && has_older) {
-            rc = MS_ENOENT; /* It was created, but never filled. */
+        MS_TRY(rocks_engine_peek(&options, base->min_applied, &applied, err));
+        if (applied == 0 && has_older) {
+            return MS_ENOENT; /* It was created, but never filled. */
         }
     }
-    if (rc == MS_OK && applied < base->min_applied) {
+    if (applied < base->min_applied) {
         *invalid_reason = "the state is older than the log's last snapshot";
         return MS_OK;
     }
-    if (rc == MS_OK) {
-        rc = rocks_engine_open(&options, out, err);
+    return rocks_engine_open(&options, out, err);
+}
+
+static int open_newest(struct state_dir *base, struct engine **out, const char **invalid_reason,
+                       struct ms_err *err)
+{
+    uint64_t newest = 0;
+    bool has_older;
+    int rc;
+
+    *out = NULL;
+    base->is_incomplete = false;
+    *invalid_reason = "no previous state exists";
+    MS_TRY(state_epochs_scan(base->dir_fd, false, 0, &newest, err));
+    if (newest == 0) {
+        return MS_OK;
     }
-    base->is_incomplete = rc == MS_ENOENT;
-    *invalid_reason = base->is_incomplete ? "the previous state is incomplete" : NULL;
-    return base->is_incomplete ? MS_OK : rc;
+    has_older = state_epochs_has_older(base->dir_fd, newest);
+    state_dir_use(base, newest);
+    *invalid_reason = NULL;
+    rc = open_in_use(base, has_older, out, invalid_reason, err);
+    if (rc == MS_ENOENT) {
+        base->is_incomplete = true;
+        *invalid_reason = "the previous state is incomplete";
+        return MS_OK;
+    }
+    return rc;
 }
 
 static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out,
@@ -104,7 +115,7 @@ int rocks_state_dir_open(const char *directory, const struct rocks_engine_option
 {
     struct rocks_state_dir *dir = calloc(1, sizeof(*dir));
     int len;
-    int rc = MS_OK;
+    int rc;
 
     if (dir == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the state directory");

@@ -261,11 +261,9 @@ static int remove_previous(struct vacuum *work, const struct engine_rev *rev)
     if (!rocks_iter_next(work->point_iter)) {
         return rocks_iter_status(work->point_iter, work->err);
     }
-    rc = rocks_engine_version(work->engine, work->point_iter, &version, work->err);
-    if (rc == MS_OK) {
-        remove_version(work, &version.rev, rocks_layout_is_separated(&version.kv));
-    }
-    return rc;
+    MS_TRY(rocks_engine_version(work->engine, work->point_iter, &version, work->err));
+    remove_version(work, &version.rev, rocks_layout_is_separated(&version.kv));
+    return MS_OK;
 }
 
 /*
@@ -358,7 +356,9 @@ static int vacuum_history(struct vacuum *work, struct rocks_iter *history)
         MS_TRY(vacuum_change(work, &rev, data, bytes));
         at->sub++;
     }
-    MS_TRY(valid ? MS_OK : rocks_iter_status(history, work->err));
+    if (!valid) {
+        MS_TRY(rocks_iter_status(history, work->err));
+    }
     record_progress(work, work->bound);
     work->engine->vacuum_done = true;
     return MS_OK;
@@ -400,36 +400,35 @@ static int vacuum_step(struct rocks_engine *engine, size_t budget, struct ms_err
         engine->vacuum_at = (struct engine_rev){.revision = engine->meta.compacted_to};
         engine->vacuum_done = false;
     }
-    rc = rocks_engine_point_iter(engine, &work.point_iter, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_engine_point_iter(engine, &work.point_iter, err));
     history = rocks_iter_create(engine->db, &options);
     if (history == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for physical compaction");
     }
     rc = vacuum_history(&work, history);
     rocks_iter_destroy(history);
-    return rc == MS_OK ? rocks_engine_write_batch(engine, err) : rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    return rocks_engine_write_batch(engine, err);
 }
 
 int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    int rc = MS_OK;
 
     assert(!engine->in_batch && budget > 0);
     *more = false;
     if (engine->snapshots == 0 && !rocks_engine_is_vacuumed(engine)) {
-        rc = vacuum_step(engine, budget, err);
-        *more = rc == MS_OK && !engine->vacuum_done;
-        return rc;
+        MS_TRY(vacuum_step(engine, budget, err));
+        *more = !engine->vacuum_done;
+        return MS_OK;
     }
     if (engine->splits_allowed > 0) {
-        rc = rocks_engine_count_step(engine, err);
+        MS_TRY(rocks_engine_count_step(engine, err));
     } else if (rocks_engine_conversion_is_due(engine)) {
-        rc = rocks_engine_convert_step(engine, budget, err);
+        MS_TRY(rocks_engine_convert_step(engine, budget, err));
     }
-    *more = rc == MS_OK && rocks_engine_has_maintenance(engine);
-    return rc;
+    *more = rocks_engine_has_maintenance(engine);
+    return MS_OK;
 }

@@ -185,14 +185,11 @@ static int write_batch(struct rocks_log *log, struct rocks_batch *batch,
                        const struct rocks_log_extent *after, uint64_t reserve_bytes,
                        struct ms_err *err)
 {
-    int rc =
-        check_space(log, rocks_batch_bytes(batch) + ROCKS_LOG_STATE_BYTES + reserve_bytes, err);
+    int rc;
 
-    if (rc == MS_OK && after->state.truncations != log->durable.state.truncations) {
-        rc = freeze_reads(log, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(check_space(log, rocks_batch_bytes(batch) + ROCKS_LOG_STATE_BYTES + reserve_bytes, err));
+    if (after->state.truncations != log->durable.state.truncations) {
+        MS_TRY(freeze_reads(log, err));
     }
     put_state(batch, after);
     rc = rocks_write(log->db, batch, err);
@@ -210,10 +207,10 @@ static int write_batch(struct rocks_log *log, struct rocks_batch *batch,
 static int rocks_log_sync(struct log_store *store, struct ms_err *err)
 {
     struct rocks_log *log = (struct rocks_log *)store;
-    int rc = check_usable(log, err);
 
-    if (rc != MS_OK || log->batch_bytes == 0) {
-        return rc;
+    MS_TRY(check_usable(log, err));
+    if (log->batch_bytes == 0) {
+        return MS_OK;
     }
     MS_TRY(write_batch(log, log->batch, &log->staged,
                        ms_disk_needed_bytes(MS_DISK_LOG_APPEND, 0, disk_facts(log)), err));
@@ -405,19 +402,17 @@ static int rocks_log_set_snapshot(struct log_store *store, raft_index index, raf
     struct rocks_log *log = (struct rocks_log *)store;
     struct rocks_log_extent after = log->durable;
     bool held = false;
-    int rc = check_snapshot(log, index, err);
 
-    if (rc == MS_OK) {
-        rc = has_entry(log, index, term, &held, err);
-    }
-    if (rc == MS_OK && !held) {
-        rc = ms_err_set(err, MS_EINVAL, 0,
-                        "cannot record snapshot: the log has no matching entry at index %" PRIu64,
-                        index);
+    MS_TRY(check_snapshot(log, index, err));
+    MS_TRY(has_entry(log, index, term, &held, err));
+    if (!held) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "cannot record snapshot: the log has no matching entry at index %" PRIu64,
+                          index);
     }
     after.state.snapshot_index = index;
     after.state.snapshot_term = term;
-    return rc == MS_OK ? write_meta_batch(log, &after, err) : rc;
+    return write_meta_batch(log, &after, err);
 }
 
 static int rocks_log_install(struct log_store *store, const struct log_store_install *install,
@@ -460,10 +455,10 @@ static int rocks_log_compact(struct log_store *store, raft_index index, struct m
     struct rocks_log *log = (struct rocks_log *)store;
     struct rocks_log_extent after = log->durable;
     struct log_state *state = &after.state;
-    int rc = check_usable(log, err);
 
-    if (rc != MS_OK || index < state->first_index) {
-        return rc;
+    MS_TRY(check_usable(log, err));
+    if (index < state->first_index) {
+        return MS_OK;
     }
     MS_TRY(log_store_check_compact(state, index, log->staged_lowest, err));
     MS_TRY(rocks_log_term(store, index, &state->compacted_term, err));

@@ -242,27 +242,23 @@ int rocks_log_load(struct rocks_log *log, struct rocks_log_extent *out, struct m
     const struct log_state *state;
     struct log_entry entry;
     struct view view = {0};
-    int rc = view_open(log, &view, err);
+    int rc = MS_OK;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(view_open(log, &view, err));
     state = &view.extent.state;
     if (state->first_index <= state->last_index) {
-        rc = view_seek_entry(log, &view, state->first_index, &entry, err);
-        if (rc == MS_OK) {
-            rc = view_seek_entry(log, &view, state->last_index, &entry, err);
-        }
-        if (rc == MS_OK && entry.term != state->last_term) {
+        MS_TRY_GOTO(out, view_seek_entry(log, &view, state->first_index, &entry, err));
+        MS_TRY_GOTO(out, view_seek_entry(log, &view, state->last_index, &entry, err));
+        if (entry.term != state->last_term) {
             rc = ms_err_set(err, MS_ECORRUPT, 0,
                             "%s: entry %" PRIu64 " has term %" PRIu64 " instead of %" PRIu64,
                             rocks_directory(log->db), state->last_index, entry.term,
                             state->last_term);
+            goto out;
         }
     }
-    if (rc == MS_OK) {
-        *out = view.extent;
-    }
+    *out = view.extent;
+out:
     view_close(log, &view);
     return rc;
 }
@@ -286,27 +282,26 @@ int rocks_log_entries(struct log_store *store, const struct log_store_range *ran
     struct log_entry entry;
     struct view view = {0};
     uint64_t bytes = 0;
-    int rc = view_open(log, &view, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(view_open(log, &view, err));
+    MS_TRY_GOTO(out, check_low(&view.extent.state, range->low, view.extent.state.first_index, err));
+    if (range->high > 0) {
+        MS_TRY_GOTO(out, check_high(&view.extent.state, range->high - 1, err));
     }
-    rc = check_low(&view.extent.state, range->low, view.extent.state.first_index, err);
-    if (rc == MS_OK && range->high > 0) {
-        rc = check_high(&view.extent.state, range->high - 1, err);
-    }
-    for (raft_index index = range->low; rc == MS_OK && index < range->high; index++) {
-        rc = index == range->low
-                 ? view_seek_entry(log, &view, index, &entry, err)
-                 : view_decode_entry(log, &view, rocks_iter_next(view.iter), index, &entry, err);
-        if (rc != MS_OK) {
-            break;
+    for (raft_index index = range->low; index < range->high; index++) {
+        if (index == range->low) {
+            MS_TRY_GOTO(out, view_seek_entry(log, &view, index, &entry, err));
+        } else {
+            MS_TRY_GOTO(
+                out, view_decode_entry(log, &view, rocks_iter_next(view.iter), index, &entry, err));
         }
         bytes += entry.data_bytes;
         if ((index > range->low && bytes > range->max_bytes) || !visit(ctx, &entry)) {
             break;
         }
     }
+out:
     view_close(log, &view);
     return rc;
 }
@@ -319,17 +314,14 @@ int rocks_log_conf(struct log_store *store, raft_index index, uint8_t *dst, size
     struct view view = {.needs_lookups = true};
     raft_index best = 0;
     bool valid;
-    int rc = view_open(log, &view, err);
+    int rc = MS_ENOENT;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(view_open(log, &view, err));
     /*
      * A linear scan is sufficient, because configurations are rare and log compaction removes old
      * ones.
      */
     rocks_log_put_key(key, ROCKS_LOG_KEY_CONF, view.extent.state.first_index - 1);
-    rc = MS_ENOENT;
     for (valid = rocks_iter_seek(view.iter, key, sizeof(key)); valid;
          valid = rocks_iter_next(view.iter)) {
         size_t bytes = 0;
@@ -348,12 +340,11 @@ int rocks_log_conf(struct log_store *store, raft_index index, uint8_t *dst, size
             break;
         }
         found = rocks_iter_value(view.iter, &bytes);
-        rc = bytes <= dst_bytes
-                 ? MS_OK
-                 : ms_err_set(err, MS_ERANGE, 0,
-                              "cluster configuration is too large for the buffer (%zu bytes)",
-                              bytes);
-        if (rc == MS_OK) {
+        if (bytes > dst_bytes) {
+            rc = ms_err_set(err, MS_ERANGE, 0,
+                            "cluster configuration is too large for the buffer (%zu bytes)", bytes);
+        } else {
+            rc = MS_OK;
             memcpy(dst, found, bytes);
             *conf_bytes = bytes;
             *conf_index = best;

@@ -178,17 +178,16 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
                       raft_index low, raft_index high, struct ms_err *err)
 {
     struct ms_err cause = {.status = MS_OK};
-    int rc = MS_OK;
 
-    while (rc == MS_OK && low <= high) {
+    while (low <= high) {
         uint8_t first[ROCKS_LOG_KEY_BYTES];
 
         rocks_log_put_key(first, kind, low);
-        for (bool valid = rocks_iter_seek(iter, first, sizeof(first)); rc == MS_OK && valid;
-             valid = rocks_iter_next(iter)) {
+        for (bool valid = rocks_iter_seek(iter, first, sizeof(first)); valid;) {
             struct rocks_slice value;
             struct rocks_slice key;
             int lookup;
+            int rc = MS_OK;
 
             key.data = rocks_iter_key(iter, &key.bytes);
             value.data = rocks_iter_value(iter, &value.bytes);
@@ -202,33 +201,42 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
             } else if (lookup != MS_ENOENT) {
                 log_salvage_gap(reader->salvage, &cause);
             }
+            valid = rocks_iter_next(iter);
+            MS_TRY(rc);
         }
-        if (rc != MS_OK || rocks_iter_status(iter, &cause) == MS_OK) {
+        if (rocks_iter_status(iter, &cause) == MS_OK) {
             break;
         }
         log_salvage_gap(reader->salvage, &cause);
         low++;
     }
+    return MS_OK;
+}
+
+/* Reads the state record. Returns MS_ENOENT if there is none. */
+static int read_extent(struct rocks *db, struct rocks_log_extent *out, struct ms_err *err)
+{
+    static const uint8_t name = ROCKS_LOG_KEY_STATE;
+    const struct rocks_key key = {.cf = ROCKS_LOG_CF, .data = &name, .bytes = sizeof(name)};
+    struct rocks_value value;
+    int rc;
+
+    MS_TRY(rocks_get(db, NULL, &key, &value, err));
+    rc = rocks_log_decode(value.data, value.bytes, out);
+    rocks_value_release(db, &value);
     return rc;
 }
 
 /* Passes on the log as of the last flush. */
 static int pass_tables(struct salvage_reader *reader, struct rocks *db, struct ms_err *err)
 {
-    static const uint8_t name = ROCKS_LOG_KEY_STATE;
-    const struct rocks_key key = {.cf = ROCKS_LOG_CF, .data = &name, .bytes = sizeof(name)};
     const struct rocks_iter_options options = {.cf = ROCKS_LOG_CF, .bulk = true};
     struct rocks_log_extent extent = {.state.first_index = 1};
     struct log_state *state = &extent.state;
     struct ms_err cause = {.status = MS_OK};
-    struct rocks_value value;
     struct rocks_iter *iter;
-    int rc = rocks_get(db, NULL, &key, &value, &cause);
+    int rc = read_extent(db, &extent, &cause);
 
-    if (rc == MS_OK) {
-        rc = rocks_log_decode(value.data, value.bytes, &extent);
-        rocks_value_release(db, &value);
-    }
     if (rc != MS_OK && rc != MS_ENOENT) {
         log_salvage_gap(reader->salvage, &cause);
         return MS_OK;
@@ -245,12 +253,32 @@ static int pass_tables(struct salvage_reader *reader, struct rocks *db, struct m
                     state->last_index, err);
     log_salvage_position(reader->salvage, log_state_end(state));
     log_salvage_hard_state(reader->salvage, &state->hard_state);
-    if (rc == MS_OK) {
-        rc = pass_range(reader, iter, ROCKS_LOG_KEY_CONF, state->first_index, extent.highest_conf,
-                        err);
+    if (rc != MS_OK) {
+        goto out;
     }
+    rc = pass_range(reader, iter, ROCKS_LOG_KEY_CONF, state->first_index, extent.highest_conf, err);
+out:
     rocks_iter_destroy(iter);
     reader->next_sequence = rocks_last_sequence(db) + 1;
+    return rc;
+}
+
+/* Passes on the SST files, or reports a gap if they are too corrupt to be opened. */
+static int read_tables(struct salvage_reader *reader, struct ms_err *err)
+{
+    struct ms_err cause = {.status = MS_OK};
+    struct rocks *db = NULL;
+    int rc = rocks_log_open_tables(reader->directory, &db, &cause);
+
+    if (rc == MS_ENOMEM || rc == MS_ENOSPC || (rc == MS_EIO && cause.sys_errno != EIO)) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
+    }
+    if (rc != MS_OK) {
+        log_salvage_gap(reader->salvage, &cause);
+        return MS_OK;
+    }
+    rc = pass_tables(reader, db, err);
+    rocks_close(db);
     return rc;
 }
 
@@ -258,29 +286,15 @@ int rocks_log_salvage_read(const char *directory, struct log_salvage *salvage, s
 {
     struct salvage_reader reader = {.directory = directory};
     struct ms_err cause = {.status = MS_OK};
-    struct rocks *db = NULL;
-    int rc;
 
     if (access(directory, F_OK) != 0 && errno == ENOENT) {
         (void)ms_err_set(&cause, MS_ECORRUPT, 0, "%s is missing", directory);
         log_salvage_gap(salvage, &cause);
         return MS_OK;
     }
-    rc = rocks_wal_read_files(directory, on_file, &reader, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rocks_wal_read_files(directory, on_file, &reader, err));
     reader.salvage = salvage;
     reader.next_sequence = 0;
-    rc = rocks_log_open_tables(directory, &db, &cause);
-    if (rc == MS_OK) {
-        rc = pass_tables(&reader, db, err);
-        rocks_close(db);
-    } else if (rc == MS_ENOMEM || rc == MS_ENOSPC || (rc == MS_EIO && cause.sys_errno != EIO)) {
-        return ms_err_set(err, rc, 0, "%s", cause.text);
-    } else {
-        log_salvage_gap(salvage, &cause);
-        rc = MS_OK;
-    }
-    return rc == MS_OK ? rocks_wal_read_files(directory, on_file, &reader, err) : rc;
+    MS_TRY(read_tables(&reader, err));
+    return rocks_wal_read_files(directory, on_file, &reader, err);
 }

@@ -140,17 +140,16 @@ int wal_ensure_space(struct wal *wal, size_t payload_bytes, size_t reserve_bytes
 {
     uint64_t needed = wal_round_to_blocks(WAL_BATCH_HEADER_BYTES + payload_bytes) + reserve_bytes;
     const struct wal_segment *segment = wal_last_segment(wal);
-    int rc = MS_OK;
 
     /*
      * Segments preallocated before wal_grow() was called may be too small for the batch. The loop
      * skips such segments and leaves them empty.
      */
-    while (rc == MS_OK && (segment == NULL || segment->end + needed > segment->header.size_bytes)) {
-        rc = wal_begin_segment(wal, err);
+    while (segment == NULL || segment->end + needed > segment->header.size_bytes) {
+        MS_TRY(wal_begin_segment(wal, err));
         segment = wal_last_segment(wal);
     }
-    return rc;
+    return MS_OK;
 }
 
 void wal_publish_batch(struct wal *wal, const struct wal_summary *summary, uint64_t offset,

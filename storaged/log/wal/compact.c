@@ -141,39 +141,31 @@ int wal_install(struct log_store *store, const struct log_store_install *install
     struct log_state after;
     uint64_t offset = 0;
     bool has_entry = false;
-    int rc = wal_check_snapshot(wal, install->index, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = log_store_check_install(install, wal->payload_bytes, wal->batch_capacity, err);
-    }
-    if (rc == MS_OK) {
-        rc = wal_has_entry(wal, install->index, install->term, &has_entry, err);
-    }
-    if (rc == MS_OK) {
-        rc = wal_stage_install(wal, install, has_entry, &after, err);
-    }
+    MS_TRY(wal_check_snapshot(wal, install->index, err));
+    MS_TRY(log_store_check_install(install, wal->payload_bytes, wal->batch_capacity, err));
+    MS_TRY(wal_has_entry(wal, install->index, install->term, &has_entry, err));
+    MS_TRY(wal_stage_install(wal, install, has_entry, &after, err));
+    rc = wal_write_staged(wal, 0, &offset, err);
     if (rc != MS_OK) {
+        wal_unstage(wal);
         return rc;
     }
-    rc = wal_write_staged(wal, 0, &offset, err);
-    if (rc == MS_OK) {
-        wal_publish_batch(wal, &wal->summary, offset, &after);
-    }
+    wal_publish_batch(wal, &wal->summary, offset, &after);
     wal_unstage(wal);
-    if (rc == MS_OK) {
-        wal_release_segments(wal);
-    }
-    return rc;
+    wal_release_segments(wal);
+    return MS_OK;
 }
 
 int wal_compact(struct log_store *store, raft_index index, struct ms_err *err)
 {
     struct wal *wal = (struct wal *)store;
     raft_term term = wal->durable.snapshot_term;
-    int rc = wal_check_writable(wal, err);
 
-    if (rc != MS_OK || index < wal->durable.first_index) {
-        return rc;
+    MS_TRY(wal_check_writable(wal, err));
+    if (index < wal->durable.first_index) {
+        return MS_OK;
     }
     MS_TRY(log_store_check_compact(&wal->durable, index, wal->summary.lowest, err));
     /*

@@ -126,9 +126,8 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
     memset(summary, 0, sizeof(*summary));
     while ((rc = wal_record_next(batch->payload, batch->payload_bytes, &offset, &record)) ==
            MS_OK) {
-        rc = state != NULL ? wal_state_apply(state, &record, err) : MS_OK;
-        if (rc != MS_OK) {
-            return rc;
+        if (state != NULL) {
+            MS_TRY(wal_state_apply(state, &record, err));
         }
         if (record.type == WAL_RECORD_ENTRY) {
             wal_summary_add_entries(summary, record.entry.index, 1);

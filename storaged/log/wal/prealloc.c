@@ -171,14 +171,15 @@ static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t seque
         /* The file that was kept for recycling has now been either reused or deleted. */
         prealloc->retired_count--;
     }
-    if (rc == MS_OK) {
-        (void)pthread_mutex_lock(&prealloc->lock);
-        assert(prealloc->ready_count < WAL_PREALLOC_READY_MAX);
-        prealloc->ready[prealloc->ready_count++] = header;
-        prealloc->next_sequence = sequence + 1;
-        (void)pthread_mutex_unlock(&prealloc->lock);
+    if (rc != MS_OK) {
+        return rc;
     }
-    return rc;
+    (void)pthread_mutex_lock(&prealloc->lock);
+    assert(prealloc->ready_count < WAL_PREALLOC_READY_MAX);
+    prealloc->ready[prealloc->ready_count++] = header;
+    prealloc->next_sequence = sequence + 1;
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    return MS_OK;
 }
 
 /*
@@ -232,6 +233,22 @@ static struct prealloc_task prealloc_next_task(const struct wal_prealloc *preall
     };
 }
 
+/* Provides the reserve, and then the segment if one is needed. */
+static int prealloc_allocate(struct wal_prealloc *prealloc, const struct prealloc_task *task,
+                             struct ms_err *err)
+{
+    const int rc = prealloc_ensure_reserve(prealloc, task, err);
+
+    if (rc != MS_OK) {
+        if (task->needs_segment && prealloc->retired_count > 0) {
+            /* Disk space is low, but recycling the file of an old segment needs none. */
+            (void)prealloc_create_segment(prealloc, task->sequence, NULL);
+        }
+        return rc;
+    }
+    return task->needs_segment ? prealloc_create_segment(prealloc, task->sequence, err) : MS_OK;
+}
+
 /*
  * Runs one iteration of the preallocation thread. The lock is not held during this work. Returns
  * the iteration's status, and also makes that status visible to other threads.
@@ -243,16 +260,7 @@ static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_ta
 
     prealloc_change_size(prealloc, task->segment_bytes);
     prealloc_retire(prealloc, task->release_end);
-    rc = prealloc_ensure_reserve(prealloc, task, &err);
-    if (task->needs_segment && rc == MS_OK) {
-        rc = prealloc_create_segment(prealloc, task->sequence, &err);
-    } else if (task->needs_segment && prealloc->retired_count > 0) {
-        /*
-         * Create the segment even though disk space is low. The file of an old segment is available
-         * for recycling, so no additional space is needed.
-         */
-        (void)prealloc_create_segment(prealloc, task->sequence, NULL);
-    }
+    rc = prealloc_allocate(prealloc, task, &err);
     if (rc == MS_OK) {
         /*
          * The iteration succeeded. Clear `err`, which may still describe a failed attempt to

@@ -70,14 +70,14 @@ static int reader_open_segment(struct wal_reader *reader, struct wal_segment *se
 
     reader->segment = segment;
     rc = wal_segment_open_read(&reader->wal->disk, segment->header.sequence, &reader->fd, err);
-    if (rc == MS_OK) {
-        rc = wal_window_init(&reader->window, reader->fd, err);
-    }
     if (rc == MS_ENOENT) {
         return wal_segment_error(err, MS_ECORRUPT, segment->header.sequence, 0,
                                  "the file is missing");
     }
-    return rc;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    return wal_window_init(&reader->window, reader->fd, err);
 }
 
 /* Loads the batch at `offset`. A missing batch is reported as corruption. */
@@ -114,42 +114,41 @@ static int reader_load_batch(struct wal_reader *reader, uint64_t offset, struct 
     return MS_OK;
 }
 
+static int index_batch(struct wal_index *segment_index, const struct wal_batch *batch,
+                       struct ms_err *err)
+{
+    struct wal_summary summary;
+
+    MS_TRY(wal_batch_apply(batch, NULL, &summary, err));
+    MS_TRY(wal_index_reserve(segment_index, err));
+    wal_index_add(segment_index, &summary, batch->offset);
+    return MS_OK;
+}
+
 /* Builds the index of an older segment that startup did not read. */
 static int reader_build_index(struct wal_reader *reader, struct ms_err *err)
 {
     struct wal_segment *segment = reader->segment;
     struct wal_index segment_index = {0};
     struct ms_err inner = {.status = MS_OK};
-    uint64_t offset = WAL_BATCHES_AT;
     int rc = MS_OK;
 
-    while (rc == MS_OK && offset < segment->end) {
-        struct wal_summary summary;
-
-        rc = reader_load_batch(reader, offset, err);
-        if (rc != MS_OK) {
-            break;
-        }
-        rc = wal_batch_apply(&reader->batch, NULL, &summary, &inner);
-        if (rc == MS_OK) {
-            rc = wal_index_reserve(&segment_index, &inner);
-        }
+    for (uint64_t offset = WAL_BATCHES_AT; offset < segment->end; offset = reader->batch.end) {
+        MS_TRY_GOTO(out, reader_load_batch(reader, offset, err));
+        rc = index_batch(&segment_index, &reader->batch, &inner);
         if (rc != MS_OK) {
             rc = wal_segment_error(err, rc, segment->header.sequence, offset, inner.text);
-            break;
+            goto out;
         }
-        wal_index_add(&segment_index, &summary, offset);
-        offset = reader->batch.end;
     }
-    if (rc == MS_OK) {
-        (void)pthread_mutex_lock(&reader->wal->lock);
-        if (!segment->indexed) {
-            segment->index = segment_index;
-            segment->indexed = true;
-            segment_index = (struct wal_index){0};
-        }
-        (void)pthread_mutex_unlock(&reader->wal->lock);
+    (void)pthread_mutex_lock(&reader->wal->lock);
+    if (!segment->indexed) {
+        segment->index = segment_index;
+        segment->indexed = true;
+        segment_index = (struct wal_index){0};
     }
+    (void)pthread_mutex_unlock(&reader->wal->lock);
+out:
     wal_index_fini(&segment_index);
     return rc;
 }
@@ -248,20 +247,13 @@ static int reader_get(struct wal_reader *reader, raft_index index, struct log_en
     struct wal_record record;
     uint64_t offset;
     size_t at;
-    int rc = reader_locate(reader, index, &offset, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(reader_locate(reader, index, &offset, err));
     if (reader->count == 0 || reader->batch.offset != offset) {
         reader->count = 0;
-        rc = reader_load_batch(reader, offset, err);
-        if (rc == MS_OK) {
-            rc = reader_map_entries(reader, err);
-        }
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(reader_load_batch(reader, offset, err));
+        MS_TRY(reader_map_entries(reader, err));
     }
     if (index < reader->first || index >= reader->first + reader->count) {
         return wal_segment_error(err, MS_ECORRUPT, reader->segment->header.sequence, offset,
@@ -336,10 +328,7 @@ int wal_entries(struct log_store *store, const struct log_store_range *range, lo
     for (raft_index index = range->low; index < range->high; index++) {
         struct log_entry entry;
 
-        rc = reader_get(&reader, index, &entry, err);
-        if (rc != MS_OK) {
-            break;
-        }
+        MS_TRY_GOTO(out, reader_get(&reader, index, &entry, err));
         bytes += entry.data_bytes;
         if (index > range->low && bytes > range->max_bytes) {
             break;
@@ -348,6 +337,7 @@ int wal_entries(struct log_store *store, const struct log_store_range *range, lo
             break;
         }
     }
+out:
     reader_fini(&reader);
     return rc;
 }
@@ -456,23 +446,16 @@ int wal_conf(struct log_store *store, raft_index index, uint8_t *dst, size_t dst
 
         below_sequence = reader.segment->header.sequence;
         if (!reader.segment->indexed) {
-            rc = reader_build_index(&reader, err);
-            if (rc != MS_OK) {
-                break;
-            }
+            MS_TRY_GOTO(out, reader_build_index(&reader, err));
         }
         if (!reader_find_conf(&reader, high, &offset, &found) || found <= best) {
             continue;
         }
-        rc = reader_load_batch(&reader, offset, err);
-        if (rc == MS_OK) {
-            rc = reader_copy_conf(&reader, found, dst, dst_bytes, conf_bytes, err);
-        }
-        if (rc != MS_OK) {
-            break;
-        }
+        MS_TRY_GOTO(out, reader_load_batch(&reader, offset, err));
+        MS_TRY_GOTO(out, reader_copy_conf(&reader, found, dst, dst_bytes, conf_bytes, err));
         best = found;
     }
+out:
     reader_fini(&reader);
     if (rc == MS_ENOENT && best != 0) {
         *conf_index = best;

@@ -61,6 +61,22 @@ static struct wal_tail_range recover_range(const struct wal_recovery *recovery, 
                                                                : offset + RECOVER_QUICK_TAIL_BYTES};
 }
 
+/* Classifies what follows the header of a segment that has no summary record. */
+static int recover_scan_unused(struct wal_recovery *recovery, const struct wal_header *header,
+                               int fd, enum wal_tail *tail, struct ms_err *err)
+{
+    const struct wal_tail_range range = recover_range(recovery, WAL_SUMMARY_AT);
+    struct wal_window window;
+    uint64_t found = 0;
+    int rc;
+
+    MS_TRY(wal_window_init(&window, fd, err));
+    window.chunk_bytes = recovery->verify_all ? WAL_WINDOW_BYTES : RECOVER_QUICK_TAIL_BYTES;
+    rc = wal_scan_tail(&window, header, &range, tail, &found, err);
+    wal_window_fini(&window);
+    return rc;
+}
+
 /*
  * Validates a segment that appears unused because it has no summary record. If `deep` is true,
  * also verifies that the segment contains no valid batch.
@@ -68,11 +84,8 @@ static struct wal_tail_range recover_range(const struct wal_recovery *recovery, 
 static int recover_check_unused(struct wal_recovery *recovery, struct wal_segment_file *file,
                                 bool deep, struct ms_err *err)
 {
-    struct wal_tail_range range = recover_range(recovery, WAL_SUMMARY_AT);
     struct ms_err inner = {.status = MS_OK};
     enum wal_tail tail = WAL_TAIL_CLEAN;
-    struct wal_window window = {0};
-    uint64_t found = 0;
     int fd = -1;
     int rc;
 
@@ -83,22 +96,14 @@ static int recover_check_unused(struct wal_recovery *recovery, struct wal_segmen
     if (!deep) {
         return MS_OK;
     }
-    rc = wal_segment_open_read(&recovery->wal->disk, file->header.sequence, &fd, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = wal_window_init(&window, fd, &inner);
-    if (rc == MS_OK) {
-        window.chunk_bytes = recovery->verify_all ? WAL_WINDOW_BYTES : RECOVER_QUICK_TAIL_BYTES;
-        rc = wal_scan_tail(&window, &file->header, &range, &tail, &found, &inner);
-    }
+    MS_TRY(wal_segment_open_read(&recovery->wal->disk, file->header.sequence, &fd, err));
+    rc = recover_scan_unused(recovery, &file->header, fd, &tail, &inner);
     if (rc != MS_OK) {
         rc = wal_segment_file_error(file, rc, WAL_SUMMARY_AT, &inner, err);
     } else if (tail == WAL_TAIL_CORRUPT) {
         rc = wal_segment_error(err, MS_ECORRUPT, file->header.sequence, WAL_SUMMARY_AT,
                                "found a corrupt record followed by valid records");
     }
-    wal_window_fini(&window);
     (void)close(fd);
     return rc;
 }
@@ -107,31 +112,24 @@ static int recover_check_unused(struct wal_recovery *recovery, struct wal_segmen
  * Reads the segment's batches in order, applying them to `state` and indexing them in `segment`.
  * Stops at the first batch that is invalid or out of sequence.
  */
-static int recover_scan(struct wal_segment_file *file, struct wal_window *window,
+static int recover_scan(const struct wal_segment_file *file, struct wal_window *window,
                         struct wal_segment *segment, struct log_state *state, uint64_t *number,
                         struct ms_err *err)
 {
-    struct ms_err inner = {.status = MS_OK};
-    int rc = MS_OK;
-
     segment->end = WAL_BATCHES_AT;
     for (;;) {
         struct wal_summary summary;
         struct wal_batch batch;
+        const int rc = wal_scan_batch(window, &file->header, segment->end, &batch, err);
 
-        rc = wal_scan_batch(window, &file->header, segment->end, &batch, &inner);
         if (rc == MS_ENOENT || (rc == MS_OK && batch.number != *number)) {
             return MS_OK;
         }
-        if (rc == MS_OK) {
-            rc = wal_batch_apply(&batch, state, &summary, &inner);
-        }
-        if (rc == MS_OK) {
-            rc = wal_index_reserve(&segment->index, &inner);
-        }
         if (rc != MS_OK) {
-            return wal_segment_file_error(file, rc, segment->end, &inner, err);
+            return rc;
         }
+        MS_TRY(wal_batch_apply(&batch, state, &summary, err));
+        MS_TRY(wal_index_reserve(&segment->index, err));
         wal_index_add(&segment->index, &summary, segment->end);
         if (summary.lowest != 0 && (segment->lowest == 0 || summary.lowest < segment->lowest)) {
             segment->lowest = summary.lowest;
@@ -208,9 +206,10 @@ static int recover_segment(struct wal_recovery *recovery, struct wal_segment_fil
     segment->header = file->header;
     segment->prev_last_index = state->last_index;
     segment->indexed = true;
-    rc = recover_scan(file, &window, segment, state, &number, err);
+    rc = recover_scan(file, &window, segment, state, &number, &inner);
     recovery->report->read_bytes += segment->end;
     if (rc != MS_OK) {
+        rc = wal_segment_file_error(file, rc, segment->end, &inner, err);
         goto out;
     }
     if (next == NULL) {
@@ -283,28 +282,48 @@ static int recover_older_segment(struct wal_recovery *recovery, size_t at, struc
     const struct wal_segment_file *next = file + 1;
     struct wal_segment *segment = calloc(1, sizeof(*segment));
     struct log_state state;
-    int rc = MS_OK;
+    int rc;
 
     if (segment == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a WAL segment");
     }
     if (recovery->verify_all) {
-        rc = recover_segment(recovery, file, next, segment, &state, err);
-    }
-    if (!segment->indexed) {
+        MS_TRY_GOTO(fail, recover_segment(recovery, file, next, segment, &state, err));
+    } else {
         segment->header = file->header;
         segment->prev_last_index = file->summary.state.last_index;
         segment->end = next->summary.previous_end;
         segment->lowest = next->summary.previous_lowest;
         segment->confs = next->summary.previous_confs;
     }
-    if (rc == MS_OK) {
-        rc = wal_segments_push(recovery->wal, segment, err);
-    }
-    if (rc != MS_OK) {
-        wal_segment_free(segment);
-    }
+    MS_TRY_GOTO(fail, wal_segments_push(recovery->wal, segment, err));
+    return MS_OK;
+
+fail:
+    wal_segment_free(segment);
     return rc;
+}
+
+/* Fails if the log, whose last segment is `sequence`, lacks entries that it once held. */
+static int recover_check_end(const struct wal_recovery *recovery, uint64_t sequence,
+                             const struct log_state *state, struct ms_err *err)
+{
+    char text[128];
+
+    if (state->hard_state.commit > state->last_index) {
+        (void)snprintf(text, sizeof(text),
+                       "entries up to %" PRIu64 " were committed, but the log ends at %" PRIu64,
+                       state->hard_state.commit, state->last_index);
+        return wal_segment_error(err, MS_ECORRUPT, sequence, recovery->end, text);
+    }
+    if (ms_log_position_before(log_state_end(state), recovery->min_end)) {
+        (void)snprintf(text, sizeof(text),
+                       "the record after entry %" PRIu64 " is corrupt or missing; the log has held "
+                       "entry %" PRIu64,
+                       state->last_index, recovery->min_end.index);
+        return wal_segment_error(err, MS_ECORRUPT, sequence, recovery->end, text);
+    }
+    return MS_OK;
 }
 
 /* Validates and loads all non-empty segments that are still needed. */
@@ -323,39 +342,19 @@ static int recover_used(struct wal_recovery *recovery, struct ms_err *err)
      * Read the last segment first. That segment determines the log's first index, and therefore
      * which older files are needed.
      */
-    rc = recover_segment(recovery, file, NULL, last, &state, err);
-    if (rc == MS_OK && state.hard_state.commit > state.last_index) {
-        char text[128];
-
-        (void)snprintf(text, sizeof(text),
-                       "entries up to %" PRIu64 " were committed, but the log ends at %" PRIu64,
-                       state.hard_state.commit, state.last_index);
-        rc = wal_segment_error(err, MS_ECORRUPT, file->header.sequence, recovery->end, text);
+    MS_TRY_GOTO(fail, recover_segment(recovery, file, NULL, last, &state, err));
+    MS_TRY_GOTO(fail, recover_check_end(recovery, file->header.sequence, &state, err));
+    MS_TRY_GOTO(fail, recover_chain(recovery, &state, err));
+    for (size_t i = recovery->oldest; i < recovery->last_used; i++) {
+        MS_TRY_GOTO(fail, recover_older_segment(recovery, i, err));
     }
-    if (rc == MS_OK && ms_log_position_before(log_state_end(&state), recovery->min_end)) {
-        char text[128];
-
-        (void)snprintf(text, sizeof(text),
-                       "the record after entry %" PRIu64 " is corrupt or missing; the log has held "
-                       "entry %" PRIu64,
-                       state.last_index, recovery->min_end.index);
-        rc = wal_segment_error(err, MS_ECORRUPT, file->header.sequence, recovery->end, text);
-    }
-    if (rc == MS_OK) {
-        rc = recover_chain(recovery, &state, err);
-    }
-    for (size_t i = recovery->oldest; rc == MS_OK && i < recovery->last_used; i++) {
-        rc = recover_older_segment(recovery, i, err);
-    }
-    if (rc == MS_OK) {
-        rc = wal_segments_push(wal, last, err);
-    }
-    if (rc != MS_OK) {
-        wal_segment_free(last);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, wal_segments_push(wal, last, err));
     wal->durable = state;
     return MS_OK;
+
+fail:
+    wal_segment_free(last);
+    return rc;
 }
 
 /*
@@ -472,11 +471,12 @@ int wal_recover(struct wal *wal, const struct wal_options *options, struct wal_r
     int rc;
 
     memset(report, 0, sizeof(*report));
-    rc = options->read_only ? wal_segment_list_open_dir(options->directory, &wal->disk.dir_fd, err)
-                            : disk_dir_open(options->directory, &wal->disk.dir_fd, err);
-    if (rc == MS_OK) {
-        rc = wal_segment_list_read(&wal->disk, options->directory, &list, err);
+    if (options->read_only) {
+        MS_TRY_GOTO(out, wal_segment_list_open_dir(options->directory, &wal->disk.dir_fd, err));
+    } else {
+        MS_TRY_GOTO(out, disk_dir_open(options->directory, &wal->disk.dir_fd, err));
     }
+    MS_TRY_GOTO(out, wal_segment_list_read(&wal->disk, options->directory, &list, err));
     recovery.files = list.files;
     recovery.file_count = list.count;
     recovery.last_used = list.count;
@@ -485,26 +485,20 @@ int wal_recover(struct wal *wal, const struct wal_options *options, struct wal_r
             recovery.last_used = i;
         }
     }
-    if (rc == MS_OK && recovery.last_used < recovery.file_count) {
-        rc = recover_used(&recovery, err);
+    if (recovery.last_used < recovery.file_count) {
+        MS_TRY_GOTO(out, recover_used(&recovery, err));
     }
-    if (rc == MS_OK) {
-        rc = recover_spares(&recovery, err);
-    }
-    if (rc == MS_OK && options->read_only) {
+    MS_TRY_GOTO(out, recover_spares(&recovery, err));
+    if (options->read_only) {
         /* Open the WAL read-only: reject all writes, and do not start the preallocation thread. */
         wal->write_status = MS_EAGAIN;
         goto out;
     }
-    if (rc == MS_OK) {
-        rc = disk_io_probe(wal->disk.io, wal->disk.dir_fd, &wal->disk.mode, err);
+    MS_TRY_GOTO(out, disk_io_probe(wal->disk.io, wal->disk.dir_fd, &wal->disk.mode, err));
+    if (recovery.last_used < recovery.file_count) {
+        MS_TRY_GOTO(out, recover_reopen_last(&recovery, err));
     }
-    if (rc == MS_OK && recovery.last_used < recovery.file_count) {
-        rc = recover_reopen_last(&recovery, err);
-    }
-    if (rc == MS_OK) {
-        rc = recover_prealloc(&recovery, err);
-    }
+    rc = recover_prealloc(&recovery, err);
 
 out:
     report->segments = wal->segment_count;

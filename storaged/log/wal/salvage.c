@@ -87,13 +87,12 @@ static int read_batches(struct salvage_reader *reader, struct wal_window *window
                         const struct wal_header *header, struct ms_err *err)
 {
     bool follows_batch = true;
-    int rc = MS_OK;
 
-    for (uint64_t at = WAL_SUMMARY_AT; rc == MS_OK && at + WAL_BLOCK_BYTES <= header->size_bytes;) {
+    for (uint64_t at = WAL_SUMMARY_AT; at + WAL_BLOCK_BYTES <= header->size_bytes;) {
         struct wal_batch batch;
 
         if (wal_scan_batch(window, header, at, &batch, NULL) == MS_OK) {
-            rc = pass_batch(reader, header->sequence, &batch, err);
+            MS_TRY(pass_batch(reader, header->sequence, &batch, err));
             follows_batch = true;
             at = batch.end;
             continue;
@@ -104,7 +103,7 @@ static int read_batches(struct salvage_reader *reader, struct wal_window *window
         follows_batch = false;
         at += WAL_BLOCK_BYTES;
     }
-    return rc;
+    return MS_OK;
 }
 
 static int read_segment(struct salvage_reader *reader, int dir_fd, uint64_t sequence,

@@ -137,11 +137,9 @@ int wal_scan_tail(struct wal_window *window, const struct wal_header *segment,
     for (uint64_t at = range->offset; at < end; at += WAL_BLOCK_BYTES) {
         struct wal_batch batch;
         const uint8_t *block;
-        int rc = wal_window_get(window, at, WAL_BLOCK_BYTES, &block, err);
+        int rc;
 
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(wal_window_get(window, at, WAL_BLOCK_BYTES, &block, err));
         /*
          * A tear can spare the first block of a write. The later blocks must be found and erased
          * too, or the old sectors of the next tear would not be zeros.

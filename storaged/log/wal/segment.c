@@ -64,15 +64,16 @@ static int segment_fill(const struct wal_disk *disk, int fd, uint64_t from, uint
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to zero-fill %s", name);
     }
     memset(zeros, 0, WAL_ZEROS_BYTES);
-    while (rc == MS_OK && from < to) {
+    while (from < to) {
         uint64_t chunk = to - from < WAL_ZEROS_BYTES ? to - from : WAL_ZEROS_BYTES;
 
-        rc = disk_io_write(disk->io, fd, zeros, chunk, (off_t)from, name, err);
+        MS_TRY_GOTO(out, disk_io_write(disk->io, fd, zeros, chunk, (off_t)from, name, err));
         from += chunk;
     }
-    if (rc == MS_OK && disk->io->sync(disk->io->ctx, fd) != 0) {
+    if (disk->io->sync(disk->io->ctx, fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync %s", name);
     }
+out:
     free(zeros);
     return rc;
 }
@@ -104,7 +105,7 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         .recycled = recycle != NULL,
     };
     char final[WAL_NAME_BYTES];
-    int rc = MS_OK;
+    int rc;
     int fd;
 
     wal_segment_name(sequence, final);

@@ -55,7 +55,7 @@ int wal_segment_list_names(const char *path, struct wal_segment_list *list, stru
     struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
     int rc = MS_OK;
 
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         const char *name = dir.name;
         uint64_t sequence;
 
@@ -65,10 +65,11 @@ int wal_segment_list_names(const char *path, struct wal_segment_list *list, stru
         if (!wal_segment_name_parse(name, &sequence)) {
             rc = ms_err_set(err, MS_EINVAL, 0, "unexpected file %s/%s in the WAL directory", path,
                             name);
-        } else {
-            rc = list_add(list, sequence, err);
+            goto out;
         }
+        MS_TRY_GOTO(out, list_add(list, sequence, err));
     }
+out:
     rc = ms_dir_close(&dir, rc, path, err);
     if (list->count > 0) {
         qsort(list->files, list->count, sizeof(*list->files), compare_sequences);
@@ -108,52 +109,56 @@ static int read_summary(struct wal_segment_file *file, struct wal_window *window
     return MS_OK;
 }
 
+/* Initializes `window` on the segment's file, and reads the header through it. */
+static int read_header(struct wal_segment_file *file, int fd, struct wal_window *window,
+                       struct ms_err *err)
+{
+    const uint64_t sequence = file->header.sequence;
+    const uint8_t *block;
+
+    MS_TRY(wal_window_init(window, fd, err));
+    /*
+     * Limit each read to the blocks that hold the header and the summary record. Reading more
+     * would slow down the listing of many segment files.
+     */
+    window->chunk_bytes = WAL_BATCHES_AT;
+    MS_TRY(wal_window_get(window, 0, WAL_BLOCK_BYTES, &block, err));
+    if (window->file_bytes < WAL_BLOCK_BYTES) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the file is too short to hold a segment header (%ju bytes)",
+                          (uintmax_t)window->file_bytes);
+    }
+    MS_TRY(wal_header_decode(block, &file->header, err));
+    if (file->header.sequence != sequence) {
+        file->header.sequence = sequence;
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the sequence number in the header does not match the file name");
+    }
+    file->file_bytes = window->file_bytes;
+    return MS_OK;
+}
+
 static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_file *file,
                              struct ms_err *err)
 {
     struct ms_err inner = {.status = MS_OK};
-    uint64_t sequence = file->header.sequence;
     struct wal_window window = {0};
-    const uint8_t *block;
     int fd = -1;
-    int rc = wal_segment_open_read(disk, sequence, &fd, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(wal_segment_open_read(disk, file->header.sequence, &fd, err));
     /*
      * Drop the cached pages, so that the reads below return what is really on disk. If the sync of
      * a summary record failed, that record may exist only in the page cache.
      */
     (void)posix_fadvise(fd, 0, WAL_BATCHES_AT, POSIX_FADV_DONTNEED);
-    rc = wal_window_init(&window, fd, &inner);
-    /*
-     * Limit each read to the blocks that hold the header and the summary record. Reading more
-     * would slow down the listing of many segment files.
-     */
-    window.chunk_bytes = WAL_BATCHES_AT;
-    if (rc == MS_OK) {
-        rc = wal_window_get(&window, 0, WAL_BLOCK_BYTES, &block, &inner);
-    }
-    if (rc == MS_OK && window.file_bytes < WAL_BLOCK_BYTES) {
-        rc = ms_err_set(&inner, MS_ECORRUPT, 0,
-                        "the file is too short to hold a segment header (%ju bytes)",
-                        (uintmax_t)window.file_bytes);
-    }
-    if (rc == MS_OK) {
-        rc = wal_header_decode(block, &file->header, &inner);
-    }
-    if (rc == MS_OK && file->header.sequence != sequence) {
-        file->header.sequence = sequence;
-        rc = ms_err_set(&inner, MS_ECORRUPT, 0,
-                        "the sequence number in the header does not match the file name");
-    }
+    rc = read_header(file, fd, &window, &inner);
     if (rc != MS_OK) {
         rc = wal_segment_file_error(file, rc, 0, &inner, err);
-    } else {
-        file->file_bytes = window.file_bytes;
-        rc = read_summary(file, &window, err);
+        goto out;
     }
+    rc = read_summary(file, &window, err);
+out:
     wal_window_fini(&window);
     (void)close(fd);
     return rc;

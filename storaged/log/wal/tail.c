@@ -59,13 +59,10 @@ int wal_tail_correct(const char *directory, const char *name, uint64_t offset, b
     struct wal_header segment;
     const uint8_t *byte = NULL;
     char path[PATH_MAX];
-    int rc;
+    int rc = MS_OK;
 
     (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
-    rc = disk_io_read_readable(AT_FDCWD, path, offset + WAL_TAIL_SEARCH_BYTES_MAX, &file, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(disk_io_read_readable(AT_FDCWD, path, offset + WAL_TAIL_SEARCH_BYTES_MAX, &file, err));
     if (file.len_bytes >= offset + WAL_BLOCK_BYTES &&
         wal_header_decode(file.data, &segment, NULL) == MS_OK) {
         byte = correct_bit(file.data + offset, file.len_bytes - offset, &segment);

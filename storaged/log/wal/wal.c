@@ -45,10 +45,10 @@ static int wal_sync(struct log_store *store, struct ms_err *err)
 {
     struct wal *wal = (struct wal *)store;
     uint64_t offset = 0;
-    int rc = wal_check_writable(wal, err);
 
-    if (rc != MS_OK || wal->payload_bytes == 0) {
-        return rc;
+    MS_TRY(wal_check_writable(wal, err));
+    if (wal->payload_bytes == 0) {
+        return MS_OK;
     }
     MS_TRY(wal_write_staged(wal, WAL_RESERVE_BYTES, &offset, err));
     wal->stats.entries += wal->summary.entries;
