@@ -463,9 +463,7 @@ int etcd_wal_check(const char *dir, const struct etcd_wal_database *database,
     init_crc_table(&scan);
     rc = read_files(&scan, dir, err);
     free(scan.buffer);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (find_missing(&scan) != 0) {
         return ms_err_set(
             err, MS_EUNAVAILABLE, 0,

@@ -324,9 +324,7 @@ static int check_member(struct reader *reader, struct ms_err *err)
         return MS_OK;
     }
     reader->summary.cluster_id = report.cluster_id;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (named_dir != NULL) {
         MS_TRY(check_wal_owner(reader, report.member_id, err));
     }

@@ -150,9 +150,7 @@ static int apply_one(struct replay *replay, const struct log_entry *from, struct
     const int rc = apply_entries(replay->apply, &entry, 1, &result, &result_count, err);
 
     update_position(replay);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (replay->target.revision != 0 && replay->position.revision > replay->target.revision) {
         return ms_err_set(err, MS_ERANGE, 0,
                           "the cluster was never at revision %" PRIu64 ": it went from %" PRIu64

@@ -87,9 +87,7 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
     int rc = log_salvage_run(&options, &result, err);
 
     out->end = result.source_end;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (result.corruption.status == MS_OK || (out->end.index == 0 && mark->record.term == 0)) {
         /* If nothing was ever stored, RocksDB decides whether it can create the database. */
         return MS_OK;
@@ -99,9 +97,7 @@ static int verify_rocks(const char *path, const struct log_mark *mark, struct lo
     out->is_tail_torn = !torn.is_corrupt;
     (void)snprintf(out->tail_file, sizeof(out->tail_file), "%s",
                    torn.log[0] != '\0' ? torn.log : torn.manifest);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (torn.manifest[0] != '\0') {
         out->end = mark->record.end; /* Unknown until the MANIFEST is truncated. */
     } else if (!out->has_invalid_tail || ms_log_position_before(out->end, mark->record.end)) {
@@ -154,9 +150,7 @@ static int open_store(const struct ms_config *config, const char *path,
         wal.read_only = true;
         rc = wal_open(&wal, out, &report, err);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (report.tail_truncated) {
         ms_log(MS_LOG_WARN, "truncated a torn write at the end of the log", MS_F_STR("dir", path),
                MS_F_STR("file", report.tail_file), MS_F_U64("offset", report.tail_offset));
@@ -416,9 +410,7 @@ out:
     if (rc == MS_EAGAIN) {
         return ms_err_set(err, MS_ENOSPC, 0, "not enough disk space to rebuild %s", path);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     mark->record.end = log_state_end(&state);
     log_mark_set_flag(mark, LOG_MARK_CORRUPT, false);
     log_mark_set_flag(mark, LOG_MARK_REBUILDING, false);
