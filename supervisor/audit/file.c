@@ -102,7 +102,7 @@ int audit_file_append(struct audit_file *file, const char *lines, size_t len_byt
     size_t at = 0;
     int rc = MS_OK;
 
-    while (rc == MS_OK && at < len_bytes) {
+    while (at < len_bytes) {
         const ssize_t written =
             file->ends_in_partial_line
                 ? write(file->fd, "\n", 1)
@@ -111,11 +111,13 @@ int audit_file_append(struct audit_file *file, const char *lines, size_t len_byt
         if (written > 0) {
             at += file->ends_in_partial_line ? 0 : (size_t)written;
             file->ends_in_partial_line = false;
-        } else if (written < 0 && errno == EAGAIN) {
-            rc = poll(&writable, 1, FULL_WAIT_MS) > 0 ? MS_OK : MS_EAGAIN;
-        } else {
+        } else if (written == 0 || errno != EAGAIN) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot write the audit log");
             remove_partial_line(file, lines, at);
+            break;
+        } else if (poll(&writable, 1, FULL_WAIT_MS) <= 0) {
+            rc = MS_EAGAIN;
+            break;
         }
     }
     *done_bytes = at;

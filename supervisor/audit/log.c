@@ -264,19 +264,18 @@ static int receive(struct source *source)
     struct ms_audit_record record;
     size_t record_bytes = 0;
     size_t at = 0;
-    int rc = MS_OK;
+    int rc;
 
     if (count <= 0) {
         return count < 0 && (errno == EAGAIN || errno == EINTR) ? MS_EAGAIN : MS_EPEER;
     }
     source->used_bytes += (size_t)count;
-    while (rc == MS_OK) {
-        rc = ms_audit_decode(source->input + at, source->used_bytes - at, &record, &record_bytes);
-        if (rc == MS_OK) {
-            rc = accept_record(source, &record);
-        }
-        at += rc == MS_OK ? record_bytes : 0;
+    for (;; at += record_bytes) {
+        MS_TRY_GOTO(out, ms_audit_decode(source->input + at, source->used_bytes - at, &record,
+                                         &record_bytes));
+        MS_TRY_GOTO(out, accept_record(source, &record));
     }
+out:
     source->used_bytes -= at;
     memmove(source->input, source->input + at, source->used_bytes);
     start_job(source->log, false);
@@ -338,11 +337,12 @@ int audit_log_connect(struct audit_log *log, struct worker *worker, struct ms_er
         return ms_err_set(err, MS_EIO, errno, "cannot create a socket for audit records");
     }
     rc = add_source(log, worker, pair[0], err);
-    if (rc == MS_OK) {
-        rc = ms_control_send(worker->control_fd, MS_CONTROL_AUDIT_SOCKET, &empty, &pair[1], err);
-    } else {
+    if (rc != MS_OK) {
         (void)close(pair[0]);
+        goto out;
     }
+    rc = ms_control_send(worker->control_fd, MS_CONTROL_AUDIT_SOCKET, &empty, &pair[1], err);
+out:
     (void)close(pair[1]);
     return rc;
 }
@@ -396,24 +396,22 @@ int audit_log_create(uv_loop_t *loop, const struct ms_config *config, struct ms_
     log->job.lines = &log->buffers[1];
     log->job.file.fd = -1;
     memcpy(log->job.path, config->audit_log, sizeof(log->job.path));
-    rc = audit_file_open(&log->job.file, log->job.path, err);
-    if (rc == MS_OK) {
-        rc = ms_work_thread_init_normal_priority(&log->thread, run_job, &log->job, err);
-    }
-    if (rc == MS_OK && uv_poll_init(loop, &log->done, log->thread.done_fd) != 0) {
+    MS_TRY_GOTO(fail, audit_file_open(&log->job.file, log->job.path, err));
+    MS_TRY_GOTO(fail, ms_work_thread_init_normal_priority(&log->thread, run_job, &log->job, err));
+    if (uv_poll_init(loop, &log->done, log->thread.done_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, 0, "cannot monitor the thread that writes the audit log");
-    }
-    if (rc != MS_OK) {
-        ms_work_thread_fini(&log->thread);
-        ms_file_close(log->job.file.fd);
-        free(log);
-        return rc;
+        goto fail;
     }
     log->done.data = log;
     /* This call fails only if another handle polls the same descriptor. */
     (void)uv_poll_start(&log->done, UV_READABLE, on_job_done);
     *out = log;
     return MS_OK;
+fail:
+    ms_work_thread_fini(&log->thread);
+    ms_file_close(log->job.file.fd);
+    free(log);
+    return rc;
 }
 
 /* Waits until no job is running. Returns false if a job is still running at the deadline. */

@@ -270,29 +270,23 @@ static int decrypt_messages(struct decoder *decoder, struct ms_err *err)
 {
     size_t len_bytes = 0;
     uint8_t tag = 0;
-    int rc = MS_OK;
 
-    while (rc == MS_OK && tag != TAG_FINAL) {
+    while (tag != TAG_FINAL) {
         const uint64_t offset = decoder->offset;
 
         len_bytes = sizeof(decoder->message);
-        rc = read_next(decoder, decoder->message, &len_bytes, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(read_next(decoder, decoder->message, &len_bytes, err));
         if (crypto_secretstream_xchacha20poly1305_pull(&decoder->state, decoder->plain, NULL, &tag,
                                                        decoder->message, len_bytes, decoder->header,
                                                        BACKUP_HEADER_BYTES) != 0) {
             return reject_message(decoder, offset, err);
         }
-        rc =
-            decoder->sink.write(decoder->sink.ctx, decoder->plain, len_bytes - OVERHEAD_BYTES, err);
+        MS_TRY(decoder->sink.write(decoder->sink.ctx, decoder->plain, len_bytes - OVERHEAD_BYTES,
+                                   err));
     }
     len_bytes = 1;
-    if (rc == MS_OK) {
-        rc = read_next(decoder, decoder->message, &len_bytes, err);
-    }
-    return rc == MS_OK && len_bytes != 0 ? reject_message(decoder, decoder->offset - 1, err) : rc;
+    MS_TRY(read_next(decoder, decoder->message, &len_bytes, err));
+    return len_bytes != 0 ? reject_message(decoder, decoder->offset - 1, err) : MS_OK;
 }
 
 static int decode(struct decoder *decoder, const struct ms_cluster_keys *keys, struct ms_err *err)

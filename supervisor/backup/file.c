@@ -94,8 +94,6 @@ static int open_temporary(struct backup_file *file, const char *stem, struct ms_
 int backup_file_open_in(struct backup_file *file, const char *dir, const char *stem,
                         const char *label, struct ms_err *err)
 {
-    int rc = MS_OK;
-
     *file = (struct backup_file){.fd = -1, .label = label};
     file->dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (file->dir_fd < 0) {
@@ -103,11 +101,12 @@ int backup_file_open_in(struct backup_file *file, const char *dir, const char *s
     }
     file->fd = openat(file->dir_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (file->fd < 0) {
-        rc = errno == EOPNOTSUPP || errno == EISDIR || errno == EINVAL
-                 ? open_temporary(file, stem, err)
-                 : set_error(file, "cannot write", err);
+        if (errno != EOPNOTSUPP && errno != EISDIR && errno != EINVAL) {
+            return set_error(file, "cannot write", err);
+        }
+        MS_TRY(open_temporary(file, stem, err));
     }
-    return rc == MS_OK && fchmod(file->fd, 0600) != 0 ? set_error(file, "cannot write", err) : rc;
+    return fchmod(file->fd, 0600) == 0 ? MS_OK : set_error(file, "cannot write", err);
 }
 
 int backup_file_open(struct backup_file *file, const char *path, struct ms_err *err)

@@ -75,17 +75,21 @@ static int read_file(const struct backup_helper_request *request, const struct b
                                 .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
     const int fd = dir->s3 != NULL ? ms_file_open_temporary(request->config.node_dir)
                                    : ms_file_open(AT_FDCWD, path, O_RDONLY);
-    int rc = fd >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
+    int rc;
 
-    if (rc == MS_OK && dir->s3 != NULL) {
-        rc = s3_download(dir->s3, path, fd, err);
+    if (fd < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = verifier_check_file(&verifier, fd, &request->keys, err);
+    if (dir->s3 != NULL) {
+        MS_TRY_GOTO(out, s3_download(dir->s3, path, fd, err));
     }
+    MS_TRY_GOTO(out, verifier_check_file(&verifier, fd, &request->keys, err));
+    rc = backup_name_check_content(file, path, &verifier.info, previous_hash, err);
+out:
     ms_file_close(fd);
     *info = verifier.info;
-    return rc == MS_OK ? backup_name_check_content(file, path, info, previous_hash, err) : rc;
+    return rc;
 }
 
 static bool has_space_to_read(const struct backup_helper_request *request,
@@ -145,10 +149,9 @@ static int check_chain(const struct backup_helper_request *request, const struct
                              file->size_bytes == base->size_bytes;
 
         if (last == NULL ? is_base : backup_name_continues(file, last)) {
-            const int rc = extend_chain(request, dir, file, &report->verified, &report->end_err);
-
-            if (rc != MS_OK || file->index >= request->after.index) {
-                return rc;
+            MS_TRY(extend_chain(request, dir, file, &report->verified, &report->end_err));
+            if (file->index >= request->after.index) {
+                return MS_OK;
             }
             /* A change of the total size does not tell which of the unread segments is bad. */
             if (is_base || file->index >= request->verified.end.index) {
@@ -169,8 +172,9 @@ static int check_files(const struct backup_helper_request *request, struct backu
         backup_dir_list(dir, backup_name_series(&request->newest, series), true, &report->err);
 
     report->list_ticks = dir->count / LISTED_FILES_PER_TICK;
-    report->has_backup = rc == MS_OK && check_chain(request, dir, report) == MS_OK;
-    return rc;
+    MS_TRY(rc);
+    report->has_backup = check_chain(request, dir, report) == MS_OK;
+    return MS_OK;
 }
 
 /* Reads the last file of the archive. If that fails, the archive needs a new backup. */
@@ -192,7 +196,7 @@ static int find_newest(const struct backup_helper_request *request, struct backu
 {
     char source[BACKUP_SOURCE_BYTES];
     char series[BACKUP_NAME_BYTES];
-    int rc = backup_dir_list(dir, "", false, &report->err);
+    const int rc = backup_dir_list(dir, "", false, &report->err);
 
     report->branch = request->branch;
     for (size_t i = 0; i < dir->count; i++) {
@@ -202,21 +206,20 @@ static int find_newest(const struct backup_helper_request *request, struct backu
             report->branch = MAX(report->branch, branch);
         }
     }
+    MS_TRY(rc);
     (void)format_source(request, report->branch, source);
-    rc = rc == MS_OK ? backup_series_find_newest(dir, source, &report->file, &report->err) : rc;
-    if (rc == MS_OK && dir->s3 == NULL) {
+    MS_TRY(backup_series_find_newest(dir, source, &report->file, &report->err));
+    if (dir->s3 == NULL) {
         backup_series_remove_partial(dir->path, source);
     }
     /* The archive cannot continue a backup without an index. */
-    report->has_backup = rc == MS_OK && report->file.index != 0;
+    report->has_backup = report->file.index != 0;
     if (report->has_backup && request->config.backup_archive_interval_ms != 0 &&
         request->after.index == 0) {
-        rc = backup_dir_list(dir, backup_name_series(&report->file, series), true, &report->err);
-        if (rc == MS_OK) {
-            read_end(request, dir, report);
-        }
+        MS_TRY(backup_dir_list(dir, backup_name_series(&report->file, series), true, &report->err));
+        read_end(request, dir, report);
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Returns the data id in the name of a member's file if `current` does not list it, or else 0. */
@@ -315,12 +318,12 @@ static int prune_former_members(const struct backup_helper_request *request, str
     const struct backup_name *oldest;
     char cluster[BACKUP_NAME_BYTES];
     struct lineage lineage = {0};
-    int rc;
+    int rc = MS_OK;
 
     add_members(&lineage, &newest->info);
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64 "-m", newest->file.cluster_id);
-    rc = backup_dir_list(dir, cluster, true, err);
-    oldest = rc == MS_OK ? find_window(request, dir, &newest->file) : NULL;
+    MS_TRY(backup_dir_list(dir, cluster, true, err));
+    oldest = find_window(request, dir, &newest->file);
     for (size_t first = 0, end = 0; oldest != NULL && first < dir->count; first = end) {
         const struct backup_name *files = dir->files;
         const uint32_t writer = former_data_id(&files[first], &newest->info);
@@ -405,7 +408,7 @@ int backup_helper_main(void)
     const struct backup_monitor monitor = {on_progress, &reported_at, MS_FD_CONTROL};
     struct backup_helper_request request;
     struct backup_dir dir = {0};
-    int rc = MS_OK;
+    int rc;
 
     (void)prctl(PR_SET_NAME, PROCESS_BACKUP_NAME);
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -420,16 +423,13 @@ int backup_helper_main(void)
         (void)setpriority(PRIO_PROCESS, 0, NICE);
     }
     if (request.config.sandbox == MS_SANDBOX_ON) {
-        rc = ms_sandbox_hide_memory(&report.err);
+        MS_TRY_GOTO(out, ms_sandbox_hide_memory(&report.err));
     }
-    if (rc == MS_OK) {
-        rc = backup_dir_open(&dir, request.config.backup_dir, &monitor, &report.err);
-    }
-    if (rc == MS_OK) {
-        rc = request.work == BACKUP_HELPER_FIND    ? find_newest(&request, &dir, &report)
-             : request.work == BACKUP_HELPER_CHECK ? check_files(&request, &dir, &report)
-                                                   : take_backup(&request, &dir, &report);
-    }
+    MS_TRY_GOTO(out, backup_dir_open(&dir, request.config.backup_dir, &monitor, &report.err));
+    rc = request.work == BACKUP_HELPER_FIND    ? find_newest(&request, &dir, &report)
+         : request.work == BACKUP_HELPER_CHECK ? check_files(&request, &dir, &report)
+                                               : take_backup(&request, &dir, &report);
+out:
     backup_dir_close(&dir);
     report.err.status = rc;
     return send_report(&report) ? MS_EXIT_OK : MS_EXIT_ORPHANED;

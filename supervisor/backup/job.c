@@ -179,27 +179,27 @@ static int check_space(const struct backup_job *job, const struct backup_snapsho
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)
 {
     struct backup_snapshot snapshot = {.fd = -1};
-    int rc = backup_snapshot_open(ctx, &job->options->monitor, &snapshot, err);
-    const uint64_t size_bytes = snapshot.size_bytes;
+    int rc;
 
+    MS_TRY(backup_snapshot_open(ctx, &job->options->monitor, &snapshot, err));
     if (job->options->is_segment) {
         job->result->file.sequence = snapshot.first_index;
     }
-    if (rc == MS_OK) {
-        rc = check_space(job, &snapshot, err);
-    }
-    if (rc == MS_OK) {
-        rc = backup_job_begin(job, size_bytes, err);
-    }
-    while (rc == MS_OK && job->done_bytes < size_bytes) {
-        const size_t len_bytes = MIN(sizeof(job->buffer), size_bytes - job->done_bytes);
+    MS_TRY_GOTO(out, check_space(job, &snapshot, err));
+    MS_TRY_GOTO(out, backup_job_begin(job, snapshot.size_bytes, err));
+    while (job->done_bytes < snapshot.size_bytes) {
+        const size_t len_bytes = MIN(sizeof(job->buffer), snapshot.size_bytes - job->done_bytes);
         const ssize_t got =
             ms_file_read_at(snapshot.fd, job->buffer, len_bytes, (off_t)job->done_bytes);
 
-        rc = got == (ssize_t)len_bytes ? backup_job_write(job, job->buffer, len_bytes, err)
-                                       : ms_err_set(err, MS_EIO, got < 0 ? errno : 0,
-                                                    "cannot read all of the node's snapshot");
+        if (got != (ssize_t)len_bytes) {
+            rc = ms_err_set(err, MS_EIO, got < 0 ? errno : 0,
+                            "cannot read all of the node's snapshot");
+            goto out;
+        }
+        MS_TRY_GOTO(out, backup_job_write(job, job->buffer, len_bytes, err));
     }
+out:
     ms_file_close(snapshot.fd);
     return rc;
 }
@@ -225,27 +225,25 @@ static int open_in_dir(struct backup_job *job, struct ms_err *err)
     struct backup_name *name = &job->result->file;
     char stem[sizeof(BACKUP_NAME_PREFIX) + BACKUP_SOURCE_BYTES];
     char archive[PATH_MAX];
-    int rc = choose_sequence(job, err);
 
     name->is_segment = options->is_segment;
     (void)snprintf(name->source, sizeof(name->source), "%s", options->source);
     (void)snprintf(job->label, sizeof(job->label), "the new %s in %s",
                    options->is_segment ? "archive segment" : "backup", options->dir);
-    if (rc != MS_OK || job->destination == TO_S3) {
-        return rc;
+    MS_TRY(choose_sequence(job, err));
+    if (job->destination == TO_S3) {
+        return MS_OK;
     }
     (void)snprintf(stem, sizeof(stem), BACKUP_NAME_PREFIX "%s", options->source);
     (void)snprintf(archive, sizeof(archive), "%s/" BACKUP_ARCHIVE_DIR, job->dir.path);
     if (options->is_segment) {
-        rc = backup_file_make_subdir(options->dir, BACKUP_ARCHIVE_DIR, err);
+        MS_TRY(backup_file_make_subdir(options->dir, BACKUP_ARCHIVE_DIR, err));
     } else {
         backup_series_remove_partial(options->dir, options->source);
         backup_series_remove_partial(archive, options->source);
     }
-    return rc == MS_OK
-               ? backup_file_open_in(&job->file, options->is_segment ? archive : options->dir, stem,
-                                     job->label, err)
-               : rc;
+    return backup_file_open_in(&job->file, options->is_segment ? archive : options->dir, stem,
+                               job->label, err);
 }
 
 static int check_object_absent(const struct backup_job *job, const char *url, struct ms_err *err)
@@ -270,7 +268,6 @@ static int open_destination(struct backup_job *job, struct ms_err *err)
 {
     const struct backup_options *options = job->options;
     const char *path = options->dir != NULL ? options->dir : options->file;
-    int rc;
 
     (void)snprintf(job->label, sizeof(job->label), "%s", path != NULL ? path : "from the node");
     if (path == NULL) {
@@ -279,16 +276,16 @@ static int open_destination(struct backup_job *job, struct ms_err *err)
         return MS_OK;
     }
     job->destination = s3_is_url(path) ? TO_S3 : TO_FILE;
-    rc = backup_dir_open(&job->dir, path, &options->monitor, err);
-    if (rc != MS_OK || options->dir != NULL) {
-        return rc == MS_OK ? open_in_dir(job, err) : rc;
+    MS_TRY(backup_dir_open(&job->dir, path, &options->monitor, err));
+    if (options->dir != NULL) {
+        return open_in_dir(job, err);
     }
     (void)snprintf(job->result->path, sizeof(job->result->path), "%s", path);
     if (job->destination == TO_S3) {
         return check_object_absent(job, path, err);
     }
-    rc = backup_file_check_absent(path, err);
-    return rc == MS_OK ? backup_file_open(&job->file, path, err) : rc;
+    MS_TRY(backup_file_check_absent(path, err));
+    return backup_file_open(&job->file, path, err);
 }
 
 /* Rejects a verified segment that belongs to another history than the archive. */
@@ -336,14 +333,10 @@ static int finish_stream(struct backup_job *job, struct ms_err *err)
 static int finish_file(struct backup_job *job, struct ms_err *err)
 {
     struct ms_err cause = {0};
-    int rc = backup_encoder_finish(&job->encoder, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = backup_file_sync(&job->file, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(backup_encoder_finish(&job->encoder, err));
+    MS_TRY(backup_file_sync(&job->file, err));
     rc = verifier_check_file(&job->verifier, job->file.fd, job->options->keys, &cause);
     return rc == MS_OK ? check_continuity(job, err)
                        : ms_err_set(err, rc, 0, "cannot verify the backup, so it is discarded: %s",
@@ -356,12 +349,10 @@ static int publish_in_dir(struct backup_job *job, struct ms_err *err)
     int rc = MS_EEXIST;
 
     for (unsigned attempt = 0; rc == MS_EEXIST && attempt < NAME_ATTEMPTS_MAX; attempt++) {
-        rc = choose_sequence(job, err);
-        if (rc == MS_OK) {
-            update_name(job);
-            backup_name_format(&job->result->file, text);
-            rc = backup_file_publish(&job->file, text, err);
-        }
+        MS_TRY(choose_sequence(job, err));
+        update_name(job);
+        backup_name_format(&job->result->file, text);
+        rc = backup_file_publish(&job->file, text, err);
     }
     return rc;
 }
@@ -371,10 +362,12 @@ static int finish(struct backup_job *job, struct ms_err *err)
     const struct backup_options *options = job->options;
     struct backup_result *result = job->result;
 
-    MS_TRY(job->destination == TO_FILE ? finish_file(job, err) : finish_stream(job, err));
     if (job->destination == TO_FILE) {
+        MS_TRY(finish_file(job, err));
         MS_TRY(options->dir != NULL ? publish_in_dir(job, err)
                                     : backup_file_publish(&job->file, NULL, err));
+    } else {
+        MS_TRY(finish_stream(job, err));
     }
     update_name(job);
     result->is_complete = true;

@@ -83,16 +83,16 @@ int s3_create(const struct backup_monitor *monitor, struct s3 **out, struct ms_e
     }
     s3->http.monitor = monitor;
     s3->http.fetch.ca_file = s3->settings.ca_file;
-    rc = s3_http_init(&s3->http, err);
-    if (rc == MS_OK && s3_xml_parse("", NULL, NULL, &cause) == MS_EUNAVAILABLE) {
+    MS_TRY_GOTO(fail, s3_http_init(&s3->http, err));
+    if (s3_xml_parse("", NULL, NULL, &cause) == MS_EUNAVAILABLE) {
         rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "S3 needs Expat: %s", cause.text);
-    }
-    if (rc != MS_OK) {
-        s3_destroy(s3);
-        return rc;
+        goto fail;
     }
     *out = s3;
     return MS_OK;
+fail:
+    s3_destroy(s3);
+    return rc;
 }
 
 void s3_destroy(struct s3 *s3)
@@ -310,17 +310,16 @@ int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, str
         char query[QUERY_BYTES] = "";
         const struct call call = {"list", "GET", prefix, .is_for_bucket = true, .query = query};
         char next[PAGE_TOKEN_BYTES];
-        int rc;
 
         /* A server that returns no token has only the first version of this call. */
         add_parameter(query, "continuation-token", has_token ? position : "");
         add_parameter(query, "delimiter", "/");
         add_parameter(query, has_token ? "list-type" : "marker", has_token ? "2" : position);
         add_parameter(query, "prefix", page.prefix);
-        rc = invoke(s3, &call, err);
-        rc = rc == MS_OK ? s3_xml_parse(s3->http.fetch.body, on_element, &page, err) : rc;
-        if (rc != MS_OK || page.is_last) {
-            return rc;
+        MS_TRY(invoke(s3, &call, err));
+        MS_TRY(s3_xml_parse(s3->http.fetch.body, on_element, &page, err));
+        if (page.is_last) {
+            return MS_OK;
         }
         has_token = s3_xml_find(s3->http.fetch.body, "NextContinuationToken", next, sizeof(next));
         if (!has_token && !s3_xml_find(s3->http.fetch.body, "NextMarker", next, sizeof(next))) {
@@ -366,6 +365,9 @@ static int read_range(struct s3 *s3, const char *url, int fd, uint64_t *offset, 
     (void)snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64, *offset,
                    *offset + len_bytes - 1);
     rc = invoke(s3, &call, err);
+    if (rc != MS_OK && http->fetch.status != 416) {
+        return rc;
+    }
     if (rc == MS_OK && is_range(http, *offset, size_bytes)) {
         if (fd >= 0 &&
             !ms_file_write_at(fd, http->fetch.body, http->fetch.body_bytes, (off_t)*offset)) {
@@ -375,12 +377,12 @@ static int read_range(struct s3 *s3, const char *url, int fd, uint64_t *offset, 
         return MS_OK;
     }
     /* The object is empty, or the server's ranges are unusable. */
-    if (http->fetch.status == 416 || (rc == MS_OK && !fetch_is_whole(&http->fetch))) {
+    if (http->fetch.status == 416 || !fetch_is_whole(&http->fetch)) {
         call.range = NULL;
-        rc = invoke(s3, &call, err);
+        MS_TRY(invoke(s3, &call, err));
     }
     *offset = *size_bytes = http->fetch.object_bytes;
-    return rc != MS_OK || fetch_is_whole(&http->fetch) ? rc : reject_response(url, err);
+    return fetch_is_whole(&http->fetch) ? MS_OK : reject_response(url, err);
 }
 
 /* This is not a HEAD request, because the response to that does not say why it has failed. */
@@ -395,13 +397,12 @@ int s3_download(struct s3 *s3, const char *url, int fd, struct ms_err *err)
 {
     uint64_t size_bytes = 0;
     uint64_t offset = 0;
-    int rc;
 
     do {
         set_activity(s3, "downloading", offset, size_bytes);
-        rc = read_range(s3, url, fd, &offset, PART_BYTES, &size_bytes, err);
-    } while (rc == MS_OK && offset < size_bytes);
-    return rc;
+        MS_TRY(read_range(s3, url, fd, &offset, PART_BYTES, &size_bytes, err));
+    } while (offset < size_bytes);
+    return MS_OK;
 }
 
 int s3_delete(struct s3 *s3, const char *url, struct ms_err *err)
@@ -463,15 +464,13 @@ static int send_part(struct s3_upload *upload, struct ms_err *err)
                               .body = upload->part,
                               .body_bytes = upload->used_bytes};
     const char *etag;
-    int rc;
 
     set_activity(upload->s3, "writing", upload->sent_bytes, upload->total_bytes);
-    rc = number == 1 ? begin_multipart(upload, err) : MS_OK;
-    (void)snprintf(query, sizeof(query), "partNumber=%" PRIu64 "&uploadId=%s", number, upload->id);
-    rc = rc == MS_OK ? invoke(upload->s3, &call, err) : rc;
-    if (rc != MS_OK) {
-        return rc;
+    if (number == 1) {
+        MS_TRY(begin_multipart(upload, err));
     }
+    (void)snprintf(query, sizeof(query), "partNumber=%" PRIu64 "&uploadId=%s", number, upload->id);
+    MS_TRY(invoke(upload->s3, &call, err));
     etag = fetch_header(&upload->s3->http.fetch, "ETag");
     if (etag[0] == '\0' || strlen(etag) > ETAG_BYTES_MAX) {
         return reject_response(upload->url, err);
@@ -497,7 +496,9 @@ int s3_upload_write(struct s3_upload *upload, const uint8_t *data, size_t len_by
         upload->used_bytes += taken_bytes;
         data += taken_bytes;
         len_bytes -= taken_bytes;
-        MS_TRY(len_bytes > 0 ? send_part(upload, err) : MS_OK);
+        if (len_bytes > 0) {
+            MS_TRY(send_part(upload, err));
+        }
     }
     return MS_OK;
 }
@@ -520,9 +521,8 @@ static int create_object(struct s3_upload *upload, struct call *call, struct ms_
         return rc;
     }
     if (read_range(s3, upload->url, -1, &(uint64_t){0}, 1, &size_bytes, &cause) != MS_OK) {
-        return rc != MS_OK
-                   ? rc
-                   : ms_err_set(err, cause.status, 0, "cannot verify the upload: %s", cause.text);
+        MS_TRY(rc);
+        return ms_err_set(err, cause.status, 0, "cannot verify the upload: %s", cause.text);
     }
     if (rc != MS_OK && strcmp(fetch_header(&s3->http.fetch, WRITER_HEADER), upload->writer) != 0) {
         return ms_err_set(err, MS_EEXIST, 0, "%s already exists", upload->url);

@@ -463,10 +463,12 @@ static int from_container(struct s3_settings *settings, struct s3_http *http, st
         .url = url,
         .is_link_local = true,
         .headers = {{"Authorization", settings->container_token}}};
-    const int rc = path[0] != '\0' ? read_token(path, settings->container_token, err) : MS_OK;
 
+    if (path[0] != '\0') {
+        MS_TRY(read_token(path, settings->container_token, err));
+    }
     (void)snprintf(url, sizeof(url), "%s%s", uri[0] == '/' ? "http://169.254.170.2" : "", uri);
-    return rc == MS_OK ? fetch(settings, http, &request, err) : rc;
+    return fetch(settings, http, &request, err);
 }
 
 static int from_instance(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
@@ -529,23 +531,26 @@ static int find_credentials(struct s3_settings *settings, struct s3_http *http, 
 static int load(struct s3_settings *settings, struct s3_http *http, struct ms_err *err)
 {
     struct reader reader = {.key_source = SOURCE_COUNT};
-    int rc = read_file(&reader, CONFIG_FILE, "AWS_CONFIG_FILE", "config", err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc =
-            read_file(&reader, CREDENTIALS_FILE, "AWS_SHARED_CREDENTIALS_FILE", "credentials", err);
+    MS_TRY_GOTO(out, read_file(&reader, CONFIG_FILE, "AWS_CONFIG_FILE", "config", err));
+    MS_TRY_GOTO(out, read_file(&reader, CREDENTIALS_FILE, "AWS_SHARED_CREDENTIALS_FILE",
+                               "credentials", err));
+    for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
+        MS_TRY_GOTO(out, read_setting(settings, &reader, &table[i], err));
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(table) / sizeof(table[0]); i++) {
-        rc = read_setting(settings, &reader, &table[i], err);
+    MS_TRY_GOTO(out, reconcile(settings, &reader, err));
+    if (reader.key_source != VARIABLES) {
+        MS_TRY_GOTO(out, find_credentials(settings, http, err));
     }
-    rc = rc == MS_OK ? reconcile(settings, &reader, err) : rc;
+    if (settings->secret[0] == '\0') {
+        rc = ms_err_set(err, MS_EINVAL, 0,
+                        "the access key has no secret; set AWS_SECRET_ACCESS_KEY");
+    }
+out:
     json_decref(reader.sections[CONFIG_FILE]);
     json_decref(reader.sections[CREDENTIALS_FILE]);
-    rc = rc == MS_OK && reader.key_source != VARIABLES ? find_credentials(settings, http, err) : rc;
-    return rc == MS_OK && settings->secret[0] == '\0'
-               ? ms_err_set(err, MS_EINVAL, 0,
-                            "the access key has no secret; set AWS_SECRET_ACCESS_KEY")
-               : rc;
+    return rc;
 }
 
 int s3_settings_refresh(struct s3_settings *settings, const struct backup_monitor *monitor,

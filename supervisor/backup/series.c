@@ -187,7 +187,7 @@ static int list_local(struct listing *listing, const char *path, struct ms_err *
                    : ms_err_set(err, MS_EIO, 0,
                                 "backup directory %s does not exist; create or mount it", path);
     }
-    while (rc == MS_OK && ms_dir_next(&entries)) {
+    while (ms_dir_next(&entries)) {
         struct stat st;
 
         if (strncmp(entries.name, listing->prefix, strlen(listing->prefix)) != 0) {
@@ -196,13 +196,15 @@ static int list_local(struct listing *listing, const char *path, struct ms_err *
         /* A restore would stop short if it ignored a link to the last segment. */
         if (fstatat(entries.fd, entries.name, &st, listing->is_archive ? 0 : AT_SYMLINK_NOFOLLOW) ==
             0) {
-            rc = S_ISREG(st.st_mode)
-                     ? add_file(listing, entries.name, (uint64_t)st.st_size, false, err)
-                     : MS_OK;
+            if (S_ISREG(st.st_mode)) {
+                MS_TRY_GOTO(out, add_file(listing, entries.name, (uint64_t)st.st_size, false, err));
+            }
         } else if (errno != ENOENT) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot read backup directory %s", path);
+            goto out;
         }
     }
+out:
     return ms_dir_close(&entries, rc, path, err);
 }
 
@@ -239,10 +241,11 @@ int backup_dir_list(struct backup_dir *dir, const char *series, bool with_segmen
     int rc;
 
     dir->count = 0;
-    rc = list(dir, series, false, err);
-    if (rc == MS_OK && with_segments) {
+    MS_TRY_GOTO(out, list(dir, series, false, err));
+    if (with_segments) {
         rc = list(dir, series, true, err);
     }
+out:
     if (dir->count > 0) {
         qsort(dir->files, dir->count, sizeof(*dir->files), compare_names);
     }
@@ -307,12 +310,10 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
     uint64_t oldest_index = newest->index; /* Of the backups that are kept. */
     uint64_t count = 1;
     uint64_t failed_ms = 0;
-    int rc = backup_dir_list(dir, backup_name_series(newest, series), true, err);
+    int rc = MS_OK;
 
     *deleted = 0;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(backup_dir_list(dir, backup_name_series(newest, series), true, err));
     for (size_t i = 0; i < dir->count; i++) {
         count += replaces(newest, &dir->files[i]);
     }

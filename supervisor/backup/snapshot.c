@@ -74,25 +74,27 @@ static int send_command(const char *socket_path, const struct backup_monitor *mo
 {
     static const char error_prefix[] = "error: ";
     struct pollfd wait[2] = {{.events = POLLIN}, {.fd = monitor->cancel_fd, .events = POLLIN}};
-    int rc = admin_connection_open(socket_path, 0, &wait[0].fd, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = admin_connection_send(wait[0].fd, line, err);
-    while (rc == MS_OK && strstr(response->text, "\n\n") == NULL) {
+    MS_TRY(admin_connection_open(socket_path, 0, &wait[0].fd, err));
+    MS_TRY_GOTO(out, admin_connection_send(wait[0].fd, line, err));
+    while (strstr(response->text, "\n\n") == NULL) {
         if (poll(wait, 2, TICK_MS) > 0) {
             rc = wait[1].revents != 0
                      ? ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written")
                      : receive(wait[0].fd, response, err);
         }
         monitor->progress(monitor->ctx, "waiting for the snapshot", 0, 0);
+        if (rc != MS_OK) {
+            goto out;
+        }
     }
-    (void)close(wait[0].fd);
-    if (rc == MS_OK && strncmp(response->text, error_prefix, sizeof(error_prefix) - 1) == 0) {
+    if (strncmp(response->text, error_prefix, sizeof(error_prefix) - 1) == 0) {
         response->text[strcspn(response->text, "\n")] = '\0';
         rc = ms_err_set(err, MS_EPERM, 0, "%s", response->text + sizeof(error_prefix) - 1);
     }
+out:
+    (void)close(wait[0].fd);
     return rc;
 }
 
@@ -105,7 +107,7 @@ int backup_snapshot_open(const struct backup_socket *node, const struct backup_m
     json_int_t first_index = 0;
     json_int_t bytes = 0;
     char line[64];
-    json_t *info;
+    json_t *info = NULL;
     int rc;
 
     if (node->after_index != 0) {
@@ -115,20 +117,19 @@ int backup_snapshot_open(const struct backup_socket *node, const struct backup_m
         (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
                        node->is_local ? " --local" : "");
     }
-    rc = send_command(node->path, monitor, line, &response, err);
+    MS_TRY_GOTO(out, send_command(node->path, monitor, line, &response, err));
     info = json_loads(response.text, 0, NULL);
-    if (rc == MS_OK &&
-        (json_unpack(info, "{s:I, s?I}", "bytes", &bytes, "first_index", &first_index) != 0 ||
-         bytes <= 0 || response.fd < 0)) {
+    if (json_unpack(info, "{s:I, s?I}", "bytes", &bytes, "first_index", &first_index) != 0 ||
+        bytes <= 0 || response.fd < 0) {
         rc = ms_err_set(err, MS_EPROTO, 0, "invalid response from the node");
-    }
-    json_decref(info);
-    if (rc != MS_OK) {
-        ms_file_close(response.fd);
-        return rc;
+        goto out;
     }
     *out = (struct backup_snapshot){response.fd, (uint64_t)bytes, (raft_index)first_index};
-    return MS_OK;
+    response.fd = -1;
+out:
+    json_decref(info);
+    ms_file_close(response.fd);
+    return rc;
 }
 
 int backup_snapshot_take(const char *socket_path, bool json, const struct backup_monitor *monitor,

@@ -73,9 +73,10 @@ static int wait_for_helper(struct verifier *verifier, bool *is_done, struct ms_e
     if (rc == MS_EPEER) {
         return ms_err_set(err, MS_EPEER, 0, "the subprocess that verifies %s died", verifier->name);
     }
-    *is_done = rc == MS_OK && info->kind == MS_OFFLINE_DONE;
+    MS_TRY(rc);
+    *is_done = info->kind == MS_OFFLINE_DONE;
     return *is_done && info->status != MS_OK ? ms_err_set(err, info->status, 0, "%s", info->text)
-                                             : rc;
+                                             : MS_OK;
 }
 
 int verifier_finish(struct verifier *verifier, struct ms_err *err)
@@ -94,9 +95,8 @@ int verifier_write(struct verifier *verifier, const uint8_t *data, size_t len_by
                    struct ms_err *err)
 {
     bool is_done = false;
-    int rc = MS_OK;
 
-    while (rc == MS_OK && len_bytes > 0 && !is_done) {
+    while (len_bytes > 0 && !is_done) {
         const ssize_t written = write(verifier->pipe_fd, data, len_bytes);
 
         if (written >= 0) {
@@ -105,17 +105,16 @@ int verifier_write(struct verifier *verifier, const uint8_t *data, size_t len_by
             verifier->done_bytes += (uint64_t)written;
         } else if (errno == EPIPE) {
             /* The helper has stopped reading, and its last message says why. */
-            rc = verifier_finish(verifier, err);
+            MS_TRY(verifier_finish(verifier, err));
             is_done = true;
             break;
         } else if (errno != EAGAIN && errno != EINTR) {
             return ms_err_set(err, MS_EIO, errno, "cannot write to the storage subprocess");
         }
-        rc = wait_for_helper(verifier, &is_done, err);
+        MS_TRY(wait_for_helper(verifier, &is_done, err));
     }
-    return rc == MS_OK && is_done
-               ? ms_err_set(err, MS_ECORRUPT, 0, "%s has data after its end", verifier->name)
-               : rc;
+    return is_done ? ms_err_set(err, MS_ECORRUPT, 0, "%s has data after its end", verifier->name)
+                   : MS_OK;
 }
 
 void verifier_stop(struct verifier *verifier)
@@ -146,12 +145,12 @@ int verifier_check_file(struct verifier *verifier, int fd, const struct ms_clust
     if (fstat(fd, &st) == 0) {
         verifier->total_bytes = (uint64_t)st.st_size;
     }
-    if (rc == MS_OK) {
-        rc = backup_decode(fd, verifier->name, keys, sink, err);
+    if (rc != MS_OK) {
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = verifier_finish(verifier, err);
-    }
+    MS_TRY_GOTO(out, backup_decode(fd, verifier->name, keys, sink, err));
+    rc = verifier_finish(verifier, err);
+out:
     verifier_stop(verifier);
     return rc;
 }

@@ -231,30 +231,25 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     int rc = identity_load(datadir->dir_fd, config->node_dir, &found, err);
 
     if (rc == MS_ENOENT) {
-        rc = check_no_orphaned_shutdown_copy(datadir->dir_fd, config->node_dir, err);
-        return rc == MS_OK ? make_identity(datadir, config, err) : rc;
+        MS_TRY(check_no_orphaned_shutdown_copy(datadir->dir_fd, config->node_dir, err));
+        return make_identity(datadir, config, err);
     }
+    MS_TRY(rc);
     /*
      * Sync the directory, because the process that wrote the identity file may have died before it
      * synced the directory.
      */
-    if (rc == MS_OK && fsync(datadir->dir_fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
+    if (fsync(datadir->dir_fd) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
     }
-    if (rc == MS_OK) {
-        rc = compare_identity(&found.identity, config, err);
+    MS_TRY(compare_identity(&found.identity, config, err));
+    MS_TRY(identity_repair(config->node_dir, &found, err));
+    datadir->data_id = found.identity.data_id;
+    datadir->was_used = found.identity.used;
+    if (found.identity.id != config->id) {
+        MS_TRY(write_identity(datadir, config, found.identity.format, false, err));
     }
-    if (rc == MS_OK) {
-        rc = identity_repair(config->node_dir, &found, err);
-    }
-    if (rc == MS_OK) {
-        datadir->data_id = found.identity.data_id;
-        datadir->was_used = found.identity.used;
-    }
-    if (rc == MS_OK && found.identity.id != config->id) {
-        rc = write_identity(datadir, config, found.identity.format, false, err);
-    }
-    return rc;
+    return MS_OK;
 }
 
 bool datadir_is_being_restored(const char *node_dir)
@@ -281,11 +276,10 @@ int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_
     struct identity_files found;
     int rc;
 
-    MS_TRY_GOTO(out, directories_create(config->node_dir, err));
+    MS_TRY(directories_create(config->node_dir, err));
     opened.dir_fd = open(config->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opened.dir_fd < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", config->node_dir);
-        goto out;
+        return ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", config->node_dir);
     }
     /*
      * Check the format version before taking the lock. Taking the lock writes to the directory, and
@@ -294,13 +288,12 @@ int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_
      */
     if (identity_load(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
         rc = MS_EVERSION;
-        goto out;
+        goto fail;
     }
-    MS_TRY_GOTO(out, take_lock(opened.dir_fd, config->node_dir, &opened.lock_fd, err));
+    MS_TRY_GOTO(fail, take_lock(opened.dir_fd, config->node_dir, &opened.lock_fd, err));
     *out = opened;
     return MS_OK;
-
-out:
+fail:
     datadir_close(&opened);
     return rc;
 }
@@ -308,24 +301,18 @@ out:
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
     struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1};
-    int rc = datadir_check_not_being_restored(config->node_dir, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = datadir_lock(config, &opened, err);
-    }
+    MS_TRY(datadir_check_not_being_restored(config->node_dir, err));
+    MS_TRY(datadir_lock(config, &opened, err));
     /* A restore may have begun, and died, since the first check. */
-    if (rc == MS_OK) {
-        rc = datadir_check_not_being_restored(config->node_dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = check_identity(&opened, config, err);
-    }
-    if (rc != MS_OK) {
-        datadir_close(&opened);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, datadir_check_not_being_restored(config->node_dir, err));
+    MS_TRY_GOTO(fail, check_identity(&opened, config, err));
     *out = opened;
     return MS_OK;
+fail:
+    datadir_close(&opened);
+    return rc;
 }
 
 /* Takes a shared lock for read-only access. Sets *out to -1 if there is no lock file. */
@@ -387,23 +374,16 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
         return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno,
                           "cannot open data dir %s", node_dir);
     }
-    rc = share_lock(dir_fd, node_dir, &info.lock_fd, err);
-    if (rc == MS_OK) {
-        rc = datadir_check_not_being_restored(node_dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = identity_load(dir_fd, node_dir, &found, err);
-    }
-    if (rc == MS_OK) {
-        rc = interpret_identity(&found, node_dir, &info, err);
-    }
-    (void)close(dir_fd);
-    if (rc != MS_OK) {
-        ms_file_close(info.lock_fd);
-        return rc;
-    }
+    MS_TRY_GOTO(out, share_lock(dir_fd, node_dir, &info.lock_fd, err));
+    MS_TRY_GOTO(out, datadir_check_not_being_restored(node_dir, err));
+    MS_TRY_GOTO(out, identity_load(dir_fd, node_dir, &found, err));
+    MS_TRY_GOTO(out, interpret_identity(&found, node_dir, &info, err));
     *out = info;
-    return MS_OK;
+    info.lock_fd = -1;
+out:
+    (void)close(dir_fd);
+    ms_file_close(info.lock_fd);
+    return rc;
 }
 
 int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *err)
@@ -418,7 +398,8 @@ int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *
     rc = identity_load(dir_fd, node_dir, &found, err);
     (void)close(dir_fd);
     out->lock_fd = -1;
-    return rc == MS_OK ? interpret_identity(&found, node_dir, out, err) : rc;
+    MS_TRY(rc);
+    return interpret_identity(&found, node_dir, out, err);
 }
 
 uint64_t datadir_created_s(const struct datadir *datadir)
@@ -458,10 +439,9 @@ int datadir_write_id(struct datadir *datadir, const struct ms_config *config, st
 int datadir_renew_data_id(struct datadir *datadir, const struct ms_config *config,
                           struct ms_err *err)
 {
-    const int rc = generate_data_id(&datadir->data_id, err);
-
     datadir->was_used = true;
-    return rc == MS_OK ? datadir_write_used(datadir, config, err) : rc;
+    MS_TRY(generate_data_id(&datadir->data_id, err));
+    return datadir_write_used(datadir, config, err);
 }
 
 int datadir_reset_identity(struct datadir *datadir, const struct ms_config *config,

@@ -47,18 +47,17 @@ static int visit_parents(const char *dir, int (*visit)(const char *path, struct 
                          struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
-    int rc = MS_OK;
 
     assert(dir[0] == '/' && strlen(dir) < sizeof(path));
     (void)snprintf(path, sizeof(path), "%s", dir);
-    for (char *p = path + 1; rc == MS_OK && *p != '\0'; p++) {
+    for (char *p = path + 1; *p != '\0'; p++) {
         if (*p == '/') {
             *p = '\0';
-            rc = visit(path, err);
+            MS_TRY(visit(path, err));
             *p = '/';
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int directories_create(const char *dir, struct ms_err *err)

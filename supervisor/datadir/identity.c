@@ -192,25 +192,34 @@ static bool merge(const struct identity *original, struct identity *copy)
     return true;
 }
 
-int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, struct ms_err *err)
+static int load_original(int dir_fd, const char *node_dir, struct identity *out, struct ms_err *err)
 {
     char text[MS_IDENTITY_FILE_BYTES_MAX];
+
+    MS_TRY(read_identity(dir_fd, node_dir, text, err));
+    return parse_identity(text, node_dir, out, err);
+}
+
+static int load_copy(int dir_fd, const char *node_dir, struct identity *out, struct ms_err *err)
+{
+    char text[MS_IDENTITY_FILE_BYTES_MAX];
+
+    MS_TRY(ms_file_copy_read(dir_fd, MS_IDENTITY_COPY_NAME, 0, text, sizeof(text)));
+    return parse_identity(text, node_dir, out, err);
+}
+
+int identity_load(int dir_fd, const char *node_dir, struct identity_files *out, struct ms_err *err)
+{
     struct identity original = {0};
     struct identity copy;
     struct ms_err cause = {.status = MS_OK};
-    int copy_rc = ms_file_copy_read(dir_fd, MS_IDENTITY_COPY_NAME, 0, text, sizeof(text));
+    const int copy_rc = load_copy(dir_fd, node_dir, &copy, err);
     int rc;
 
-    if (copy_rc == MS_OK) {
-        copy_rc = parse_identity(text, node_dir, &copy, err);
-    }
     if (copy_rc == MS_EVERSION) {
         return copy_rc;
     }
-    rc = read_identity(dir_fd, node_dir, text, &cause);
-    if (rc == MS_OK) {
-        rc = parse_identity(text, node_dir, &original, &cause);
-    }
+    rc = load_original(dir_fd, node_dir, &original, &cause);
     *out = (struct identity_files){.identity = copy_rc == MS_OK ? copy : original,
                                    .is_copy_corrupt = copy_rc == MS_ECORRUPT};
     /* A later format, or a file that cannot be opened for lack of permission, is not corruption. */

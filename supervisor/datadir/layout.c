@@ -80,8 +80,9 @@ static int check_has_no_data(const char *dir, const char *subdirectory, struct m
 
     (void)snprintf(path, sizeof(path), "%s%s%s", dir, subdirectory[0] != '\0' ? "/" : "",
                    subdirectory);
-    rc = datadir_check_not_being_restored(path, err);
-    if (rc != MS_OK || (rc = directories_find_entry(path, MS_IDENTITY_FILE_NAME, err)) != MS_OK) {
+    MS_TRY(datadir_check_not_being_restored(path, err));
+    rc = directories_find_entry(path, MS_IDENTITY_FILE_NAME, err);
+    if (rc != MS_OK) {
         return rc == MS_ENOENT ? MS_OK : rc;
     }
     return ms_err_set(
@@ -99,11 +100,12 @@ static int check_has_no_numbered_data(const char *path, struct ms_err *err)
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         if (dir.name[strspn(dir.name, "0123456789")] == '\0') {
-            rc = check_has_no_data(path, dir.name, err);
+            MS_TRY_GOTO(out, check_has_no_data(path, dir.name, err));
         }
     }
+out:
     return ms_dir_close(&dir, rc, path, err);
 }
 
@@ -112,7 +114,6 @@ int layout_check_no_other_data(const struct ms_config *config, struct ms_err *er
     char dir[MS_CONFIG_PATH_BYTES];
     char number[32];
     char *slash;
-    int rc;
 
     if (layout_has_entry(config->node_dir, MS_IDENTITY_FILE_NAME) ||
         datadir_is_being_restored(config->node_dir)) {
@@ -125,14 +126,12 @@ int layout_check_no_other_data(const struct ms_config *config, struct ms_err *er
         return check_has_no_numbered_data(dir, err);
     }
     *slash = '\0';
-    rc = check_has_no_data(dir, "", err);
-    if (rc == MS_OK) {
-        rc = check_has_no_data(dir, MS_NODE_ETCD_MEMBER, err);
-    }
+    MS_TRY(check_has_no_data(dir, "", err));
+    MS_TRY(check_has_no_data(dir, MS_NODE_ETCD_MEMBER, err));
     /* Without --id and --cluster, the node does not belong to the others. */
-    return rc == MS_OK && config->has_default_id && ms_config_cluster_size(config) == 1
+    return config->has_default_id && ms_config_cluster_size(config) == 1
                ? check_has_no_numbered_data(dir, err)
-               : rc;
+               : MS_OK;
 }
 
 bool layout_is_nested(const struct ms_config *config)

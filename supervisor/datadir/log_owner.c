@@ -157,18 +157,18 @@ int log_owner_claim(const char *log_dir, const char *node_dir, int *lock_fd, str
     (void)snprintf(path, sizeof(path), "%s" LOG_OWNER_SUFFIX, log_dir);
     fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     /* Lock the file, so that two nodes cannot both claim the log at the same time. */
-    rc = fd < 0 || flock(fd, LOCK_EX) != 0 ? ms_err_set(err, MS_EIO, errno, "cannot open %s", path)
-                                           : compare(fd, path, node_dir, update, err);
-    if (rc == MS_OK) {
-        rc = lock_log(log_dir, lock_fd, err);
+    if (fd < 0 || flock(fd, LOCK_EX) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
+        goto out;
     }
-    if (rc == MS_OK && update[0] != '\0') {
-        rc = write_record(fd, path, update, err);
+    MS_TRY_GOTO(out, compare(fd, path, node_dir, update, err));
+    MS_TRY_GOTO(out, lock_log(log_dir, lock_fd, err));
+    if (update[0] != '\0') {
+        MS_TRY_GOTO(out, write_record(fd, path, update, err));
         *strrchr(path, '/') = '\0';
-        if (rc == MS_OK) {
-            rc = datadir_sync(path[0] == '\0' ? "/" : path, err);
-        }
+        rc = datadir_sync(path[0] == '\0' ? "/" : path, err);
     }
+out:
     ms_file_close(fd);
     return rc;
 }
@@ -223,8 +223,8 @@ bool log_owner_has_path(const char *log_dir, const char *node_dir)
 int log_owner_remove_log(const char *log_dir, struct ms_err *err)
 {
     char path[OWNER_PATH_BYTES];
-    const int rc = directories_remove(log_dir, err);
 
+    MS_TRY(directories_remove(log_dir, err));
     (void)snprintf(path, sizeof(path), "%s" LOG_OWNER_SUFFIX, log_dir);
-    return rc == MS_OK ? directories_remove(path, err) : rc;
+    return directories_remove(path, err);
 }

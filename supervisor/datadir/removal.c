@@ -48,10 +48,12 @@ int removal_read(const struct datadir *datadir, const struct ms_config *config, 
     }
     ms_file_close(fd);
     out->is_discarding = faccessat(datadir->dir_fd, DISCARDING_NAME, F_OK, 0) == 0;
-    if (rc == MS_OK && !out->is_discarding && errno != ENOENT) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot access %s/" DISCARDING_NAME, config->node_dir);
+    MS_TRY(rc);
+    if (!out->is_discarding && errno != ENOENT) {
+        return ms_err_set(err, MS_EIO, errno, "cannot access %s/" DISCARDING_NAME,
+                          config->node_dir);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int remove_entry(const struct ms_config *config, const char *name, struct ms_err *err)
@@ -128,12 +130,15 @@ static int empty_directory(const char *path, struct ms_err *err)
             err, MS_EIO, 0,
             "the target of the link %s is missing; mount its disk, or delete the link", path);
     }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         (void)snprintf(entry, sizeof(entry), "%s/%s", path, dir.name);
-        rc = is_data(&dir) ? directories_remove(entry, err) : MS_OK;
+        if (is_data(&dir)) {
+            MS_TRY_GOTO(out, directories_remove(entry, err));
+        }
     }
-    rc = ms_dir_close(&dir, rc, path, err);
-    return rc == MS_OK ? datadir_sync(path, err) : rc;
+out:
+    MS_TRY(ms_dir_close(&dir, rc, path, err));
+    return datadir_sync(path, err);
 }
 
 /*
@@ -202,13 +207,12 @@ static int discard_directory(const struct ms_config *config, const char *name, s
         return directories_remove(path, err);
     }
     if (log_owner_resolve(path, log_dir)) {
-        const int rc = directories_remove(path, err);
-
+        MS_TRY(directories_remove(path, err));
         /*
          * Delete the link's target only if the link is this node's Raft log directory (log_name).
          * Any other link might lead to another node's log.
          */
-        return rc == MS_OK && strcmp(name, log_name) == 0 ? log_owner_remove_log(log_dir, err) : rc;
+        return strcmp(name, log_name) == 0 ? log_owner_remove_log(log_dir, err) : MS_OK;
     }
     return empty_directory(path, err);
 }

@@ -138,46 +138,48 @@ static int copy_kept_files(const struct ms_dir *log, const char *to_dir, struct 
 
     ms_file_close(fd);
     (void)snprintf(to, sizeof(to), "%s/%s", to_dir, log->name);
-    rc = directories_create(to, err);
-    while (rc == MS_OK && ms_dir_next(&from)) {
-        rc = copy_file(&from, to, err);
+    MS_TRY_GOTO(out, directories_create(to, err));
+    while (ms_dir_next(&from)) {
+        MS_TRY_GOTO(out, copy_file(&from, to, err));
     }
-    rc = ms_dir_close(&from, rc, log->name, err);
-    return rc == MS_OK ? datadir_sync(to, err) : rc;
+out:
+    MS_TRY(ms_dir_close(&from, rc, log->name, err));
+    return datadir_sync(to, err);
+}
+
+/* Copies the current log to the temporary directory. */
+static int copy_log(const struct paths *paths, struct ms_err *err)
+{
+    struct ms_dir from = ms_dir_open(AT_FDCWD, paths->link);
+    int rc = MS_OK;
+
+    ms_log(MS_LOG_INFO, "moving the Raft log", MS_F_STR("to", paths->target));
+    while (ms_dir_next(&from)) {
+        MS_TRY_GOTO(out, fnmatch(MS_NODE_KEPT_IN_LOG_PATTERN, from.name, 0) == 0
+                             ? copy_kept_files(&from, paths->temporary, err)
+                             : copy_file(&from, paths->temporary, err));
+    }
+out:
+    return ms_dir_close(&from, rc, paths->link, err);
 }
 
 /* Creates the target directory, with a copy of the current log if there is one. */
 static int create_target(const struct paths *paths, bool has_log, struct ms_err *err)
 {
-    int rc = directories_sync_parents(paths->base, err);
-
-    if (rc == MS_OK) {
-        rc = directories_remove(paths->temporary, err);
+    MS_TRY(directories_sync_parents(paths->base, err));
+    MS_TRY(directories_remove(paths->temporary, err));
+    if (mkdir(paths->temporary, 0700) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "--wal-dir: cannot create %s", paths->temporary);
     }
-    if (rc == MS_OK && mkdir(paths->temporary, 0700) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "--wal-dir: cannot create %s", paths->temporary);
+    if (has_log) {
+        MS_TRY(copy_log(paths, err));
     }
-    if (rc == MS_OK && has_log) {
-        struct ms_dir from = ms_dir_open(AT_FDCWD, paths->link);
-
-        ms_log(MS_LOG_INFO, "moving the Raft log", MS_F_STR("to", paths->target));
-        while (rc == MS_OK && ms_dir_next(&from)) {
-            rc = fnmatch(MS_NODE_KEPT_IN_LOG_PATTERN, from.name, 0) == 0
-                     ? copy_kept_files(&from, paths->temporary, err)
-                     : copy_file(&from, paths->temporary, err);
-        }
-        rc = ms_dir_close(&from, rc, paths->link, err);
+    MS_TRY(datadir_sync(paths->temporary, err));
+    MS_TRY(directories_remove(paths->target, err));
+    if (rename(paths->temporary, paths->target) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot rename %s", paths->temporary);
     }
-    if (rc == MS_OK) {
-        rc = datadir_sync(paths->temporary, err);
-    }
-    if (rc == MS_OK) {
-        rc = directories_remove(paths->target, err);
-    }
-    if (rc == MS_OK && rename(paths->temporary, paths->target) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot rename %s", paths->temporary);
-    }
-    return rc == MS_OK ? datadir_sync(paths->base, err) : rc;
+    return datadir_sync(paths->base, err);
 }
 
 static int replace_link(const struct paths *paths, struct ms_err *err)
@@ -265,10 +267,11 @@ int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    rc = directories_create(config->node_dir, err); /* realpath() needs it to exist. */
-    while (rc == MS_OK && ms_dir_next(&dir)) {
-        rc = check_entry(config, dir.name, err);
+    MS_TRY_GOTO(out, directories_create(config->node_dir, err)); /* realpath() needs it to exist. */
+    while (ms_dir_next(&dir)) {
+        MS_TRY_GOTO(out, check_entry(config, dir.name, err));
     }
+out:
     return ms_dir_close(&dir, rc, config->wal_dir, err);
 }
 
@@ -281,7 +284,6 @@ void wal_dir_log_path(const struct ms_config *config, uint64_t data_id,
 int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
 {
     struct paths paths = {.node_dir = config->node_dir, .base = config->wal_dir};
-    int rc;
 
     wal_dir_log_path(config, datadir->data_id, paths.target);
     (void)snprintf(paths.temporary, sizeof(paths.temporary), "%s/metastore-%016" PRIx64 ".new",
@@ -290,9 +292,9 @@ int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct
                    config->raft_log == MS_RAFT_LOG_ROCKSDB ? MS_NODE_DIR_ROCKS_LOG
                                                            : MS_NODE_DIR_WAL);
     (void)snprintf(paths.old, sizeof(paths.old), "%s/" OLD_NAME, config->node_dir);
-    rc = claim_linked_log(datadir, &paths, err);
-    if (rc != MS_OK || paths.base[0] == '\0') {
-        return rc;
+    MS_TRY(claim_linked_log(datadir, &paths, err));
+    if (paths.base[0] == '\0') {
+        return MS_OK;
     }
     /*
      * There is nothing to move if --wal-dir is the log's default location in the data directory,
@@ -306,10 +308,8 @@ int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct
         return ms_err_set(err, MS_EINVAL, 0, "--wal-dir must not be below %s", paths.link);
     }
     if (!is_same_file(paths.link, paths.target)) {
-        rc = move_log(&paths, datadir, err);
+        MS_TRY(move_log(&paths, datadir, err));
     }
-    if (rc == MS_OK) {
-        rc = remove_old_log(datadir, &paths, err);
-    }
-    return rc == MS_OK ? claim_linked_log(datadir, &paths, err) : rc;
+    MS_TRY(remove_old_log(datadir, &paths, err));
+    return claim_linked_log(datadir, &paths, err);
 }

@@ -24,21 +24,21 @@ static int translate(struct etcd_command *command, int argc, char *const argv[],
 {
     struct etcd_settings *settings = &command->settings;
     const char *file;
-    int rc;
 
     memset(command, 0, sizeof(*command));
-    rc = etcd_settings_read(settings, argc, argv, environment, err);
-    if (rc != MS_OK || settings->action != MS_CONFIG_RUN) {
-        return rc;
+    MS_TRY(etcd_settings_read(settings, argc, argv, environment, err));
+    if (settings->action != MS_CONFIG_RUN) {
+        return MS_OK;
     }
     file = etcd_settings_get(settings, "config-file")->text;
     if (file != NULL) {
         /* A FIFO works at startup, but reading it again could block forever. */
-        rc = is_reload && ms_file_is_special(file)
-                 ? ms_err_set(err, MS_EINVAL, 0, "cannot reload %s: not a regular file", file)
-                 : etcd_yaml_read(settings, file, err);
+        if (is_reload && ms_file_is_special(file)) {
+            return ms_err_set(err, MS_EINVAL, 0, "cannot reload %s: not a regular file", file);
+        }
+        MS_TRY(etcd_yaml_read(settings, file, err));
     }
-    return rc == MS_OK ? etcd_translate(settings, &command->translation, err) : rc;
+    return etcd_translate(settings, &command->translation, err);
 }
 
 static struct ms_config_sources sources_of(const struct etcd_command *command,
@@ -61,8 +61,9 @@ int etcd_command_load(struct etcd_command *command, int argc, char *const argv[]
     int rc = translate(command, argc, argv, environment, false, err);
 
     *action = command->settings.action;
-    if (rc != MS_OK || *action != MS_CONFIG_RUN) {
-        return rc;
+    MS_TRY(rc);
+    if (*action != MS_CONFIG_RUN) {
+        return MS_OK;
     }
     sources = sources_of(command, environment);
     rc = ms_config_load_from(&sources, out, action, err);
@@ -79,27 +80,25 @@ int etcd_command_reload(int argc, char *const argv[], char *const environment[],
                         struct ms_err *err)
 {
     struct etcd_command *command = malloc(sizeof(*command));
+    struct ms_config_sources sources;
     int rc;
 
     if (command == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot reload the configuration: out of memory");
     }
-    rc = translate(command, argc, argv, environment, true, err);
-    if (rc == MS_OK) {
-        const struct ms_config_sources sources = sources_of(command, environment);
-
-        rc = ms_config_reload_from(&sources, current, ignored, err);
-        if (rc == MS_OK) {
-            etcd_command_log_warnings(command);
-            if (memcmp(&current->restrictions, &command->translation.restrictions,
-                       sizeof(current->restrictions)) != 0) {
-                ms_log_plain(MS_LOG_WARN,
-                             "changed restrictions of access take effect after a restart");
-            }
-        } else {
-            etcd_command_reword(command, err);
-        }
+    MS_TRY_GOTO(out, translate(command, argc, argv, environment, true, err));
+    sources = sources_of(command, environment);
+    rc = ms_config_reload_from(&sources, current, ignored, err);
+    if (rc != MS_OK) {
+        etcd_command_reword(command, err);
+        goto out;
     }
+    etcd_command_log_warnings(command);
+    if (memcmp(&current->restrictions, &command->translation.restrictions,
+               sizeof(current->restrictions)) != 0) {
+        ms_log_plain(MS_LOG_WARN, "changed restrictions of access take effect after a restart");
+    }
+out:
     free(command);
     return rc;
 }

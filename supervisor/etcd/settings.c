@@ -227,8 +227,10 @@ static int read_arguments(struct etcd_settings *settings, int argc, char *const 
         if (strcmp(argv[at], "--") == 0) {
             return at + 1 < argc ? reject_operand(argv[at + 1], err) : MS_OK;
         }
-        MS_TRY(argv[at][0] == '-' && argv[at][1] != '\0' ? read_flag(settings, argc, argv, &at, err)
-                                                         : reject_operand(argv[at], err));
+        if (argv[at][0] != '-' || argv[at][1] == '\0') {
+            return reject_operand(argv[at], err);
+        }
+        MS_TRY(read_flag(settings, argc, argv, &at, err));
     }
     return MS_OK;
 }
@@ -307,23 +309,24 @@ int etcd_settings_read(struct etcd_settings *settings, int argc, char *const arg
     if (settings->action == MS_CONFIG_RUN && etcd_settings_get(settings, "version")->number != 0) {
         settings->action = MS_CONFIG_SHOW_VERSION;
     }
-    if (rc != MS_OK || settings->action != MS_CONFIG_RUN) {
-        return rc;
+    MS_TRY(rc);
+    if (settings->action != MS_CONFIG_RUN) {
+        return MS_OK;
     }
     /*
      * Look for the variable that names the YAML file first. If there is such a file, the other
      * variables are not parsed.
      */
-    for (char *const *variable = environment; *variable != NULL && rc == MS_OK; variable++) {
+    for (char *const *variable = environment; *variable != NULL; variable++) {
         if (strncmp(*variable, file_variable, strlen(file_variable)) == 0) {
-            rc = read_variable(settings, *variable, err);
+            MS_TRY(read_variable(settings, *variable, err));
         }
     }
-    for (char *const *variable = environment; *variable != NULL && rc == MS_OK; variable++) {
-        rc = read_variable(settings, *variable, err);
+    for (char *const *variable = environment; *variable != NULL; variable++) {
+        MS_TRY(read_variable(settings, *variable, err));
     }
     if (file->text != NULL) {
         drop_all_except(settings, file);
     }
-    return rc;
+    return MS_OK;
 }

@@ -580,19 +580,19 @@ int etcd_translate(struct etcd_settings *settings, struct etcd_translation *out,
         derive_logging,  derive_cipher_suites, check_feature_gates};
     const struct translator t = {.settings = settings, .out = out, .err = err};
     const struct etcd_flag *flag;
-    int rc = etcd_restrictions_read(settings, &out->restrictions, err);
+    int rc;
 
     out->given.argv[out->given.argc++] = etcd_settings_format(settings, "etcd");
     out->defaults.argv[out->defaults.argc++] = out->given.argv[0];
-    for (size_t i = 0; rc == MS_OK && (flag = etcd_flag_at(i)) != NULL; i++) {
-        rc = prepare(&t, flag);
+    MS_TRY_GOTO(out, etcd_restrictions_read(settings, &out->restrictions, err));
+    for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {
+        MS_TRY_GOTO(out, prepare(&t, flag));
     }
-    for (size_t i = 0; rc == MS_OK && i < sizeof(steps) / sizeof(steps[0]); i++) {
-        rc = steps[i](&t);
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        MS_TRY_GOTO(out, steps[i](&t));
     }
-    if (rc == MS_OK) {
-        emit_all(&t);
-    }
+    emit_all(&t);
+out:
     return settings->is_full ? ms_err_set(err, MS_EUSAGE, 0, "the options are too long") : rc;
 }
 
@@ -601,7 +601,7 @@ int etcd_translate_client_flags(struct etcd_settings *settings, struct etcd_tran
 {
     const struct translator t = {.settings = settings, .out = out, .err = err};
     const struct etcd_flag *flag;
-    int rc = MS_OK;
+    int rc;
 
     for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {
         MS_TRY_GOTO(out, flag->treatment != ETCD_REJECTED ? prepare(&t, flag) : MS_OK);

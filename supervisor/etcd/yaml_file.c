@@ -242,12 +242,15 @@ static int read_mapping(struct reader *reader, const struct section *section,
         const yaml_node_t *value = yaml_document_get_node(&reader->document, pair->value);
 
         if (!is_text(key)) {
-            MS_TRY(reject_node(reader, key, "expected the name of an option", err));
-        } else if (reader->settings->is_full) {
-            MS_TRY(reject_node(reader, key, "the options are too long", err));
-        } else if (is_null(value)) {
+            return reject_node(reader, key, "expected the name of an option", err);
+        }
+        if (reader->settings->is_full) {
+            return reject_node(reader, key, "the options are too long", err);
+        }
+        if (is_null(value)) {
             continue;
-        } else if (strcmp(text_of(key), "<<") == 0) {
+        }
+        if (strcmp(text_of(key), "<<") == 0) {
             MS_TRY(is_merged ? reject_node(reader, key, "merge keys must not be nested", err)
                              : read_mapping(reader, section, value, true, err));
         } else if (section == &top_level && find_section(text_of(key)) != NULL) {
@@ -320,10 +323,9 @@ static int read_document(struct reader *reader, yaml_parser_t *parser, const uin
 
 static int parse(struct reader *reader, const uint8_t *text, size_t len_bytes, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    for (int pass = 0; pass < 2 && rc == MS_OK; pass++) {
+    for (int pass = 0; pass < 2; pass++) {
         yaml_parser_t parser;
+        int rc;
 
         if (!yaml_parser_initialize(&parser)) {
             return ms_err_set(err, MS_ENOMEM, 0, "cannot read %s: out of memory", reader->path);
@@ -332,8 +334,9 @@ static int parse(struct reader *reader, const uint8_t *text, size_t len_bytes, s
         rc = pass == 0 ? check_depth(reader->path, &parser, text, err)
                        : read_document(reader, &parser, text, err);
         yaml_parser_delete(&parser);
+        MS_TRY(rc);
     }
-    return rc;
+    return MS_OK;
 }
 
 int etcd_yaml_read(struct etcd_settings *settings, const char *path, struct ms_err *err)

@@ -242,19 +242,13 @@ int event_recorder_create(uv_loop_t *loop, int dir_fd, const char *dir, node_id 
     recorder->page_fd = -1;
     recorder->job.dir_fd = dir_fd;
     (void)snprintf(recorder->job.dir, sizeof(recorder->job.dir), "%s", dir);
-    rc = ms_event_page_create(&recorder->page_fd, err);
-    if (rc == MS_OK) {
-        rc = ms_event_page_map(recorder->page_fd, true, &recorder->page, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_work_thread_init_normal_priority(&recorder->thread, run_job, &recorder->job, err);
-    }
-    if (rc == MS_OK && uv_poll_init(loop, &recorder->done, recorder->thread.done_fd) != 0) {
+    MS_TRY_GOTO(fail, ms_event_page_create(&recorder->page_fd, err));
+    MS_TRY_GOTO(fail, ms_event_page_map(recorder->page_fd, true, &recorder->page, err));
+    MS_TRY_GOTO(
+        fail, ms_work_thread_init_normal_priority(&recorder->thread, run_job, &recorder->job, err));
+    if (uv_poll_init(loop, &recorder->done, recorder->thread.done_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, 0, "cannot monitor the thread that writes the event history");
-    }
-    if (rc != MS_OK) {
-        release(recorder);
-        return rc;
+        goto fail;
     }
     (void)uv_timer_init(loop, &recorder->delay); /* uv_timer_init() cannot fail. */
     recorder->done.data = recorder;
@@ -265,6 +259,9 @@ int event_recorder_create(uv_loop_t *loop, int dir_fd, const char *dir, node_id 
     ms_event_set_sink(on_event, recorder);
     *out = recorder;
     return MS_OK;
+fail:
+    release(recorder);
+    return rc;
 }
 
 static void on_closed(uv_handle_t *handle)

@@ -45,31 +45,29 @@ static int inspect(int bundle_fd, struct certificates_load *out, struct ms_err *
     struct ms_tls_bundle bundle;
     SSL_CTX *accepting = NULL;
     SSL_CTX *dialing = NULL;
-    int rc = ms_tls_bundle_map(bundle_fd, &bundle, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ms_tls_bundle_map(bundle_fd, &bundle, err));
     rc = ms_tls_bundle_cluster_keys(&bundle, &keys, err);
     out->cluster_key_count = keys.count;
     explicit_bzero(&keys, sizeof(keys));
-    if (rc == MS_OK) {
-        rc = ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &accepting, err);
+    if (rc != MS_OK) {
+        goto out;
     }
-    if (rc == MS_OK && bundle.settings->is_for_peers != 0) {
-        rc = ms_tls_context_create_dialing(bundle_fd, accepting, &dialing, err);
+    MS_TRY_GOTO(out, ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &accepting, err));
+    if (bundle.settings->is_for_peers != 0) {
+        MS_TRY_GOTO(out, ms_tls_context_create_dialing(bundle_fd, accepting, &dialing, err));
     }
-    if (rc == MS_OK) {
-        for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
-            out->validity[file] = ms_tls_context_validity(accepting, (enum ms_tls_file)file);
-        }
-        if (bundle.files[MS_TLS_CLIENT_CERT].len_bytes > 0) {
-            out->validity[MS_TLS_CLIENT_CERT] = ms_tls_context_validity(dialing, MS_TLS_CERT);
-        }
-        out->requires_certificate =
-            (SSL_CTX_get_verify_mode(accepting) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0;
-        trial_handshake_run(bundle.settings, accepting, dialing, &out->trial);
+    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
+        out->validity[file] = ms_tls_context_validity(accepting, (enum ms_tls_file)file);
     }
+    if (bundle.files[MS_TLS_CLIENT_CERT].len_bytes > 0) {
+        out->validity[MS_TLS_CLIENT_CERT] = ms_tls_context_validity(dialing, MS_TLS_CERT);
+    }
+    out->requires_certificate =
+        (SSL_CTX_get_verify_mode(accepting) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0;
+    trial_handshake_run(bundle.settings, accepting, dialing, &out->trial);
+out:
     SSL_CTX_free(accepting);
     SSL_CTX_free(dialing);
     ms_tls_bundle_unmap(&bundle);
@@ -84,17 +82,22 @@ static int reject_if_worse(int current_fd, const struct trial *next, struct ms_e
 {
     struct certificates_load current = {0};
     const struct ms_err *regression = trial_handshake_regression(&current.trial, next);
-    int rc = MS_OK;
 
     if (regression != NULL) {
-        rc = inspect(current_fd, &current, err);
+        MS_TRY(inspect(current_fd, &current, err));
         regression = trial_handshake_regression(&current.trial, next);
     }
-    if (rc == MS_OK && regression != NULL) {
-        *err = *regression;
-        rc = regression->status;
+    if (regression == NULL) {
+        return MS_OK;
     }
-    return rc;
+    *err = *regression;
+    return regression->status;
+}
+
+static int check_bundle(int current_fd, struct certificates_load *out)
+{
+    MS_TRY(inspect(out->bundle_fd, out, &out->err));
+    return current_fd >= 0 ? reject_if_worse(current_fd, &out->trial, &out->err) : MS_OK;
 }
 
 /*
@@ -109,10 +112,7 @@ static void load_files(const struct ms_tls_settings *settings, int current_fd,
     if (out->rc != MS_OK) {
         return;
     }
-    out->rc = inspect(out->bundle_fd, out, &out->err);
-    if (out->rc == MS_OK && current_fd >= 0) {
-        out->rc = reject_if_worse(current_fd, &out->trial, &out->err);
-    }
+    out->rc = check_bundle(current_fd, out);
     if (out->rc != MS_OK) {
         (void)close(out->bundle_fd);
     }

@@ -210,9 +210,11 @@ int listener_set_bind(struct listener_set *set, const struct listen_address *add
         return ms_err_set(err, MS_ENOENT, 0, "cannot resolve address %s: %s", address->host,
                           gai_strerror(rc));
     }
-    for (const struct addrinfo *found = list; found != NULL && (rc == MS_OK || rc == MS_ENOENT);
-         found = found->ai_next) {
+    for (const struct addrinfo *found = list; found != NULL; found = found->ai_next) {
         rc = bind_one(set, found, address, err);
+        if (rc != MS_OK && rc != MS_ENOENT) {
+            break;
+        }
         is_bound = is_bound || rc == MS_OK;
     }
     freeaddrinfo(list);

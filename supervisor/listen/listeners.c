@@ -79,12 +79,11 @@ static int adopt_all(struct listeners *out, struct ms_err *err)
         return ms_err_set(err, MS_EINVAL, -count, "cannot get sockets from socket activation");
     }
     for (int i = 0; i < count; i++) {
-        if (rc == MS_OK) {
-            rc = adopt(SD_LISTEN_FDS_START + i, names != NULL ? names[i] : NULL, out, err);
-        }
-        if (names != NULL) {
-            free(names[i]);
-        }
+        MS_TRY_GOTO(out, adopt(SD_LISTEN_FDS_START + i, names != NULL ? names[i] : NULL, out, err));
+    }
+out:
+    for (int i = 0; names != NULL && i < count; i++) {
+        free(names[i]);
     }
     free(names);
     out->is_activated = count > 0;
@@ -162,18 +161,17 @@ static int bind_client_urls(const struct ms_config *config, struct listener_set 
     const uint32_t grpc_bytes = config->restrictions.grpc_urls_bytes;
     char urls[MS_CONFIG_LIST_BYTES] = "";
     size_t grpc_count;
-    int rc;
 
     memcpy(urls, config->listen_client_urls, grpc_bytes != 0 ? grpc_bytes : sizeof(urls));
-    rc = bind_urls(set, urls, false, err);
+    MS_TRY(bind_urls(set, urls, false, err));
     grpc_count = set->count;
-    if (rc == MS_OK && grpc_bytes != 0) {
-        rc = bind_urls(set, config->listen_client_urls + grpc_bytes + 1, false, err);
+    if (grpc_bytes != 0) {
+        MS_TRY(bind_urls(set, config->listen_client_urls + grpc_bytes + 1, false, err));
     }
     for (size_t i = grpc_count; i < set->count; i++) {
         set->is_http[i] = true;
     }
-    return rc;
+    return MS_OK;
 }
 
 static int open_api(const struct ms_config *config, struct listener_set *set, struct ms_err *err)
@@ -185,8 +183,9 @@ static int open_api(const struct ms_config *config, struct listener_set *set, st
         warn_about_plain_urls(config->listen_client_urls);
         warn_about_plain_urls(config->takeover_client_urls);
     }
-    if (rc != MS_OK || set->count > 0) {
-        return rc;
+    MS_TRY(rc);
+    if (set->count > 0) {
+        return MS_OK;
     }
     MS_TRY(parse_host(config->listen, address.host, sizeof(address.host), err));
     if (config->port > UINT16_MAX) {
@@ -224,15 +223,12 @@ static int bind_own_urls(const struct ms_config *config, struct listener_set *se
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "member %ju has no URL in --cluster", (uintmax_t)config->id);
     }
-    for (const char *rest = urls; rc == MS_OK && ms_peer_urls_next(&rest, &url);) {
-        rc = bind_url(set, &url, address, &why);
-        if (rc == MS_OK) {
-            warn_if_loopback(&url, set);
-        }
+    for (const char *rest = urls; ms_peer_urls_next(&rest, &url);) {
+        MS_TRY_GOTO(fail, bind_url(set, &url, address, &why));
+        warn_if_loopback(&url, set);
     }
-    if (rc == MS_OK) {
-        return MS_OK;
-    }
+    return MS_OK;
+fail:
     if (rc == MS_EBUSY && address.is_optional) {
         ms_log_err(MS_LOG_WARN,
                    "peer port is in use; running without a peer port, so members cannot be added",
@@ -248,39 +244,31 @@ static int bind_own_urls(const struct ms_config *config, struct listener_set *se
 
 static int open_peer(const struct ms_config *config, struct listener_set *set, struct ms_err *err)
 {
-    const int rc = bind_urls(set, config->listen_peer_urls, ms_config_peers_use_tls(config), err);
-
-    if (rc == MS_OK && !config->peer_allow_plaintext &&
-        listener_set_is_exposed(set, MS_LISTENER_PLAIN)) {
+    MS_TRY(bind_urls(set, config->listen_peer_urls, ms_config_peers_use_tls(config), err));
+    if (!config->peer_allow_plaintext && listener_set_is_exposed(set, MS_LISTENER_PLAIN)) {
         ms_log_plain(MS_LOG_WARN, "this node rejects peers on other machines, because it has no "
                                   "cluster key and no peer certificate");
     }
-    return rc != MS_OK || set->count > 0 ? rc : bind_own_urls(config, set, err);
+    return set->count > 0 ? MS_OK : bind_own_urls(config, set, err);
 }
 
 int listeners_open(const struct ms_config *config, struct listeners *out, struct ms_err *err)
 {
     struct listeners opened = {0};
-    int rc = adopt_all(&opened, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = open_api(config, &opened.api, err);
-    }
-    if (rc == MS_OK) {
-        rc = open_peer(config, &opened.peer, err);
-    }
-    if (rc == MS_OK) {
-        rc = bind_urls(&opened.metrics, config->listen_metrics, false, err);
-    }
-    if (rc != MS_OK) {
-        listeners_close(&opened);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, adopt_all(&opened, err));
+    MS_TRY_GOTO(fail, open_api(config, &opened.api, err));
+    MS_TRY_GOTO(fail, open_peer(config, &opened.peer, err));
+    MS_TRY_GOTO(fail, bind_urls(&opened.metrics, config->listen_metrics, false, err));
     listener_set_finish(&opened.api, security_of(ms_config_clients_use_tls(config)));
     listener_set_finish(&opened.peer, security_of(ms_config_peers_use_tls(config)));
     listener_set_finish(&opened.metrics, MS_LISTENER_PLAIN);
     *out = opened;
     return MS_OK;
+fail:
+    listeners_close(&opened);
+    return rc;
 }
 
 /* Returns the combined security of the URLs in `list` that have the address of `url`. */

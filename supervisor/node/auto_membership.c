@@ -83,16 +83,14 @@ static int tick(struct wait *wait, struct ms_err *err)
 static int send_request(struct wait *wait, int helper_fd, struct ms_err *err)
 {
     const struct listener_set *peer = &wait->s->listeners.peer;
-    int rc = MS_OK;
 
     wait->request.work = MS_OFFLINE_LISTENER;
-    for (size_t i = 0; rc == MS_OK && i < peer->count; i++) {
-        rc = ms_offline_send_request(helper_fd, &wait->request, peer->fds[i], err);
+    for (size_t i = 0; i < peer->count; i++) {
+        MS_TRY(ms_offline_send_request(helper_fd, &wait->request, peer->fds[i], err));
     }
     wait->request.work = MS_OFFLINE_AUTO_JOIN;
-    return rc == MS_OK ? ms_offline_send_request(helper_fd, &wait->request,
-                                                 wait->s->peer_certificates.bundle_fd, err)
-                       : rc;
+    return ms_offline_send_request(helper_fd, &wait->request, wait->s->peer_certificates.bundle_fd,
+                                   err);
 }
 
 /*
@@ -142,15 +140,16 @@ static int ask_helper(struct wait *wait, const struct removal *removal, struct m
     if (ms_config_own_urls(&s->config, request->config.advertise_peer_urls) != MS_OK) {
         return ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
     }
-    rc = ms_initial_cluster_resolve(&request->config, err);
-    while (rc == MS_OK && (rc = run_helper(wait, err)) == MS_EPEER) {
+    MS_TRY(ms_initial_cluster_resolve(&request->config, err));
+    while ((rc = run_helper(wait, err)) == MS_EPEER) {
         ms_log_plain(MS_LOG_INFO, "restarting the lookup helper");
-        rc = tick(wait, err);
+        MS_TRY(tick(wait, err));
     }
-    if (rc == MS_OK && wait->done.status != MS_OK) {
-        rc = ms_err_set(err, wait->done.status, 0, "%s", wait->done.text);
+    MS_TRY(rc);
+    if (wait->done.status != MS_OK) {
+        return ms_err_set(err, wait->done.status, 0, "%s", wait->done.text);
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- the steps ---- */
@@ -203,7 +202,8 @@ static int discard(struct supervisor *s, struct ms_err *err)
            MS_F_STR("data_dir", s->config.node_dir));
     rc = removal_discard(&s->datadir, &s->config, err);
     reload_reset_config(&s->options->config, &s->config);
-    return rc == MS_OK ? member_id_load(&s->config, err) : rc;
+    MS_TRY(rc);
+    return member_id_load(&s->config, err);
 }
 
 static int take_step(struct wait *wait, const struct removal *removal, struct ms_err *err)
@@ -233,27 +233,25 @@ static int become_member(struct wait *wait, struct ms_err *err)
 {
     struct supervisor *s = wait->s;
     struct removal removal;
-    int rc;
 
-    while ((rc = removal_read(&s->datadir, &s->config, &removal, err)) == MS_OK) {
+    for (;;) {
+        MS_TRY(removal_read(&s->datadir, &s->config, &removal, err));
         if (removal.is_discarding) {
-            rc = discard(s, err);
-        } else if (s->config.id != 0 && !removal.is_removed) {
-            break;
-        } else if (s->config.id == 0 && (removal.is_removed || removal_finds_data(&s->datadir))) {
-            rc = ms_err_set(err, MS_ECORRUPT, 0,
-                            "data dir %s holds data, but its identity file was lost; start this "
-                            "node with an empty data directory",
-                            s->config.node_dir);
-        } else {
-            rc = ask_helper(wait, &removal, err);
-            rc = rc == MS_OK ? take_step(wait, &removal, err) : rc;
+            MS_TRY(discard(s, err));
+            continue;
         }
-        if (rc != MS_OK) {
-            break;
+        if (s->config.id != 0 && !removal.is_removed) {
+            return MS_OK;
         }
+        if (s->config.id == 0 && (removal.is_removed || removal_finds_data(&s->datadir))) {
+            return ms_err_set(err, MS_ECORRUPT, 0,
+                              "data dir %s holds data, but its identity file was lost; start this "
+                              "node with an empty data directory",
+                              s->config.node_dir);
+        }
+        MS_TRY(ask_helper(wait, &removal, err));
+        MS_TRY(take_step(wait, &removal, err));
     }
-    return rc;
 }
 
 /* ---- interface ---- */

@@ -155,61 +155,41 @@ static int send_start_messages(struct supervisor *s, struct worker *worker, stru
         .data_was_used = s->datadir.was_used,
         .config = s->config,
     };
-    int rc;
+    const struct links_sizing needs = {
+        .max_request_bytes = s->config.max_request_bytes,
+        .reads_via_storaged = s->config.storage == MS_STORAGE_ROCKSDB,
+    };
 
-    rc = ms_control_send(worker->control_fd, MS_CONTROL_WELCOME, &welcome, NULL, err);
-    if (rc == MS_OK) {
-        rc =
-            ms_control_send(worker->control_fd, MS_CONTROL_STATUS_PAGE, &empty, s->status_fds, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_control_send(worker->control_fd, MS_CONTROL_METRICS_PAGE, &empty, s->metrics_fds,
-                             err);
-    }
-    if (rc == MS_OK && worker->role->role == MS_ROLE_APID) {
+    MS_TRY(ms_control_send(worker->control_fd, MS_CONTROL_WELCOME, &welcome, NULL, err));
+    MS_TRY(ms_control_send(worker->control_fd, MS_CONTROL_STATUS_PAGE, &empty, s->status_fds, err));
+    MS_TRY(
+        ms_control_send(worker->control_fd, MS_CONTROL_METRICS_PAGE, &empty, s->metrics_fds, err));
+    if (worker->role->role == MS_ROLE_APID) {
         const int page_fd = event_recorder_page_fd(s->events);
 
-        rc = ms_control_send(worker->control_fd, MS_CONTROL_EVENT_PAGE, &empty, &page_fd, err);
+        MS_TRY(ms_control_send(worker->control_fd, MS_CONTROL_EVENT_PAGE, &empty, &page_fd, err));
     }
-    if (rc == MS_OK && worker->role->role != MS_ROLE_STORAGED) {
+    if (worker->role->role != MS_ROLE_STORAGED) {
         const int page_fd = token_file_page_fd(s->tokens);
         const struct ms_control_token_page secrets = worker->role->role == MS_ROLE_APID
                                                          ? s->token_secrets
                                                          : (struct ms_control_token_page){0};
 
-        rc = ms_control_send(worker->control_fd, MS_CONTROL_TOKEN_PAGE, &secrets, &page_fd, err);
+        MS_TRY(ms_control_send(worker->control_fd, MS_CONTROL_TOKEN_PAGE, &secrets, &page_fd, err));
     }
-    for (uint32_t kind = 0; kind < MS_STORED_COUNT && rc == MS_OK; kind++) {
+    for (uint32_t kind = 0; kind < MS_STORED_COUNT; kind++) {
         if (worker->stored_fds[kind] >= 0) {
-            rc = ms_control_send(worker->control_fd, MS_CONTROL_STORED_FD,
-                                 &(struct ms_control_stored_fd){.kind = kind},
-                                 &worker->stored_fds[kind], err);
+            MS_TRY(ms_control_send(worker->control_fd, MS_CONTROL_STORED_FD,
+                                   &(struct ms_control_stored_fd){.kind = kind},
+                                   &worker->stored_fds[kind], err));
         }
     }
-    if (rc == MS_OK) {
-        rc = certificates_send(&s->api_certificates, worker, err);
-    }
-    if (rc == MS_OK) {
-        rc = certificates_send(&s->peer_certificates, worker, err);
-    }
-    if (rc == MS_OK) {
-        rc = audit_log_connect(s->audit_log, worker, err);
-    }
-    if (rc == MS_OK) {
-        rc = listeners_send(&s->listeners, worker->role->role, worker->control_fd, err);
-    }
-    if (rc == MS_OK) {
-        const struct links_sizing needs = {
-            .max_request_bytes = s->config.max_request_bytes,
-            .reads_via_storaged = s->config.storage == MS_STORAGE_ROCKSDB,
-        };
-
-        rc = links_connect(&s->links, &s->workers, worker, &needs, sibling_failed, s, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_control_send(worker->control_fd, MS_CONTROL_GO, &empty, NULL, err);
-    }
-    return rc;
+    MS_TRY(certificates_send(&s->api_certificates, worker, err));
+    MS_TRY(certificates_send(&s->peer_certificates, worker, err));
+    MS_TRY(audit_log_connect(s->audit_log, worker, err));
+    MS_TRY(listeners_send(&s->listeners, worker->role->role, worker->control_fd, err));
+    MS_TRY(links_connect(&s->links, &s->workers, worker, &needs, sibling_failed, s, err));
+    return ms_control_send(worker->control_fd, MS_CONTROL_GO, &empty, NULL, err);
 }
 
 /* Releases the resources of a worker process that has been reaped. */
@@ -317,11 +297,11 @@ void lifecycle_start(struct supervisor *s, struct worker *worker)
     ms_log(MS_LOG_DEBUG, "worker started", MS_F_STR("worker", worker->name),
            MS_F_I64("pid", worker->pid), MS_F_U64("generation", worker->generation));
 
-    rc = watch_start(s, worker, &err);
-    if (rc == MS_OK) {
-        rc = send_start_messages(s, worker, &err);
-    }
-    if (rc != MS_OK && rc != MS_EPEER) {
+    MS_TRY_GOTO(fail, watch_start(s, worker, &err));
+    MS_TRY_GOTO(fail, send_start_messages(s, worker, &err));
+    return;
+fail:
+    if (rc != MS_EPEER) {
         ms_log(MS_LOG_ERROR, "failed to set up worker; killing it",
                MS_F_STR("worker", worker->name), MS_F_STR("error", err.text));
         worker_kill(worker, KILL_UNCONNECTED);

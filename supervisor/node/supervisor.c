@@ -152,9 +152,10 @@ static int make_activity_page(struct supervisor *s, struct ms_err *err)
 
         if (s->workers.workers[i].role->role == MS_ROLE_APID) {
             *stored = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-            MS_TRY_GOTO(out, *stored >= 0 ? MS_OK
-                                          : ms_err_set(err, MS_EIO, errno,
-                                                       "cannot share the activity page"));
+            if (*stored < 0) {
+                rc = ms_err_set(err, MS_EIO, errno, "cannot share the activity page");
+                goto out;
+            }
         }
     }
 out:
@@ -274,68 +275,53 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
     return admin_create(&s->loop, s->config.admin_socket, &admin_actions, s, &s->admin, err);
 }
 
-static int set_up(struct supervisor *s, struct ms_err *err)
+static int open_listeners(struct supervisor *s, struct ms_err *err)
 {
-    struct start_context start;
-    int rc = check_build(&s->config, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = member_id_load(&s->config, err);
-    }
-    if (rc == MS_OK) {
-        rc = process_open_self(&s->program_fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = privileges_open_datadir(&s->config, &s->user, &s->datadir, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
     privileges_use_files_as(&s->user); /* New files and sockets must belong to the user. */
     rc = listeners_open(&s->config, &s->listeners, err);
     privileges_use_files_as_self();
-    if (rc == MS_OK) {
-        rc = make_pages(s, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    return rc;
+}
+
+static int schedule_backups(struct supervisor *s, struct ms_err *err)
+{
+    const struct backup_schedule_node node = {.loop = &s->loop,
+                                              .config = &s->config,
+                                              .datadir = &s->datadir,
+                                              .status_page = s->status_page,
+                                              .metrics = s->metrics,
+                                              .program_fd = s->program_fd};
+
+    return backup_schedule_create(&node, &s->backups, err);
+}
+
+static int set_up(struct supervisor *s, struct ms_err *err)
+{
+    struct start_context start;
+
+    MS_TRY(check_build(&s->config, err));
+    MS_TRY(member_id_load(&s->config, err));
+    MS_TRY(process_open_self(&s->program_fd, err));
+    MS_TRY(privileges_open_datadir(&s->config, &s->user, &s->datadir, err));
+    MS_TRY(open_listeners(s, err));
+    MS_TRY(make_pages(s, err));
     start = start_context_of(s);
     certificates_init_api(&s->api_certificates, &s->loop, &s->workers, s->metrics);
     certificates_init_peer(&s->peer_certificates, &s->loop, &s->workers, s->metrics);
-    rc = certificates_start(&s->api_certificates, &s->config, &s->user, err);
-    if (rc == MS_OK) {
-        rc = certificates_start(&s->peer_certificates, &s->config, &s->user, err);
-    }
-    if (rc == MS_OK) {
-        const struct backup_schedule_node node = {.loop = &s->loop,
-                                                  .config = &s->config,
-                                                  .datadir = &s->datadir,
-                                                  .status_page = s->status_page,
-                                                  .metrics = s->metrics,
-                                                  .program_fd = s->program_fd};
-
-        rc = backup_schedule_create(&node, &s->backups, err);
-    }
-    if (rc == MS_OK) {
-        exposure_check(s);
-        rc = privileges_drop(&s->config, &s->user, err);
-    }
-    if (rc == MS_OK) {
-        rc = member_id_find(&start, s->peer_certificates.bundle_fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = force_new_cluster_run(&start, err);
-    }
-    if (rc == MS_OK) {
-        rc = auto_membership_wait(s, err);
-    }
+    MS_TRY(certificates_start(&s->api_certificates, &s->config, &s->user, err));
+    MS_TRY(certificates_start(&s->peer_certificates, &s->config, &s->user, err));
+    MS_TRY(schedule_backups(s, err));
+    exposure_check(s);
+    MS_TRY(privileges_drop(&s->config, &s->user, err));
+    MS_TRY(member_id_find(&start, s->peer_certificates.bundle_fd, err));
+    MS_TRY(force_new_cluster_run(&start, err));
+    MS_TRY(auto_membership_wait(s, err));
     /* The two previous steps may have replaced the directory of the snapshots. */
-    if (rc == MS_OK) {
-        etcd_data_files_block(&s->config, s->options->etcd != NULL, s->datadir.dir_fd);
-        rc = outdated_check(s->config.node_dir, s->datadir.data_id, err);
-    }
-    return rc == MS_OK ? start_handles(s, err) : rc;
+    etcd_data_files_block(&s->config, s->options->etcd != NULL, s->datadir.dir_fd);
+    MS_TRY(outdated_check(s->config.node_dir, s->datadir.data_id, err));
+    return start_handles(s, err);
 }
 
 static int resize_cluster(struct supervisor *s, struct ms_err *err)

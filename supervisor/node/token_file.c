@@ -111,23 +111,18 @@ int token_file_create(uv_loop_t *loop, int dir_fd, uint64_t token_ttl_ms, struct
     }
     file->dir_fd = dir_fd;
     file->page_fd = -1;
-    rc = ms_token_page_create(&file->page_fd, err);
-    if (rc == MS_OK) {
-        rc = ms_token_page_map(file->page_fd, &file->page, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_work_thread_init_normal_priority(&file->thread, save, file, err);
-    }
-    if (rc != MS_OK) {
-        release(file);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, ms_token_page_create(&file->page_fd, err));
+    MS_TRY_GOTO(fail, ms_token_page_map(file->page_fd, &file->page, err));
+    MS_TRY_GOTO(fail, ms_work_thread_init_normal_priority(&file->thread, save, file, err));
     load(file);
     (void)uv_timer_init(loop, &file->timer); /* Neither call can fail. */
     (void)uv_timer_start(&file->timer, on_timer, interval_ms, interval_ms);
     file->timer.data = file;
     *out = file;
     return MS_OK;
+fail:
+    release(file);
+    return rc;
 }
 
 /* Waits for the thread until `deadline`. */

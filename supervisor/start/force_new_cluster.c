@@ -128,36 +128,31 @@ static int copy_data(const struct start_context *start, struct ms_offline_reques
     request->config = *start->config;
     request->data_was_used = start->datadir->was_used;
     memcpy(request->file, start->config->node_dir, sizeof(request->file));
-    rc = describe_cluster(request, err);
-    if (rc == MS_OK) {
-        request->work = MS_OFFLINE_EXTRACT;
-        request->data_id = start->datadir->data_id;
-        rc = run_step(start, request, backup_fd, &done, err);
-    }
+    MS_TRY(describe_cluster(request, err));
+    request->work = MS_OFFLINE_EXTRACT;
+    request->data_id = start->datadir->data_id;
+    rc = run_step(start, request, backup_fd, &done, err);
     if (rc == MS_ECORRUPT) {
         const struct ms_err cause = *err;
 
-        rc = ms_err_set(
+        return ms_err_set(
             err, rc, 0,
             "cannot force a new cluster: %s; `metastorectl restore --salvage` recovers what is readable",
             cause.text);
     }
-    if (rc == MS_OK) {
-        request->work = MS_OFFLINE_CHECK_FILE;
-        rc = run_step(start, request, backup_fd, &done, err);
-    }
-    if (rc == MS_OK) {
-        request->work = MS_OFFLINE_RESTORE;
-        request->digest = done.digest;
-        memcpy(request->config.node_dir, work_dir, sizeof(request->config.node_dir));
-        rc = run_step(start, request, backup_fd, &done, err);
-    }
-    if (rc == MS_OK && done.is_ahead_of_clock != 0) {
+    MS_TRY(rc);
+    request->work = MS_OFFLINE_CHECK_FILE;
+    MS_TRY(run_step(start, request, backup_fd, &done, err));
+    request->work = MS_OFFLINE_RESTORE;
+    request->digest = done.digest;
+    memcpy(request->config.node_dir, work_dir, sizeof(request->config.node_dir));
+    MS_TRY(run_step(start, request, backup_fd, &done, err));
+    if (done.is_ahead_of_clock != 0) {
         ms_log_plain(MS_LOG_WARN,
                      "the revision or term of the data is ahead of this machine's "
                      "clock, so revisions that only the old members had may be reused");
     }
-    return rc;
+    return MS_OK;
 }
 
 static int build(const struct start_context *start, struct ms_err *err)
@@ -180,15 +175,15 @@ static int build(const struct start_context *start, struct ms_err *err)
     }
     ms_file_close(backup_fd);
     free(request);
-    if (rc == MS_OK) {
-        rc = datadir_sync(work_dir, err);
-    }
     if (rc != MS_OK) {
-        /* Free the disk space. If this fails, the next start tries again. */
-        (void)remove_entry(start, BUILDING_NAME, NULL);
-        return rc;
+        goto fail;
     }
+    MS_TRY_GOTO(fail, datadir_sync(work_dir, err));
     return rename_entry(start, BUILDING_NAME, BUILT_NAME, err);
+fail:
+    /* Free the disk space. If this fails, the next start tries again. */
+    (void)remove_entry(start, BUILDING_NAME, NULL);
+    return rc;
 }
 
 /* ---- replacing the old files ---- */
@@ -227,12 +222,11 @@ static int replace_entry(const struct start_context *start, const char *name, st
     char old_log[PATH_MAX];
     bool has_old_log;
     bool exists = false;
-    int rc;
 
     (void)snprintf(built, sizeof(built), BUILT_NAME "/%s", name);
-    rc = set_exists(start, built, &exists, err);
-    if (rc != MS_OK || !exists) {
-        return rc;
+    MS_TRY(set_exists(start, built, &exists, err));
+    if (!exists) {
+        return MS_OK;
     }
     /*
      * With --wal-dir, the old log is a symbolic link. Resolve it now, but delete its target only
@@ -240,21 +234,19 @@ static int replace_entry(const struct start_context *start, const char *name, st
      */
     (void)snprintf(path, sizeof(path), "%s/%s", start->config->node_dir, name);
     has_old_log = log_owner_resolve(path, old_log);
-    rc = remove_entry(start, name, err);
-    if (rc == MS_OK) {
-        rc = rename_entry(start, built, name, err);
-    }
-    return rc == MS_OK && has_old_log ? log_owner_remove_log(old_log, err) : rc;
+    MS_TRY(remove_entry(start, name, err));
+    MS_TRY(rename_entry(start, built, name, err));
+    return has_old_log ? log_owner_remove_log(old_log, err) : MS_OK;
 }
 
 /* Makes the node forget the peer URLs of the old members. */
 static int forget_members(struct ms_config *config, struct ms_err *err)
 {
     struct ms_config_member self = {.id = config->id};
-    const int rc = own_urls(config, self.peer_urls, err);
 
-    if (rc != MS_OK || !config->finds_id) {
-        return rc;
+    MS_TRY(own_urls(config, self.peer_urls, err));
+    if (!config->finds_id) {
+        return MS_OK;
     }
     memset(config->members, 0, sizeof(config->members));
     (void)ms_config_add_member(config, &self); /* One member always fits. */

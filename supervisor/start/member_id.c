@@ -99,10 +99,9 @@ int member_id_load(struct ms_config *config, struct ms_err *err)
     if (!config->finds_id) {
         return MS_OK;
     }
-    rc = datadir_check_not_being_restored(config->node_dir, err);
-    if (rc == MS_OK && access(config->node_dir, F_OK) == 0) {
-        rc = datadir_peek(config->node_dir, &info, err);
-    }
+    MS_TRY(datadir_check_not_being_restored(config->node_dir, err));
+    rc = access(config->node_dir, F_OK) == 0 ? datadir_peek(config->node_dir, &info, err)
+                                             : MS_ENOENT;
     if (rc != MS_OK && rc != MS_ENOENT) {
         return rc;
     }
@@ -114,7 +113,8 @@ int member_id_load(struct ms_config *config, struct ms_err *err)
         return load_without_file(config, &info, err);
     }
     config->id = info.id;
-    return rc == MS_OK ? check_stored_urls(config, err) : rc;
+    MS_TRY(rc);
+    return check_stored_urls(config, err);
 }
 
 static int ask_cluster(const struct start_context *start, int peer_bundle_fd, struct ms_err *err)
@@ -129,13 +129,12 @@ static int ask_cluster(const struct start_context *start, int peer_bundle_fd, st
     ms_log_plain(MS_LOG_INFO, "asking the cluster for this node's member id");
     request->work = MS_OFFLINE_FIND_ID;
     request->config = *start->config;
-    rc = helper_run(start->program_fd, request, peer_bundle_fd, &done, err);
+    MS_TRY_GOTO(out, helper_run(start->program_fd, request, peer_bundle_fd, &done, err));
+    start->config->id = done.member_id;
+    start->config->join_index = done.index;
+    memcpy(start->config->members, done.members, sizeof(start->config->members));
+out:
     free(request);
-    if (rc == MS_OK) {
-        start->config->id = done.member_id;
-        start->config->join_index = done.index;
-        memcpy(start->config->members, done.members, sizeof(start->config->members));
-    }
     return rc;
 }
 

@@ -166,38 +166,31 @@ static int create_dirs(const char *node_dir, const struct privileges_user *user,
     char path[MS_CONFIG_PATH_BYTES];
     char *rest = NULL;
     int fd = open("/", O_PATH | O_CLOEXEC);
-    int rc = MS_OK;
 
     (void)snprintf(path, sizeof(path), "%s", node_dir);
-    for (const char *name = strtok_r(path, "/", &rest); name != NULL && rc == MS_OK;
+    for (const char *name = strtok_r(path, "/", &rest); name != NULL;
          name = strtok_r(NULL, "/", &rest)) {
         const int parent_fd = fd;
+        int rc;
 
         fd = enter_dir(parent_fd, name, user);
-        if (fd < 0) {
-            rc = ms_err_set(err, MS_EIO, errno, "cannot create data dir %s", node_dir);
-        }
+        rc =
+            fd >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot create data dir %s", node_dir);
         ms_file_close(parent_fd);
+        MS_TRY(rc);
     }
     ms_file_close(fd);
-    return rc;
+    return MS_OK;
 }
 
 static int open_datadir(struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
-    int rc = wal_dir_check_new(config, err);
-
-    if (rc == MS_OK) {
-        rc = datadir_open(config, out, err);
-    }
-    if (rc == MS_OK) {
-        members_file_repair(config->node_dir);
-    }
-    if (rc == MS_OK) {
-        rc = wal_dir_link(out, config, err);
-    }
-    config->overrides_permissions = rc == MS_OK && must_override_permissions(config);
-    return rc;
+    MS_TRY(wal_dir_check_new(config, err));
+    MS_TRY(datadir_open(config, out, err));
+    members_file_repair(config->node_dir);
+    MS_TRY(wal_dir_link(out, config, err));
+    config->overrides_permissions = must_override_permissions(config);
+    return MS_OK;
 }
 
 void privileges_use_files_as(const struct privileges_user *user)
@@ -218,21 +211,17 @@ void privileges_use_files_as_self(void)
 int privileges_open_datadir(struct ms_config *config, struct privileges_user *user,
                             struct datadir *out, struct ms_err *err)
 {
-    int rc = config->user[0] == '\0' ? adopt_owner(config->node_dir, user, err)
-                                     : adopt_groups(config->user, user, err);
+    int rc;
 
-    if (rc != MS_OK || !user->must_switch) {
-        return rc == MS_OK ? open_datadir(config, out, err) : rc;
+    MS_TRY(config->user[0] == '\0' ? adopt_owner(config->node_dir, user, err)
+                                   : adopt_groups(config->user, user, err));
+    if (!user->must_switch) {
+        return open_datadir(config, out, err);
     }
     /* A change of user clears the parent-death signal, so privileges_drop() sets it again. */
     (void)prctl(PR_GET_PDEATHSIG, &user->parent_death_signal);
-    rc = create_dirs(config->node_dir, user, err);
-    if (rc == MS_OK) {
-        rc = create_dirs(config->wal_dir, user, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(create_dirs(config->node_dir, user, err));
+    MS_TRY(create_dirs(config->wal_dir, user, err));
     privileges_use_files_as(user);
     if (faccessat(AT_FDCWD, config->node_dir, R_OK | W_OK | X_OK, AT_EACCESS) != 0 &&
         errno == EACCES) {

@@ -75,13 +75,9 @@ int offline_run(struct offline *offline, const struct ms_offline_request *reques
                 const struct offline_events *events, struct ms_offline_response *done,
                 struct ms_err *err)
 {
-    int rc = ms_offline_send_request(offline->fd, request, file_fd, err);
-
-    while (rc == MS_OK) {
-        rc = next_event(offline, events, done, err);
-        if (rc != MS_OK) {
-            break;
-        }
+    MS_TRY(ms_offline_send_request(offline->fd, request, file_fd, err));
+    for (;;) {
+        MS_TRY(next_event(offline, events, done, err));
         switch ((enum ms_offline_kind)done->kind) {
         case MS_OFFLINE_PROGRESS:
             events->progress(events->ctx, done);
@@ -94,5 +90,4 @@ int offline_run(struct offline *offline, const struct ms_offline_request *reques
                                          : ms_err_set(err, done->status, 0, "%s", done->text);
         }
     }
-    return rc;
 }
