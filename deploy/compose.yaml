@@ -1,4 +1,4 @@
-# A cluster of three nodes on one machine, for development and tests. See deploy/docs/helm.md.
+# A cluster of three nodes on one machine, for development and tests. See deploy/docs/compose.md.
 #
 #   make image && docker load --input build/dist/metastore-*-amd64.oci.tar
 #   docker compose --file deploy/compose.yaml up --wait

@@ -8,7 +8,7 @@ import time
 from archive_fixture import LAG, ArchiveCase, Scenarios, iso, next_second
 from fixture import CTL, FAILED, USAGE, free_ports, until
 
-GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/backup.md"
+GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/restore-prefix.md"
 
 
 class Directory(Scenarios, ArchiveCase):
@@ -157,7 +157,7 @@ class Directory(Scenarios, ArchiveCase):
         last = self.json(root, "put", "/app/a", "new")[0]["revision"]
         self.ctl(root, "del", "--prefix", "/app/")
         self.archived(self.json(root, "put", "/other", "later")[0]["revision"])
-        text = GUIDE.read_text(encoding="utf-8").split("### Bringing back a deleted prefix")[1].split("\n#")[0]
+        text = GUIDE.read_text(encoding="utf-8")
         values = {"s3://bucket/prod": self.store, "10:04Z": iso(second), "8101": earlier + 1, "8126": last,
                   "watch ": "watch --limit 2 ", **dict(zip(("9131", "9031"), free_ports(2)))}
         text = re.sub("|".join(values), lambda match: str(values[match[0]]), text)

@@ -289,7 +289,7 @@ class EtcdCommand(Case):
         self.shell("rm -r one.etcd/member", "touch one.etcd/member")
         self.assertEqual(self.served_keys(), ["/kept"])
 
-        guide = (pathlib.Path(__file__).parents[2] / "deploy/docs/migrating.md").read_text(encoding="utf-8")
+        guide = (pathlib.Path(__file__).parents[2] / "deploy/docs/upgrading.md").read_text(encoding="utf-8")
         self.shell(re.search(r"^cd /var/lib/etcd\n[^`]*", guide, re.M)[0].replace("/var/lib/etcd", "one.etcd"))
         self.assertEqual(self.served_keys(), ["/kept"])
         self.shell("rm -r one.etcd/member")

@@ -13,7 +13,7 @@ from fixture import (COMPACTED, CONDITION, CTL, DEAD_URL, FAILED, NOT_FOUND, UNA
 from mirror_fixture import MirrorCase, revision_by_clock
 from proxy import grpc_error, proxy
 
-GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/standby.md"
+GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/standby-switchover.md"
 MIRROR_CALL = "/metastorepb.Migration/Mirror"
 LEASES_CALL = "/etcdserverpb.Lease/LeaseLeases"
 USERS_CALL = "/etcdserverpb.Auth/UserList"
@@ -507,8 +507,7 @@ class Behavior(MirrorCase):
 
     def test_switchover_and_failback_of_the_guide_lose_nothing(self):
         self.start_pair()
-        section = GUIDE.read_text().split("\n## Planned switchover\n")[1].split("\n## ")[0]
-        commands = re.findall(r"^ *metastorectl (.*)$", section, re.M)
+        commands = re.findall(r"^ *metastorectl (.*)$", GUIDE.read_text(), re.M)
         self.assertEqual(len(commands), 2)
         for key in ("/once", "/twice", "/twice"):
             self.at_source("put", key, "v", *(["--ttl=600"] if key == "/once" else []))

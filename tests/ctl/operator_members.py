@@ -142,7 +142,7 @@ class MemberSteps(OperatorCase):
             self.take_down(machine)
         route = self.random.choice(["socket", "remote", "etcd", "rest"])
         # A member that is killed may forget that the removal was committed, and then needs the old quorum.
-        # See "Power loss while shrinking to one voter" in deploy/docs/clustering.md.
+        # See "Removing a member" in deploy/docs/members.md.
         may_kill = len(cluster.running(others)) >= quorum(cluster.voters())
         cluster.members.remove(machine)
         # Without its data, the only initial member of a cluster would bootstrap a new one.

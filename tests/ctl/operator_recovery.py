@@ -229,7 +229,7 @@ class RecoverySteps(OperatorCase):
         self.standby = None
 
     def step_switch_over(self):
-        """Follows "Planned switchover" in deploy/docs/standby.md. The old primary becomes the standby."""
+        """Follows deploy/docs/standby-switchover.md. The old primary becomes the standby."""
         self.step_mirror()
         old = self.cluster
         self.start(*old.members)
