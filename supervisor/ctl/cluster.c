@@ -52,11 +52,12 @@ static int show_status(struct client *client, const struct admin_definition *def
                        struct ms_err *err)
 {
     struct admin_status status = {0};
-    const int rc = get_status(client, &status, err);
 
-    return rc == MS_OK && definition->render(&status, json, stdout) != MS_OK
-               ? ms_err_set(err, MS_ENOMEM, 0, "out of memory while formatting the response")
-               : rc;
+    MS_TRY(get_status(client, &status, err));
+    if (definition->render(&status, json, stdout) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while formatting the response");
+    }
+    return MS_OK;
 }
 
 static int change_member(struct client *client, const struct ms_control_member_request *change,
@@ -85,26 +86,30 @@ static int change_member(struct client *client, const struct ms_control_member_r
     return rc;
 }
 
+static int execute(struct client *client, const struct admin_definition *definition,
+                   const struct admin_command *command, struct ms_err *err)
+{
+    struct ms_control_member_request change;
+
+    if (definition->render != NULL) {
+        return show_status(client, definition, command->json, err);
+    }
+    MS_TRY(admin_member_parse(definition->operation, command->words + 2, command->word_count - 2,
+                              &change, err));
+    return change_member(client, &change, command->json, err);
+}
+
 int ctl_cluster(struct command_context *ctx, struct ms_err *err)
 {
     const struct admin_definition *definition;
-    struct ms_control_member_request change;
     struct admin_command command;
-    int rc = ctl_admin_command(ctx->arguments, &command, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(ctl_admin_command(ctx->arguments, &command, err));
     definition = admin_execute_find(&command, err);
     if (definition == NULL) {
         return MS_EIO;
     }
-    if (definition->render != NULL) {
-        rc = show_status(&ctx->client, definition, command.json, err);
-    } else {
-        rc = admin_member_parse(definition->operation, command.words + 2, command.word_count - 2,
-                                &change, err);
-        rc = rc == MS_OK ? change_member(&ctx->client, &change, command.json, err) : rc;
-    }
+    rc = execute(&ctx->client, definition, &command, err);
     return rc == MS_OK || rc == MS_EUSAGE ? rc : MS_EIO;
 }

@@ -154,12 +154,14 @@ static int add_node_dir(struct merge *merge, int at_fd, const char *name, struct
     rc = page != NULL && list != NULL ? ms_event_page_load(dir_fd, name, page, &corrupt_slots, err)
                                       : out_of_memory(err);
     (void)close(dir_fd);
-    if (rc == MS_OK) {
-        ms_event_page_query(page, &merge->filter, list, &events);
-        merge->lists[merge->source_count] = list;
-        list = NULL;
-        rc = merge_add(merge, &events, err);
+    if (rc != MS_OK) {
+        goto out;
     }
+    ms_event_page_query(page, &merge->filter, list, &events);
+    merge->lists[merge->source_count] = list;
+    list = NULL;
+    rc = merge_add(merge, &events, err);
+out:
     if (corrupt_slots > 0) {
         (void)fprintf(stderr, "warning: skipped %zu corrupt entries of %s/%s\n", corrupt_slots,
                       name, MS_NODE_FILE_EVENTS);
@@ -181,17 +183,20 @@ static int add_directory(struct merge *merge, const char *path, struct ms_err *e
         return rc;
     }
     dir = ms_dir_open(AT_FDCWD, path);
-    while ((rc == MS_OK || rc == MS_ENOENT) && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         if (ms_decimal_parse(dir.name, strlen(dir.name), &id)) {
             rc = add_node_dir(merge, dir.fd, dir.name, err);
+            if (rc != MS_OK && rc != MS_ENOENT) {
+                break;
+            }
         }
     }
-    rc = ms_dir_close(&dir, rc == MS_ENOENT ? MS_OK : rc, path, err);
-    if (rc == MS_OK && merge->source_count == count_before) {
+    MS_TRY(ms_dir_close(&dir, rc == MS_ENOENT ? MS_OK : rc, path, err));
+    if (merge->source_count == count_before) {
         return ms_err_set(err, MS_EIO, 0, "%s has no file \"%s\"; specify a node's data directory",
                           path, MS_NODE_FILE_EVENTS);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int show_directories(const struct arguments *arguments, struct ms_err *err)
@@ -199,9 +204,8 @@ static int show_directories(const struct arguments *arguments, struct ms_err *er
     struct merge merge = {.source_count = 0};
     int rc;
 
-    MS_TRY_GOTO(
-        out, arguments_forbid(arguments, OPTIONS_CONNECTION | OPTION(SOCKET), "a directory", err));
-    MS_TRY_GOTO(out, parse_filter(arguments, &merge.filter, err));
+    MS_TRY(arguments_forbid(arguments, OPTIONS_CONNECTION | OPTION(SOCKET), "a directory", err));
+    MS_TRY(parse_filter(arguments, &merge.filter, err));
     for (size_t i = 0; i < arguments->operand_count; i++) {
         MS_TRY_GOTO(out, add_directory(&merge, arguments->operands[i], err));
     }
@@ -250,14 +254,10 @@ static int show_local(const struct arguments *arguments, struct ms_err *err)
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_event_filter filter;
     struct ms_err why;
-    int rc = parse_filter(arguments, &filter, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = make_line(arguments, line, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(parse_filter(arguments, &filter, err));
+    MS_TRY(make_line(arguments, line, err));
     rc = ctl_admin_send(arguments, line, &why);
     if (rc == MS_OK) {
         return MS_OK;
@@ -298,23 +298,23 @@ static int add_endpoint(struct merge *merge, const struct client_options *option
                                         .until_ms = filter->until_ms,
                                         .kinds.items = kinds,
                                         .limit = filter->limit};
-    int rc = client_init(client, options, err);
+    int rc;
 
+    MS_TRY(client_init(client, options, err));
     for (uint32_t kind = 0; kind < MS_EVENT_KIND_COUNT; kind++) {
         if ((filter->kinds & (1u << kind)) != 0) {
             kinds[request.kinds.count++] = ms_bytes_of_text(ms_event_kind_name(kind));
         }
     }
     client->sends_password = true;
-    if (rc == MS_OK) {
-        rc = client_invoke(client, CLIENT_LOCAL, V3_CALL_EVENTS, &request, err);
-    }
+    rc = client_invoke(client, CLIENT_LOCAL, V3_CALL_EVENTS, &request, err);
     if (rc == MS_EVERSION) {
         return ms_err_set(err, rc, 0,
                           "the node keeps no event history; upgrade it to metastore "
                           "0.2.0 or later");
     }
-    return rc == MS_OK ? merge_add(merge, client->response.fields, err) : rc;
+    MS_TRY(rc);
+    return merge_add(merge, client->response.fields, err);
 }
 
 /* Adds an endpoint's error to the JSON, and prints it as a warning if `warns` is set. */
@@ -373,7 +373,7 @@ int ctl_events_remote(struct command_context *ctx, struct ms_err *err)
     if (ctx->arguments->operand_count > 0) {
         return show_directories(ctx->arguments, err);
     }
-    MS_TRY_GOTO(out, parse_filter(ctx->arguments, &merge.filter, err));
+    MS_TRY(parse_filter(ctx->arguments, &merge.filter, err));
     merge.unreachable = json_array();
     MS_TRY_GOTO(out, add_endpoints(&merge, &ctx->client, err));
     rc = merge_print(&merge, arguments_want_json(ctx->arguments), err);

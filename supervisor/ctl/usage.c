@@ -144,13 +144,17 @@ static int show(struct command_context *ctx, gather_fn *gather, bool is_load, st
     request.limit = MS_USAGE_ROWS_MAX;
     rc = gather(ctx, &request, &usage, err);
     progress_end(&ctx->progress);
-    if (rc == MS_OK && ms_usage_report(&usage, &arena, &report) != MS_OK) {
+    if (rc != MS_OK) {
+        goto out;
+    }
+    if (ms_usage_report(&usage, &arena, &report) != MS_OK) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    } else if (rc == MS_OK && ctx->output.format == OUTPUT_JSON) {
+    } else if (ctx->output.format == OUTPUT_JSON) {
         output_json(&ctx->output, report_json(&report, is_load));
-    } else if (rc == MS_OK) {
+    } else {
         print_text(&report, is_load);
     }
+out:
     v3_arena_fini(&arena);
     ms_usage_fini(&usage);
     return rc;
@@ -163,20 +167,25 @@ static void on_tick(void *ctx)
     progress_show(ctx, "measuring", 0, 0);
 }
 
-static int measure_cluster(struct command_context *ctx, const struct v3_usage_request *request,
-                           struct ms_usage *usage, struct ms_err *err)
+static int request_usage(struct command_context *ctx, const struct v3_usage_request *request,
+                         struct ms_usage *usage, struct ms_err *err)
 {
     struct client *client = &ctx->client;
-    int rc = client_find_node(client, err);
 
+    MS_TRY(client_find_node(client, err));
     client->options.timeout_ms =
         MIN(client->options.timeout_ms * SCAN_TIMEOUTS, OPTION_SECONDS_MAX * 1000);
     client->ticker = (struct connection_ticker){on_tick, &ctx->progress};
-    rc = rc == MS_OK ? client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_DISK_USAGE, request, err)
-                     : rc;
-    if (rc == MS_OK) {
-        ms_usage_merge(usage, client->response.fields);
-    }
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_DISK_USAGE, request, err));
+    ms_usage_merge(usage, client->response.fields);
+    return MS_OK;
+}
+
+static int measure_cluster(struct command_context *ctx, const struct v3_usage_request *request,
+                           struct ms_usage *usage, struct ms_err *err)
+{
+    const int rc = request_usage(ctx, request, usage, err);
+
     return rc == MS_EVERSION
                ? ms_err_set(
                      err, rc, 0,
@@ -189,7 +198,7 @@ static int read_report(int fd, struct ms_usage *usage, struct ms_err *err)
     struct buffer encoded = {.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     struct message report = {0};
     bool is_at_end = false;
-    int rc = MS_OK;
+    int rc;
 
     while (!is_at_end) {
         MS_TRY_GOTO(out, buffer_read(&encoded, fd, &is_at_end, err));
@@ -208,18 +217,21 @@ static int measure_source(struct restore_source_env *env, struct ms_offline_requ
     struct restore_point point;
     struct source source;
     int fd = -1;
-    int rc = restore_point_open(env, (char *[]){request->file}, 1, NULL, &source, &point, err);
+    int rc;
 
-    if (rc == MS_OK && source.info.last_index > source.info.index) {
+    MS_TRY_GOTO(out,
+                restore_point_open(env, (char *[]){request->file}, 1, NULL, &source, &point, err));
+    if (source.info.last_index > source.info.index) {
         (void)fprintf(stderr, "warning: the log entries after index %" PRIu64 " are not counted\n",
                       source.info.index);
     }
     request->work = MS_OFFLINE_REPLAY_BASE;
-    rc = rc == MS_OK ? restore_source_run(env, request, source.fd, &source.info, err) : rc;
-    rc = rc == MS_OK ? restore_source_scratch(env, &fd, err) : rc;
+    MS_TRY_GOTO(out, restore_source_run(env, request, source.fd, &source.info, err));
+    MS_TRY_GOTO(out, restore_source_scratch(env, &fd, err));
     request->work = MS_OFFLINE_DISK_USAGE;
-    rc = rc == MS_OK ? restore_source_run(env, request, fd, &source.info, err) : rc;
-    rc = rc == MS_OK ? read_report(fd, usage, err) : rc;
+    MS_TRY_GOTO(out, restore_source_run(env, request, fd, &source.info, err));
+    rc = read_report(fd, usage, err);
+out:
     ms_file_close(fd);
     ms_file_close(source.fd);
     return rc;
@@ -240,8 +252,9 @@ static int measure_file(struct command_context *ctx, const struct v3_usage_reque
     memcpy(offline.file, file, strlen(file) + 1);
     memcpy(offline.prefix, request->prefix.data, request->prefix.len_bytes);
     (void)snprintf(offline.scratch_dir, sizeof(offline.scratch_dir), "%s", ms_file_temporary_dir());
-    rc = restore_source_init(&env, ctx->arguments, offline.scratch_dir, err);
-    rc = rc == MS_OK ? measure_source(&env, &offline, usage, err) : rc;
+    MS_TRY_GOTO(out, restore_source_init(&env, ctx->arguments, offline.scratch_dir, err));
+    rc = measure_source(&env, &offline, usage, err);
+out:
     restore_source_fini(&env);
     /* The other exit statuses describe a cluster. */
     return rc == MS_OK || rc == MS_EUSAGE ? rc : MS_EIO;
@@ -252,10 +265,9 @@ int ctl_du(struct command_context *ctx, struct ms_err *err)
     if (arguments_has(ctx->arguments, OPTION_FILE)) {
         return show(ctx, measure_file, false, err);
     }
-    return arguments_forbid(ctx->arguments, OPTIONS_POINT | OPTION(BACKUP_KEY_FILE),
-                            "a running cluster", err) == MS_OK
-               ? show(ctx, measure_cluster, false, err)
-               : MS_EUSAGE;
+    MS_TRY(arguments_forbid(ctx->arguments, OPTIONS_POINT | OPTION(BACKUP_KEY_FILE),
+                            "a running cluster", err));
+    return show(ctx, measure_cluster, false, err);
 }
 
 /* ---- top ---- */
@@ -274,6 +286,16 @@ static bool is_new_member(uint64_t *seen, const struct v3_response_header *heade
     return true;
 }
 
+/* Initializes `client`, and leaves the response in it. */
+static int request_sample(struct client *client, const struct client_options *options,
+                          const struct v3_usage_request *request, struct ms_err *err)
+{
+    MS_TRY(client_init(client, options, err));
+    /* A login may need a quorum. */
+    client->sends_password = true;
+    return client_invoke(client, CLIENT_LOCAL, V3_CALL_TOP, request, err);
+}
+
 static int sample_endpoints(struct command_context *ctx, const struct v3_usage_request *request,
                             struct ms_usage *usage, struct ms_err *err)
 {
@@ -288,9 +310,7 @@ static int sample_endpoints(struct command_context *ctx, const struct v3_usage_r
 
         options.endpoints = all->endpoints[i];
         options.timeout_ms /= all->endpoint_count;
-        rc = client_init(&client, &options, err);
-        client.sends_password = true; /* A login may need a quorum. */
-        rc = rc == MS_OK ? client_invoke(&client, CLIENT_LOCAL, V3_CALL_TOP, request, err) : rc;
+        rc = request_sample(&client, &options, request, err);
         if (rc == MS_EVERSION) {
             (void)ms_err_set(err, rc, 0, "the server is etcd or an older release of metastore");
         }

@@ -128,10 +128,7 @@ static int send_command(const struct arguments *arguments, const char *line, pid
     int fd = -1;
     int rc;
 
-    rc = admin_connection_open(local_socket(arguments, socket_path), (int)timeout_s, &fd, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(admin_connection_open(local_socket(arguments, socket_path), (int)timeout_s, &fd, err));
     *node = node_pid(fd);
     in = fdopen(fd, "r");
     if (in == NULL) {
@@ -140,18 +137,16 @@ static int send_command(const struct arguments *arguments, const char *line, pid
         return rc;
     }
     rc = admin_connection_send(fd, line, err);
-    if (rc == MS_OK) {
-        rc = print_response(in, err);
-    } else if (err->sys_errno == EPIPE) {
-        /*
-         * The node closed the connection before the command was sent. Try to read an error message
-         * that the node may have sent before closing.
-         */
-        if (print_response(in, &why) == MS_EPERM) {
+    if (rc != MS_OK) {
+        /* A node that has already closed the connection may have sent the reason first. */
+        if (err->sys_errno == EPIPE && print_response(in, &why) == MS_EPERM) {
             *err = why;
             rc = MS_EPERM;
         }
+        goto out;
     }
+    rc = print_response(in, err);
+out:
     (void)fclose(in);
     return rc;
 }
@@ -192,16 +187,16 @@ static int hash_new_password(const struct arguments *arguments, char hash[MS_PAS
                              struct ms_err *err)
 {
     struct credentials root;
-    int rc = credentials_load_new(&root, "root", arguments, err);
-    const struct ms_bytes password = {(const uint8_t *)root.password,
-                                      strnlen(root.password, sizeof(root.password))};
+    int rc;
 
-    if (rc == MS_OK && password.len_bytes > MS_PASSWORD_BYTES_MAX) {
+    MS_TRY_GOTO(out, credentials_load_new(&root, "root", arguments, err));
+    if (strlen(root.password) > MS_PASSWORD_BYTES_MAX) {
         rc = ms_err_set(err, MS_EUSAGE, 0, "the new password is longer than %d bytes",
                         MS_PASSWORD_BYTES_MAX);
-    } else if (rc == MS_OK && ms_password_hash(password, 0, hash) != MS_OK) {
+    } else if (ms_password_hash(ms_bytes_of_text(root.password), 0, hash) != MS_OK) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
     }
+out:
     explicit_bzero(&root, sizeof(root));
     return rc;
 }
@@ -212,17 +207,14 @@ int ctl_reset_root(const struct arguments *arguments)
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_err err = {0};
     pid_t node;
-    int rc = hash_new_password(arguments, hash, &err);
+    const int rc = hash_new_password(arguments, hash, &err);
 
-    if (rc == MS_EUSAGE) {
-        return arguments_usage_error(arguments, err.text);
+    if (rc != MS_OK) {
+        return rc == MS_EUSAGE ? arguments_usage_error(arguments, err.text) : ctl_failure(&err);
     }
-    if (rc == MS_OK) {
-        (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
-                       arguments_has(arguments, OPTION_JSON) ? " --json" : "");
-        rc = send_command(arguments, line, &node, &err);
-    }
-    return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
+    (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
+                   arguments_has(arguments, OPTION_JSON) ? " --json" : "");
+    return send_command(arguments, line, &node, &err) == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }
 
 int ctl_snapshot(const struct arguments *arguments)
@@ -232,14 +224,14 @@ int ctl_snapshot(const struct arguments *arguments)
     struct progress progress;
     struct backup_monitor monitor = {progress_callback, &progress, .cancel_fd = -1};
     struct ms_err err = {0};
-    int rc = ctl_signals_open(&monitor.cancel_fd, &err);
+    int rc;
 
+    MS_TRY_GOTO(out, ctl_signals_open(&monitor.cancel_fd, &err));
     progress_begin(&progress);
-    if (rc == MS_OK) {
-        rc = backup_snapshot_take(local_socket(arguments, socket_path),
-                                  arguments_has(arguments, OPTION_JSON), &monitor, text, &err);
-    }
+    rc = backup_snapshot_take(local_socket(arguments, socket_path),
+                              arguments_has(arguments, OPTION_JSON), &monitor, text, &err);
     progress_end(&progress);
+out:
     ms_file_close(monitor.cancel_fd);
     if (rc != MS_OK) {
         return ctl_failure(&err);

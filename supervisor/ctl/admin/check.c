@@ -324,17 +324,21 @@ static int check_data_dir(struct check *check, const char *path, struct ms_err *
         char node_dir[MS_CONFIG_PATH_BYTES];
         int len = snprintf(node_dir, sizeof(node_dir), "%s/%s", path, entries[i]->d_name);
 
-        if (rc == MS_OK && len > 0 && (size_t)len < sizeof(node_dir) && is_node_dir(node_dir)) {
+        if (len > 0 && (size_t)len < sizeof(node_dir) && is_node_dir(node_dir)) {
             node_count++;
-            rc = check_node_dir(check, node_dir, err);
+            MS_TRY_GOTO(out, check_node_dir(check, node_dir, err));
         }
+    }
+    if (node_count == 0) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "%s is not a data directory and does not contain one",
+                        path);
+    }
+out:
+    for (int i = 0; i < count; i++) {
         free(entries[i]);
     }
     free(entries);
-    return rc == MS_OK && node_count == 0
-               ? ms_err_set(err, MS_ENOENT, 0,
-                            "%s is not a data directory and does not contain one", path)
-               : rc;
+    return rc;
 }
 
 static int check_path(struct check *check, const char *path, struct ms_err *err)
@@ -398,17 +402,20 @@ static int run(struct check *check, const struct arguments *arguments, struct ms
 {
     const char *path = arguments->operands[0];
     struct backup_dir dir = {.count = 0};
-    int rc = restore_source_init(&check->env, arguments, ms_file_temporary_dir(), err);
+    int rc;
 
-    rc = rc == MS_OK ? restore_point_list(&check->env, path, &dir, err) : rc;
-    if (rc == MS_OK && dir.count > 0) {
+    MS_TRY_GOTO(out, restore_source_init(&check->env, arguments, ms_file_temporary_dir(), err));
+    MS_TRY_GOTO(out, restore_point_list(&check->env, path, &dir, err));
+    if (dir.count > 0) {
         rc = check_backup_dir(check, &dir, err);
-    } else if (rc == MS_OK) {
+    } else {
         rc = s3_is_url(path) ? check_file(check, path, NULL, err) : check_path(check, path, err);
     }
+out:
     backup_dir_close(&dir);
     restore_source_fini(&check->env);
-    return rc == MS_OK ? print_result(check, err) : rc;
+    MS_TRY(rc);
+    return print_result(check, err);
 }
 
 int ctl_check(const struct arguments *arguments)

@@ -32,25 +32,25 @@ static int chown_tree(int dir_fd, const char *name, const struct stat *owner, st
     struct ms_dir dir;
     struct stat st;
     int fd;
-    int rc;
+    int rc = MS_OK;
 
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(st.st_mode)) {
         return fchownat(dir_fd, name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) == 0
                    ? MS_OK
                    : ms_err_set(err, MS_EIO, errno, "cannot change the owner of %s", name);
     }
-    rc = chown_one(dir_fd, name, owner, &fd, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(chown_one(dir_fd, name, owner, &fd, err));
     dir = ms_dir_open(fd, ".");
     (void)close(fd);
     if (dir.error == ENOTDIR) {
         return MS_OK;
     }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
-        rc = strcmp(dir.name, "lost+found") != 0 ? chown_tree(dir.fd, dir.name, owner, err) : MS_OK;
+    while (ms_dir_next(&dir)) {
+        if (strcmp(dir.name, "lost+found") != 0) {
+            MS_TRY_GOTO(out, chown_tree(dir.fd, dir.name, owner, err));
+        }
     }
+out:
     return ms_dir_close(&dir, rc, name, err);
 }
 
@@ -73,13 +73,16 @@ int file_owner_set(const char *path, size_t present_bytes, const struct stat *ow
     }
     (void)snprintf(rest, sizeof(text) - present_bytes, "%s", path + present_bytes);
     rest += strspn(rest, "/");
-    while (rc == MS_OK && (name = strsep(&rest, "/")) != NULL) {
+    while ((name = strsep(&rest, "/")) != NULL) {
         int fd = -1;
 
         rc = rest == NULL ? chown_tree(dir_fd, name[0] != '\0' ? name : ".", owner, err)
                           : chown_one(dir_fd, name, owner, &fd, err);
         (void)close(dir_fd);
         dir_fd = fd;
+        if (rc != MS_OK) {
+            break;
+        }
     }
     ms_file_close(dir_fd);
     return rc;

@@ -128,8 +128,8 @@ static uint64_t min_revision(const struct restore *restore)
 static int write_data(struct restore *restore, struct ms_err *err)
 {
     struct ms_offline_request *request = &restore->request;
-    int rc = restore_target_prepare(&restore->target, err);
 
+    MS_TRY(restore_target_prepare(&restore->target, err));
     request->work = MS_OFFLINE_RESTORE;
     request->config = restore->config;
     (void)snprintf(request->file, sizeof(request->file), "%s", restore->source.name);
@@ -139,24 +139,24 @@ static int write_data(struct restore *restore, struct ms_err *err)
     request->commit_term = restore->source.info.commit_term;
     request->min_revision = min_revision(restore);
     request->keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
-    if (rc == MS_OK) {
-        rc = restore_source_run(&restore->env, request, restore->source.fd, &restore->event, err);
-    }
-    return rc == MS_OK ? restore_target_commit(&restore->target, err) : rc;
+    MS_TRY(restore_source_run(&restore->env, request, restore->source.fd, &restore->event, err));
+    return restore_target_commit(&restore->target, err);
 }
 
 static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
     int rc = restore_source_init(&restore->env, restore->arguments, restore->config.node_dir, err);
-    const bool has_target = rc == MS_OK;
 
-    rc = rc == MS_OK ? restore_target_open(&restore->target, &restore->config, err) : rc;
-    rc = rc == MS_OK ? open_source(restore, err) : rc;
-    rc = rc == MS_OK ? write_data(restore, err) : rc;
-    restore_source_fini(&restore->env);
-    if (has_target) {
-        restore_target_close(&restore->target, rc);
+    if (rc != MS_OK) {
+        restore_source_fini(&restore->env);
+        return rc;
     }
+    MS_TRY_GOTO(out, restore_target_open(&restore->target, &restore->config, err));
+    MS_TRY_GOTO(out, open_source(restore, err));
+    rc = write_data(restore, err);
+out:
+    restore_source_fini(&restore->env);
+    restore_target_close(&restore->target, rc);
     return rc;
 }
 

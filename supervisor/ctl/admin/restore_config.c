@@ -78,23 +78,21 @@ int restore_config_load(const struct arguments *arguments, struct ms_config *con
                         struct ms_conf_state *conf, struct ms_err *err)
 {
     struct ms_config_member listed;
-    int rc = load_config(arguments, config, err);
 
-    if (rc == MS_OK) {
-        rc = layout_select(config, config->finds_id && !arguments_has(arguments, OPTION_NODE_DIR),
-                           err);
-    }
-    if (rc == MS_OK && config->finds_id) {
-        rc = ms_initial_cluster_resolve(config, err);
+    MS_TRY(load_config(arguments, config, err));
+    MS_TRY(
+        layout_select(config, config->finds_id && !arguments_has(arguments, OPTION_NODE_DIR), err));
+    if (config->finds_id) {
+        MS_TRY(ms_initial_cluster_resolve(config, err));
     }
     memset(conf, 0, sizeof(*conf));
     /* The list has been validated, so it is well formed and not too long. */
-    while (rc == MS_OK && ms_config_member_at(config, conf->member_count, &listed) == MS_OK) {
+    while (ms_config_member_at(config, conf->member_count, &listed) == MS_OK) {
         struct ms_conf_member *member = &conf->members[conf->member_count++];
 
         member->id = listed.id;
         member->flags = MS_CONF_VOTER;
         memcpy(member->peer_url, listed.peer_urls, strlen(listed.peer_urls) + 1);
     }
-    return rc;
+    return MS_OK;
 }

@@ -107,10 +107,12 @@ static int read_origin(struct restore_source_env *env, const struct backup_dir *
     char path[PATH_MAX];
     struct ms_offline_response info;
     int fd = -1;
-    int rc =
-        restore_source_fetch(env, backup_dir_path(dir, &series->files[position], path), &fd, err);
+    int rc;
 
-    rc = rc == MS_OK ? restore_source_check(env, path, fd, &info, err) : rc;
+    MS_TRY_GOTO(out, restore_source_fetch(env, backup_dir_path(dir, &series->files[position], path),
+                                          &fd, err));
+    rc = restore_source_check(env, path, fd, &info, err);
+out:
     ms_file_close(fd);
     series->info = rc == MS_OK ? info : (struct ms_offline_response){0};
     if (!restore_history_may_skip(rc, err)) {
@@ -255,8 +257,9 @@ static int choose_series(struct survey *survey, const struct series *complete, s
                         : "its ID, the first 16 digits");
             }
         }
-        MS_TRY(series->is_chosen ? restore_history_check_order(series->files, series->count, err)
-                                 : MS_OK);
+        if (series->is_chosen) {
+            MS_TRY(restore_history_check_order(series->files, series->count, err));
+        }
     }
     return MS_OK;
 }
@@ -268,29 +271,31 @@ int restore_history_choose(struct restore_source_env *env, struct backup_dir *di
     struct survey survey = {.dir = dir, .target = target};
     const struct series *complete;
     bool any_has_base = false;
-    int rc = find_series(&survey, env->arguments->text[OPTION_SERIES], ignored_id, err);
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < survey.count; i++) {
+    MS_TRY_GOTO(out, find_series(&survey, env->arguments->text[OPTION_SERIES], ignored_id, err));
+    for (size_t i = 0; i < survey.count; i++) {
         struct series *series = &survey.series[i];
 
         series->reaches_target |=
             target->time_s != 0 && restore_history_is_backdated(&series->files[series->count - 1],
                                                                 series->files, series->count);
-        rc = shares_id(&survey, i) ? read_origin(env, dir, series, series->count - 1, err) : MS_OK;
+        if (shares_id(&survey, i)) {
+            MS_TRY_GOTO(out, read_origin(env, dir, series, series->count - 1, err));
+        }
         if (series->is_unreadable && series->count > 1) {
-            rc = read_origin(env, dir, series, 0, err);
+            MS_TRY_GOTO(out, read_origin(env, dir, series, 0, err));
         }
     }
-    if (rc == MS_OK) {
-        complete = find_complete(&survey, &any_has_base);
-        rc = complete != NULL
-                 ? choose_series(&survey, complete, err)
-                 : ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; " RESTORE_HISTORY_HINT,
-                              target_text,
-                              any_has_base ? "that is after the end of the archive in"
-                                           : "there is no earlier backup in",
-                              dir->path);
-    }
+    complete = find_complete(&survey, &any_has_base);
+    rc = complete != NULL
+             ? choose_series(&survey, complete, err)
+             : ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; " RESTORE_HISTORY_HINT,
+                          target_text,
+                          any_has_base ? "that is after the end of the archive in"
+                                       : "there is no earlier backup in",
+                          dir->path);
+out:
     *count = 0;
     for (size_t i = 0; i < survey.count; i++) {
         const struct series *series = &survey.series[i];

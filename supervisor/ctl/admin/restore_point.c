@@ -41,17 +41,21 @@ struct search {
 int restore_point_list(struct restore_source_env *env, const char *path, struct backup_dir *dir,
                        struct ms_err *err)
 {
-    int rc = backup_dir_open(dir, path, &env->monitor, err);
+    int rc;
 
+    MS_TRY_GOTO(out, backup_dir_open(dir, path, &env->monitor, err));
     /* Reading one object must not need the permission to list the bucket. */
-    if (rc == MS_OK && dir->s3 != NULL && strchr(dir->path + strlen("s3://"), '/') != NULL) {
+    if (dir->s3 != NULL && strchr(dir->path + strlen("s3://"), '/') != NULL) {
         rc = s3_find(dir->s3, dir->path, err);
         if (rc == MS_OK) {
             return MS_OK;
         }
-        rc = rc == MS_EAGAIN ? rc : MS_OK;
+        if (rc == MS_EAGAIN) {
+            goto out;
+        }
     }
-    rc = rc == MS_OK ? backup_dir_list(dir, "", true, err) : rc;
+    rc = backup_dir_list(dir, "", true, err);
+out:
     progress_end(&env->progress);
     if (rc == MS_OK || (!s3_is_url(path) && dir->count == 0)) {
         return MS_OK;
@@ -200,16 +204,17 @@ static int apply_file(struct search *search, enum ms_offline_work work, const ch
 {
     const bool is_base = work == MS_OFFLINE_REPLAY_BASE;
     int fd = -1;
-    int rc = restore_source_fetch(search->env, path, &fd, err);
+    int rc;
 
     search->request.work = work;
     (void)snprintf(search->request.file, sizeof(search->request.file), "%.*s",
                    (int)sizeof(search->request.file) - 1, path);
-    rc = rc == MS_OK ? restore_source_decrypt(search->env, path, &fd, err) : rc;
-    rc = rc == MS_OK ? restore_source_run(search->env, &search->request, fd, &search->response, err)
-                     : rc;
+    MS_TRY_GOTO(out, restore_source_fetch(search->env, path, &fd, err));
+    MS_TRY_GOTO(out, restore_source_decrypt(search->env, path, &fd, err));
+    MS_TRY_GOTO(out, restore_source_run(search->env, &search->request, fd, &search->response, err));
+    search->point->segments += !is_base;
+out:
     ms_file_close(fd);
-    search->point->segments += rc == MS_OK && !is_base;
     if (restore_history_may_skip(rc, err) && (is_base || search->response.replay.index != 0)) {
         (void)fprintf(stderr, "warning: %s\n", err->text);
         search->skipped_index = MAX(search->skipped_index, search->dir.files[search->count].index);
@@ -275,36 +280,46 @@ static int fail_short(const struct search *search, struct ms_err *err)
                       replay->revision);
 }
 
-static int replay_to_target(struct search *search, struct ms_err *err)
+static int replay_segments(struct search *search, struct ms_err *err)
 {
-    const struct ms_offline_replay *replay = &search->response.replay;
     struct progress progress;
-    uint64_t base_revision;
     char path[PATH_MAX];
     int rc = MS_OK;
 
-    while (rc == MS_OK && replay->index == 0) {
-        rc = take_next(search, search->point->base)
-                 ? apply_file(search, MS_OFFLINE_REPLAY_BASE, search->point->base, err)
-                 : fail_short(search, err);
-    }
-    base_revision = replay->revision;
     progress_begin(&progress);
-    while (rc == MS_OK && !replay->is_at_target && take_next(search, path)) {
+    while (!search->response.replay.is_at_target && take_next(search, path)) {
         rc = apply_file(search, MS_OFFLINE_REPLAY_SEGMENT, path, err);
         progress_show_count(&progress, "replaying", search->point->segments, 0, "segments");
+        if (rc != MS_OK) {
+            break;
+        }
     }
     progress_end(&progress);
+    return rc;
+}
+
+static int replay_to_target(struct search *search, struct ms_err *err)
+{
+    const struct ms_offline_replay *replay = &search->response.replay;
+    uint64_t base_revision;
+
+    while (replay->index == 0) {
+        if (!take_next(search, search->point->base)) {
+            return fail_short(search, err);
+        }
+        MS_TRY(apply_file(search, MS_OFFLINE_REPLAY_BASE, search->point->base, err));
+    }
+    base_revision = replay->revision;
+    MS_TRY(replay_segments(search, err));
     /* Another member, which can read the skipped file, might stop at a later entry. */
-    if (rc == MS_OK && !replay->is_at_target &&
+    if (!replay->is_at_target &&
         (replay->index < search->sufficient_index ||
          replay->revision < search->sufficient_revision ||
          (search->group != NULL && search->skipped_index > replay->index))) {
         return fail_short(search, err);
     }
     search->point->last_write_s = replay->time_s;
-    return rc == MS_OK && search->target.time_s != 0 ? check_timestamps(search, base_revision, err)
-                                                     : rc;
+    return search->target.time_s != 0 ? check_timestamps(search, base_revision, err) : MS_OK;
 }
 
 /* Replaces a replay that could not reach the target revision with a backup that has it. */
@@ -317,21 +332,34 @@ static int load_target_revision(struct search *search, struct ms_err *err)
     search->response.replay.index = 0;
     search->point->segments = 0;
     rc = replay_to_target(search, err);
-    if (rc == MS_OK && search->group != NULL && search->skipped_index != 0) {
+    if (rc == MS_ERANGE) {
+        *err = first_err;
+    }
+    MS_TRY(rc);
+    if (search->group != NULL && search->skipped_index != 0) {
         return ms_err_set(
             err, MS_ERANGE, 0,
             "a machine that can read more files might restore %s differently; restore the file %s on all of them",
             search->target_text, search->point->base);
     }
-    if (rc == MS_OK) {
-        (void)fprintf(
-            stderr,
-            "warning: the write of %s is not in the archive, so the leases and users are those of the first backup after it\n",
-            search->target_text);
-    } else if (rc == MS_ERANGE) {
-        *err = first_err;
-    }
-    return rc;
+    (void)fprintf(
+        stderr,
+        "warning: the write of %s is not in the archive, so the leases and users are those of the first backup after it\n",
+        search->target_text);
+    return MS_OK;
+}
+
+/* Chooses a history and replays it. After MS_ERANGE, the search can still continue. */
+static int replay_history(struct search *search, uint64_t started_id, struct ms_err *err)
+{
+    const int rc =
+        restore_history_choose(search->env, &search->dir, &search->target, search->target_text,
+                               started_id, &search->history_count, err);
+
+    search->count = search->history_count;
+    find_sufficient_state(search);
+    MS_TRY(rc);
+    return replay_to_target(search, err);
 }
 
 static int open_state(struct search *search, struct source *source, struct ms_err *err)
@@ -350,20 +378,16 @@ static int open_state(struct search *search, struct source *source, struct ms_er
         search->point->newest_time_s =
             MAX(search->point->newest_time_s, search->dir.files[i].time_s);
     }
-    rc = restore_history_choose(env, &search->dir, &search->target, search->target_text, started_id,
-                                &search->history_count, err);
-    search->count = search->history_count;
-    find_sufficient_state(search);
     request->target = search->target;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
-    rc = rc == MS_OK ? replay_to_target(search, err) : rc;
-    rc = rc == MS_ERANGE ? load_target_revision(search, err) : rc;
-    rc = rc == MS_OK ? restore_source_scratch(env, &source->fd, err) : rc;
+    rc = replay_history(search, started_id, err);
+    MS_TRY(rc == MS_ERANGE ? load_target_revision(search, err) : rc);
+    MS_TRY(restore_source_scratch(env, &source->fd, err));
     request->work = MS_OFFLINE_REPLAY_END;
-    rc = rc == MS_OK ? restore_source_run(env, request, source->fd, &search->response, err) : rc;
-    rc = rc == MS_OK ? restore_source_verify(env, request, source, err) : rc;
-    if (rc != MS_OK || search->group == NULL) {
-        return rc;
+    MS_TRY(restore_source_run(env, request, source->fd, &search->response, err));
+    MS_TRY(restore_source_verify(env, request, source, err));
+    if (search->group == NULL) {
+        return MS_OK;
     }
     return restore_group_assign_id(search->group, env->arguments, &search->dir, &source->info,
                                    started_id, err);
@@ -384,24 +408,25 @@ int restore_point_open(struct restore_source_env *env, char *const names[], int 
     search->env = env;
     search->point = point;
     search->group = group;
-    rc = read_target(search, err);
-    rc = rc == MS_OK && count == 1 ? restore_point_list(env, names[0], &search->dir, err) : rc;
-    if (rc == MS_OK && search->dir.count > 0) {
-        /* The cluster has probably used revisions after the end of its archive. */
-        rc = arguments_forbid(env->arguments, OPTION(KEEP_REVISION) | OPTION(SALVAGE),
-                              "a backup directory", err);
-        rc = rc == MS_OK ? open_state(search, source, err) : rc;
-    } else if (rc == MS_OK) {
-        rc =
-            search->target.time_s != 0 || search->target.revision != 0 ||
-                    arguments_has(env->arguments, OPTION_SERIES)
-                ? ms_err_set(
-                      err, MS_EINVAL, 0,
-                      "a point in time needs one directory or S3 prefix with backups, and %s is none",
-                      names[0])
-                : MS_OK;
-        rc = rc == MS_OK ? restore_source_open_best(env, names, count, source, err) : rc;
+    MS_TRY_GOTO(out, read_target(search, err));
+    if (count == 1) {
+        MS_TRY_GOTO(out, restore_point_list(env, names[0], &search->dir, err));
     }
+    if (search->dir.count > 0) {
+        /* The cluster has probably used revisions after the end of its archive. */
+        MS_TRY_GOTO(out, arguments_forbid(env->arguments, OPTION(KEEP_REVISION) | OPTION(SALVAGE),
+                                          "a backup directory", err));
+        rc = open_state(search, source, err);
+    } else if (search->target.time_s != 0 || search->target.revision != 0 ||
+               arguments_has(env->arguments, OPTION_SERIES)) {
+        rc = ms_err_set(
+            err, MS_EINVAL, 0,
+            "a point in time needs one directory or S3 prefix with backups, and %s is none",
+            names[0]);
+    } else {
+        rc = restore_source_open_best(env, names, count, source, err);
+    }
+out:
     backup_dir_close(&search->dir);
     free(search);
     return rc;

@@ -31,7 +31,9 @@ int restore_source_init(struct restore_source_env *env, const struct arguments *
         .salvages = arguments_has(arguments, OPTION_SALVAGE),
         .monitor = {progress_callback, &env->progress, .cancel_fd = -1}};
     progress_begin(&env->progress);
-    MS_TRY(key_file != NULL ? backup_keys_load(key_file, false, &env->keys, err) : MS_OK);
+    if (key_file != NULL) {
+        MS_TRY(backup_keys_load(key_file, false, &env->keys, err));
+    }
     MS_TRY(ctl_signals_open(&env->monitor.cancel_fd, err));
     return offline_start(&env->offline, err);
 }
@@ -130,13 +132,14 @@ static int open_directory(struct restore_source_env *env, const char *name,
                         "%s is not a node directory (expected a path such as data/1)", name);
     }
     *lock_fd = info.lock_fd;
+    MS_TRY(rc);
     request->data_was_used = info.was_used;
     request->data_id = info.data_id;
     request->config.id = info.id;
     request->config.storage = info.storage;
     request->config.raft_log = info.raft_log;
     (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", node_dir);
-    return rc == MS_OK ? log_owner_check(node_dir, err) : rc;
+    return log_owner_check(node_dir, err);
 }
 
 /*
@@ -162,15 +165,14 @@ out:
 static int convert_etcd(struct restore_source_env *env, struct ms_offline_request *request,
                         struct source *source, struct ms_err *err)
 {
-    const int rc = restore_source_scratch(env, &source->fd, err);
-
+    MS_TRY(restore_source_scratch(env, &source->fd, err));
     request->work = MS_OFFLINE_READ_ETCD;
     request->skips_hash_check = arguments_has(env->arguments, OPTION_SKIP_HASH_CHECK);
     if (env->arguments->text[OPTION_ETCD_WAL_DIR] != NULL) {
         (void)snprintf(request->etcd_wal_dir, sizeof(request->etcd_wal_dir), "%s",
                        env->arguments->text[OPTION_ETCD_WAL_DIR]);
     }
-    return rc == MS_OK ? restore_source_run(env, request, source->fd, &source->info, err) : rc;
+    return restore_source_run(env, request, source->fd, &source->info, err);
 }
 
 struct decryption {
@@ -224,16 +226,26 @@ int restore_source_decrypt(struct restore_source_env *env, const char *name, int
     return rc;
 }
 
+static int download(struct restore_source_env *env, const char *url, int *fd, struct ms_err *err)
+{
+    int rc;
+
+    MS_TRY(restore_source_scratch(env, fd, err));
+    if (env->s3 == NULL) {
+        MS_TRY(s3_create(&env->monitor, &env->s3, err));
+    }
+    progress_begin(&env->progress);
+    rc = s3_download(env->s3, url, *fd, err);
+    progress_end(&env->progress);
+    return rc;
+}
+
 int restore_source_fetch(struct restore_source_env *env, const char *name, int *fd,
                          struct ms_err *err)
 {
     if (s3_is_url(name)) {
-        int rc = restore_source_scratch(env, fd, err);
+        const int rc = download(env, name, fd, err);
 
-        rc = rc == MS_OK && env->s3 == NULL ? s3_create(&env->monitor, &env->s3, err) : rc;
-        progress_begin(&env->progress);
-        rc = rc == MS_OK ? s3_download(env->s3, name, *fd, err) : rc;
-        progress_end(&env->progress);
         return rc == MS_ENOENT
                    ? ms_err_set(err, MS_EINVAL, 0,
                                 "%s is neither an object nor a prefix with backups", name)
@@ -304,42 +316,46 @@ static int open_backup(struct restore_source_env *env, struct ms_offline_request
 {
     const char *name = source->name;
     struct stat st;
-    int rc = s3_is_url(name) ? restore_source_fetch(env, name, &source->fd, err) : MS_OK;
 
+    if (s3_is_url(name)) {
+        MS_TRY(restore_source_fetch(env, name, &source->fd, err));
+    }
     /*
      * Accept etcd's data or a data directory only if no backup key was given. These sources are not
      * encrypted, so someone without the key could have forged them.
      */
-    if (rc == MS_OK && env->keys.count == 0) {
-        rc = try_etcd(env, request, source, err);
-        if (rc != MS_OK || source->is_etcd) {
-            return rc;
+    if (env->keys.count == 0) {
+        MS_TRY(try_etcd(env, request, source, err));
+        if (source->is_etcd) {
+            return MS_OK;
         }
         source->is_dir = source->fd < 0 && stat(name, &st) == 0 && S_ISDIR(st.st_mode);
         if (source->is_dir) {
             return env->salvages ? MS_OK : extract(env, request, source, err);
         }
     }
-    rc = rc == MS_OK && source->fd < 0 ? restore_source_fetch(env, name, &source->fd, err) : rc;
-    return rc == MS_OK ? restore_source_decrypt(env, name, &source->fd, err) : rc;
+    if (source->fd < 0) {
+        MS_TRY(restore_source_fetch(env, name, &source->fd, err));
+    }
+    return restore_source_decrypt(env, name, &source->fd, err);
 }
 
 int restore_source_verify(struct restore_source_env *env, struct ms_offline_request *request,
                           struct source *source, struct ms_err *err)
 {
-    int rc;
-
     request->work = MS_OFFLINE_CHECK_FILE;
     (void)snprintf(request->file, sizeof(request->file), "%s", source->name);
-    rc = lseek(source->fd, 0, SEEK_SET) == 0
-             ? restore_source_run(env, request, source->fd, &source->info, err)
-             : ms_err_set(err, MS_EIO, errno, "cannot read %s", source->name);
-    return rc == MS_OK && source->info.is_segment != 0
-               ? ms_err_set(
-                     err, MS_EINVAL, 0,
-                     "%s is an archive segment; name the whole backup directory, and choose a state with --to-time or --to-revision",
-                     source->name)
-               : rc;
+    if (lseek(source->fd, 0, SEEK_SET) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot read %s", source->name);
+    }
+    MS_TRY(restore_source_run(env, request, source->fd, &source->info, err));
+    if (source->info.is_segment != 0) {
+        return ms_err_set(
+            err, MS_EINVAL, 0,
+            "%s is an archive segment; name the whole backup directory, and choose a state with --to-time or --to-revision",
+            source->name);
+    }
+    return MS_OK;
 }
 
 /* Opens one backup file or data directory as a restore source, and verifies all of its contents. */
@@ -350,15 +366,15 @@ static int open_source(struct restore_source_env *env, struct ms_offline_request
 
     *out = (struct source){.name = name, .fd = -1};
     (void)snprintf(request->file, sizeof(request->file), "%s", name);
-    rc = open_backup(env, request, out, err);
+    MS_TRY_GOTO(fail, open_backup(env, request, out, err));
     /* The conversion of etcd's data has already verified it. */
-    if (rc == MS_OK && out->fd >= 0 && !out->is_etcd) {
-        rc = restore_source_verify(env, request, out, err);
+    if (out->fd >= 0 && !out->is_etcd) {
+        MS_TRY_GOTO(fail, restore_source_verify(env, request, out, err));
     }
-    if (rc != MS_OK) {
-        ms_file_close(out->fd);
-        out->fd = -1;
-    }
+    return MS_OK;
+fail:
+    ms_file_close(out->fd);
+    out->fd = -1;
     return rc;
 }
 
@@ -440,16 +456,15 @@ static int add_to_salvage(struct selection *selection, struct ms_err *err)
     struct restore_source_env *env = selection->env;
     const struct source *next = &selection->next;
     struct ms_offline_response done;
-    int rc = MS_OK;
 
     if (next->is_dir) {
         selection->directories =
             selection->directories == NULL ? next->name : "the union of the directories";
-        rc = open_directory(env, next->name, &selection->request,
-                            &selection->lock_fds[selection->lock_count++], err);
+        MS_TRY(open_directory(env, next->name, &selection->request,
+                              &selection->lock_fds[selection->lock_count++], err));
     }
     selection->request.work = MS_OFFLINE_ADD_SALVAGE_SOURCE;
-    return rc == MS_OK ? restore_source_run(env, &selection->request, next->fd, &done, err) : rc;
+    return restore_source_run(env, &selection->request, next->fd, &done, err);
 }
 
 static int add_source(struct selection *selection, const char *name, struct ms_err *err)
@@ -469,14 +484,14 @@ static int add_source(struct selection *selection, const char *name, struct ms_e
         selection->known.is_uncertain = 1;
         return MS_OK;
     }
-    if (rc == MS_OK && salvages && !next->is_etcd) {
-        rc = add_to_salvage(selection, err);
+    MS_TRY(rc);
+    if (salvages && !next->is_etcd) {
+        MS_TRY_GOTO(fail, add_to_salvage(selection, err));
     }
-    if (rc != MS_OK || next->fd < 0) {
-        ms_file_close(next->fd);
-        return rc;
-    }
-    return consider_next(selection, err);
+    return next->fd >= 0 ? consider_next(selection, err) : MS_OK;
+fail:
+    ms_file_close(next->fd);
+    return rc;
 }
 
 /* Turns what is readable in the directories into one more source. */
@@ -489,20 +504,15 @@ static int salvage_directories(struct selection *selection, struct ms_err *err)
     *next = (struct source){.name = selection->directories, .fd = -1, .is_dir = true};
     (void)snprintf(selection->request.file, sizeof(selection->request.file), "%s", next->name);
     selection->request.work = MS_OFFLINE_SALVAGE;
-    rc = restore_source_scratch(env, &next->fd, err);
-    if (rc == MS_OK) {
-        rc = restore_source_run(env, &selection->request, next->fd, &next->info, err);
-    }
-    if (rc == MS_OK) {
-        selection->known.stored = next->info.salvage.stored;
-        selection->known.is_uncertain |= next->info.salvage.is_uncertain;
-        rc = restore_source_verify(env, &selection->request, next, err);
-    }
-    if (rc != MS_OK) {
-        ms_file_close(next->fd);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, restore_source_scratch(env, &next->fd, err));
+    MS_TRY_GOTO(fail, restore_source_run(env, &selection->request, next->fd, &next->info, err));
+    selection->known.stored = next->info.salvage.stored;
+    selection->known.is_uncertain |= next->info.salvage.is_uncertain;
+    MS_TRY_GOTO(fail, restore_source_verify(env, &selection->request, next, err));
     return consider_next(selection, err);
+fail:
+    ms_file_close(next->fd);
+    return rc;
 }
 
 int restore_source_open_best(struct restore_source_env *env, char *const names[], int count,
@@ -519,21 +529,21 @@ int restore_source_open_best(struct restore_source_env *env, char *const names[]
     selection->has_several = count > 1;
     (void)snprintf(selection->request.scratch_dir, sizeof(selection->request.scratch_dir), "%s",
                    env->scratch_dir);
-    for (int i = 0; rc == MS_OK && i < count; i++) {
-        rc = add_source(selection, names[i], err);
+    for (int i = 0; i < count; i++) {
+        MS_TRY_GOTO(out, add_source(selection, names[i], err));
     }
-    if (rc == MS_OK && selection->directories != NULL) {
-        rc = salvage_directories(selection, err);
+    if (selection->directories != NULL) {
+        MS_TRY_GOTO(out, salvage_directories(selection, err));
     }
-    if (rc == MS_OK && selection->best.fd < 0) {
+    if (selection->best.fd < 0) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "all sources are corrupt");
+        goto out;
     }
-    if (rc == MS_OK) {
-        *out = selection->best;
-        out->info.salvage = selection->known;
-    } else {
-        ms_file_close(selection->best.fd);
-    }
+    *out = selection->best;
+    out->info.salvage = selection->known;
+    selection->best.fd = -1;
+out:
+    ms_file_close(selection->best.fd);
     for (size_t i = 0; i < selection->lock_count; i++) {
         ms_file_close(selection->lock_fds[i]);
     }

@@ -73,12 +73,13 @@ static int check_empty(const struct restore_target *target, struct ms_err *err)
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         if (!is_ignored(target, dir.name) && !(target->is_repeated && is_restored_file(dir.name))) {
             rc = ms_err_set(err, MS_EEXIST, 0,
                             "%s exists and is not empty; restore can only create a new data "
                             "directory",
                             node_dir);
+            break;
         }
     }
     return ms_dir_close(&dir, rc, node_dir, err);
@@ -92,7 +93,7 @@ static int discard_files(const struct restore_target *target, struct ms_err *err
     struct ms_dir dir = ms_dir_open(AT_FDCWD, node_dir);
     int rc = MS_OK;
 
-    while (rc == MS_OK && ms_dir_next(&dir)) {
+    while (ms_dir_next(&dir)) {
         char path[PATH_MAX];
         char log_dir[PATH_MAX];
 
@@ -101,10 +102,11 @@ static int discard_files(const struct restore_target *target, struct ms_err *err
         }
         if (log_owner_resolve(path_of(target, dir.name, path), log_dir) && owns_log &&
             log_owner_has_path(log_dir, node_dir)) {
-            rc = log_owner_remove_log(log_dir, err);
+            MS_TRY_GOTO(out, log_owner_remove_log(log_dir, err));
         }
-        rc = rc == MS_OK ? directories_remove(path, err) : rc;
+        MS_TRY_GOTO(out, directories_remove(path, err));
     }
+out:
     return ms_dir_close(&dir, rc, node_dir, err);
 }
 
@@ -140,15 +142,15 @@ static int set_owner(const struct restore_target *target, struct ms_err *err)
     const struct ms_config *config = target->config;
     char path[PATH_MAX];
     struct stat st;
-    int rc = file_owner_set(config->node_dir, target->present_bytes, &target->owner, err);
 
+    MS_TRY(file_owner_set(config->node_dir, target->present_bytes, &target->owner, err));
     wal_dir_log_path(config, target->datadir.data_id, path);
-    if (rc != MS_OK || config->wal_dir[0] == '\0' || stat(path, &st) != 0) {
-        return rc;
+    if (config->wal_dir[0] == '\0' || stat(path, &st) != 0) {
+        return MS_OK;
     }
-    rc = file_owner_set(path, target->wal_present_bytes, &target->owner, err);
+    MS_TRY(file_owner_set(path, target->wal_present_bytes, &target->owner, err));
     (void)strncat(path, LOG_OWNER_SUFFIX, sizeof(path) - strlen(path) - 1);
-    return rc == MS_OK ? file_owner_set(path, target->wal_present_bytes, &target->owner, err) : rc;
+    return file_owner_set(path, target->wal_present_bytes, &target->owner, err);
 }
 
 /* ---- the steps of a restore ---- */
@@ -187,34 +189,22 @@ int restore_target_open(struct restore_target *target, const struct ms_config *c
                                       .is_repeated = datadir_is_being_restored(config->node_dir)};
     target->present_bytes = find_present(config->node_dir, &target->owner);
     target->wal_present_bytes = find_present(config->wal_dir, &ignored);
-    rc = layout_check_no_other_data(config, err);
-    if (rc == MS_OK) {
-        rc = check_empty(target, err);
-    }
-    if (rc == MS_OK) {
-        rc = directories_create(config->node_dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = take_marker(target, err);
-    }
+    MS_TRY(layout_check_no_other_data(config, err));
+    MS_TRY(check_empty(target, err));
+    MS_TRY(directories_create(config->node_dir, err));
+    MS_TRY(take_marker(target, err));
     /* A repeated restore takes the owner from the directory, so set it before anything can fail. */
-    if (rc == MS_OK) {
-        rc = set_owner(target, err);
-    }
-    if (rc == MS_OK) {
-        rc = datadir_sync(config->node_dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = directories_sync_parents(config->node_dir, err);
-    }
-    if (rc == MS_OK) {
-        rc = datadir_lock(config, &target->datadir, err);
-    }
+    MS_TRY(set_owner(target, err));
+    MS_TRY(datadir_sync(config->node_dir, err));
+    MS_TRY(directories_sync_parents(config->node_dir, err));
+    MS_TRY(datadir_lock(config, &target->datadir, err));
     /* A node may have used the directory since the first check. */
-    if (rc == MS_OK && (rc = check_empty(target, err)) != MS_OK) {
+    rc = check_empty(target, err);
+    if (rc != MS_OK) {
         datadir_close(&target->datadir);
+        return rc;
     }
-    return rc == MS_OK ? discard_files(target, err) : rc;
+    return discard_files(target, err);
 }
 
 int restore_target_prepare(struct restore_target *target, struct ms_err *err)

@@ -110,17 +110,15 @@ static int enable(struct command_context *ctx, struct ms_err *err)
 
 int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
 {
-    int rc = enable(ctx, err);
+    const int rc = enable(ctx, err);
 
     if (rc == MS_EINVAL && message_error_has(err, "root user does not exist")) {
         return ms_err_set(err, rc, 0,
                           "root user does not exist; create it with 'metastorectl user add root'");
     }
     if (rc == MS_EINVAL && message_error_has(err, "does not have root role")) {
-        rc = grant_root_role(&ctx->client, err);
-        if (rc == MS_OK) {
-            rc = enable(ctx, err);
-        }
+        MS_TRY(grant_root_role(&ctx->client, err));
+        return enable(ctx, err);
     }
     return rc;
 }
@@ -137,9 +135,7 @@ int ctl_auth_status(struct command_context *ctx, struct ms_err *err)
     const int rc = client_auth_status(&ctx->client, &status, err);
     const char *state = status.enabled ? "true" : "false";
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     switch (ctx->output.format) {
     case OUTPUT_JSON:
         output_json(&ctx->output, json_pack("{sb so}", "enabled", status.enabled, "auth_revision",

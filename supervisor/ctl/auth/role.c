@@ -118,9 +118,7 @@ int auth_show_role(struct command_context *ctx, const char *role, struct ms_err 
     const int rc = client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET, &request, err);
     const struct v3_auth_role_get_response *response = ctx->client.response.fields;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     for (size_t i = 0; i < response->perm.count; i++) {
         if ((uint32_t)response->perm.items[i].perm_type >= TYPE_END) {
             return ms_err_set(err, MS_EPROTO, 0,
@@ -189,7 +187,6 @@ static int parse_keys(const struct command_context *ctx, size_t position, struct
     struct query keys = key.len_bytes == 0 || arguments_has(arguments, OPTION_PREFIX)
                             ? query_prefix(key)
                             : query_key(key);
-    int rc;
 
     MS_TRY(auth_check_names(ctx, 1, err));
     if (end_text != NULL) {
@@ -201,10 +198,10 @@ static int parse_keys(const struct command_context *ctx, size_t position, struct
     if (end_text != NULL && bytes_compare(end, key) <= 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "END must sort after KEY");
     }
-    rc = query_resolve(&keys, arena, err);
+    MS_TRY(query_resolve(&keys, arena, err));
     out->key = keys.request.key;
     out->range_end = keys.is_prefix ? keys.request.range_end : bytes_to_span(end);
-    return rc;
+    return MS_OK;
 }
 
 int ctl_role_grant_permission(struct command_context *ctx, struct ms_err *err)
@@ -221,11 +218,9 @@ int ctl_role_grant_permission(struct command_context *ctx, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0, "TYPE must be read, write or readwrite");
     }
     v3_arena_init(&arena, SIZE_MAX);
-    rc = parse_keys(ctx, 2, &arena, &permission, err);
-    if (rc == MS_OK) {
-        rc =
-            auth_change(ctx, V3_CALL_ROLE_GRANT_PERMISSION, &request, "Role % updated", &name, err);
-    }
+    MS_TRY_GOTO(out, parse_keys(ctx, 2, &arena, &permission, err));
+    rc = auth_change(ctx, V3_CALL_ROLE_GRANT_PERMISSION, &request, "Role % updated", &name, err);
+out:
     v3_arena_fini(&arena);
     return rc;
 }

@@ -17,9 +17,7 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
     struct v3_user_add_options options = {.no_password =
                                               arguments_has(ctx->arguments, OPTION_NO_PASSWORD)};
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     return auth_change(
         ctx, V3_CALL_USER_ADD,
         &(struct v3_auth_user_add_request){.name = ms_bytes_of_text(new.user),
@@ -109,7 +107,7 @@ int ctl_user_get(struct command_context *ctx, struct ms_err *err)
     struct client_names roles = {0};
     int rc;
 
-    MS_TRY_GOTO(out, auth_check_names(ctx, 1, err));
+    MS_TRY(auth_check_names(ctx, 1, err));
     MS_TRY_GOTO(out, client_auth_roles_of(&ctx->client, name, &roles, err));
     print_user(ctx, name, &roles);
     if (arguments_has(ctx->arguments, OPTION_DETAIL)) {

@@ -74,7 +74,6 @@ static int begin(struct command *command, const struct arguments *arguments, str
                                ? arguments->text[OPTION_BACKUP_KEY_FILE]
                                : getenv("METASTORE_BACKUP_KEY_FILE");
     struct backup_monitor *monitor = &command->options.monitor;
-    int rc;
 
     memset(command, 0, sizeof(*command));
     command->arguments = arguments;
@@ -82,13 +81,13 @@ static int begin(struct command *command, const struct arguments *arguments, str
     command->options.keys = &command->keys;
     *monitor = (struct backup_monitor){progress_callback, &command->progress, .cancel_fd = -1};
     progress_begin(&command->progress);
-    rc = read_destination(command, err);
-    if (rc == MS_OK && key_file != NULL &&
+    MS_TRY(read_destination(command, err));
+    if (key_file != NULL &&
         (key_file[0] != '\0' || arguments_has(arguments, OPTION_BACKUP_KEY_FILE))) {
-        rc = backup_keys_load(key_file, true, &command->keys, err);
+        MS_TRY(backup_keys_load(key_file, true, &command->keys, err));
     }
-    if (rc != MS_OK || !is_stdout(command)) {
-        return rc == MS_OK ? ctl_signals_open(&monitor->cancel_fd, err) : rc;
+    if (!is_stdout(command)) {
+        return ctl_signals_open(&monitor->cancel_fd, err);
     }
     /*
      * A backup to standard output leaves nothing to clean up. Do not block the termination signals,
@@ -156,11 +155,11 @@ int ctl_backup(const struct arguments *arguments)
                                  .is_local = arguments_has(arguments, OPTION_LOCAL)};
     struct command command;
     struct ms_err err = {0};
-    int rc = begin(&command, arguments, &err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = backup_job_run(&command.options, backup_from_socket, &node, &command.result, &err);
-    }
+    MS_TRY_GOTO(out, begin(&command, arguments, &err));
+    rc = backup_job_run(&command.options, backup_from_socket, &node, &command.result, &err);
+out:
     rc = end(&command, rc, &err);
     if (rc == MS_EUSAGE) {
         return arguments_usage_error(arguments, err.text);
@@ -182,17 +181,18 @@ struct remote {
 static int on_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
 {
     struct remote *remote = ctx;
-    int rc = MS_OK;
+    int rc;
 
     if (part.len_bytes > 0 && !remote->has_begun) {
         remote->has_begun = true;
-        rc = backup_job_begin(remote->job, total_bytes, err);
+        MS_TRY_GOTO(out, backup_job_begin(remote->job, total_bytes, err));
     }
     if (!remote->has_begun) {
         progress_show(&remote->command->progress, "waiting for the snapshot", 0, 0);
-    } else if (rc == MS_OK) {
-        rc = backup_job_write(remote->job, (const uint8_t *)part.data, part.len_bytes, err);
+        return MS_OK;
     }
+    rc = backup_job_write(remote->job, (const uint8_t *)part.data, part.len_bytes, err);
+out:
     remote->has_job_failed = rc != MS_OK;
     return rc;
 }
@@ -204,13 +204,11 @@ static int from_endpoint(void *ctx, struct backup_job *job, struct ms_err *err)
     const struct v3_backup_request request = {
         .local = arguments_has(remote->command->arguments, OPTION_LOCAL)};
     struct ms_err cause = {0};
-    int rc = request.local ? client_invoke(client, CLIENT_LOCAL, V3_CALL_STATUS,
-                                           &(struct v3_status_request){}, err)
-                           : client_find_node(client, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(request.local ? client_invoke(client, CLIENT_LOCAL, V3_CALL_STATUS,
+                                         &(struct v3_status_request){}, err)
+                         : client_find_node(client, err));
     remote->job = job;
     rc = client_download(client, request.local ? CLIENT_LOCAL : CLIENT_IDEMPOTENT, V3_CALL_BACKUP,
                          &request, on_part, remote, &cause);
@@ -251,23 +249,23 @@ static int download(struct command *command, struct client *client, struct ms_er
 int ctl_backup_remote(struct command_context *ctx, struct ms_err *err)
 {
     struct command command;
-    int rc = begin(&command, ctx->arguments, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        ctx->client.interrupt_fd = command.options.monitor.cancel_fd;
-        /*
-         * --local must work without a quorum, but a login may need one. Send the password with the
-         * request instead.
-         */
-        ctx->client.sends_password = arguments_has(ctx->arguments, OPTION_LOCAL);
-        rc = download(&command, &ctx->client, err);
-        ctx->client.interrupt_fd = -1;
-    }
+    MS_TRY_GOTO(out, begin(&command, ctx->arguments, err));
+    ctx->client.interrupt_fd = command.options.monitor.cancel_fd;
+    /*
+     * --local must work without a quorum, but a login may need one. Send the password with the
+     * request instead.
+     */
+    ctx->client.sends_password = arguments_has(ctx->arguments, OPTION_LOCAL);
+    rc = download(&command, &ctx->client, err);
+    ctx->client.interrupt_fd = -1;
     if (rc == MS_OK && arguments_has(ctx->arguments, OPTION_LOCAL)) {
         (void)fputs("warning: this backup lacks the log entries that the member has not applied; "
                     "to include them, run the command on the member with -S\n",
                     stderr);
     }
+out:
     rc = end(&command, rc, err);
     /*
      * Report all other errors as MS_EIO, because their exit statuses would be misleading for a

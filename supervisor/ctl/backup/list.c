@@ -53,23 +53,24 @@ static int verify_file(struct listing *listing, struct window *window,
     const bool is_adjacent = file->is_segment && file->sequence == window->last->index + 1;
     struct ms_offline_response info = {0};
     int fd = -1;
-    int rc = restore_source_fetch(env, path, &fd, err);
-    const bool lacks_scratch = listing->dir.s3 != NULL && fd < 0;
+    bool lacks_scratch;
+    int rc;
 
-    if (rc == MS_OK && env->keys.count == 0 && backup_is_encrypted(fd)) {
+    MS_TRY_GOTO(out, restore_source_fetch(env, path, &fd, err));
+    if (env->keys.count == 0 && backup_is_encrypted(fd)) {
         rc = ms_err_set(err, MS_EUSAGE, 0, "they are encrypted; pass --backup-key-file");
-    } else if (rc == MS_OK) {
-        rc = restore_source_check(env, path, fd, &info, err);
+        goto out;
     }
+    MS_TRY_GOTO(out, restore_source_check(env, path, fd, &info, err));
+    MS_TRY_GOTO(
+        out, backup_name_check_content(file, path, &info, is_adjacent ? window->end_hash : 0, err));
+    window->end_hash = info.end_hash;
+out:
+    lacks_scratch = listing->dir.s3 != NULL && fd < 0;
     ms_file_close(fd);
     progress_show_count(&listing->progress, "verifying (Ctrl+C skips this)", ++listing->read_files,
                         listing->dir.count, "files");
-    if (rc == MS_OK) {
-        rc = backup_name_check_content(file, path, &info, is_adjacent ? window->end_hash : 0, err);
-    }
-    if (rc == MS_OK) {
-        window->end_hash = info.end_hash;
-    } else if (lacks_scratch || !restore_history_may_skip(rc, err)) {
+    if (rc != MS_OK && (lacks_scratch || !restore_history_may_skip(rc, err))) {
         listing->obstacle = *err;
         window->is_verified = false;
         return MS_OK;
@@ -150,24 +151,24 @@ static int find_windows(struct listing *listing, size_t first, size_t end, struc
 static int survey(struct listing *listing, const char *path, struct ms_err *err)
 {
     struct backup_dir *dir = &listing->dir;
-    int rc = backup_dir_open(dir, path, &listing->env.monitor, err);
     int signal_number;
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = backup_dir_list(dir, "", true, err);
-    }
+    MS_TRY_GOTO(out, backup_dir_open(dir, path, &listing->env.monitor, err));
+    MS_TRY_GOTO(out, backup_dir_list(dir, "", true, err));
     progress_end(&listing->env.progress);
     listing->is_unusable = calloc(dir->count + 1, sizeof(bool));
     if (listing->is_unusable == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     progress_begin(&listing->progress);
-    for (size_t first = 0, end = 0; rc == MS_OK && first < dir->count; first = end) {
+    for (size_t first = 0, end = 0; first < dir->count; first = end) {
         while (end < dir->count && backup_name_same_series(&dir->files[end], &dir->files[first])) {
             end++;
         }
-        rc = find_windows(listing, first, end, err);
+        MS_TRY_GOTO(out, find_windows(listing, first, end, err));
     }
+out:
     progress_end(&listing->progress);
     signal_number = ctl_signals_read(listing->env.monitor.cancel_fd);
     return signal_number == 0 || signal_number == SIGINT
@@ -257,25 +258,34 @@ static int print_text(const struct listing *listing)
     return ferror(stdout) ? -1 : 0;
 }
 
+static int read_listing(struct listing *listing, const struct arguments *arguments,
+                        struct ms_err *err)
+{
+    int rc;
+
+    MS_TRY_GOTO(out, restore_source_init(&listing->env, arguments, ms_file_temporary_dir(), err));
+    rc = survey(listing, arguments->operands[0], err);
+out:
+    restore_source_fini(&listing->env);
+    ctl_signals_unblock();
+    return rc;
+}
+
 int ctl_backup_list(const struct arguments *arguments)
 {
     struct listing listing = {0};
     struct ms_err err = {0};
-    int rc = restore_source_init(&listing.env, arguments, ms_file_temporary_dir(), &err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = survey(&listing, arguments->operands[0], &err);
-    }
-    restore_source_fini(&listing.env);
-    ctl_signals_unblock();
-    if (rc == MS_OK && listing.obstacle.status != MS_OK) {
+    MS_TRY_GOTO(out, read_listing(&listing, arguments, &err));
+    if (listing.obstacle.status != MS_OK) {
         (void)fprintf(stderr, "warning: files were not verified: %s\n", listing.obstacle.text);
     }
-    if (rc == MS_OK && ((arguments_has(arguments, OPTION_JSON) ? print_json(&listing)
-                                                               : print_text(&listing)) < 0 ||
-                        fflush(stdout) != 0)) {
+    if ((arguments_has(arguments, OPTION_JSON) ? print_json(&listing) : print_text(&listing)) < 0 ||
+        fflush(stdout) != 0) {
         rc = ms_err_set(&err, MS_EIO, errno, "cannot write the output");
     }
+out:
     free(listing.windows);
     free(listing.is_unusable);
     backup_dir_close(&listing.dir);

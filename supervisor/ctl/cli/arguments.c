@@ -213,18 +213,17 @@ int arguments_bind(struct arguments *arguments, const struct syntax *syntax, str
 {
     const bool has_subcommand = syntax->subcommand != NULL;
     char command[64];
-    int rc;
 
     (void)snprintf(command, sizeof(command), "%s%s%s", syntax->name, has_subcommand ? " " : "",
                    has_subcommand ? syntax->subcommand : "");
-    rc = arguments_forbid(arguments, ~syntax->options, command, err);
     arguments->syntax = syntax;
-    for (enum option_id id = 0; rc == MS_OK && id < OPTION_END; id++) {
+    MS_TRY(arguments_forbid(arguments, ~syntax->options, command, err));
+    for (enum option_id id = 0; id < OPTION_END; id++) {
         if ((syntax->options & OPTION_BIT(id)) != 0) {
-            rc = bind_option(arguments, id, err);
+            MS_TRY(bind_option(arguments, id, err));
         }
     }
-    return rc == MS_OK ? bind_operands(arguments, err) : rc;
+    return bind_operands(arguments, err);
 }
 
 bool arguments_has(const struct arguments *arguments, enum option_id id)

@@ -118,8 +118,10 @@ static int prompt_once(int terminal, const sigset_t *stops, const char *prompt,
     } else {
         rc = fds[1].revents != 0 ? MS_EINTR : read_line(terminal, dst, err);
     }
-    /* Discard a partly typed password, so that the shell does not display it. */
-    if (tcsetattr(terminal, rc == MS_OK ? TCSANOW : TCSAFLUSH, &saved) != 0 && rc == MS_OK) {
+    if (rc != MS_OK) {
+        /* Discard a partly typed password, so that the shell does not display it. */
+        (void)tcsetattr(terminal, TCSAFLUSH, &saved);
+    } else if (tcsetattr(terminal, TCSANOW, &saved) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot turn on the terminal's echo");
     }
     (void)dprintf(out, "\n");
@@ -241,14 +243,13 @@ static int read_new_password(const struct arguments *arguments, struct credentia
                              struct ms_err *err)
 {
     char again[CREDENTIALS_TEXT_BYTES];
-    int rc;
 
     if (isatty(STDIN_FILENO) != 1) {
         return read_line(STDIN_FILENO, out->password, err);
     }
-    rc = prompt_for(STDIN_FILENO, "New password", out->user, out->password, err);
-    if (rc != MS_OK || arguments->number[OPTION_INTERACTIVE] == 0) {
-        return rc;
+    MS_TRY(prompt_for(STDIN_FILENO, "New password", out->user, out->password, err));
+    if (arguments->number[OPTION_INTERACTIVE] == 0) {
+        return MS_OK;
     }
     MS_TRY(prompt_for(STDIN_FILENO, "Repeat the new password", out->user, again, err));
     if (strcmp(again, out->password) != 0) {
@@ -264,12 +265,11 @@ int credentials_load_new(struct credentials *out, const char *user,
     const bool has_none = arguments_has(arguments, OPTION_NO_PASSWORD);
     const bool may_split = arguments->syntax->takes_new_user && password == NULL && !has_none;
     const char *colon = may_split ? strchr(user, ':') : NULL;
-    int rc;
 
     *out = (struct credentials){.is_set = false};
-    rc = begin(out, user, colon, err);
-    if (rc != MS_OK || has_none) {
-        return rc;
+    MS_TRY(begin(out, user, colon, err));
+    if (has_none) {
+        return MS_OK;
     }
     password = colon != NULL ? colon + 1 : password;
     MS_TRY(password != NULL ? store(out->password, password, strlen(password), err)

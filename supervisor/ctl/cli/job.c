@@ -67,7 +67,10 @@ static int start_guarded(struct job *job, struct child_options options, struct m
      * job would keep running after its lock had expired.
      */
     (void)signal(SIGTSTP, SIG_IGN);
-    if (rc == MS_OK && (!start_guard(job) || eventfd_write(start_fd, 1) != 0)) {
+    if (rc != MS_OK) {
+        goto out;
+    }
+    if (!start_guard(job) || eventfd_write(start_fd, 1) != 0) {
         rc = ms_err_set(err, MS_EIO, errno,
                         "cannot start the process that kills %s if metastorectl dies",
                         options.argv[0]);
@@ -75,6 +78,7 @@ static int start_guarded(struct job *job, struct child_options options, struct m
         (void)child_reap(&job->child, NULL);
         job_fini(job);
     }
+out:
     (void)close(start_fd);
     return rc;
 }

@@ -39,9 +39,7 @@ int client_auth_list(struct client *client, bool is_user, struct client_names *o
     const struct v3_auth_role_list_response *roles = client->response.fields;
 
     *out = (struct client_names){.count = 0};
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     return is_user ? copy_names(users->users.items, users->users.count, out, err)
                    : copy_names(roles->roles.items, roles->roles.count, out, err);
 }
@@ -50,22 +48,24 @@ int client_auth_roles_of(struct client *client, const char *user, struct client_
                          struct ms_err *err)
 {
     const struct v3_auth_user_get_request request = {.name = ms_bytes_of_text(user)};
-    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET, &request, err);
-    const struct v3_auth_user_get_response *response = client->response.fields;
+    const struct v3_auth_user_get_response *response;
 
     *out = (struct client_names){.count = 0};
-    return rc == MS_OK ? copy_names(response->roles.items, response->roles.count, out, err) : rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET, &request, err));
+    response = client->response.fields;
+    return copy_names(response->roles.items, response->roles.count, out, err);
 }
 
 int client_auth_status(struct client *client, struct v3_auth_status_response *out,
                        struct ms_err *err)
 {
-    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS,
-                                 &(struct v3_auth_status_request){}, err);
-    const struct v3_auth_status_response *response = client->response.fields;
+    const struct v3_auth_status_response *response;
 
-    *out = (struct v3_auth_status_response){.enabled = rc == MS_OK && response->enabled,
-                                            .auth_revision =
-                                                rc == MS_OK ? response->auth_revision : 0};
-    return rc;
+    *out = (struct v3_auth_status_response){0};
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS,
+                         &(struct v3_auth_status_request){}, err));
+    response = client->response.fields;
+    out->enabled = response->enabled;
+    out->auth_revision = response->auth_revision;
+    return MS_OK;
 }

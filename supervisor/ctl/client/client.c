@@ -128,12 +128,13 @@ static int identify(const struct client *client, struct grpc_channel *channel,
         method == V3_CALL_AUTHENTICATE || method == V3_CALL_STATUS || method == V3_CALL_WATCH) {
         return MS_OK;
     }
-    rc = grpc_begin(channel, &request, &call, err);
-    rc = rc == MS_OK ? receive(client, call, request.method, wait, &response, err) : rc;
-    if (rc == MS_OK && message_header(&response) == NULL) {
+    MS_TRY_GOTO(out, grpc_begin(channel, &request, &call, err));
+    MS_TRY_GOTO(out, receive(client, call, request.method, wait, &response, err));
+    if (message_header(&response) == NULL) {
         rc = ms_err_set(err, MS_EPROTO, 0, "%s does not name its cluster",
                         client->endpoints[client->current]);
     }
+out:
     grpc_connection(channel)->is_identified = rc == MS_OK;
     message_fini(&response);
     grpc_end(call);
@@ -151,18 +152,14 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     const struct grpc_request request = request_of(client, call);
     struct grpc_call *started = NULL;
     bool was_sent = false;
-    int rc = grpc_connect(client->channel, client->endpoints[client->current], &wait, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = identify(client, client->channel, call->method, &wait, err);
-    }
-    if (rc == MS_OK) {
-        rc = grpc_begin(client->channel, &request, &started, err);
-    }
-    if (rc == MS_OK) {
-        rc = receive(client, started, call->method, &wait, &client->response, err);
-        was_sent = grpc_was_sent(started);
-    }
+    MS_TRY_GOTO(out, grpc_connect(client->channel, client->endpoints[client->current], &wait, err));
+    MS_TRY_GOTO(out, identify(client, client->channel, call->method, &wait, err));
+    MS_TRY_GOTO(out, grpc_begin(client->channel, &request, &started, err));
+    rc = receive(client, started, call->method, &wait, &client->response, err);
+    was_sent = grpc_was_sent(started);
+out:
     grpc_end(client->last_call);
     client->last_call = rc == MS_OK ? started : NULL;
     if (rc != MS_OK) {
@@ -215,14 +212,26 @@ static int keep_password(struct client *client, struct ms_err *err)
     return client->token != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
-/* Gets a new token. If authentication is disabled, the client continues without a token. */
-static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
-                  struct ms_err *err)
+static int request_token(struct client *client, enum client_call kind, struct ms_instant until,
+                         struct ms_err *err)
 {
     const struct v3_authenticate_request request = {.name = ms_bytes_of_text(client->options.user),
                                                     .password =
                                                         ms_bytes_of_text(client->options.password)};
     const struct call call = {.kind = kind, .method = V3_CALL_AUTHENTICATE, .request = &request};
+
+    if (!ms_utf8_is_valid(request.name.data, request.name.len_bytes) ||
+        !ms_utf8_is_valid(request.password.data, request.password.len_bytes)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
+    }
+    MS_TRY(exchange(client, &call, until, err));
+    return keep_token(client, err);
+}
+
+/* Gets a new token. If authentication is disabled, the client continues without a token. */
+static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
+                  struct ms_err *err)
+{
     int rc;
 
     free(client->token);
@@ -231,13 +240,7 @@ static int log_in(struct client *client, enum client_call kind, struct ms_instan
     if (client->sends_password && strchr(client->options.user, ':') == NULL) {
         return keep_password(client, err);
     }
-    rc = ms_utf8_is_valid(request.name.data, request.name.len_bytes) &&
-                 ms_utf8_is_valid(request.password.data, request.password.len_bytes)
-             ? exchange(client, &call, until, err)
-             : ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
-    if (rc == MS_OK) {
-        rc = keep_token(client, err);
-    }
+    rc = request_token(client, kind, until, err);
     if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
         rc = MS_OK;
     }
@@ -278,6 +281,16 @@ static const struct call *probe_of(const struct client *client)
     return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &health_read;
 }
 
+static int log_in_and_exchange(struct client *client, const struct call *call,
+                               struct ms_instant until, struct ms_err *err)
+{
+    if (client->needs_login) {
+        MS_TRY(
+            log_in(client, call->kind == CLIENT_ONCE ? CLIENT_IDEMPOTENT : call->kind, until, err));
+    }
+    return exchange(client, call, until, err);
+}
+
 /*
  * Sends a call to the current endpoint. If the server requires authentication or the token has
  * expired, logs in and sends the call again.
@@ -285,15 +298,11 @@ static const struct call *probe_of(const struct client *client)
 static int call_node(struct client *client, const struct call *call, struct ms_instant until,
                      struct ms_err *err)
 {
-    const enum client_call login_kind = call->kind == CLIENT_ONCE ? CLIENT_IDEMPOTENT : call->kind;
     unsigned attempts = 0;
     int rc;
 
     do {
-        rc = client->needs_login ? log_in(client, login_kind, until, err) : MS_OK;
-        if (rc == MS_OK) {
-            rc = exchange(client, call, until, err);
-        }
+        rc = log_in_and_exchange(client, call, until, err);
     } while (rc == MS_EPERM && client_handle_denial(client, err) &&
              ++attempts < TOKEN_ATTEMPTS_MAX);
     /* A superseded cluster rejects reads of keys, but its nodes are working. */
@@ -352,6 +361,17 @@ void client_next_endpoint(struct client *client)
     client->endpoint_verified = false;
 }
 
+/* A call that cannot be repeated goes only to a verified endpoint, and gets all remaining time. */
+static int try_endpoint(struct client *client, const struct call *call, uint64_t attempt_ms,
+                        struct ms_instant deadline, struct ms_err *err)
+{
+    if (call->kind != CLIENT_ONCE) {
+        return call_node(client, call, within(attempt_ms, deadline), err);
+    }
+    MS_TRY(verify_endpoint(client, call, within(attempt_ms, deadline), err));
+    return call_node(client, call, deadline, err);
+}
+
 /* Tries each endpoint once. On MS_EUNAVAILABLE, err lists the error of each endpoint. */
 static int try_endpoints(struct client *client, const struct call *call, uint64_t attempt_ms,
                          struct ms_instant deadline, struct ms_err *err)
@@ -360,14 +380,9 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
 
     for (size_t i = 0; i < client->endpoint_count && !client_has_passed(deadline); i++) {
         const char *endpoint = client->endpoints[client->current];
-        const struct ms_instant attempt_deadline = within(attempt_ms, deadline);
-        const bool is_once = call->kind == CLIENT_ONCE;
         struct ms_err why;
-        int rc = is_once ? verify_endpoint(client, call, attempt_deadline, &why) : MS_OK;
+        const int rc = try_endpoint(client, call, attempt_ms, deadline, &why);
 
-        if (rc == MS_OK) {
-            rc = call_node(client, call, is_once ? deadline : attempt_deadline, &why);
-        }
         if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
         }
@@ -391,7 +406,7 @@ static int call_cluster(struct client *client, const struct call *call, struct m
 
     (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "timed out waiting for a response");
     for (;; attempt_ms = MIN(2 * attempt_ms, share_ms)) {
-        int rc = try_endpoints(client, call, attempt_ms, deadline, err);
+        const int rc = try_endpoints(client, call, attempt_ms, deadline, err);
 
         /*
          * Give up if the deadline is close. Another attempt would only time out, and its timeout
@@ -488,13 +503,10 @@ int client_begin_stream(const struct client *client, struct grpc_channel *channe
     int rc;
 
     grpc_disconnect(channel);
-    rc = grpc_connect(channel, client->endpoints[client->current], &wait, err);
-    if (rc == MS_OK) {
-        rc = identify(client, channel, method, &wait, err);
-    }
-    if (rc == MS_OK) {
-        rc = client_add_stream(client, channel, kind, method, request, out, err);
-    }
+    MS_TRY_GOTO(out, grpc_connect(channel, client->endpoints[client->current], &wait, err));
+    MS_TRY_GOTO(out, identify(client, channel, method, &wait, err));
+    rc = client_add_stream(client, channel, kind, method, request, out, err);
+out:
     return rc == MS_EAGAIN ? MS_EUNAVAILABLE : rc;
 }
 

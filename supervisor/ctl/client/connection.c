@@ -205,18 +205,17 @@ static int connect_to(struct connection *connection, const struct addrinfo *to,
     const int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     int error = 0;
     socklen_t error_bytes = sizeof(error);
-    int rc;
 
     connection->fd = fd;
     if (fd < 0 || (to->ai_family != AF_UNIX && !set_tcp_options(fd)) ||
         (connect(fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS)) {
         return ms_err_set(err, MS_EUNAVAILABLE, errno, "cannot connect");
     }
-    rc = wait_for((struct pollfd){.fd = fd, .events = POLLOUT}, wait, err);
-    if (rc == MS_OK && getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_bytes) != 0) {
+    MS_TRY(wait_for((struct pollfd){.fd = fd, .events = POLLOUT}, wait, err));
+    if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_bytes) != 0) {
         error = errno;
     }
-    return error != 0 ? ms_err_set(err, MS_EUNAVAILABLE, error, "cannot connect") : rc;
+    return error != 0 ? ms_err_set(err, MS_EUNAVAILABLE, error, "cannot connect") : MS_OK;
 }
 
 /* Tries the addresses in order. Each attempt except the last may use half of the remaining time. */
@@ -439,19 +438,18 @@ static int start_tls(struct connection *connection, const char *host,
     int rc;
 
     ERR_clear_error();
-    rc = create_context(connection, host, err);
-    if (rc == MS_OK && !create_session(connection, host)) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
+    MS_TRY(create_context(connection, host, err));
+    if (!create_session(connection, host)) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
     }
-    while (rc == MS_OK) {
+    for (;;) {
         ERR_clear_error();
         rc = tls_status(connection, SSL_connect(connection->ssl), err);
         if (rc != MS_EAGAIN) {
-            break;
+            return rc;
         }
-        rc = connection_poll(connection, SSL_want_write(connection->ssl), wait, err);
+        MS_TRY(connection_poll(connection, SSL_want_write(connection->ssl), wait, err));
     }
-    return rc;
 }
 
 /* ---- the connection ---- */
@@ -460,15 +458,16 @@ int connection_open(struct connection *connection, const char *url,
                     const struct connection_wait *wait, struct ms_err *err)
 {
     struct address address = {.host = ""};
-    int rc = ms_url_is_unix(url) ? connect_to_file(connection, url, &address, wait, err)
-                                 : connect_to_host(connection, url, &address, wait, err);
+    int rc;
 
-    if (rc == MS_OK && ms_url_is_https(url)) {
-        rc = start_tls(connection, address.host, wait, err);
+    MS_TRY_GOTO(fail, ms_url_is_unix(url) ? connect_to_file(connection, url, &address, wait, err)
+                                          : connect_to_host(connection, url, &address, wait, err));
+    if (ms_url_is_https(url)) {
+        MS_TRY_GOTO(fail, start_tls(connection, address.host, wait, err));
     }
-    if (rc != MS_OK) {
-        connection_close(connection);
-    }
+    return MS_OK;
+fail:
+    connection_close(connection);
     return rc;
 }
 

@@ -24,6 +24,7 @@ static int receive_part(const struct client *client, struct download *download, 
 {
     const struct connection_wait wait =
         client_wait(client, ms_clock_add_ms(ms_clock_now(), CONNECTION_TICK_MS));
+    const struct v3_snapshot_response *part;
     struct message message = {0};
     struct bytes encoded;
     int rc = grpc_receive(download->call, &wait, &encoded, err);
@@ -38,16 +39,13 @@ static int receive_part(const struct client *client, struct download *download, 
     if (rc != MS_OK) {
         return rc == MS_EUNAVAILABLE && grpc_is_complete(download->call) ? MS_OK : rc;
     }
-    rc = message_decode(&message, &v3_snapshot_response_type, encoded, err);
-    if (rc == MS_OK) {
-        const struct v3_snapshot_response *part = message.fields;
-
-        download->done_bytes += part->blob.len_bytes;
-        download->total_bytes = download->done_bytes + part->remaining_bytes;
-        rc =
-            download->on_part(download->ctx, bytes_of_span(part->blob), download->total_bytes, err);
-        download->give_up_at = ms_clock_add_ms(ms_clock_now(), client->options.timeout_ms);
-    }
+    MS_TRY_GOTO(out, message_decode(&message, &v3_snapshot_response_type, encoded, err));
+    part = message.fields;
+    download->done_bytes += part->blob.len_bytes;
+    download->total_bytes = download->done_bytes + part->remaining_bytes;
+    rc = download->on_part(download->ctx, bytes_of_span(part->blob), download->total_bytes, err);
+    download->give_up_at = ms_clock_add_ms(ms_clock_now(), client->options.timeout_ms);
+out:
     message_fini(&message);
     return rc;
 }

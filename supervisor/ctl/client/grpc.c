@@ -233,20 +233,23 @@ static int fill_output(struct grpc_channel *channel, struct ms_err *err)
 /* Writes frames until none are left or the connection is full. */
 static int write_frames(struct grpc_channel *channel, struct ms_err *err)
 {
-    int rc = MS_OK;
-
-    while (rc == MS_OK) {
+    for (;;) {
         size_t written_bytes = 0;
+        int rc;
 
-        rc = buffer_peek(&channel->output).len_bytes == 0 ? fill_output(channel, err) : MS_OK;
-        if (rc != MS_OK || buffer_peek(&channel->output).len_bytes == 0) {
-            break;
+        if (buffer_peek(&channel->output).len_bytes == 0) {
+            MS_TRY(fill_output(channel, err));
+        }
+        if (buffer_peek(&channel->output).len_bytes == 0) {
+            return MS_OK;
         }
         rc = connection_write(&channel->connection, buffer_peek(&channel->output), &written_bytes,
                               err);
         (void)buffer_take(&channel->output, written_bytes);
+        if (rc != MS_OK) {
+            return rc == MS_EAGAIN ? MS_OK : rc;
+        }
     }
-    return rc == MS_EAGAIN ? MS_OK : rc;
 }
 
 /* Processes the result of one read. Returns MS_EAGAIN if there was nothing to read. */
@@ -254,11 +257,11 @@ static int read_frames(struct grpc_channel *channel, struct ms_err *err)
 {
     uint8_t chunk[CHUNK_BYTES];
     size_t len_bytes = sizeof(chunk);
-    const int rc = connection_read(&channel->connection, chunk, &len_bytes, err);
-    const ssize_t used =
-        rc == MS_OK ? nghttp2_session_mem_recv(channel->session, chunk, len_bytes) : 0;
+    ssize_t used;
 
-    return used < 0 ? protocol_error(used, err) : rc;
+    MS_TRY(connection_read(&channel->connection, chunk, &len_bytes, err));
+    used = nghttp2_session_mem_recv(channel->session, chunk, len_bytes);
+    return used < 0 ? protocol_error(used, err) : MS_OK;
 }
 
 /*
@@ -269,26 +272,22 @@ static int advance(struct grpc_channel *channel, const struct connection_wait *w
                    struct ms_err *err)
 {
     struct ms_err why;
-    /* After a failed write, go on reading, because the server may have sent the reason. */
-    const int write_status = write_frames(channel, &why);
-    int rc = write_status;
+    int rc;
 
-    if (rc == MS_OK && nghttp2_session_want_read(channel->session) == 0) {
-        rc = ms_err_set(&why, MS_EUNAVAILABLE, 0, "%s",
-                        channel->has_settings ? "the server closed the connection"
-                                              : "the server does not speak HTTP/2");
-    } else if (rc == MS_OK) {
-        rc = connection_poll(&channel->connection, buffer_peek(&channel->output).len_bytes > 0,
-                             wait, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
-        rc = read_frames(channel, &why);
-    } else {
+    if (write_frames(channel, &why) != MS_OK) {
+        /* Go on reading, because the server may have sent the reason. */
         (void)read_frames(channel, &why);
-    }
-    if (rc == MS_OK || rc == MS_EAGAIN) {
-        return MS_OK;
+    } else if (nghttp2_session_want_read(channel->session) == 0) {
+        (void)ms_err_set(&why, MS_EUNAVAILABLE, 0, "%s",
+                         channel->has_settings ? "the server closed the connection"
+                                               : "the server does not speak HTTP/2");
+    } else {
+        MS_TRY(connection_poll(&channel->connection, buffer_peek(&channel->output).len_bytes > 0,
+                               wait, err));
+        rc = read_frames(channel, &why);
+        if (rc == MS_OK || rc == MS_EAGAIN) {
+            return MS_OK;
+        }
     }
     disconnect(channel, why.text);
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s", why.text);
@@ -354,12 +353,14 @@ static bool create_session(struct grpc_channel *channel)
  */
 bool grpc_is_usable(struct grpc_channel *channel)
 {
-    int rc = channel->session != NULL ? MS_OK : MS_EUNAVAILABLE;
+    for (size_t i = 0; channel->session != NULL && i <= WINDOW_BYTES / CHUNK_BYTES; i++) {
+        const int rc = read_frames(channel, NULL);
 
-    for (size_t i = 0; rc == MS_OK && i <= WINDOW_BYTES / CHUNK_BYTES; i++) {
-        rc = read_frames(channel, NULL);
+        if (rc != MS_OK) {
+            return rc == MS_EAGAIN && nghttp2_session_check_request_allowed(channel->session) != 0;
+        }
     }
-    return rc == MS_EAGAIN && nghttp2_session_check_request_allowed(channel->session) != 0;
+    return false;
 }
 
 struct connection *grpc_connection(struct grpc_channel *channel)
@@ -378,21 +379,20 @@ int grpc_connect(struct grpc_channel *channel, const char *url, const struct con
     }
     grpc_disconnect(channel);
     (void)snprintf(channel->url, sizeof(channel->url), "%s", url);
-    rc = connection_open(&channel->connection, url, wait, err);
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(connection_open(&channel->connection, url, wait, err));
+    if (!create_session(channel)) {
+        rc = ms_err_set(&why, MS_ENOMEM, 0, "out of memory");
+        goto fail;
     }
-    rc = create_session(channel) ? MS_OK : ms_err_set(&why, MS_ENOMEM, 0, "out of memory");
     /*
      * Wait for the server's SETTINGS frame, because with TLS 1.3 a server rejects the client's
      * certificate only after the handshake.
      */
-    while (rc == MS_OK && !channel->has_settings) {
-        rc = advance(channel, wait, &why);
+    while (!channel->has_settings) {
+        MS_TRY_GOTO(fail, advance(channel, wait, &why));
     }
-    if (rc == MS_OK) {
-        return MS_OK;
-    }
+    return MS_OK;
+fail:
     disconnect(channel, why.text);
     return ms_err_set(err, rc, 0, "%s%s", why.text,
                       rc == MS_EUNAVAILABLE ? " (is --cacert or --cert missing?)" : "");
@@ -475,16 +475,13 @@ int grpc_begin(struct grpc_channel *channel, const struct grpc_request *request,
                                .stays_open = request->stays_open,
                                .requests.limit_bytes = MESSAGE_BYTES_MAX,
                                .responses.limit_bytes = MESSAGE_BYTES_MAX};
-    rc = add_request(call, request->message, err);
-    if (rc == MS_OK) {
-        rc = submit(call, request, err);
-    }
-    if (rc != MS_OK) {
-        grpc_end(call);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, add_request(call, request->message, err));
+    MS_TRY_GOTO(fail, submit(call, request, err));
     *out = call;
     return MS_OK;
+fail:
+    grpc_end(call);
+    return rc;
 }
 
 int grpc_send(struct grpc_call *call, const void *message, struct ms_err *err)

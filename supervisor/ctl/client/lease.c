@@ -29,10 +29,11 @@ static int grant(struct client_lease *lease, struct client *client, struct ms_er
     const struct v3_lease_grant_request request = {.id = (int64_t)lease->id,
                                                    .ttl = (int64_t)lease->ttl_s};
     const struct ms_instant sent_at = ms_clock_now();
-    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_GRANT, &request, err);
-    const struct v3_lease_grant_response *response = client->response.fields;
+    const struct v3_lease_grant_response *response;
 
-    return rc == MS_OK ? extend(lease, sent_at, (uint64_t)response->ttl, err) : rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_GRANT, &request, err));
+    response = client->response.fields;
+    return extend(lease, sent_at, (uint64_t)response->ttl, err);
 }
 
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
@@ -43,7 +44,9 @@ int client_lease_grant(struct client_lease *lease, struct client *client, struct
      * Find a working node before requesting the lease. The client counts the TTL from the moment
      * that it starts the request, so time spent on trying dead nodes would shorten the lease.
      */
-    MS_TRY(client->endpoint_verified ? MS_OK : client_find_node(client, err));
+    if (!client->endpoint_verified) {
+        MS_TRY(client_find_node(client, err));
+    }
     while (lease->id == 0) {
         if (getrandom(&lease->id, sizeof(lease->id), 0) != sizeof(lease->id)) {
             return ms_err_set(err, MS_EIO, errno, "cannot generate a random lease id");
@@ -58,11 +61,11 @@ int client_lease_renew(struct client_lease *lease, struct client *client, struct
 {
     const struct v3_lease_keep_alive_request request = {.id = (int64_t)lease->id};
     const struct ms_instant sent_at = ms_clock_now();
-    const int rc =
-        client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_KEEP_ALIVE, &request, err);
-    const struct v3_lease_keep_alive_response *response = client->response.fields;
+    const struct v3_lease_keep_alive_response *response;
 
-    return rc == MS_OK ? extend(lease, sent_at, (uint64_t)response->ttl, err) : rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_KEEP_ALIVE, &request, err));
+    response = client->response.fields;
+    return extend(lease, sent_at, (uint64_t)response->ttl, err);
 }
 
 int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err)

@@ -82,11 +82,9 @@ static int find_position(struct client_mutex *mutex, struct ms_err *err)
         mutex->queue = page.records;
         return rc;
     }
-    if (rc == MS_OK) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "this client's key in the wait queue was deleted");
-    }
     records_fini(&page.records);
-    return rc;
+    MS_TRY(rc);
+    return ms_err_set(err, MS_ENOENT, 0, "this client's key in the wait queue was deleted");
 }
 
 static int do_next(struct client_mutex *mutex, struct ms_instant until, struct ms_err *err)
@@ -124,7 +122,8 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
         return MS_OK;
     }
     if (rc == MS_OK && mutex->is_holder && client_has_passed(mutex->lease.give_up_at)) {
-        rc = ms_err_set(&why, MS_ENOENT, 0, "its lease was not renewed in time");
+        return ms_err_set(err, MS_EPEER, 0, "lost %s: its lease was not renewed in time",
+                          mutex->key);
     }
     if (rc == MS_ENOENT || (rc != MS_OK && rc != MS_EINTR && mutex->is_holder)) {
         return ms_err_set(err, MS_EPEER, 0, "lost %s: %s", mutex->key, why.text);

@@ -156,42 +156,42 @@ int record_parse(struct bytes line, struct record_line *out, struct ms_err *err)
     const json_int_t export_keys = json_is_integer(count) ? json_integer_value(count) : -1;
     const bool starts_export = count != NULL;
     struct record record = {.lease = 0};
-    int rc;
+    int rc = MS_OK;
 
     if (object == NULL) {
         return message_quote(bytes_of(error.text), MS_EINVAL, err);
     }
     if (export_keys == 0 && json_object_size(object) == 1) {
-        json_decref(object);
         *out = (struct record_line){.starts_export = true};
-        return MS_OK;
+        goto out;
     }
-    rc = parse_field(object, &key_field, &record.key, err);
-    if (rc == MS_OK) {
-        rc = parse_field(object, &value_field, &record.value, err);
-    }
-    if (rc == MS_OK && record.key.len_bytes == 0) {
+    MS_TRY_GOTO(out, parse_field(object, &key_field, &record.key, err));
+    MS_TRY_GOTO(out, parse_field(object, &value_field, &record.value, err));
+    if (record.key.len_bytes == 0) {
         rc = ms_err_set(err, MS_EINVAL, 0, "the key is empty");
+        goto out;
     }
-    if (rc == MS_OK && starts_export && export_keys <= 0) {
+    if (starts_export && export_keys <= 0) {
         rc = ms_err_set(err, MS_EINVAL, 0, "\"" RECORD_EXPORT_KEYS "\" must be a positive number");
+        goto out;
     }
-    if (rc == MS_OK && (lease != NULL || ttl != 0) &&
+    if ((lease != NULL || ttl != 0) &&
         (ttl <= 0 || !record_lease_parse(bytes_of(json_string_value(lease)), &record.lease))) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "\"lease\" must be hexadecimal, \"ttl\" must be positive, and neither "
                         "may be given without the other");
-    }
-    json_decref(object);
-    if (rc != MS_OK) {
-        record_fini(&record);
-        return rc;
+        goto out;
     }
     *out = (struct record_line){.record = record,
                                 .ttl_s = (uint64_t)ttl,
                                 .starts_export = starts_export,
                                 .export_keys = starts_export ? (uint64_t)export_keys : 0};
-    return MS_OK;
+out:
+    json_decref(object);
+    if (rc != MS_OK) {
+        record_fini(&record);
+    }
+    return rc;
 }
 
 json_t *record_lease_to_json(uint64_t lease)

@@ -12,25 +12,22 @@
 int scan_page(struct client *client, struct query query, struct page *page, struct ms_err *err)
 {
     const enum client_call kind = query.request.serializable ? CLIENT_LOCAL : CLIENT_IDEMPOTENT;
+    const struct v3_range_response *response;
     struct v3_arena arena;
     int rc;
 
     v3_arena_init(&arena, SIZE_MAX);
-    rc = query_resolve(&query, &arena, err);
-    if (rc == MS_OK) {
-        rc = client_invoke(client, kind, V3_CALL_RANGE, &query.request, err);
-    }
+    MS_TRY_GOTO(out, query_resolve(&query, &arena, err));
+    MS_TRY_GOTO(out, client_invoke(client, kind, V3_CALL_RANGE, &query.request, err));
+    response = client->response.fields;
+    page->revision = message_header_revision(response->header);
+    page->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
+    page->member_id = response->header != NULL ? response->header->member_id : 0;
+    page->total = (uint64_t)response->count;
+    page->has_more = response->more;
+    rc = records_of_range(&page->records, response, err);
+out:
     v3_arena_fini(&arena);
-    if (rc == MS_OK) {
-        const struct v3_range_response *response = client->response.fields;
-
-        page->revision = message_header_revision(response->header);
-        page->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
-        page->member_id = response->header != NULL ? response->header->member_id : 0;
-        page->total = (uint64_t)response->count;
-        page->has_more = response->more;
-        rc = records_of_range(&page->records, response, err);
-    }
     return rc;
 }
 
@@ -61,9 +58,7 @@ static int plan_next_page(struct scan *scan, struct ms_err *err)
     const int rc = bytes_copy(&scan->next_key, after_last, err);
     uint64_t page_bytes = 1;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     for (size_t i = 0; i < records->count; i++) {
         page_bytes += records->at[i].key.len_bytes + records->at[i].value.len_bytes;
     }
@@ -86,9 +81,7 @@ int scan_next_page(struct scan *scan, struct ms_err *err)
         }
         scan->page_keys = howmany(scan->page_keys, PAGE_GROWTH);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     scan->position = 0;
     scan->total = MAX(scan->total, scan->page.total);
     if (scan->revision == 0) {

@@ -57,25 +57,21 @@ static void schedule_check(struct client_watcher *watcher)
 static int add_watch(struct client_watcher *watcher, uint64_t revision, struct ms_err *err)
 {
     struct query keys = watcher->keys;
+    struct v3_watch_create_request watch = {.start_revision = (int64_t)revision,
+                                            .progress_notify = true};
+    const struct v3_watch_request create = {.which = V3_WATCH_CREATE, .create_request = &watch};
     struct v3_arena arena;
     int rc;
 
     v3_arena_init(&arena, SIZE_MAX);
-    rc = query_resolve(&keys, &arena, err);
-    if (rc == MS_OK) {
-        struct v3_watch_create_request watch = {.key = keys.request.key,
-                                                .range_end = keys.request.range_end,
-                                                .start_revision = (int64_t)revision,
-                                                .progress_notify = true};
-        const struct v3_watch_request create = {.which = V3_WATCH_CREATE, .create_request = &watch};
-
-        rc = (watcher->watch_count == 0 ? client_begin_stream : client_add_stream)(
-            watcher->client, watcher->channel, CLIENT_IDEMPOTENT, V3_CALL_WATCH, &create,
-            &watcher->watches[watcher->watch_count].call, err);
-    }
-    if (rc == MS_OK) {
-        watcher->watches[watcher->watch_count++].start_revision = revision;
-    }
+    MS_TRY_GOTO(out, query_resolve(&keys, &arena, err));
+    watch.key = keys.request.key;
+    watch.range_end = keys.request.range_end;
+    MS_TRY_GOTO(out, (watcher->watch_count == 0 ? client_begin_stream : client_add_stream)(
+                         watcher->client, watcher->channel, CLIENT_IDEMPOTENT, V3_CALL_WATCH,
+                         &create, &watcher->watches[watcher->watch_count].call, err));
+    watcher->watches[watcher->watch_count++].start_revision = revision;
+out:
     v3_arena_fini(&arena);
     return rc;
 }
@@ -84,16 +80,14 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
 {
     struct v3_watch_progress_request progress = {};
     const struct v3_watch_request ask = {.which = V3_WATCH_PROGRESS, .progress_request = &progress};
-    int rc = MS_OK;
 
     close_watches(watcher, 0);
     watcher->failovers = watcher->client->failovers;
     if (watcher->channel == NULL) {
-        rc = grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err);
+        MS_TRY(grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err));
     }
-    rc = rc == MS_OK ? add_watch(watcher, watcher->next_revision, err) : rc;
-    return rc == MS_OK && watcher->request_progress ? grpc_send(watcher->watches[0].call, &ask, err)
-                                                    : rc;
+    MS_TRY(add_watch(watcher, watcher->next_revision, err));
+    return watcher->request_progress ? grpc_send(watcher->watches[0].call, &ask, err) : MS_OK;
 }
 
 /* Decides how far to read ahead after a message of len_bytes, which began at first_revision. */
@@ -136,7 +130,6 @@ static int read_message(struct client_watcher *watcher, struct ms_instant until,
 {
     const struct connection_wait wait = client_wait(watcher->client, until);
     const size_t wanted_count = watcher->wanted_count;
-    int rc = MS_OK;
 
     watcher->wanted_count = 0;
     if (wanted_count > 1) {
@@ -148,11 +141,11 @@ static int read_message(struct client_watcher *watcher, struct ms_instant until,
             return status;
         }
     }
-    for (size_t i = 1; rc == MS_OK && i < wanted_count; i++) {
-        rc = add_watch(watcher, watcher->next_revision + i * BATCH_REVISIONS, err);
+    for (size_t i = 1; i < wanted_count; i++) {
+        MS_TRY(add_watch(watcher, watcher->next_revision + i * BATCH_REVISIONS, err));
     }
     change_over(watcher);
-    return rc == MS_OK ? grpc_receive(watcher->watches[0].call, &wait, out, err) : rc;
+    return grpc_receive(watcher->watches[0].call, &wait, out, err);
 }
 
 /*
@@ -248,18 +241,16 @@ static int receive(struct client_watcher *watcher, struct ms_instant until, stru
     const uint64_t first_revision = watcher->next_revision;
     struct message message = {0};
     struct bytes encoded;
-    int rc = read_message(watcher, until, &encoded, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        schedule_check(watcher);
-        rc = message_decode(&message, &v3_watch_response_type, encoded, err);
-    }
-    if (rc == MS_OK) {
-        rc = handle_message(watcher, message.fields, err);
-    }
-    if (rc == MS_OK) {
-        plan_read_ahead(watcher, message.fields, encoded.len_bytes, first_revision);
-    }
+    MS_TRY(ensure_watch(watcher, err));
+    MS_TRY_GOTO(out,
+                read_message(watcher, client_earlier(until, watcher->check_at), &encoded, err));
+    schedule_check(watcher);
+    MS_TRY_GOTO(out, message_decode(&message, &v3_watch_response_type, encoded, err));
+    MS_TRY_GOTO(out, handle_message(watcher, message.fields, err));
+    plan_read_ahead(watcher, message.fields, encoded.len_bytes, first_revision);
+out:
     message_fini(&message);
     if (rc == MS_EPERM) {
         /* Resume on the same node after a new login. */
@@ -278,10 +269,7 @@ int client_watcher_next(struct client_watcher *watcher, struct ms_instant until,
 
     records_fini(&watcher->changes);
     do {
-        rc = ensure_watch(watcher, err);
-        if (rc == MS_OK) {
-            rc = receive(watcher, client_earlier(until, watcher->check_at), err);
-        }
+        rc = receive(watcher, until, err);
     } while (rc == MS_EAGAIN && !client_has_passed(until));
     return rc;
 }

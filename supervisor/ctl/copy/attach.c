@@ -91,7 +91,6 @@ static int check_empty(struct copier *copier, uint64_t revision, struct ms_err *
     const struct copy_source target = {.client = copier->sink.client};
     uint64_t *lease_ids = NULL;
     size_t lease_count = 0;
-    int rc;
 
     if (revision > 1) {
         return ms_err_set(
@@ -100,15 +99,15 @@ static int check_empty(struct copier *copier, uint64_t revision, struct ms_err *
             "; use a new cluster. If it holds an earlier state of the source, " DEMOTE_ADVICE,
             revision);
     }
-    rc = check_no_users_or_roles(target.client, err);
-    rc = rc == MS_OK ? copy_source_list_leases(&target, &lease_ids, &lease_count, err) : rc;
+    MS_TRY(check_no_users_or_roles(target.client, err));
+    MS_TRY(copy_source_list_leases(&target, &lease_ids, &lease_count, err));
     free(lease_ids);
-    if (rc == MS_OK && lease_count > 0) {
+    if (lease_count > 0) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the target already has %zu leases; to overwrite them, " DEMOTE_ADVICE,
                           lease_count);
     }
-    return rc;
+    return MS_OK;
 }
 
 static int check_target(const struct copy_attachment *attachment, const struct copy_standby *target,
@@ -191,15 +190,14 @@ int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint6
 {
     const struct v3_status_response *status = NULL;
     struct client client;
-    int rc = client_init_like(&client, all, all->endpoints[endpoint], err);
+    int rc;
 
+    MS_TRY_GOTO(out, client_init_like(&client, all, all->endpoints[endpoint], err));
     client.options.timeout_ms /= all->endpoint_count;
     client.cluster_id = 0;
-    rc = rc == MS_OK ? copy_source_status(&(struct copy_source){.client = &client}, &status, err)
-                     : rc;
-    if (rc == MS_OK) {
-        *cluster_id = status->header->cluster_id;
-    }
+    MS_TRY_GOTO(out, copy_source_status(&(struct copy_source){.client = &client}, &status, err));
+    *cluster_id = status->header->cluster_id;
+out:
     client_fini(&client);
     return rc;
 }
@@ -229,8 +227,7 @@ int copy_attach_check_endpoints(const struct client *client, struct ms_err *err)
     return MS_OK;
 }
 
-/* Reads the source's cluster ID, to which the client then keeps, and checks the user's role. */
-static int identify(const struct copy_source *source, struct ms_err *err)
+static int read_identity(const struct copy_source *source, struct ms_err *err)
 {
     struct client *client = source->client;
     struct page now;
@@ -240,7 +237,16 @@ static int identify(const struct copy_source *source, struct ms_err *err)
     client->cluster_id = 0;
     rc = copy_source_probe(source, &now, err);
     client->cluster_id = now.cluster_id;
-    rc = rc == MS_OK ? copy_source_count_names(source, &name_count, err) : rc;
+    MS_TRY(rc);
+    return copy_source_count_names(source, &name_count, err);
+}
+
+/* Reads the source's cluster ID, to which the client then keeps, and checks the user's role. */
+static int identify(const struct copy_source *source, struct ms_err *err)
+{
+    const struct client *client = source->client;
+    const int rc = read_identity(source, err);
+
     return rc == MS_EPERM && message_error_has(err, "permission denied")
                ? ms_err_set(err, rc, 0,
                             "permission denied: the user of the source %s needs the root role",
@@ -251,12 +257,13 @@ static int identify(const struct copy_source *source, struct ms_err *err)
 int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err)
 {
     struct copy_standby target = {.revision = 0};
-    int rc = copy_standby_read(copier->sink.client, &target, err);
+    int rc;
 
-    rc = rc == MS_OK ? identify(&copier->source, err) : rc;
+    MS_TRY(copy_standby_read(copier->sink.client, &target, err));
+    MS_TRY(identify(&copier->source, err));
     *source_id = copier->source.client->cluster_id;
-    if (rc != MS_OK || *source_id != target.cluster_id) {
-        return rc;
+    if (*source_id != target.cluster_id) {
+        return MS_OK;
     }
     if (target.state.role != MS_STANDBY_ACTIVE) {
         return copy_source_check_distinct(&copier->source, copier->sink.client, err);
@@ -300,16 +307,14 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
 {
     struct copier *copier = attachment->copier;
     struct copy_standby target = {.revision = 0};
-    int rc = copy_attach_check(attachment, &target, err);
 
+    MS_TRY(copy_attach_check(attachment, &target, err));
     target.state.position.source_id = copier->source.client->cluster_id;
-    rc = rc == MS_OK ? copy_standby_attach(&copier->sink, attachment->mirror_id, &target, err) : rc;
-    if (rc == MS_OK) {
-        attachment->was_attached = true;
-        attachment->synced_ms = target.state.synced_ms;
-        attachment->revision = target.revision;
-    }
-    return rc;
+    MS_TRY(copy_standby_attach(&copier->sink, attachment->mirror_id, &target, err));
+    attachment->was_attached = true;
+    attachment->synced_ms = target.state.synced_ms;
+    attachment->revision = target.revision;
+    return MS_OK;
 }
 
 /* ---- the source's history ---- */
@@ -341,7 +346,8 @@ static int compare_change(struct client *target, const struct record *change, st
                                    bytes_compare(page.records.at[0].value, change->value) == 0;
 
     records_fini(&page.records);
-    return rc == MS_OK && !is_same ? copy_sink_differs(change->key, change->mod_revision, err) : rc;
+    MS_TRY(rc);
+    return is_same ? MS_OK : copy_sink_differs(change->key, change->mod_revision, err);
 }
 
 /* One transaction of etcd can both delete and write a key. */
@@ -370,14 +376,16 @@ static int compare_last_changes(struct copier *copier, struct ms_err *err)
     int rc;
 
     client_watcher_init(&watcher, copier->source.client, query_prefix(bytes_of("")), revision);
-    rc = client_watcher_next(&watcher, ms_clock_add_ms(ms_clock_now(), CHANGES_WAIT_MS), err);
-    for (size_t i = 0; rc == MS_OK && i < MIN(changes->count, CHANGES_COMPARED_MAX) &&
-                       changes->at[i].mod_revision == revision;
+    MS_TRY_GOTO(
+        out, client_watcher_next(&watcher, ms_clock_add_ms(ms_clock_now(), CHANGES_WAIT_MS), err));
+    for (size_t i = 0;
+         i < MIN(changes->count, CHANGES_COMPARED_MAX) && changes->at[i].mod_revision == revision;
          i++) {
-        rc = is_changed_again(changes, i)
-                 ? MS_OK
-                 : compare_change(copier->sink.client, &changes->at[i], err);
+        if (!is_changed_again(changes, i)) {
+            MS_TRY_GOTO(out, compare_change(copier->sink.client, &changes->at[i], err));
+        }
     }
+out:
     client_watcher_fini(&watcher);
     return rc == MS_EAGAIN ? MS_OK : rc;
 }
@@ -386,15 +394,15 @@ int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err 
 {
     struct copier *copier = attachment->copier;
     const struct ms_standby_position *position = &copier->sink.position;
-    int rc = copier_read_revision(copier, attachment->revision, err);
 
+    MS_TRY(copier_read_revision(copier, attachment->revision, err));
     /* Every store is empty at revision 1. A seed makes its own comparison. */
-    if (rc == MS_OK && position->revision == attachment->revision &&
-        (position->flags & MS_STANDBY_COPYING_KEYS) == 0) {
-        rc = copier_compare_counts(copier, err);
-        rc = rc == MS_OK && position->revision > 1 ? compare_last_changes(copier, err) : rc;
+    if (position->revision != attachment->revision ||
+        (position->flags & MS_STANDBY_COPYING_KEYS) != 0) {
+        return MS_OK;
     }
-    return rc;
+    MS_TRY(copier_compare_counts(copier, err));
+    return position->revision > 1 ? compare_last_changes(copier, err) : MS_OK;
 }
 
 int copy_attach_check_log(struct copy_attachment *attachment, struct ms_err *err)
@@ -402,13 +410,13 @@ int copy_attach_check_log(struct copy_attachment *attachment, struct ms_err *err
     struct copier *copier = attachment->copier;
     const struct v3_status_response *status = NULL;
     struct page now = {0};
-    int rc = copier_read_revision(copier, attachment->revision, err);
 
+    MS_TRY(copier_read_revision(copier, attachment->revision, err));
     /* Only the member that has served a linearizable read is known to have caught up. */
-    rc = rc == MS_OK ? copy_source_probe(&copier->source, &now, err) : rc;
-    rc = rc == MS_OK ? copy_source_status(&copier->source, &status, err) : rc;
-    if (rc != MS_OK || status->raft_applied_index >= copier->sink.position.source_index) {
-        return rc;
+    MS_TRY(copy_source_probe(&copier->source, &now, err));
+    MS_TRY(copy_source_status(&copier->source, &status, err));
+    if (status->raft_applied_index >= copier->sink.position.source_index) {
+        return MS_OK;
     }
     return status->header->member_id == now.member_id
                ? ms_err_set(err, MS_ECORRUPT, 0, "the source's Raft index has gone backward")

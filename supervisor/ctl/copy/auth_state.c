@@ -29,21 +29,21 @@ static int list_role(struct client *client, struct ms_bytes name, struct ms_auth
                      struct ms_err *err)
 {
     struct ms_auth_change change = {MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
-    int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
-                           &(struct v3_auth_role_get_request){.role = name}, err);
-    const struct v3_auth_role_get_response *role = client->response.fields;
+    const struct v3_auth_role_get_response *role;
 
-    rc = rc == MS_OK ? add(out, change, err) : rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
+                         &(struct v3_auth_role_get_request){.role = name}, err));
+    role = client->response.fields;
+    MS_TRY(add(out, change, err));
     change.action = MS_AUTH_GRANT_PERMISSION;
     /* The root role allows everything, and the API shows that instead of what is stored. */
-    for (size_t i = 0; rc == MS_OK && !ms_bytes_equal_text(name, "root") && i < role->perm.count;
-         i++) {
+    for (size_t i = 0; !ms_bytes_equal_text(name, "root") && i < role->perm.count; i++) {
         change.access = MS_AUTH_READ + (unsigned)role->perm.items[i].perm_type;
         change.argument = auth_bytes(role->perm.items[i].key);
         change.range_end = auth_bytes(role->perm.items[i].range_end);
-        rc = add(out, change, err);
+        MS_TRY(add(out, change, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int list_user(struct client *client, struct ms_bytes name, struct ms_auth *out,
@@ -51,28 +51,32 @@ static int list_user(struct client *client, struct ms_bytes name, struct ms_auth
 {
     struct ms_auth_change change = {MS_AUTH_ADD_USER, .name = auth_bytes(name),
                                     .argument = auth_bytes(ms_bytes_of_text("unknown"))};
-    int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
-                           &(struct v3_auth_user_get_request){.name = name}, err);
-    const struct v3_auth_user_get_response *user = client->response.fields;
+    const struct v3_auth_user_get_response *user;
 
-    rc = rc == MS_OK ? add(out, change, err) : rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
+                         &(struct v3_auth_user_get_request){.name = name}, err));
+    user = client->response.fields;
+    MS_TRY(add(out, change, err));
     change.action = MS_AUTH_GRANT_ROLE;
-    for (size_t i = 0; rc == MS_OK && i < user->roles.count; i++) {
+    for (size_t i = 0; i < user->roles.count; i++) {
         change.argument = auth_bytes(user->roles.items[i]);
-        rc = add(out, change, err);
+        MS_TRY(add(out, change, err));
     }
-    return rc;
+    return MS_OK;
 }
 
 static int list_all(struct client *client, bool is_user, struct ms_auth *out, struct ms_err *err)
 {
     struct client_names names;
-    int rc = client_auth_list(client, is_user, &names, err);
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < names.count; i++) {
+    MS_TRY_GOTO(out, client_auth_list(client, is_user, &names, err));
+    for (size_t i = 0; i < names.count; i++) {
         rc = (is_user ? list_user : list_role)(client, ms_bytes_of_text(names.at[i]), out, err);
-        rc = rc == MS_ENOENT ? MS_OK : rc; /* It has just been deleted. */
+        /* A name that is not found has just been deleted. */
+        MS_TRY_GOTO(out, rc == MS_ENOENT ? MS_OK : rc);
     }
+out:
     client_names_fini(&names);
     return rc;
 }
@@ -81,16 +85,14 @@ int copy_auth_list(struct client *client, struct ms_auth *out, struct ms_err *er
 {
     uint64_t revision;
     bool is_enabled = false;
-    int rc = copy_source_auth_state(&(struct copy_source){.client = client}, &revision, &is_enabled,
-                                    err);
 
     ms_auth_fini(out);
     ms_auth_init(out);
-    rc = rc == MS_OK ? list_all(client, false, out, err) : rc;
-    rc = rc == MS_OK ? list_all(client, true, out, err) : rc;
-    return rc == MS_OK && is_enabled
-               ? add(out, (struct ms_auth_change){.action = MS_AUTH_ENABLE}, err)
-               : rc;
+    MS_TRY(copy_source_auth_state(&(struct copy_source){.client = client}, &revision, &is_enabled,
+                                  err));
+    MS_TRY(list_all(client, false, out, err));
+    MS_TRY(list_all(client, true, out, err));
+    return is_enabled ? add(out, (struct ms_auth_change){.action = MS_AUTH_ENABLE}, err) : MS_OK;
 }
 
 int copy_auth_download(const struct copy_source *source, struct copy_activity *activity,
@@ -100,24 +102,29 @@ int copy_auth_download(const struct copy_source *source, struct copy_activity *a
     struct copy_extract extract = {.fd = -1};
     struct bytes encoded;
     size_t count = 0;
-    int rc = copy_source_count_names(source, &count, err);
+    int rc;
 
     ms_auth_fini(out);
     ms_auth_init(out);
-    if (rc == MS_OK && count > 0) {
-        rc = copy_source_extract(source, MS_OFFLINE_EXTRACT_USERS, 0, activity, &extract, err);
+    MS_TRY_GOTO(out, copy_source_count_names(source, &count, err));
+    if (count > 0) {
+        MS_TRY_GOTO(
+            out, copy_source_extract(source, MS_OFFLINE_EXTRACT_USERS, 0, activity, &extract, err));
     }
-    for (bool is_at_end = count == 0; rc == MS_OK && !is_at_end;) {
-        rc = buffer_read(&changes, extract.fd, &is_at_end, err);
+    for (bool is_at_end = count == 0; !is_at_end;) {
+        MS_TRY_GOTO(out, buffer_read(&changes, extract.fd, &is_at_end, err));
     }
-    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
+    while (buffer_take_frame(&changes, &encoded)) {
         struct ms_auth_change change;
 
-        rc = ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, &change) ==
-                     MS_OK
-                 ? add(out, change, err)
-                 : ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
+        if (ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, &change) !=
+            MS_OK) {
+            rc = ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
+            goto out;
+        }
+        MS_TRY_GOTO(out, add(out, change, err));
     }
+out:
     *is_exact = !extract.has_warned;
     ms_file_close(extract.fd);
     buffer_fini(&changes);
@@ -168,12 +175,10 @@ static bool is_revoked_with_role(const struct ms_auth *from, const struct ms_aut
 int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_auth_fn *visit,
                    void *ctx, struct ms_err *err)
 {
-    int rc = MS_OK;
-
     for (size_t kind = KIND_COUNT; kind-- > 0;) {
         const struct ms_auth_rows rows = ms_auth_all(from, kinds[kind].add);
 
-        for (size_t i = 0; rc == MS_OK && i < rows.count; i++) {
+        for (size_t i = 0; i < rows.count; i++) {
             const struct ms_auth_change *row = &rows.items[i]->value;
             struct ms_auth_change removal = {kinds[kind].remove, .name = row->name,
                                              .range_end = row->range_end};
@@ -181,25 +186,27 @@ int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_au
             if (row->action != MS_AUTH_ADD_USER) {
                 removal.argument = row->argument;
             }
-            rc = find(to, row) == NULL ? visit(ctx, &removal, err) : MS_OK;
+            if (find(to, row) == NULL) {
+                MS_TRY(visit(ctx, &removal, err));
+            }
         }
     }
     for (size_t kind = 0; kind < KIND_COUNT; kind++) {
         const struct ms_auth_rows rows = ms_auth_all(to, kinds[kind].add);
 
-        for (size_t i = 0; rc == MS_OK && i < rows.count; i++) {
+        for (size_t i = 0; i < rows.count; i++) {
             struct ms_auth_change row = rows.items[i]->value;
             const struct ms_auth_change *old = find(from, &row);
 
             if (old == NULL || old->access != row.access || is_revoked_with_role(from, to, &row)) {
-                rc = visit(ctx, &row, err);
+                MS_TRY(visit(ctx, &row, err));
             } else if (!ms_bytes_equal(old->argument, row.argument)) {
                 row.action = MS_AUTH_CHANGE_PASSWORD;
-                rc = visit(ctx, &row, err);
+                MS_TRY(visit(ctx, &row, err));
             }
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 /* An attacker may have chosen the word, and an operator will paste it into a shell. */

@@ -26,7 +26,9 @@ int batch_add(struct batch *batch, const struct record *record, struct ms_err *e
                                     .value = bytes_to_span(record->value),
                                     .lease = (int64_t)record->lease};
 
-    MS_TRY(fits(batch, record) ? MS_OK : batch_flush(batch, err));
+    if (!fits(batch, record)) {
+        MS_TRY(batch_flush(batch, err));
+    }
     batch->size_bytes += record->key.len_bytes + record->value.len_bytes;
     return records_add(&batch->pending, &kv, false, err);
 }

@@ -73,14 +73,15 @@ int copier_compare_counts(struct copier *copier, struct ms_err *err)
     const struct query all = query_prefix(bytes_of(""));
     uint64_t expected = 0;
     uint64_t found = 0;
-    int rc = count_keys(copier->source.client, all, revision, &expected, err);
 
-    rc = rc == MS_OK ? count_keys(copier->sink.client, all, revision, &found, err) : rc;
-    return rc == MS_OK && found != expected
-               ? ms_err_set(err, MS_ECORRUPT, 0,
-                            "it has %" PRIu64 " keys instead of %" PRIu64 " at revision %" PRIu64,
-                            found, expected, revision)
-               : rc;
+    MS_TRY(count_keys(copier->source.client, all, revision, &expected, err));
+    MS_TRY(count_keys(copier->sink.client, all, revision, &found, err));
+    if (found != expected) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "it has %" PRIu64 " keys instead of %" PRIu64 " at revision %" PRIu64,
+                          found, expected, revision);
+    }
+    return MS_OK;
 }
 
 /* ---- changes ---- */
@@ -96,21 +97,22 @@ static int check_deletions(const struct copier *copier, struct ms_err *err)
     const struct query all = query_prefix(bytes_of(""));
     uint64_t expected = 0;
     uint64_t count = 0;
-    int rc = copier_check_readable(copier->source.client, sink->position.revision, err);
+    const int rc = copier_check_readable(copier->source.client, sink->position.revision, err);
 
     if (rc != MS_ECOMPACTED) {
         return rc;
     }
-    rc = count_keys(copier->source.client, all, copy_sink_revision(sink), &expected, err);
-    rc = rc == MS_OK ? count_keys(sink->client, all, sink->position.revision, &count, err) : rc;
+    MS_TRY(count_keys(copier->source.client, all, copy_sink_revision(sink), &expected, err));
+    MS_TRY(count_keys(sink->client, all, sink->position.revision, &count, err));
     for (size_t i = 0; i < sink->pending.count; i++) {
         const struct record *change = &sink->pending.at[i];
 
         count = change->is_deletion ? count - 1 : count + (change->version == 1);
     }
-    return rc == MS_OK && count != expected
-               ? ms_err_set(err, MS_ECOMPACTED, 0, "the source's watch skipped a deletion")
-               : rc;
+    if (count != expected) {
+        return ms_err_set(err, MS_ECOMPACTED, 0, "the source's watch skipped a deletion");
+    }
+    return MS_OK;
 }
 
 static int flush(struct copier *copier, struct ms_err *err)
@@ -131,27 +133,36 @@ static int reject_gap(const struct copier *copier, struct ms_err *err)
                       copy_sink_revision(&copier->sink) + 1);
 }
 
+static int add_changes(struct copier *copier, struct ms_instant until, struct ms_err *err)
+{
+    const struct records *changes = &copier->watcher.changes;
+    struct copy_sink *sink = &copier->sink;
+
+    MS_TRY(client_watcher_next(&copier->watcher, until, err));
+    for (size_t i = 0; i < changes->count; i++) {
+        if (changes->at[i].mod_revision > copy_sink_revision(sink) + 1) {
+            return reject_gap(copier, err);
+        }
+        MS_TRY(copy_sink_add(sink, &changes->at[i], err));
+    }
+    if (copier->watcher.next_revision > copy_sink_revision(sink) + 1) {
+        return reject_gap(copier, err);
+    }
+    return copy_sink_is_full(sink) ? flush(copier, err) : MS_OK;
+}
+
 /* Adds the next changes to the sink. Returns MS_EAGAIN if none arrive in time. */
 static int receive(struct copier *copier, struct ms_instant until, struct ms_err *err)
 {
     const struct records *changes = &copier->watcher.changes;
     struct copy_sink *sink = &copier->sink;
-    int rc = client_watcher_next(&copier->watcher, until, err);
+    const int rc = add_changes(copier, until, err);
 
-    for (size_t i = 0; rc == MS_OK && i < changes->count; i++) {
-        rc = changes->at[i].mod_revision > copy_sink_revision(sink) + 1
-                 ? reject_gap(copier, err)
-                 : copy_sink_add(sink, &changes->at[i], err);
-    }
-    if (rc == MS_OK && copier->watcher.next_revision > copy_sink_revision(sink) + 1) {
-        rc = reject_gap(copier, err);
-    }
-    rc = rc == MS_OK && copy_sink_is_full(sink) ? flush(copier, err) : rc;
     if (changes->count > 0 || copy_sink_revision(sink) >= sink->position.source_revision) {
         copier->advanced_at = ms_clock_now();
     } else if (rc == MS_EAGAIN && ms_clock_elapsed_ms(copier->advanced_at, ms_clock_now()) >
                                       SILENT_TIMEOUTS * copier->source.client->options.timeout_ms) {
-        rc = reject_gap(copier, err);
+        return reject_gap(copier, err);
     }
     return rc;
 }
@@ -215,32 +226,39 @@ out:
 int copier_follow(struct copier *copier, struct ms_instant until, struct ms_err *err)
 {
     const struct ms_instant began = ms_clock_now();
-    int rc = MS_OK;
 
-    while (rc == MS_OK && !client_has_passed(ms_clock_add_ms(began, BUSY_MS_MAX))) {
-        rc = receive(copier, client_earlier(until, ms_clock_add_ms(began, BATCH_MS)), err);
+    while (!client_has_passed(ms_clock_add_ms(began, BUSY_MS_MAX))) {
+        const int rc =
+            receive(copier, client_earlier(until, ms_clock_add_ms(began, BATCH_MS)), err);
+
+        if (rc == MS_EAGAIN) {
+            break;
+        }
+        MS_TRY(rc);
     }
-    rc = rc == MS_OK || rc == MS_EAGAIN ? flush(copier, err) : rc;
-    if (rc == MS_OK && client_has_passed(copier->refresh_at)) {
-        rc = refresh(copier, err);
-        rc = rc == MS_OK
-                 ? copy_leases_remove_ended(&copier->leases, copier->sink.position.revision, err)
-                 : rc;
+    MS_TRY(flush(copier, err));
+    if (!client_has_passed(copier->refresh_at)) {
+        return MS_OK;
     }
-    return rc;
+    MS_TRY(refresh(copier, err));
+    return copy_leases_remove_ended(&copier->leases, copier->sink.position.revision, err);
 }
 
 int copier_catch_up(struct copier *copier, struct ms_err *err)
 {
     const struct ms_standby_position *position = &copier->sink.position;
-    int rc = copy_leases_sync(&copier->leases, err);
+    int rc = MS_OK;
 
-    rc = rc == MS_OK ? copier_read_revision(copier, position->revision, err) : rc;
-    while ((rc == MS_OK || rc == MS_EAGAIN) &&
-           copy_sink_revision(&copier->sink) < position->source_revision) {
+    MS_TRY(copy_leases_sync(&copier->leases, err));
+    MS_TRY(copier_read_revision(copier, position->revision, err));
+    while (copy_sink_revision(&copier->sink) < position->source_revision) {
         rc = receive(copier, ms_clock_add_ms(ms_clock_now(), BATCH_MS), err);
+        if (rc != MS_OK && rc != MS_EAGAIN) {
+            break;
+        }
     }
-    rc = rc == MS_OK ? flush(copier, err) : rc;
-    rc = rc == MS_OK ? copier_read_floor(copier, copier->source.client, err) : rc;
-    return rc == MS_OK ? copy_leases_remove_ended(&copier->leases, position->revision, err) : rc;
+    MS_TRY(rc);
+    MS_TRY(flush(copier, err));
+    MS_TRY(copier_read_floor(copier, copier->source.client, err));
+    return copy_leases_remove_ended(&copier->leases, position->revision, err);
 }

@@ -45,13 +45,13 @@ int ctl_export(struct command_context *ctx, struct ms_err *err)
     struct client_lease last = {0};
     struct scan scan;
     uint64_t count = 0;
-    int rc = MS_OK;
+    int rc;
 
     scan_init(&scan, &ctx->client, command_context_range(ctx, true));
-    while (rc == MS_OK) {
+    for (;;) {
         const struct record *record = NULL;
 
-        rc = scan_next(&scan, &record, err);
+        MS_TRY_GOTO(out, scan_next(&scan, &record, err));
         if (record == NULL) {
             break;
         }
@@ -59,14 +59,18 @@ int ctl_export(struct command_context *ctx, struct ms_err *err)
         if (!ctx->output.is_terminal) {
             progress_show_keys(&ctx->progress, "exporting", count, scan.total);
         }
+        if (rc != MS_OK) {
+            goto out;
+        }
     }
-    if (rc == MS_OK && count != scan.total) {
+    if (count != scan.total) {
         rc =
             ms_err_set(err, MS_EPROTO, 0, "the server announced %" PRIu64 " keys but sent %" PRIu64,
                        scan.total, count);
-    } else if (rc == MS_OK && count == 0) {
+    } else if (count == 0) {
         output_json(&ctx->output, json_pack("{si}", RECORD_EXPORT_KEYS, 0));
     }
+out:
     scan_fini(&scan);
     return rc;
 }

@@ -39,11 +39,14 @@ static int change_alarm(const struct fence *fence, enum v3_alarm_action action, 
 static int visit_alarms(struct fence *fence, bool lifts, struct ms_err *err)
 {
     struct message response = {0};
-    int rc = client_read(fence->source, V3_CALL_ALARM,
-                         &(struct v3_alarm_request){.action = V3_ALARM_GET}, &response, err);
-    const struct v3_alarm_response *list = response.fields;
+    const struct v3_alarm_response *list;
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < list->alarms.count; i++) {
+    MS_TRY_GOTO(out,
+                client_read(fence->source, V3_CALL_ALARM,
+                            &(struct v3_alarm_request){.action = V3_ALARM_GET}, &response, err));
+    list = response.fields;
+    for (size_t i = 0; i < list->alarms.count; i++) {
         const struct v3_alarm_member *alarm = &list->alarms.items[i];
 
         if (alarm->alarm != V3_ALARM_CORRUPT) {
@@ -53,11 +56,12 @@ static int visit_alarms(struct fence *fence, bool lifts, struct ms_err *err)
             fence->obstacle =
                 "the source has a CORRUPT alarm: a member is corrupt, or another cluster is taking over";
         } else if (lifts && may_lift(fence, alarm->member_id)) {
-            rc = change_alarm(fence, V3_ALARM_DEACTIVATE, alarm->member_id, err);
+            MS_TRY_GOTO(out, change_alarm(fence, V3_ALARM_DEACTIVATE, alarm->member_id, err));
         } else {
             fence->is_raised = true;
         }
     }
+out:
     message_fini(&response);
     return rc;
 }
@@ -69,7 +73,10 @@ static int read_role(struct fence *fence, struct ms_err *err)
         fence->is_etcd ? MS_EVERSION : copy_standby_read(fence->source, &fence->state, err);
 
     fence->is_etcd = rc == MS_EVERSION;
-    if (rc == MS_OK && fence->state.state.role == MS_STANDBY_ACTIVE) {
+    if (rc != MS_OK) {
+        return fence->is_etcd ? MS_OK : rc;
+    }
+    if (fence->state.state.role == MS_STANDBY_ACTIVE) {
         if (!ms_standby_is_demoted_primary(position) ||
             (position->source_id != 0 && position->source_id != fence->standby_id)) {
             fence->obstacle = "the source is a standby of another cluster";
@@ -79,7 +86,7 @@ static int read_role(struct fence *fence, struct ms_err *err)
             fence->obstacle = "another cluster has taken over from the source";
         }
     }
-    return fence->is_etcd ? MS_OK : rc;
+    return MS_OK;
 }
 
 int fence_read(struct fence *fence, struct ms_err *err)
@@ -120,15 +127,18 @@ static int raise_alarm(struct fence *fence, struct ms_err *err)
 
 int fence_raise(struct fence *fence, struct ms_err *err)
 {
-    /* Of two standbys that raise an alarm and then read the alarms, at least one sees the other. */
-    int rc = fence->is_etcd ? raise_alarm(fence, err) : MS_OK;
+    int rc;
 
-    rc = rc == MS_OK ? fence_read(fence, err) : rc;
-    if (rc == MS_OK && fence->obstacle != NULL) {
+    /* Of two standbys that raise an alarm and then read the alarms, at least one sees the other. */
+    if (fence->is_etcd) {
+        MS_TRY(raise_alarm(fence, err));
+    }
+    MS_TRY(fence_read(fence, err));
+    if (fence->obstacle != NULL) {
         return ms_err_set(err, MS_EBUSY, 0, "%s", fence->obstacle);
     }
-    if (rc != MS_OK || fence->is_etcd) {
-        return rc;
+    if (fence->is_etcd) {
+        return MS_OK;
     }
     rc = is_superseded(fence) ||
                  (fence->is_raised && !may_lift(fence, fence->state.state.position.mirror_id))
@@ -147,34 +157,39 @@ int fence_supersede(struct fence *fence, struct ms_err *err)
 
 int fence_lift(struct fence *fence, struct ms_err *err)
 {
-    int rc = fence_read(fence, err);
-
-    if (rc != MS_OK || !fence->is_raised) {
-        return rc;
+    MS_TRY(fence_read(fence, err));
+    if (!fence->is_raised) {
+        return MS_OK;
     }
     /* A metastore cluster has an alarm if it was fenced before it reached cluster version 3. */
-    rc = visit_alarms(fence, true, err);
-    return rc == MS_OK && !fence->is_etcd && may_lift(fence, fence->state.state.position.mirror_id)
-               ? change_role(fence, MS_MIRROR_TAKE_OVER, 0, 0, err)
-               : rc;
+    MS_TRY(visit_alarms(fence, true, err));
+    if (!fence->is_etcd && may_lift(fence, fence->state.state.position.mirror_id)) {
+        return change_role(fence, MS_MIRROR_TAKE_OVER, 0, 0, err);
+    }
+    return MS_OK;
 }
 
-int fence_check_writable(struct fence *fence, struct ms_err *err)
+static int try_write(struct fence *fence, struct ms_err *err)
 {
     const struct bytes key = bytes_of("metastorectl-takeover-probe");
     struct v3_compare never = message_compare_revision(key, INT64_MAX);
     struct v3_put_request put = {.key = bytes_to_span(key)};
     struct v3_request_op operation = {.which = V3_REQUEST_PUT, .request_put = &put};
     const struct v3_txn_request request = {.compare = {&never, 1}, .success = {&operation, 1}};
-    int rc = fence_read(fence, err);
 
-    if (rc == MS_OK && (fence->obstacle != NULL || fence->state.state.role == MS_STANDBY_ACTIVE)) {
+    MS_TRY(fence_read(fence, err));
+    if (fence->obstacle != NULL || fence->state.state.role == MS_STANDBY_ACTIVE) {
         return ms_err_set(err, MS_EBUSY, 0, "the target is not taking over, but %s",
                           fence->obstacle != NULL
                               ? fence->obstacle
                               : "the source is demoted; \"mirror promote\" makes it writable");
     }
-    rc = rc == MS_OK ? client_invoke(fence->source, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err)
-                     : rc;
+    return client_invoke(fence->source, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err);
+}
+
+int fence_check_writable(struct fence *fence, struct ms_err *err)
+{
+    const int rc = try_write(fence, err);
+
     return rc == MS_EINVAL ? MS_EBUSY : rc;
 }

@@ -170,9 +170,11 @@ static int sync_users(struct follower *follower, struct ms_err *err)
 {
     const struct ms_instant began = ms_clock_now();
     struct page before;
-    int rc = copy_source_probe(&follower->copier.source, &before, err);
+    int rc;
 
-    rc = rc == MS_OK ? copy_users_sync(&follower->users, err) : rc;
+    MS_TRY_GOTO(out, copy_source_probe(&follower->copier.source, &before, err));
+    rc = copy_users_sync(&follower->users, err);
+out:
     follower->check_users_at = after_ms(
         MAX(USERS_CHECK_MS, USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now())));
     follower->users_revision = rc == MS_OK ? before.revision : 0;
@@ -258,27 +260,24 @@ static int step(struct follower *follower, bool is_once, uint64_t verify_revisio
     struct copy_verifier *verifier = &follower->verifier;
     struct copier *copier = &follower->copier;
     const bool may_verify = copier->sink.position.revision >= verify_revision;
-    int rc = MS_OK;
 
     if (may_verify && client_has_passed(verifier->due_at)) {
-        rc = verifier->standby.client == NULL && !follower->is_takeover
-                 ? compare_state(follower, err)
-                 : MS_OK;
-        rc = rc == MS_OK ? copy_verifier_step(verifier, copier, is_once, &follower->activity, err)
-                         : rc;
+        if (verifier->standby.client == NULL && !follower->is_takeover) {
+            MS_TRY(compare_state(follower, err));
+        }
+        MS_TRY(copy_verifier_step(verifier, copier, is_once, &follower->activity, err));
     }
-    rc =
-        rc == MS_OK ? copier_follow(copier, may_verify ? verifier->due_at : CLIENT_NEVER, err) : rc;
-    if (rc != MS_OK || !client_has_passed(follower->heartbeat_at)) {
-        return rc;
+    MS_TRY(copier_follow(copier, may_verify ? verifier->due_at : CLIENT_NEVER, err));
+    if (!client_has_passed(follower->heartbeat_at)) {
+        return MS_OK;
     }
     /* The heartbeat comes first, because it detects a source that has lost its data. */
-    rc = heartbeat(follower, err);
-    if (rc == MS_OK && client_has_passed(follower->check_users_at)) {
-        rc = sync_users(follower, err);
+    MS_TRY(heartbeat(follower, err));
+    if (client_has_passed(follower->check_users_at)) {
+        MS_TRY(sync_users(follower, err));
     }
-    follower->backoff_ms = rc == MS_OK ? BACKOFF_MS_MIN : follower->backoff_ms;
-    return rc;
+    follower->backoff_ms = BACKOFF_MS_MIN;
+    return MS_OK;
 }
 
 int follower_catch_up(struct follower *follower, struct ms_err *err)
@@ -289,19 +288,27 @@ int follower_catch_up(struct follower *follower, struct ms_err *err)
     return heartbeat(follower, err);
 }
 
+static int follow(struct follower *follower, bool is_once, struct ms_err *err)
+{
+    uint64_t backlog_end;
+
+    MS_TRY(start(follower, err));
+    backlog_end = follower->copier.sink.position.source_revision;
+    MS_TRY(heartbeat(follower, err));
+    while (!is_once || follower->verifier.passes == 0) {
+        follower_set_state(follower, "following");
+        if (ctl_signals_pending(follower->ctx->client.interrupt_fd)) {
+            return ms_err_set(err, MS_EINTR, 0, "interrupted");
+        }
+        MS_TRY(step(follower, is_once, backlog_end, err));
+    }
+    return follower_catch_up(follower, err);
+}
+
 static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
 {
-    int rc = start(follower, err);
-    const uint64_t backlog_end = follower->copier.sink.position.source_revision;
+    int rc = follow(follower, is_once, err);
 
-    rc = rc == MS_OK ? heartbeat(follower, err) : rc;
-    while (rc == MS_OK && (!is_once || follower->verifier.passes == 0)) {
-        follower_set_state(follower, "following");
-        rc = ctl_signals_pending(follower->ctx->client.interrupt_fd)
-                 ? ms_err_set(err, MS_EINTR, 0, "interrupted")
-                 : step(follower, is_once, backlog_end, err);
-    }
-    rc = rc == MS_OK ? follower_catch_up(follower, err) : rc;
     /* A read at the standby's revision can meet a restored source before a heartbeat does. */
     if (rc == MS_EINVAL && message_error_has(err, "is a future revision")) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "it is at a later revision than the source");
@@ -321,12 +328,13 @@ int follower_drain(struct follower *follower, struct ms_err *err)
 int follower_check_unchanged(struct follower *follower, struct ms_err *err)
 {
     struct page now = {0};
-    int rc = copy_users_check_unchanged(&follower->users, err);
 
-    rc = rc == MS_OK ? copy_source_probe(&follower->copier.source, &now, err) : rc;
-    return rc == MS_OK && now.revision != follower->copier.sink.position.revision
-               ? ms_err_set(err, MS_EBUSY, 0, "the source's keys have changed behind the fence")
-               : rc;
+    MS_TRY(copy_users_check_unchanged(&follower->users, err));
+    MS_TRY(copy_source_probe(&follower->copier.source, &now, err));
+    if (now.revision != follower->copier.sink.position.revision) {
+        return ms_err_set(err, MS_EBUSY, 0, "the source's keys have changed behind the fence");
+    }
+    return MS_OK;
 }
 
 /* ---- retries ---- */
@@ -426,7 +434,6 @@ int follower_init(struct follower *follower, struct command_context *ctx, struct
     struct client *client = &follower->source.client;
     const struct copy_source source = {client,
                                        .bytes_per_s = arguments->number[OPTION_MAX_RATE] << 20};
-    int rc;
 
     *follower = (struct follower){
         .ctx = ctx,
@@ -440,12 +447,12 @@ int follower_init(struct follower *follower, struct command_context *ctx, struct
     copier_init(&follower->copier, &source, &ctx->client);
     follower->copier.before_write = before_write;
     follower->copier.ctx = follower;
-    MS_TRY_GOTO(out, arguments_has(arguments, OPTION_FROM)
-                         ? copy_source_login_init(&follower->source, arguments, err)
-                         : ms_err_set(err, MS_EUSAGE, 0, "mirror requires --from"));
-    MS_TRY_GOTO(out, copy_standby_new_id(&follower->attachment.mirror_id, err));
-    rc = ctl_signals_open(&ctx->client.interrupt_fd, err);
-out:
+    if (!arguments_has(arguments, OPTION_FROM)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "mirror requires --from");
+    }
+    MS_TRY(copy_source_login_init(&follower->source, arguments, err));
+    MS_TRY(copy_standby_new_id(&follower->attachment.mirror_id, err));
+    MS_TRY(ctl_signals_open(&ctx->client.interrupt_fd, err));
     client->interrupt_fd = ctx->client.interrupt_fd;
     client->ticker = ctx->client.ticker = (struct connection_ticker){print_if_due, follower};
     if (ctx->client.options.user == NULL && ctx->client.options.tls.cert == NULL &&
@@ -454,7 +461,7 @@ out:
         ctx->client.options.password = client->options.password;
         ctx->client.needs_login = true;
     }
-    return rc;
+    return MS_OK;
 }
 
 void follower_fini(struct follower *follower)

@@ -86,21 +86,23 @@ static int import_line(struct import *import, struct bytes text, bool has_newlin
                           has_newline ? "" : " is invalid or incomplete", why.text);
     }
     if (line.starts_export) {
-        rc = end_export(import, err);
+        MS_TRY_GOTO(out, end_export(import, err));
         import->is_in_export = true;
         import->export_keys = line.export_keys;
         import->keys_before_export = import->keys;
     }
-    if (rc == MS_OK && !has_newline && import->is_in_export && is_checked(import->ctx)) {
+    if (!has_newline && import->is_in_export && is_checked(import->ctx)) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "the export is incomplete: line %" PRIu64
                         " does not end with a newline" INCOMPLETE_ADVICE,
                         import->line_number);
+        goto out;
     }
-    if (rc == MS_OK && line.record.key.len_bytes > 0) {
+    if (line.record.key.len_bytes > 0) {
         import->keys++;
         rc = import->writes ? write_record(import, &line, err) : MS_OK;
     }
+out:
     record_fini(&line.record);
     progress_show_keys(&import->ctx->progress, import->writes ? "importing" : "checking",
                        import->writes ? import->batch.written : import->keys, 0);
@@ -111,27 +113,29 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
 {
     struct buffer input = {.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     bool is_at_end = false;
-    int rc = MS_OK;
+    int rc;
 
-    while (rc == MS_OK && !is_at_end) {
+    while (!is_at_end) {
         struct bytes line;
 
-        rc = buffer_take_line(&input, &line) ? import_line(import, line, true, err)
-                                             : buffer_read(&input, fd, &is_at_end, err);
+        MS_TRY_GOTO(out, buffer_take_line(&input, &line)
+                             ? import_line(import, line, true, err)
+                             : buffer_read(&input, fd, &is_at_end, err));
     }
-    if (rc == MS_OK) {
-        rc = import_line(import, buffer_take_rest(&input), false, err);
-    }
-    buffer_fini(&input);
-    if (rc == MS_OK) {
-        rc = end_export(import, err);
-    }
-    if (rc == MS_OK && import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
+    MS_TRY_GOTO(out, import_line(import, buffer_take_rest(&input), false, err));
+    MS_TRY_GOTO(out, end_export(import, err));
+    if (import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
         rc = ms_err_set(
             err, MS_EINVAL, 0,
             "the input is empty, but a complete export has at least one line; export again");
+        goto out;
     }
-    return rc == MS_OK && import->writes ? batch_flush(&import->batch, err) : rc;
+    if (import->writes) {
+        rc = batch_flush(&import->batch, err);
+    }
+out:
+    buffer_fini(&input);
+    return rc;
 }
 
 /* ---- copying a pipe -------------------------------------------------------------------------- */
@@ -178,15 +182,14 @@ static int move_to_disk(int *fd, struct ms_err *err)
 static int spool(int fd, int *out, struct ms_err *err)
 {
     off_t size_bytes = 0;
-    int rc;
 
     *out = memfd_create("import", MFD_CLOEXEC);
     if (*out < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a temporary copy of the input");
     }
-    rc = copy(fd, *out, &size_bytes, SPOOL_MEMORY_BYTES, err);
-    if (rc != MS_OK || size_bytes < SPOOL_MEMORY_BYTES) {
-        return rc;
+    MS_TRY(copy(fd, *out, &size_bytes, SPOOL_MEMORY_BYTES, err));
+    if (size_bytes < SPOOL_MEMORY_BYTES) {
+        return MS_OK;
     }
     MS_TRY(move_to_disk(out, err));
     return copy(fd, *out, &size_bytes, INT64_MAX, err);
@@ -199,11 +202,12 @@ static int check_file(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct import import = {.ctx = ctx};
     const off_t start = lseek(fd, 0, SEEK_CUR);
-    const int rc = import_lines(&import, fd, err);
 
-    return rc == MS_OK && lseek(fd, start, SEEK_SET) < 0
-               ? ms_err_set(err, MS_EIO, errno, "cannot read the input again")
-               : rc;
+    MS_TRY(import_lines(&import, fd, err));
+    if (lseek(fd, start, SEEK_SET) < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot read the input again");
+    }
+    return MS_OK;
 }
 
 static int write_all(struct command_context *ctx, int fd, struct ms_err *err)
@@ -225,25 +229,34 @@ static int write_all(struct command_context *ctx, int fd, struct ms_err *err)
     return MS_OK;
 }
 
+/* Checks all input. Copies it to *copy_fd, which the caller closes, unless it is a regular file. */
+static int check_input(struct command_context *ctx, int fd, int *copy_fd, struct ms_err *err)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) {
+        return check_file(ctx, fd, err);
+    }
+    MS_TRY(spool(fd, copy_fd, err));
+    return check_file(ctx, *copy_fd, err);
+}
+
 static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct ms_err why;
-    struct stat st;
     int copy_fd = -1;
-    int rc = MS_OK;
+    int rc;
 
     if (!is_checked(ctx)) {
         return write_all(ctx, fd, err);
     }
-    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
-        rc = spool(fd, &copy_fd, &why);
-        fd = copy_fd;
+    rc = check_input(ctx, fd, &copy_fd, &why);
+    if (rc != MS_OK) {
+        (void)ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
+        goto out;
     }
-    if (rc == MS_OK) {
-        rc = check_file(ctx, fd, &why);
-    }
-    rc = rc == MS_OK ? write_all(ctx, fd, err)
-                     : ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
+    rc = write_all(ctx, copy_fd >= 0 ? copy_fd : fd, err);
+out:
     ms_file_close(copy_fd);
     return rc;
 }

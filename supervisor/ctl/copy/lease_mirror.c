@@ -38,13 +38,11 @@ static int renew(struct lease_mirror *leases, uint64_t id, struct ms_err *err)
 
 int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
 {
-    int rc = MS_OK;
-
     if (!client_has_passed(leases->next_due)) {
         return MS_OK;
     }
     leases->next_due = CLIENT_NEVER;
-    for (void *at = json_object_iter(leases->due); rc == MS_OK && at != NULL;) {
+    for (void *at = json_object_iter(leases->due); at != NULL;) {
         const struct ms_instant due = {
             .ns = (uint64_t)json_integer_value(json_object_iter_value(at))};
         uint64_t id;
@@ -52,12 +50,12 @@ int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
         memcpy(&id, json_object_iter_key(at), sizeof(id));
         at = json_object_iter_next(leases->due, at);
         if (client_has_passed(due)) {
-            rc = renew(leases, id, err);
+            MS_TRY(renew(leases, id, err));
         } else {
             leases->next_due = client_earlier(leases->next_due, due);
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 void lease_mirror_fini(struct lease_mirror *leases)

@@ -136,7 +136,9 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
     uint64_t ttls_s[MS_IMPORT_ITEMS_MAX];
     size_t grant_count = 0;
 
-    MS_TRY(count > 0 ? read_ttls(leases, ids, count, ttls_s, err) : MS_OK);
+    if (count > 0) {
+        MS_TRY(read_ttls(leases, ids, count, ttls_s, err));
+    }
     for (size_t i = 0; i < count; i++) {
         const struct lease *lease = find(leases, ids[i]);
 
@@ -155,12 +157,15 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
     const struct copy_source target = {.client = leases->sink->client};
     uint64_t *ids = NULL;
     size_t count = 0;
-    int rc = copy_source_list_leases(&target, &ids, &count, err);
+    int rc;
 
     copy_leases_fini(leases);
-    for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, false, err);
+    MS_TRY_GOTO(out, copy_source_list_leases(&target, &ids, &count, err));
+    for (size_t i = 0; i < count; i++) {
+        MS_TRY_GOTO(out,
+                    remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, false, err));
     }
+out:
     free(ids);
     return rc;
 }
@@ -249,14 +254,15 @@ int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, stru
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     ms_hash_table_each(&leases->table, select_if_ended, &ended);
-    rc = copy_sink_write_leases(leases->sink, ended.items, ended.count, err);
-    for (size_t i = 0; rc == MS_OK && i < ended.count; i++) {
+    MS_TRY_GOTO(out, copy_sink_write_leases(leases->sink, ended.items, ended.count, err));
+    for (size_t i = 0; i < ended.count; i++) {
         struct lease *lease = find(leases, (uint64_t)ended.items[i].id);
 
         ms_hash_table_remove(&leases->table, &lease->node.link);
         leases->ended_count--;
         free(lease);
     }
+out:
     free(ended.items);
     return rc;
 }
@@ -327,25 +333,22 @@ int copy_leases_sync(struct copy_leases *leases, struct ms_err *err)
     struct page now = {.revision = 0};
     uint64_t *ids = NULL;
     size_t count = 0;
-    int rc = copy_source_list_leases(leases->source, &ids, &count, err);
+    int rc;
 
     leases->round++;
-    if (rc == MS_OK) {
-        count = note_listed(leases, ids, count);
+    MS_TRY(copy_source_list_leases(leases->source, &ids, &count, err));
+    count = note_listed(leases, ids, count);
+    for (size_t done = 0; done < count; done += MS_IMPORT_ITEMS_MAX) {
+        MS_TRY_GOTO(out,
+                    grant(leases, ids + done, MIN(count - done, MS_IMPORT_ITEMS_MAX), false, err));
     }
-    for (size_t done = 0; rc == MS_OK && done < count; done += MS_IMPORT_ITEMS_MAX) {
-        rc = grant(leases, ids + done, MIN(count - done, MS_IMPORT_ITEMS_MAX), false, err);
-    }
-    free(ids);
     /*
      * Record the source's current revision in each lease that has just ended. At that revision, the
      * lease's keys no longer exist in the source.
      */
-    if (rc == MS_OK) {
-        rc = copy_source_probe(leases->source, &now, err);
-    }
-    if (rc == MS_OK) {
-        ms_hash_table_each(&leases->table, note_if_ended, &(struct ending){leases, now.revision});
-    }
+    MS_TRY_GOTO(out, copy_source_probe(leases->source, &now, err));
+    ms_hash_table_each(&leases->table, note_if_ended, &(struct ending){leases, now.revision});
+out:
+    free(ids);
     return rc;
 }

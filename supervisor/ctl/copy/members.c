@@ -47,23 +47,24 @@ static int try_url(struct copy_members *members, const struct client *source, co
     const struct v3_status_response *status = NULL;
     struct copy_member *member;
     struct client client;
-    int rc = client_init_like(&client, source, url, err);
+    const struct copy_source endpoint = {.client = &client};
+    int rc;
 
+    MS_TRY_GOTO(discard, client_init_like(&client, source, url, err));
     client.not_after = ms_clock_add_ms(ms_clock_now(), is_thorough ? source->options.timeout_ms / 3
                                                                    : QUICK_RESPONSE_MS);
-    rc = rc == MS_OK ? copy_source_status(&(struct copy_source){.client = &client}, &status, err)
-                     : rc;
-    member = rc == MS_OK ? member_of(members, status->header->member_id) : NULL;
-    if (member != NULL) {
-        member->size_bytes = (uint64_t)status->db_size;
+    MS_TRY_GOTO(discard, copy_source_status(&endpoint, &status, err));
+    member = member_of(members, status->header->member_id);
+    if (member == NULL) {
+        goto discard;
     }
+    member->size_bytes = (uint64_t)status->db_size;
     /* A member that is cut off from the others reports its status, but lets reads time out. */
-    if (member != NULL && !member->is_learner && !is_thorough) {
-        rc = copy_source_probe(&(struct copy_source){.client = &client}, &(struct page){0}, err);
+    if (!member->is_learner && !is_thorough) {
+        MS_TRY_GOTO(discard, copy_source_probe(&endpoint, &(struct page){0}, err));
     }
-    if (rc != MS_OK || member == NULL || member->is_reached) {
-        client_fini(&client);
-        return rc == MS_EINTR ? rc : MS_OK;
+    if (member->is_reached) {
+        goto discard;
     }
     member->is_reached = true;
     message_fini(&client.response);
@@ -71,6 +72,9 @@ static int try_url(struct copy_members *members, const struct client *source, co
     member->client.member_id = member->id;
     member->client.not_after = CLIENT_NEVER;
     return MS_OK;
+discard:
+    client_fini(&client);
+    return rc == MS_EINTR ? rc : MS_OK;
 }
 
 /* Returns true if other members advertise the same URL, which then belongs to a load balancer. */
@@ -142,23 +146,28 @@ int copy_members_find(struct copy_members *members, struct client *source, bool 
     int rc = read_list(source, &response, err);
 
     copy_members_fini(members);
-    rc = rc == MS_OK ? add_members(members, response.fields, err) : rc;
-    for (size_t i = 0; rc == MS_OK && is_thorough && i < members->count; i++) {
-        rc = try_advertised(members, source, response.fields, i, err);
+    if (rc != MS_OK) {
+        goto out;
     }
-    for (size_t i = 0; rc == MS_OK && i < members->count; i++) {
+    MS_TRY_GOTO(out, add_members(members, response.fields, err));
+    for (size_t i = 0; is_thorough && i < members->count; i++) {
+        MS_TRY_GOTO(out, try_advertised(members, source, response.fields, i, err));
+    }
+    for (size_t i = 0; i < members->count; i++) {
         const struct copy_member *member = &members->at[i];
 
-        while (rc == MS_OK && !member->is_reached && endpoint < source->endpoint_count) {
-            rc = try_url(members, source, source->endpoints[endpoint++], is_thorough, err);
+        while (!member->is_reached && endpoint < source->endpoint_count) {
+            MS_TRY_GOTO(out,
+                        try_url(members, source, source->endpoints[endpoint++], is_thorough, err));
         }
-        if (rc == MS_OK && !member->is_reached && !member->is_learner) {
+        if (!member->is_reached && !member->is_learner) {
             copy_report(
                 findings, COPY_FORCIBLE,
                 "cannot read etcd's member \"%s\" (%s); start or remove it, and make --from name every member, not a load balancer",
                 member->name, member->peer_url);
         }
     }
+out:
     message_fini(&response);
     return rc;
 }
@@ -167,16 +176,20 @@ int copy_members_check_unchanged(const struct copy_members *members, struct clie
                                  struct ms_err *err)
 {
     struct message response = {0};
-    int rc = read_list(source, &response, err);
-    const struct v3_member_list_response *list = response.fields;
+    const struct v3_member_list_response *list;
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < list->members.count; i++) {
+    MS_TRY_GOTO(out, read_list(source, &response, err));
+    list = response.fields;
+    for (size_t i = 0; i < list->members.count; i++) {
         const struct copy_member *known = member_of(members, list->members.items[i].id);
 
         if (known == NULL || known->is_learner != list->members.items[i].is_learner) {
             rc = ms_err_set(err, MS_EBUSY, 0, "the source's members have changed");
+            goto out;
         }
     }
+out:
     message_fini(&response);
     return rc;
 }
@@ -226,30 +239,30 @@ static int read_hash(const struct copy_source *member, uint64_t *revision,
                      struct v3_hash_kv_response *out, struct ms_err *err)
 {
     struct page now;
-    int rc = copy_source_probe(member, &now, err);
 
-    if (rc == MS_OK && (*revision == 0 || *revision == now.revision)) {
-        rc = request_hash(member->client, 0, &now.revision, out, err);
+    MS_TRY(copy_source_probe(member, &now, err));
+    if (*revision == 0 || *revision == now.revision) {
+        MS_TRY(request_hash(member->client, 0, &now.revision, out, err));
     }
     *revision = *revision != 0 ? *revision : now.revision;
-    return rc == MS_OK && now.revision != *revision
-               ? request_hash(member->client, *revision, &now.revision, out, err)
-               : rc;
+    if (now.revision != *revision) {
+        return request_hash(member->client, *revision, &now.revision, out, err);
+    }
+    return MS_OK;
 }
 
 static int compare_hashes(const struct copy_source pair[2], struct ms_err *err)
 {
     struct v3_hash_kv_response hashes[2] = {0};
     uint64_t revision = 0;
-    int rc = read_hash(&pair[0], &revision, &hashes[0], err);
 
-    rc = rc == MS_OK ? read_hash(&pair[1], &revision, &hashes[1], err) : rc;
-    if (rc == MS_OK && hashes[0].compact_revision != hashes[1].compact_revision) {
+    MS_TRY(read_hash(&pair[0], &revision, &hashes[0], err));
+    MS_TRY(read_hash(&pair[1], &revision, &hashes[1], err));
+    if (hashes[0].compact_revision != hashes[1].compact_revision) {
         return ms_err_set(err, MS_ECOMPACTED, 0, "their histories begin at different revisions");
     }
-    return rc == MS_OK && hashes[0].hash != hashes[1].hash
-               ? ms_err_set(err, MS_ECORRUPT, 0, "keys or history")
-               : rc;
+    return hashes[0].hash != hashes[1].hash ? ms_err_set(err, MS_ECORRUPT, 0, "keys or history")
+                                            : MS_OK;
 }
 
 struct lease_list {
@@ -266,17 +279,20 @@ static bool has_lease(const struct lease_list *list, uint64_t id)
 static int compare_leases(const struct copy_source pair[2], struct ms_err *err)
 {
     struct lease_list lists[4] = {0};
-    int rc = MS_OK;
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < 4; i++) {
-        rc = copy_source_list_leases(&pair[i % 2], &lists[i].ids, &lists[i].count, err);
-        for (size_t j = 0; rc == MS_OK && i >= 2 && j < lists[i].count; j++) {
+    for (size_t i = 0; i < 4; i++) {
+        MS_TRY_GOTO(out,
+                    copy_source_list_leases(&pair[i % 2], &lists[i].ids, &lists[i].count, err));
+        for (size_t j = 0; i >= 2 && j < lists[i].count; j++) {
             if (has_lease(&lists[i - 2], lists[i].ids[j]) &&
                 !has_lease(&lists[i - 1], lists[i].ids[j])) {
                 rc = ms_err_set(err, MS_ECORRUPT, 0, "leases");
+                goto out;
             }
         }
     }
+out:
     for (size_t i = 0; i < 4; i++) {
         free(lists[i].ids);
     }
@@ -293,10 +309,13 @@ static int compare_users(const struct copy_source pair[2], bool is_thorough, str
 {
     struct ms_auth states[2] = {0};
     size_t count = 0;
-    int rc = is_thorough ? MS_OK : copy_source_count_names(&pair[0], &count, err);
+    int rc;
 
-    if (rc != MS_OK || count > QUICK_NAMES_MAX) {
-        return rc;
+    if (!is_thorough) {
+        MS_TRY(copy_source_count_names(&pair[0], &count, err));
+    }
+    if (count > QUICK_NAMES_MAX) {
+        return MS_OK;
     }
     MS_TRY_GOTO(out, copy_auth_list(pair[0].client, &states[0], err));
     MS_TRY_GOTO(out, copy_auth_list(pair[1].client, &states[1], err));
@@ -307,29 +326,34 @@ out:
     return rc;
 }
 
+static int compare_once(const struct copy_source pair[2], bool hashes, bool is_thorough,
+                        struct ms_err *err)
+{
+    MS_TRY(compare_revisions(pair, err));
+    MS_TRY(compare_leases(pair, err));
+    MS_TRY(compare_users(pair, is_thorough, err));
+    return hashes ? compare_hashes(pair, err) : MS_OK;
+}
+
 static int compare_pair(const struct copy_source pair[2], uint64_t size_bytes, bool is_thorough,
                         struct copy_activity *activity, struct ms_err *err)
 {
     const bool hashes = size_bytes <= HASH_BYTES_MAX;
+    int rc;
 
-    for (unsigned attempts = 1;; attempts++) {
-        int rc = compare_revisions(pair, err);
-
-        rc = rc == MS_OK ? compare_leases(pair, err) : rc;
-        rc = rc == MS_OK ? compare_users(pair, is_thorough, err) : rc;
-        rc = rc == MS_OK && hashes ? compare_hashes(pair, err) : rc;
-        if (rc == MS_OK && !hashes && is_thorough) {
-            rc = copy_verifier_compare_members(pair, activity, err);
-            return rc == MS_ECORRUPT ? ms_err_set(err, rc, 0, "keys") : rc;
-        }
+    for (unsigned attempts = 1; (rc = compare_once(pair, hashes, is_thorough, err)) != MS_OK;
+         attempts++) {
         if ((rc != MS_ECORRUPT && rc != MS_ECOMPACTED) || attempts == ATTEMPTS_MAX) {
             return rc;
         }
-        rc = client_pause(pair[0].client, ms_clock_add_ms(ms_clock_now(), ATTEMPT_PAUSE_MS), err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(
+            client_pause(pair[0].client, ms_clock_add_ms(ms_clock_now(), ATTEMPT_PAUSE_MS), err));
     }
+    if (hashes || !is_thorough) {
+        return MS_OK;
+    }
+    rc = copy_verifier_compare_members(pair, activity, err);
+    return rc == MS_ECORRUPT ? ms_err_set(err, rc, 0, "keys") : rc;
 }
 
 int copy_members_compare(struct copy_members *members, bool is_thorough, uint64_t bytes_per_s,

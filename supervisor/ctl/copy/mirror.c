@@ -24,25 +24,30 @@ out:
 int ctl_migrate(struct command_context *ctx, struct ms_err *err)
 {
     struct follower follower;
-    int rc = follower_init(&follower, ctx, err);
+    int rc;
 
+    MS_TRY_GOTO(out, follower_init(&follower, ctx, err));
     /* An outage at the start is probably a wrong address, which a mirror would retry forever. */
-    if (rc == MS_OK && (client_find_node(&ctx->client, err) == MS_EUNAVAILABLE ||
-                        client_find_node(&follower.source.client, err) == MS_EUNAVAILABLE)) {
+    if (client_find_node(&ctx->client, err) == MS_EUNAVAILABLE ||
+        client_find_node(&follower.source.client, err) == MS_EUNAVAILABLE) {
         rc = MS_EUNAVAILABLE;
+        goto out;
     }
-    if (rc == MS_OK && !arguments_has(ctx->arguments, OPTION_ONCE)) {
+    if (!arguments_has(ctx->arguments, OPTION_ONCE)) {
         rc = follower_run(&follower, false, err);
-        if (rc == MS_OK && strcmp(follower.state, "following") != 0) {
-            rc = ms_err_set(err, MS_EINTR, 0, "interrupted; run the command again to continue");
-        }
         (void)ctl_signals_read(ctx->client.interrupt_fd);
+        if (rc != MS_OK) {
+            goto out;
+        }
+        if (strcmp(follower.state, "following") != 0) {
+            rc = ms_err_set(err, MS_EINTR, 0, "interrupted; run the command again to continue");
+            goto out;
+        }
     }
-    rc = rc == MS_OK ? follower_run(&follower, true, err) : rc;
-    if (rc == MS_OK) {
-        follower_set_state(&follower, "verified");
-        rc = ctl_mirror_promote(ctx, err);
-    }
+    MS_TRY_GOTO(out, follower_run(&follower, true, err));
+    follower_set_state(&follower, "verified");
+    rc = ctl_mirror_promote(ctx, err);
+out:
     follower_fini(&follower);
     return rc;
 }

@@ -194,10 +194,11 @@ void copy_preflight_inspect(const struct client *source, const struct copy_membe
     struct inspection inspection = {.reported = json_object(), .findings = findings};
     struct etcd_settings *settings = malloc(sizeof(*settings));
     struct ms_err err;
-    const int rc = settings != NULL ? etcd_http_init(&inspection.http, source, &err)
-                                    : ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
+    const bool has_http =
+        (settings != NULL ? etcd_http_init(&inspection.http, source, &err)
+                          : ms_err_set(&err, MS_ENOMEM, 0, "out of memory")) == MS_OK;
 
-    if (rc != MS_OK) {
+    if (!has_http) {
         add_finding(&inspection, true, "cannot check the source's flags and v2 keys: %s", err.text);
     }
     if (client_invoke(target, CLIENT_LOCAL, V3_CALL_CLUSTER_STATUS,
@@ -206,7 +207,7 @@ void copy_preflight_inspect(const struct client *source, const struct copy_membe
     } else {
         add_finding(&inspection, false, "cannot read the target's options: %s", err.text);
     }
-    for (size_t i = 0; rc == MS_OK && i < members->count; i++) {
+    for (size_t i = 0; has_http && i < members->count; i++) {
         if (members->at[i].is_reached) {
             check_endpoint(&inspection, members->at[i].client.endpoints[0], settings);
         }

@@ -29,9 +29,7 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
             err, MS_EBUSY, 0,
             "cannot promote the cluster: another one has taken over from it; abort that takeover, or use --force if the other cluster is lost");
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     if (standby.state.role != MS_STANDBY_PROMOTED) {
         return ms_err_set(err, MS_EINVAL, 0, "cannot promote %s: the cluster is not a standby",
                           ctx->client.endpoints[ctx->client.current]);
@@ -67,15 +65,13 @@ static int read_source_id(struct command_context *ctx, uint64_t *source_id, stru
     struct copy_source_login login = {.client.channel = NULL};
     const struct copy_source source = {.client = &login.client};
     struct copier copier;
-    int rc = copy_source_login_init(&login, ctx->arguments, err);
+    int rc;
 
     copier_init(&copier, &source, &ctx->client);
-    if (rc == MS_OK) {
-        rc = copy_attach_check_endpoints(&login.client, err);
-    }
-    if (rc == MS_OK) {
-        rc = copy_attach_identify_source(&copier, source_id, err);
-    }
+    MS_TRY_GOTO(out, copy_source_login_init(&login, ctx->arguments, err));
+    MS_TRY_GOTO(out, copy_attach_check_endpoints(&login.client, err));
+    rc = copy_attach_identify_source(&copier, source_id, err);
+out:
     copier_fini(&copier);
     client_fini(&login.client);
     return rc;
@@ -89,10 +85,11 @@ int ctl_mirror_demote(struct command_context *ctx, struct ms_err *err)
 
     MS_TRY(copy_standby_new_id(&request.mirror.position.mirror_id, err));
     MS_TRY(copy_attach_check_endpoints(&ctx->client, err));
-    MS_TRY(
-        arguments_has(ctx->arguments, OPTION_FROM)
-            ? read_source_id(ctx, source_id, err)
-            : arguments_forbid(ctx->arguments, OPTIONS_SOURCE, "a demotion without --from", err));
+    if (arguments_has(ctx->arguments, OPTION_FROM)) {
+        MS_TRY(read_source_id(ctx, source_id, err));
+    } else {
+        MS_TRY(arguments_forbid(ctx->arguments, OPTIONS_SOURCE, "a demotion without --from", err));
+    }
     MS_TRY(copy_standby_call(&ctx->client, &request, &standby, err));
     output_fields(&ctx->output, json_pack("{ss so so}", "state", "demoted", "revision",
                                           message_number(standby.revision), "source_cluster_id",

@@ -43,10 +43,10 @@ int readiness_check_target(struct client *target, uint64_t added_bytes,
                            struct copy_findings *findings, struct ms_err *err)
 {
     const struct v3_status_response *status = NULL;
-    int rc = copy_source_status(&(struct copy_source){.client = target}, &status, err);
 
+    MS_TRY(copy_source_status(&(struct copy_source){.client = target}, &status, err));
     /* A standby ignores its quota, which applies again after the promotion. */
-    if (rc == MS_OK && status->db_size_quota > 0 &&
+    if (status->db_size_quota > 0 &&
         (uint64_t)status->db_size + added_bytes >= (uint64_t)status->db_size_quota) {
         copy_report(findings, COPY_BLOCKER,
                     "the target would reject writes, because %" PRIu64
@@ -54,16 +54,17 @@ int readiness_check_target(struct client *target, uint64_t added_bytes,
                     (uint64_t)status->db_size + added_bytes);
     }
     /* The other members take an election timeout to notice that one has failed. */
-    for (size_t i = 0; rc == MS_OK && i < target->endpoint_count; i++) {
+    for (size_t i = 0; i < target->endpoint_count; i++) {
         uint64_t id;
+        const int rc = copy_attach_read_cluster_id(target, i, &id, err);
 
-        rc = copy_attach_read_cluster_id(target, i, &id, err);
         if (rc == MS_EUNAVAILABLE) {
             copy_report(findings, COPY_FORCIBLE, "a member of the target is down: %s", err->text);
             return MS_OK;
         }
+        MS_TRY(rc);
     }
-    return rc == MS_OK ? check_health(target, findings, err) : rc;
+    return check_health(target, findings, err);
 }
 
 static int check_etcd(const struct copier *copier, struct copy_activity *activity,
@@ -101,25 +102,25 @@ static int check_data(struct follower *follower, const struct copy_standby *stan
     const bool is_seeded =
         standby->state.role == MS_STANDBY_ACTIVE &&
         (standby->state.position.flags & (MS_STANDBY_COPYING_KEYS | MS_STANDBY_DEMOTED)) == 0;
-    int rc = copy_attach_check_log(&follower->attachment, err);
+    const int rc = copy_attach_check_log(&follower->attachment, err);
 
     if (is_dry_run && !is_seeded) {
         copy_report(
             findings, COPY_WARNING,
             "the target has no copy yet; run the mirror first, to see that the data fits its memory and disk");
     }
-    rc = rc == MS_OK ? copy_users_try(&follower->users, findings, err) : rc;
-    if (rc == MS_OK && is_seeded && is_dry_run) {
-        rc = compare_keys(follower, err);
+    MS_TRY(rc);
+    MS_TRY(copy_users_try(&follower->users, findings, err));
+    if (is_seeded && is_dry_run) {
+        MS_TRY(compare_keys(follower, err));
     }
-    if (rc == MS_OK && is_seeded) {
-        rc = copier_read_floor(copier, copier->sink.client, err);
+    if (is_seeded) {
+        MS_TRY(copier_read_floor(copier, copier->sink.client, err));
     }
-    if (rc == MS_OK && (is_seeded || is_dry_run)) {
-        rc = copy_seed_try(copier, standby->revision, is_seeded, &follower->activity, err);
+    if (is_seeded || is_dry_run) {
+        MS_TRY(copy_seed_try(copier, standby->revision, is_seeded, &follower->activity, err));
     }
-    rc = rc == MS_OK ? copy_verifier_check_floor(copier, findings, err) : rc;
-    return rc == MS_ECORRUPT ? copy_attach_explain_difference(err) : rc;
+    return copy_verifier_check_floor(copier, findings, err);
 }
 
 int readiness_check(struct follower *follower, struct fence *fence, bool is_dry_run,
@@ -128,29 +129,30 @@ int readiness_check(struct follower *follower, struct fence *fence, bool is_dry_
     struct copy_sink *sink = &follower->copier.sink;
     struct copy_trial trial = {0};
     struct copy_standby standby;
-    int rc = copy_attach_check(&follower->attachment, &standby, err);
 
-    rc = rc == MS_OK ? fence_read(fence, err) : rc;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(copy_attach_check(&follower->attachment, &standby, err));
+    MS_TRY(fence_read(fence, err));
     if (fence->obstacle != NULL || fence->is_raised) {
         copy_report(findings, COPY_BLOCKER, "%s",
                     fence->obstacle != NULL
                         ? fence->obstacle
                         : "the source has a fence of an earlier takeover; lift it with --abort");
     }
-    rc = fence->is_etcd ? check_etcd(&follower->copier, &follower->activity, findings, err) : MS_OK;
+    if (fence->is_etcd) {
+        MS_TRY(check_etcd(&follower->copier, &follower->activity, findings, err));
+    }
     sink->position = standby.state.position;
     if ((sink->position.flags & MS_STANDBY_SUPERSEDED) != 0) {
         sink->position.revision = standby.revision; /* As attaching would. */
     }
     follower->attachment.revision = standby.revision;
-    sink->trial = &trial;
-    if (rc == MS_OK && findings->severity != COPY_BLOCKER) {
+    if (findings->severity != COPY_BLOCKER) {
+        int rc;
+
+        sink->trial = &trial;
         rc = check_data(follower, &standby, is_dry_run, findings, err);
+        sink->trial = NULL;
+        MS_TRY(rc == MS_ECORRUPT ? copy_attach_explain_difference(err) : rc);
     }
-    sink->trial = NULL;
-    return rc == MS_OK ? readiness_check_target(sink->client, trial.added_bytes, findings, err)
-                       : rc;
+    return readiness_check_target(sink->client, trial.added_bytes, findings, err);
 }

@@ -29,27 +29,25 @@ struct seed {
 static int take(struct seed *seed, size_t len_bytes, struct bytes *out, struct ms_err *err)
 {
     bool is_at_end = false;
-    int rc = MS_OK;
 
     while (!is_at_end && buffer_peek(&seed->input).len_bytes < len_bytes) {
-        MS_TRY_GOTO(out, buffer_read(&seed->input, seed->snapshot.fd, &is_at_end, err));
+        MS_TRY(buffer_read(&seed->input, seed->snapshot.fd, &is_at_end, err));
     }
-out:
     *out = buffer_take(&seed->input, len_bytes);
     seed->activity->done += out->len_bytes;
-    return rc;
+    return MS_OK;
 }
 
 static int next_item(struct seed *seed, struct ms_err *err)
 {
     struct ms_offline_change item = {0};
     struct bytes bytes;
-    int rc = take(seed, sizeof(item), &bytes, err);
 
+    MS_TRY(take(seed, sizeof(item), &bytes, err));
     memcpy(&item, bytes.data, bytes.len_bytes);
-    rc = rc == MS_OK ? take(seed, (size_t)item.key_bytes + item.value_bytes, &bytes, err) : rc;
-    if (rc != MS_OK || bytes.len_bytes != (size_t)item.key_bytes + item.value_bytes) {
-        return rc != MS_OK ? rc : ms_err_set(err, MS_EIO, 0, "the temporary file is truncated");
+    MS_TRY(take(seed, (size_t)item.key_bytes + item.value_bytes, &bytes, err));
+    if (bytes.len_bytes != (size_t)item.key_bytes + item.value_bytes) {
+        return ms_err_set(err, MS_EIO, 0, "the temporary file is truncated");
     }
     seed->item = (struct record){.key = {bytes.data, item.key_bytes},
                                  .value = {bytes.data + item.key_bytes, item.value_bytes},
@@ -76,10 +74,12 @@ static int find_survivors(struct seed *seed, struct ms_err *err)
 {
     const struct record *item = &seed->item;
     size_t capacity = 0;
-    int rc;
 
-    while ((rc = next_item(seed, err)) == MS_OK && item->key.len_bytes > 0 &&
-           item->mod_revision <= seed->snapshot.compact_revision) {
+    for (;;) {
+        MS_TRY(next_item(seed, err));
+        if (item->key.len_bytes == 0 || item->mod_revision > seed->snapshot.compact_revision) {
+            break;
+        }
         if (item->is_deletion || item->create_revision > seed->revision) {
             continue;
         }
@@ -94,9 +94,10 @@ static int find_survivors(struct seed *seed, struct ms_err *err)
     }
     (void)buffer_take(&seed->input, buffer_peek(&seed->input).len_bytes);
     seed->activity->done = 0;
-    return rc == MS_OK && lseek(seed->snapshot.fd, 0, SEEK_SET) != 0
-               ? ms_err_set(err, MS_EIO, errno, "cannot rewind the temporary file")
-               : rc;
+    if (lseek(seed->snapshot.fd, 0, SEEK_SET) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot rewind the temporary file");
+    }
+    return MS_OK;
 }
 
 static bool is_survivor(const struct seed *seed, const struct record *record)
@@ -128,23 +129,44 @@ static int compare_old_keys(struct seed *seed, struct ms_err *err)
 
     query.request.keys_only = true;
     scan_init(&standby, seed->sink->client, query);
-    rc = scan_next(&standby, &found, err);
-    while (rc == MS_OK && (found != NULL || has_old_key(seed))) {
+    MS_TRY_GOTO(out, scan_next(&standby, &found, err));
+    while (found != NULL || has_old_key(seed)) {
         const int order = found == NULL       ? -1
                           : has_old_key(seed) ? bytes_compare(seed->item.key, found->key)
                                               : 1;
 
-        if (order > 0) {
-            rc = is_survivor(seed, found) ? MS_OK : delete_key(seed, found->key, err);
-        } else if (seed->item.mod_revision != 0 &&
-                   (order < 0 || found->mod_revision != seed->item.mod_revision)) {
-            rc = copy_sink_differs(seed->item.key, seed->revision, err);
+        if (order > 0 && !is_survivor(seed, found)) {
+            MS_TRY_GOTO(out, delete_key(seed, found->key, err));
         }
-        rc = rc == MS_OK && order <= 0 ? next_item(seed, err) : rc;
-        rc = rc == MS_OK && order >= 0 ? scan_next(&standby, &found, err) : rc;
+        if (order <= 0) {
+            if (seed->item.mod_revision != 0 &&
+                (order < 0 || found->mod_revision != seed->item.mod_revision)) {
+                rc = copy_sink_differs(seed->item.key, seed->revision, err);
+                goto out;
+            }
+            MS_TRY_GOTO(out, next_item(seed, err));
+        }
+        if (order >= 0) {
+            MS_TRY_GOTO(out, scan_next(&standby, &found, err));
+        }
     }
+out:
     scan_fini(&standby);
     return rc;
+}
+
+static int write_items(struct seed *seed, struct ms_err *err)
+{
+    struct copy_sink *sink = seed->sink;
+
+    while (seed->item.key.len_bytes > 0) {
+        if (copy_sink_is_full(sink) && seed->item.mod_revision != copy_sink_revision(sink)) {
+            MS_TRY(copy_sink_flush(sink, err));
+        }
+        MS_TRY(copy_sink_add(sink, &seed->item, err));
+        MS_TRY(next_item(seed, err));
+    }
+    return copy_sink_flush(sink, err);
 }
 
 static int write_changes(struct seed *seed, struct ms_err *err)
@@ -152,21 +174,14 @@ static int write_changes(struct seed *seed, struct ms_err *err)
     struct copy_sink *sink = seed->sink;
     /* Old values from before a demotion are never verified, and need not be the source's. */
     const bool has_own_history = sink->position.revision == 0 && seed->revision > 1;
-    int rc = MS_OK;
+    int rc;
 
     sink->compact_revision =
         MAX(sink->compact_revision,
             has_own_history ? seed->snapshot.revision : seed->snapshot.compact_revision);
     sink->position.flags |= MS_STANDBY_COPYING_KEYS;
     sink->position.verified_revision = 0;
-    while (rc == MS_OK && seed->item.key.len_bytes > 0) {
-        if (copy_sink_is_full(sink) && seed->item.mod_revision != copy_sink_revision(sink)) {
-            rc = copy_sink_flush(sink, err);
-        }
-        rc = rc == MS_OK ? copy_sink_add(sink, &seed->item, err) : rc;
-        rc = rc == MS_OK ? next_item(seed, err) : rc;
-    }
-    rc = rc == MS_OK ? copy_sink_flush(sink, err) : rc;
+    rc = write_items(seed, err);
     if (rc != MS_OK) {
         return rc == MS_ERANGE ? MS_EINVAL : rc; /* Another seed would fail in the same way. */
     }
@@ -178,14 +193,14 @@ static int write_changes(struct seed *seed, struct ms_err *err)
 static int open_seed(struct seed *seed, const struct copy_source *source, uint64_t base,
                      struct ms_err *err)
 {
-    const int rc = copy_source_extract(source, MS_OFFLINE_EXTRACT_SEED, base, seed->activity,
-                                       &seed->snapshot, err);
-
+    MS_TRY(copy_source_extract(source, MS_OFFLINE_EXTRACT_SEED, base, seed->activity,
+                               &seed->snapshot, err));
     seed->input.limit_bytes = MS_STANDBY_STAGED_BYTES_MAX;
-    return rc == MS_OK && seed->snapshot.revision < seed->revision
-               ? ms_err_set(err, MS_EUNAVAILABLE, 0, "the snapshot has only revision %" PRIu64,
-                            seed->snapshot.revision)
-               : rc;
+    if (seed->snapshot.revision < seed->revision) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "the snapshot has only revision %" PRIu64,
+                          seed->snapshot.revision);
+    }
+    return MS_OK;
 }
 
 static void begin_activity(const struct seed *seed, const char *what)
@@ -209,14 +224,18 @@ int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *ac
               struct ms_err *err)
 {
     struct seed seed = {&copier->sink, activity, .revision = revision};
-    int rc = open_seed(&seed, &copier->source, revision, err);
+    int rc;
 
-    rc = rc == MS_OK ? copier->before_write(copier->ctx, seed.snapshot.revision, err) : rc;
+    MS_TRY_GOTO(out, open_seed(&seed, &copier->source, revision, err));
+    MS_TRY_GOTO(out, copier->before_write(copier->ctx, seed.snapshot.revision, err));
     begin_activity(&seed, "writing");
-    rc = rc == MS_OK && revision > 1 ? find_survivors(&seed, err) : rc;
-    rc = rc == MS_OK ? next_item(&seed, err) : rc;
-    rc = rc == MS_OK ? compare_old_keys(&seed, err) : rc;
-    rc = rc == MS_OK ? write_changes(&seed, err) : rc;
+    if (revision > 1) {
+        MS_TRY_GOTO(out, find_survivors(&seed, err));
+    }
+    MS_TRY_GOTO(out, next_item(&seed, err));
+    MS_TRY_GOTO(out, compare_old_keys(&seed, err));
+    rc = write_changes(&seed, err);
+out:
     close_seed(&seed);
     return rc;
 }
@@ -237,24 +256,26 @@ static int compare_events(struct seed *seed, struct ms_err *err)
     struct copy_sink *sink = seed->sink;
     struct client_watcher watcher;
     const struct records *events = &watcher.changes;
-    int rc = skip_through(seed, sink->compact_revision, err);
+    int rc = MS_OK;
 
+    MS_TRY(skip_through(seed, sink->compact_revision, err));
     client_watcher_init(&watcher, sink->client, query_prefix(bytes_of("")),
                         sink->compact_revision + 1);
-    while (rc == MS_OK && has_old_key(seed)) {
-        rc = client_watcher_next(
-            &watcher, ms_clock_add_ms(ms_clock_now(), sink->client->options.timeout_ms), err);
-        for (size_t i = 0;
-             rc == MS_OK && i < events->count && events->at[i].mod_revision <= seed->revision;
-             i++) {
-            if (record_is_same(&events->at[i], &seed->item)) {
-                rc = next_item(seed, err);
-            } else {
+    while (has_old_key(seed)) {
+        MS_TRY_GOTO(
+            out,
+            client_watcher_next(
+                &watcher, ms_clock_add_ms(ms_clock_now(), sink->client->options.timeout_ms), err));
+        for (size_t i = 0; i < events->count && events->at[i].mod_revision <= seed->revision; i++) {
+            if (!record_is_same(&events->at[i], &seed->item)) {
                 watcher.compact_revision = MAX(seed->revision, events->at[i].mod_revision + 1);
                 rc = MS_ECOMPACTED;
+                goto out;
             }
+            MS_TRY_GOTO(out, next_item(seed, err));
         }
     }
+out:
     if (rc == MS_ECOMPACTED) {
         sink->compact_revision = MAX(watcher.compact_revision, sink->compact_revision + 1);
     }
@@ -267,16 +288,18 @@ int copy_seed_try(struct copier *copier, uint64_t revision, bool has_history,
 {
     struct copy_sink *sink = &copier->sink;
     struct seed seed = {sink, activity, .revision = revision};
-    int rc = open_seed(&seed, &copier->source,
-                       has_history ? MAX(sink->compact_revision, 1) : revision, err);
+    int rc;
 
+    MS_TRY_GOTO(out, open_seed(&seed, &copier->source,
+                               has_history ? MAX(sink->compact_revision, 1) : revision, err));
     begin_activity(&seed, "comparing");
     sink->compact_revision = MAX(sink->compact_revision, seed.snapshot.compact_revision);
-    rc = rc == MS_OK ? next_item(&seed, err) : rc;
-    while (rc == MS_OK && has_old_key(&seed)) {
-        rc = has_history ? compare_events(&seed, err) : next_item(&seed, err);
+    MS_TRY_GOTO(out, next_item(&seed, err));
+    while (has_old_key(&seed)) {
+        MS_TRY_GOTO(out, has_history ? compare_events(&seed, err) : next_item(&seed, err));
     }
-    rc = rc == MS_OK ? write_changes(&seed, err) : rc;
+    rc = write_changes(&seed, err);
+out:
     close_seed(&seed);
     return rc;
 }

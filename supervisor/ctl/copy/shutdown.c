@@ -158,20 +158,18 @@ int shutdown_init(struct shutdown *shutdown, const struct client *source, const 
                   struct ms_err *err)
 {
     char word[MS_CLIENT_URLS_BYTES];
-    int rc = MS_OK;
 
     shutdown->source = source;
     shutdown->witnesses = calloc(MS_STATUS_MEMBERS_MAX, sizeof(*shutdown->witnesses));
     if (shutdown->witnesses == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    while (rc == MS_OK && shutdown->witness_count < MS_STATUS_MEMBERS_MAX &&
-           next_word(&note, word)) {
+    while (shutdown->witness_count < MS_STATUS_MEMBERS_MAX && next_word(&note, word)) {
         if (strncmp(word, CLIENT_PREFIX, strlen(CLIENT_PREFIX)) == 0) {
             struct client *witness = &shutdown->witnesses[shutdown->witness_count++];
 
-            rc = client_init_like(witness, source, word + strlen(CLIENT_PREFIX), err);
-            if (rc == MS_OK && ask(witness, source->options.timeout_ms / 3) == MS_OK) {
+            MS_TRY(client_init_like(witness, source, word + strlen(CLIENT_PREFIX), err));
+            if (ask(witness, source->options.timeout_ms / 3) == MS_OK) {
                 append(shutdown->client_urls, "", witness->endpoints[0]);
             } else {
                 memcpy(shutdown->example, witness->endpoints[0], sizeof(shutdown->example));
@@ -181,7 +179,7 @@ int shutdown_init(struct shutdown *shutdown, const struct client *source, const 
             append(shutdown->peer_urls, "", word);
         }
     }
-    return rc == MS_OK ? check_interrupt(source, err) : rc;
+    return check_interrupt(source, err);
 }
 
 void shutdown_fini(struct shutdown *shutdown)

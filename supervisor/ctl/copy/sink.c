@@ -179,11 +179,11 @@ static int write_in_parts(struct copy_sink *sink, struct v3_key_value *kvs, size
 {
     struct v3_import_mirror mirror = {.part = 0};
     size_t keys_max = MS_IMPORT_ITEMS_MAX;
-    int rc = MS_OK;
 
-    for (size_t done = 0; rc == MS_OK && done < count;) {
+    for (size_t done = 0; done < count;) {
         const struct v3_import_request request = {
             .kvs = {kvs + done, count_fitting(kvs + done, MIN(keys_max, count - done))}};
+        int rc;
 
         mirror.action = done + request.kvs.count < count ? MS_MIRROR_STAGE : MS_MIRROR_WRITE;
         rc = send_request(sink, request, mirror, err);
@@ -192,10 +192,14 @@ static int write_in_parts(struct copy_sink *sink, struct v3_key_value *kvs, size
             mirror.part++;
         } else if (rc == MS_ERANGE) {
             keys_max = request.kvs.count / 2;
-            rc = keys_max > 0 ? MS_OK : reject_large_value(&kvs[done], err);
+            if (keys_max == 0) {
+                return reject_large_value(&kvs[done], err);
+            }
+        } else {
+            return rc;
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Writes the first revisions of `kvs`, and sets *written to the number of their changes. */
@@ -251,9 +255,10 @@ int copy_sink_flush(struct copy_sink *sink, struct ms_err *err)
     for (size_t i = 0; i < count; i++) {
         kvs[i] = key_value_of(&sink->pending.at[i]);
     }
-    for (size_t done = 0, written = 0; rc == MS_OK && done < count; done += written) {
-        rc = write_some(sink, kvs + done, count - done, &written, err);
+    for (size_t done = 0, written = 0; done < count; done += written) {
+        MS_TRY_GOTO(out, write_some(sink, kvs + done, count - done, &written, err));
     }
+out:
     if (rc == MS_EINVAL && (message_error_has(err, "invalid import request") ||
                             message_error_has(err, "too many operations"))) {
         rc = ms_err_set(err, MS_ERANGE, 0,
@@ -287,24 +292,24 @@ int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *lease
 {
     const struct v3_import_mirror mirror = {.action = MS_MIRROR_WRITE};
     size_t part = MS_IMPORT_ITEMS_MAX;
-    int rc = MS_OK;
 
     if (count > 0) {
         qsort(leases, count, sizeof(*leases), by_id);
     }
-    for (size_t done = 0; rc == MS_OK && done < count;) {
+    for (size_t done = 0; done < count;) {
         const struct v3_import_request request = {
             .leases = {.items = leases + done, .count = MIN(part, count - done)}};
+        const int rc = send_request(sink, request, mirror, err);
 
-        rc = send_request(sink, request, mirror, err);
         if (rc == MS_OK) {
             done += request.leases.count;
         } else if (rc == MS_ERANGE && request.leases.count > 1) {
             part = request.leases.count / 2;
-            rc = MS_OK;
+        } else {
+            return rc;
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 /* ---- users and roles ---- */

@@ -26,19 +26,19 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
                            struct ms_err *err)
 {
     const char *const *text = arguments->text;
-    const int rc = credentials_load(&login->credentials, arguments, CREDENTIALS_OF_SOURCE, err);
-    const struct client_options options = {
+    struct client_options options = {
         .endpoints = text[OPTION_FROM],
         .tls = {.cacert = text[OPTION_FROM_CACERT],
                 .cert = text[OPTION_FROM_CERT],
                 .key = text[OPTION_FROM_KEY]},
-        .user = login->credentials.is_set ? login->credentials.user : NULL,
         .password = login->credentials.password,
         .user_option = options_row(OPTION_FROM_USER)->flag,
         .timeout_ms = arguments->number[OPTION_TIMEOUT] * 1000,
     };
 
-    return rc == MS_OK ? client_init(&login->client, &options, err) : rc;
+    MS_TRY(credentials_load(&login->credentials, arguments, CREDENTIALS_OF_SOURCE, err));
+    options.user = login->credentials.is_set ? login->credentials.user : NULL;
+    return client_init(&login->client, &options, err);
 }
 
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
@@ -54,13 +54,10 @@ int copy_source_probe(const struct copy_source *source, struct page *out, struct
 int copy_source_status(const struct copy_source *source, const struct v3_status_response **out,
                        struct ms_err *err)
 {
-    const int rc = client_invoke(source->client, CLIENT_LOCAL, V3_CALL_STATUS,
-                                 &(struct v3_status_request){}, err);
-
+    MS_TRY(client_invoke(source->client, CLIENT_LOCAL, V3_CALL_STATUS,
+                         &(struct v3_status_request){}, err));
     *out = source->client->response.fields;
-    return rc == MS_OK && (*out)->header == NULL
-               ? ms_err_set(err, MS_EPROTO, 0, "a status has no header")
-               : rc;
+    return (*out)->header == NULL ? ms_err_set(err, MS_EPROTO, 0, "a status has no header") : MS_OK;
 }
 
 /*
@@ -78,26 +75,19 @@ int copy_source_check_distinct(const struct copy_source *source, struct client *
     uint64_t ttl_s = 0;
     struct page source_page;
     struct page target_page = {0};
-    int rc = copy_source_probe(source, &source_page, err);
 
-    if (rc == MS_OK) {
-        const struct copy_source other = {.client = target};
-
-        rc = copy_source_probe(&other, &target_page, err);
+    MS_TRY(copy_source_probe(source, &source_page, err));
+    MS_TRY(copy_source_probe(&(struct copy_source){.client = target}, &target_page, err));
+    if (source_page.cluster_id != target_page.cluster_id) {
+        return MS_OK;
     }
-    if (rc != MS_OK || source_page.cluster_id != target_page.cluster_id) {
-        return rc;
+    MS_TRY(client_lease_grant(&marker, target, err));
+    MS_TRY(client_lease_get_ttl(source->client, marker.id, &ttl_s, err));
+    MS_TRY(client_lease_revoke(&marker, target, err));
+    if (ttl_s != 0) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster");
     }
-    rc = client_lease_grant(&marker, target, err);
-    if (rc == MS_OK) {
-        rc = client_lease_get_ttl(source->client, marker.id, &ttl_s, err);
-    }
-    if (rc == MS_OK) {
-        rc = client_lease_revoke(&marker, target, err);
-    }
-    return rc == MS_OK && ttl_s != 0
-               ? ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster")
-               : rc;
+    return MS_OK;
 }
 
 int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,
@@ -308,16 +298,12 @@ static int save_snapshot(struct download *download, struct ms_err *err)
     struct client *client = download->source->client;
     unsigned attempts = 0;
     struct page now;
-    /* A download neither fails over nor logs in. */
-    int rc = copy_source_probe(download->source, &now, err);
+    int rc;
 
-    rc = rc == MS_OK
-             ? client_init_like(&download->member, client, client->endpoints[client->current], err)
-             : rc;
-    rc = rc == MS_OK ? check_size(download, err) : rc;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    /* A download neither fails over nor logs in. */
+    MS_TRY(copy_source_probe(download->source, &now, err));
+    MS_TRY(client_init_like(&download->member, client, client->endpoints[client->current], err));
+    MS_TRY(check_size(download, err));
     do {
         rc = client_download(&download->member, CLIENT_IDEMPOTENT, V3_CALL_SNAPSHOT,
                              &(struct v3_snapshot_request){}, save_part, download, err);
@@ -354,16 +340,15 @@ static int run_helper(struct download *download, struct ms_offline_request *requ
     struct ms_offline_response done = {0};
     struct offline helper;
     const char *rest;
-    int rc = offline_start(&helper, err);
+    int rc;
 
+    MS_TRY(offline_start(&helper, err));
     (void)snprintf(request->file, sizeof(request->file), "/proc/%d/fd/%d", (int)getpid(),
                    download->fd);
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s",
                    ms_file_temporary_dir());
-    if (rc == MS_OK) {
-        rc = offline_run(&helper, request, fd, &events, &done, err);
-        offline_stop(&helper);
-    }
+    rc = offline_run(&helper, request, fd, &events, &done, err);
+    offline_stop(&helper);
     /* The name of the temporary file means nothing to the user. */
     if (rc != MS_OK && (rest = strstr(err->text, request->file)) != NULL) {
         rest += strlen(request->file);
@@ -372,9 +357,27 @@ static int run_helper(struct download *download, struct ms_offline_request *requ
     }
     download->out->revision = done.revision;
     download->out->compact_revision = done.compact_revision;
-    return rc == MS_OK && lseek(fd, 0, SEEK_SET) != 0
-               ? ms_err_set(err, MS_EIO, errno, "cannot read the temporary file")
-               : rc;
+    MS_TRY(rc);
+    if (lseek(fd, 0, SEEK_SET) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot read the temporary file");
+    }
+    return MS_OK;
+}
+
+static int download_and_extract(struct download *download, struct ms_offline_request *request,
+                                struct ms_err *err)
+{
+    int rc;
+
+    MS_TRY(open_temporary_file(&download->fd, err));
+    download->out->fd = download->fd;
+    rc = save_snapshot(download, err);
+    client_fini(&download->member);
+    MS_TRY(rc);
+    if (request->work == MS_OFFLINE_EXTRACT_SEED) {
+        MS_TRY(open_temporary_file(&download->out->fd, err));
+    }
+    return run_helper(download, request, err);
 }
 
 int copy_source_extract(const struct copy_source *source, enum ms_offline_work work,
@@ -384,20 +387,18 @@ int copy_source_extract(const struct copy_source *source, enum ms_offline_work w
     struct ms_offline_request request = {.work = work, .target.revision = revision};
     struct download download = {source, activity, out, ms_clock_now(), .fd = -1};
     struct ms_err why;
-    int rc = open_temporary_file(&download.fd, &why);
+    int rc;
 
-    *out = (struct copy_extract){.fd = download.fd};
+    *out = (struct copy_extract){.fd = -1};
     *activity = (struct copy_activity){.what = "downloading"};
-    rc = rc == MS_OK ? save_snapshot(&download, &why) : rc;
-    client_fini(&download.member);
-    rc = rc == MS_OK && work == MS_OFFLINE_EXTRACT_SEED ? open_temporary_file(&out->fd, &why) : rc;
-    rc = rc == MS_OK ? run_helper(&download, &request, &why) : rc;
+    rc = download_and_extract(&download, &request, &why);
     if (out->fd != download.fd) {
         ms_file_close(download.fd);
     }
     activity->what = NULL;
     /* MS_ECORRUPT would mean that the standby differs from the source. */
-    return rc == MS_OK ? MS_OK
-                       : ms_err_set(err, rc == MS_ECORRUPT ? MS_EIO : rc, 0,
-                                    "cannot read a snapshot of the source: %s", why.text);
+    rc = rc == MS_ECORRUPT ? MS_EIO : rc;
+    return rc == MS_OK
+               ? MS_OK
+               : ms_err_set(err, rc, 0, "cannot read a snapshot of the source: %s", why.text);
 }

@@ -34,9 +34,7 @@ int copy_standby_call(struct client *client, const struct ms_import *request,
         return ms_err_set(err, rc, 0, "permission denied: the user of %s needs the root role",
                           client->endpoints[client->current]);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     response = client->response.fields;
     if (response->header == NULL ||
         !ms_standby_decode(response->standby.data, response->standby.len_bytes, &out->state)) {
@@ -75,16 +73,19 @@ int copy_standby_disarm(struct client *client, struct ms_err *err)
 {
     const struct v3_alarm_request get = {.action = V3_ALARM_GET, .alarm = V3_ALARM_NOSPACE};
     struct message response = {0};
-    int rc = client_read(client, V3_CALL_ALARM, &get, &response, err);
-    const struct v3_alarm_response *list = response.fields;
+    const struct v3_alarm_response *list;
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < list->alarms.count; i++) {
+    MS_TRY_GOTO(out, client_read(client, V3_CALL_ALARM, &get, &response, err));
+    list = response.fields;
+    for (size_t i = 0; i < list->alarms.count; i++) {
         const struct v3_alarm_request disarm = {.action = V3_ALARM_DEACTIVATE,
                                                 .member_id = list->alarms.items[i].member_id,
                                                 .alarm = list->alarms.items[i].alarm};
 
-        rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &disarm, err);
+        MS_TRY_GOTO(out, client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &disarm, err));
     }
+out:
     message_fini(&response);
     return rc;
 }

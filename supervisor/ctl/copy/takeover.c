@@ -31,7 +31,10 @@ static int give_back(struct takeover *takeover, struct ms_err *err)
             "warning: a request to fence the source had no response, and may still arrive; if the source rejects writes later, run the command with --abort again\n",
             stderr);
     }
-    if (rc == MS_OK && takeover->fence.is_etcd && !(takeover->is_abort && takeover->is_forced)) {
+    if (rc != MS_OK) {
+        goto fail;
+    }
+    if (takeover->fence.is_etcd && !(takeover->is_abort && takeover->is_forced)) {
         takeover->follower.copier.source.is_etcd = true;
         rc = copy_users_list_undo(&takeover->follower.users, err);
         if (rc != MS_OK) {
@@ -41,9 +44,10 @@ static int give_back(struct takeover *takeover, struct ms_err *err)
                 err);
         }
     }
-    rc = rc == MS_OK ? takeover_store_step(takeover, 0, err) : rc;
-    return rc == MS_OK ? fence_check_writable(&takeover->fence, err)
-                       : takeover_advise(rc, "repeat the abort", err);
+    MS_TRY_GOTO(fail, takeover_store_step(takeover, 0, err));
+    return fence_check_writable(&takeover->fence, err);
+fail:
+    return takeover_advise(rc, "repeat the abort", err);
 }
 
 /* Gives the clients their source back while the standby is not drained, even if it is down. */
@@ -103,7 +107,10 @@ static int abort_takeover(struct takeover *takeover, struct ms_err *err)
             "the cluster at --from does not have this takeover's fence; check that it is the source, and add --force if its fence was lifted by hand");
     }
     rc = revoke_drained(takeover, err);
-    return rc == MS_OK ? give_back(takeover, err) : takeover_advise(rc, "repeat the abort", err);
+    if (rc != MS_OK) {
+        return takeover_advise(rc, "repeat the abort", err);
+    }
+    return give_back(takeover, err);
 }
 
 /* ---- fencing ---- */
@@ -137,7 +144,7 @@ static int watch_members(struct takeover *takeover, char note[static MS_STANDBY_
                          struct ms_err *err)
 {
     struct client *source = takeover->fence.source;
-    int rc = copy_members_find(&takeover->members, source, true, &takeover->findings, err);
+    const int rc = copy_members_find(&takeover->members, source, true, &takeover->findings, err);
 
     /* An unread connection would delay a graceful shutdown. */
     for (size_t i = 0; i < takeover->members.count; i++) {
@@ -145,13 +152,14 @@ static int watch_members(struct takeover *takeover, char note[static MS_STANDBY_
             grpc_disconnect(takeover->members.at[i].client.channel);
         }
     }
-    rc = rc == MS_OK ? shutdown_describe(&takeover->members, note, err) : rc;
-    rc = rc == MS_OK ? shutdown_init(&takeover->shutdown, source, note, err) : rc;
-    if (rc == MS_OK && takeover->shutdown.missing_count > 0) {
+    MS_TRY(rc);
+    MS_TRY(shutdown_describe(&takeover->members, note, err));
+    MS_TRY(shutdown_init(&takeover->shutdown, source, note, err));
+    if (takeover->shutdown.missing_count > 0) {
         copy_report(&takeover->findings, COPY_FORCIBLE,
                     "a member of the source has stopped responding");
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Does all the work that needs no fence, and repeats the checks that it can have outdated. */
@@ -160,23 +168,44 @@ static int prepare(struct takeover *takeover, struct ms_err *err)
     struct follower *follower = &takeover->follower;
     struct copy_findings *findings = &takeover->findings;
     char note[MS_STANDBY_NOTE_BYTES_MAX + 1] = "";
-    int rc = follower_run(follower, true, err);
 
-    rc = rc == MS_OK ? copy_verifier_check_state(&follower->copier, findings, err) : rc;
-    rc = rc == MS_OK ? readiness_check_target(takeover->sink->client, 0, findings, err) : rc;
-    rc = rc == MS_OK && takeover->fence.is_etcd ? watch_members(takeover, note, err) : rc;
-    rc = rc == MS_OK ? follower_catch_up(follower, err) : rc;
-    if (rc == MS_OK && follower->users.difference != NULL) {
+    MS_TRY(follower_run(follower, true, err));
+    MS_TRY(copy_verifier_check_state(&follower->copier, findings, err));
+    MS_TRY(readiness_check_target(takeover->sink->client, 0, findings, err));
+    if (takeover->fence.is_etcd) {
+        MS_TRY(watch_members(takeover, note, err));
+    }
+    MS_TRY(follower_catch_up(follower, err));
+    if (follower->users.difference != NULL) {
         copy_report(findings, COPY_FORCIBLE, "%s", follower->users.difference);
     }
     memcpy(takeover->sink->position.note, note, sizeof(note));
-    return decide(takeover, rc, err);
+    return MS_OK;
+}
+
+static int drain_behind_fence(struct takeover *takeover, struct ms_err *err)
+{
+    struct follower *follower = &takeover->follower;
+    struct fence *fence = &takeover->fence;
+    const int rc = fence_raise(fence, err);
+
+    takeover_set_word(takeover, TAKEOVER_LOST, fence->has_lost_request);
+    MS_TRY(rc);
+    follower_set_state(follower, "fenced");
+    MS_TRY(follower_drain(follower, err));
+    if (fence->is_etcd) {
+        MS_TRY(copy_members_check_unchanged(&takeover->members, fence->source, err));
+    }
+    if (takeover->is_forced) {
+        return MS_OK;
+    }
+    return decide(takeover, copy_verifier_check_floor(&follower->copier, &takeover->findings, err),
+                  err);
 }
 
 static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
 {
     struct follower *follower = &takeover->follower;
-    struct fence *fence = &takeover->fence;
     int rc;
 
     follower_set_state(follower, "verified");
@@ -186,19 +215,7 @@ static int fence_and_drain(struct takeover *takeover, struct ms_err *err)
     if (rc != MS_OK) {
         return takeover_advise(rc, "run the command again, or with --abort", err);
     }
-    rc = fence_raise(fence, err);
-    takeover_set_word(takeover, TAKEOVER_LOST, fence->has_lost_request);
-    if (rc == MS_OK) {
-        follower_set_state(follower, "fenced");
-        rc = follower_drain(follower, err);
-    }
-    rc = rc == MS_OK && fence->is_etcd
-             ? copy_members_check_unchanged(&takeover->members, fence->source, err)
-             : rc;
-    if (rc == MS_OK && !takeover->is_forced) {
-        rc = decide(takeover,
-                    copy_verifier_check_floor(&follower->copier, &takeover->findings, err), err);
-    }
+    rc = drain_behind_fence(takeover, err);
     copier_fini(&follower->copier); /* Its watch would delay a graceful shutdown. */
     return rc == MS_OK ? MS_OK : roll_back(takeover, rc, err);
 }
@@ -236,32 +253,38 @@ static int check_old_source(const struct takeover *takeover, struct ms_err *err)
     return MS_OK;
 }
 
+static int finish(struct takeover *takeover, bool was_drained, struct ms_err *err)
+{
+    if (!was_drained) {
+        MS_TRY(takeover_store_step(takeover, MS_STANDBY_FENCING | MS_STANDBY_DRAINED, err));
+    }
+    if (takeover->standby.state.role == MS_STANDBY_PROMOTED) {
+        return MS_OK;
+    }
+    return takeover_stop_and_promote(takeover, err);
+}
+
 static int take_over(struct takeover *takeover, struct ms_err *err)
 {
     const struct ms_standby *state = &takeover->standby.state;
     const bool was_drained = (state->position.flags & MS_STANDBY_DRAINED) != 0;
-    int rc = MS_OK;
+    int rc;
 
     if (was_drained) {
-        rc = state->role == MS_STANDBY_PROMOTED ? check_old_source(takeover, err) : MS_OK;
+        if (state->role == MS_STANDBY_PROMOTED) {
+            MS_TRY(check_old_source(takeover, err));
+        }
         takeover->follower.synced_ms = state->synced_ms;
     } else {
         /* Starting over takes long, so the source must not stay fenced meanwhile. */
         if (state->role == MS_STANDBY_ACTIVE && (state->position.flags & MS_STANDBY_FENCING) != 0) {
-            rc = abort_takeover(takeover, err);
+            MS_TRY(abort_takeover(takeover, err));
         }
-        rc = rc == MS_OK ? check_readiness(takeover, false, err) : rc;
-        rc = rc == MS_OK ? prepare(takeover, err) : rc;
-        rc = rc == MS_OK ? fence_and_drain(takeover, err) : rc;
+        MS_TRY(check_readiness(takeover, false, err));
+        MS_TRY(decide(takeover, prepare(takeover, err), err));
+        MS_TRY(fence_and_drain(takeover, err));
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = was_drained ? MS_OK
-                     : takeover_store_step(takeover, MS_STANDBY_FENCING | MS_STANDBY_DRAINED, err);
-    rc = rc == MS_OK && state->role != MS_STANDBY_PROMOTED
-             ? takeover_stop_and_promote(takeover, err)
-             : rc;
+    rc = finish(takeover, was_drained, err);
     if (rc != MS_OK && (takeover->sink->position.flags & MS_STANDBY_DRAINED) == 0) {
         return roll_back(takeover, rc, err);
     }
@@ -322,15 +345,17 @@ int ctl_mirror_takeover(struct command_context *ctx, struct ms_err *err)
                                 .findings.prints = true,
                                 .is_abort = arguments_has(ctx->arguments, OPTION_ABORT),
                                 .is_forced = arguments_has(ctx->arguments, OPTION_FORCE)};
-    int rc = follower_init(&takeover.follower, ctx, err);
+    int rc;
 
-    if (rc == MS_OK && ctx->arguments->program != NULL &&
-        !child_can_run(ctx->arguments->program[0])) {
+    MS_TRY_GOTO(out, follower_init(&takeover.follower, ctx, err));
+    if (ctx->arguments->program != NULL && !child_can_run(ctx->arguments->program[0])) {
         rc = ms_err_set(err, MS_EUSAGE, 0, "the stop command %s is not an executable file",
                         ctx->arguments->program[0]);
+        goto out;
     }
     takeover.follower.is_takeover = takeover.follower.users.may_disable = true;
-    rc = rc == MS_OK ? run(&takeover, err) : rc;
+    rc = run(&takeover, err);
+out:
     copy_members_fini(&takeover.members);
     shutdown_fini(&takeover.shutdown);
     client_fini(&takeover.direct);

@@ -12,21 +12,32 @@
 /* After this time, someone may well have disarmed the fence and used the source again. */
 #define DRAINED_MS_MAX 600000
 
+/* Returns MS_EBUSY if the fence has not held. */
+static int inspect_fence(struct takeover *takeover, struct ms_err *err)
+{
+    struct fence *fence = &takeover->fence;
+    const int rc = fence_read(fence, err);
+
+    if (fence->is_etcd && (rc == MS_EPERM || rc == MS_EINVAL)) {
+        /* A rejected login is a sign of changed users too. */
+        return follower_check_unchanged(&takeover->follower, err);
+    }
+    MS_TRY(rc);
+    if (!fence->is_raised) {
+        return ms_err_set(err, MS_EBUSY, 0, "the source's fence has been lifted");
+    }
+    if (fence->is_etcd && fence->obstacle != NULL) {
+        /* etcd enforces only its latest alarm, and NOSPACE lets deletions through. */
+        return ms_err_set(err, MS_EBUSY, 0, "%s", fence->obstacle);
+    }
+    return fence->is_etcd ? follower_check_unchanged(&takeover->follower, err) : MS_OK;
+}
+
 /* Checks that the fence has held. If it has not, the standby is no longer drained. */
 static int check_fence(struct takeover *takeover, struct ms_err *err)
 {
-    struct fence *fence = &takeover->fence;
-    int rc = fence_read(fence, err);
+    const int rc = inspect_fence(takeover, err);
 
-    if (rc == MS_OK && !fence->is_raised) {
-        rc = ms_err_set(err, MS_EBUSY, 0, "the source's fence has been lifted");
-    } else if (rc == MS_OK && fence->is_etcd && fence->obstacle != NULL) {
-        /* etcd enforces only its latest alarm, and NOSPACE lets deletions through. */
-        rc = ms_err_set(err, MS_EBUSY, 0, "%s", fence->obstacle);
-    } else if (fence->is_etcd && (rc == MS_OK || rc == MS_EPERM || rc == MS_EINVAL)) {
-        /* A rejected login is a sign of changed users too. */
-        rc = follower_check_unchanged(&takeover->follower, err);
-    }
     if (rc == MS_EBUSY && takeover->has_program_run) {
         job_signal(&takeover->program, SIGKILL);
         (void)fputs(
@@ -58,16 +69,18 @@ static int survey(struct takeover *takeover, struct ms_err *err)
     struct shutdown *shutdown = &takeover->shutdown;
     /* A process that exits closes its port a moment before its connections. */
     const bool was_filtered = shutdown->state == SHUTDOWN_FILTERED;
-    const int rc = takeover->fence.is_etcd ? shutdown_survey(shutdown, err) : MS_OK;
 
+    if (takeover->fence.is_etcd) {
+        MS_TRY(shutdown_survey(shutdown, err));
+    }
     if (shutdown->state == SHUTDOWN_STOPPED && lacks_evidence(takeover)) {
         shutdown->state = SHUTDOWN_FILTERED;
-    } else if (rc == MS_OK && was_filtered && shutdown->state == SHUTDOWN_FILTERED &&
+    } else if (was_filtered && shutdown->state == SHUTDOWN_FILTERED &&
                !takeover_has_word(takeover, TAKEOVER_FILTERED)) {
         takeover_set_word(takeover, TAKEOVER_FILTERED, true);
         return copy_sink_store(takeover->sink, err);
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Checks the fence, and pauses. The members are stopping, so only a change is an error. */
@@ -142,27 +155,25 @@ static int run_until_stopped(struct takeover *takeover, struct ms_err *err)
     const uint64_t timeout_ms = takeover->fence.source->options.timeout_ms;
     const enum shutdown_state enough = takeover->is_forced ? SHUTDOWN_FILTERED : SHUTDOWN_STOPPED;
     struct ms_instant since = ms_clock_now();
-    int rc = start_program(takeover, err);
 
-    while (rc == MS_OK) {
+    MS_TRY(start_program(takeover, err));
+    for (;;) {
         const enum shutdown_state state = takeover->shutdown.state;
         const pid_t pid = takeover->program.child.pid;
 
-        rc = reap_program(takeover, err);
-        rc = rc == MS_OK ? survey(takeover, err) : rc;
-        if (rc != MS_OK ||
-            (takeover->program.child.pid == 0 && takeover->shutdown.state <= enough)) {
-            break;
+        MS_TRY(reap_program(takeover, err));
+        MS_TRY(survey(takeover, err));
+        if (takeover->program.child.pid == 0 && takeover->shutdown.state <= enough) {
+            return MS_OK;
         }
         if (state != takeover->shutdown.state || pid != takeover->program.child.pid) {
             since = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(since, timeout_ms))) {
             since = ms_clock_now();
-            rc = explain_wait(takeover, err);
+            MS_TRY(explain_wait(takeover, err));
         }
-        rc = rc == MS_OK ? guard_fence(takeover, err) : rc;
+        MS_TRY(guard_fence(takeover, err));
     }
-    return rc;
 }
 
 /* Checks the fence of an etcd before its stop command runs. */
@@ -170,44 +181,50 @@ static int check_etcd(struct takeover *takeover, struct ms_err *err)
 {
     struct shutdown *shutdown = &takeover->shutdown;
     struct client *source = takeover->fence.source;
-    int rc = shutdown->source == NULL
-                 ? shutdown_init(shutdown, source, takeover->sink->position.note, err)
-                 : MS_OK;
 
-    if (rc == MS_OK && shutdown->witness_count > shutdown->missing_count) {
+    if (shutdown->source == NULL) {
+        MS_TRY(shutdown_init(shutdown, source, takeover->sink->position.note, err));
+    }
+    if (shutdown->witness_count > shutdown->missing_count) {
         grpc_disconnect(source->channel);
-        rc = client_init_like(&takeover->direct, source, shutdown->client_urls, err);
+        MS_TRY(client_init_like(&takeover->direct, source, shutdown->client_urls, err));
         takeover->fence.source = takeover->follower.copier.source.client = &takeover->direct;
     }
-    rc = rc == MS_OK ? survey(takeover, err) : rc;
-    if (rc == MS_OK && shutdown->has_quorum) {
+    MS_TRY(survey(takeover, err));
+    if (shutdown->has_quorum) {
         return check_fence(takeover, err);
     }
-    return rc == MS_OK && !takeover->is_forced &&
-                   ms_clock_wall_ms() > takeover->follower.synced_ms + DRAINED_MS_MAX
-               ? ms_err_set(
-                     err, MS_EBUSY, 0,
-                     "the source is down, and was fenced long ago; start it, or add --force if nobody has disarmed its alarm since")
-               : rc;
+    if (!takeover->is_forced &&
+        ms_clock_wall_ms() > takeover->follower.synced_ms + DRAINED_MS_MAX) {
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "the source is down, and was fenced long ago; start it, or add --force if nobody has disarmed its alarm since");
+    }
+    return MS_OK;
+}
+
+static int supersede(struct takeover *takeover, struct ms_err *err)
+{
+    MS_TRY(check_fence(takeover, err));
+    return fence_supersede(&takeover->fence, err);
 }
 
 int takeover_stop_and_promote(struct takeover *takeover, struct ms_err *err)
 {
     const struct ms_import promotion = {
         .mirror = {.action = MS_MIRROR_TAKE_OVER, .epoch = takeover->sink->epoch}};
-    int rc;
 
     follower_set_state(&takeover->follower, "drained");
     takeover->fence.is_etcd = takeover_has_word(takeover, "://");
     if (takeover->fence.is_etcd) {
-        rc = check_etcd(takeover, err);
+        MS_TRY(check_etcd(takeover, err));
     } else {
-        rc = check_fence(takeover, err);
-        rc = rc == MS_OK ? fence_supersede(&takeover->fence, err) : rc;
-        rc = rc == MS_EUNAVAILABLE && takeover->is_forced ? MS_OK : rc;
+        const int rc = supersede(takeover, err);
+
+        if (rc != MS_OK && !(rc == MS_EUNAVAILABLE && takeover->is_forced)) {
+            return rc;
+        }
     }
-    rc = rc == MS_OK ? run_until_stopped(takeover, err) : rc;
-    return rc == MS_OK
-               ? copy_standby_call(takeover->sink->client, &promotion, &takeover->standby, err)
-               : rc;
+    MS_TRY(run_until_stopped(takeover, err));
+    return copy_standby_call(takeover->sink->client, &promotion, &takeover->standby, err);
 }

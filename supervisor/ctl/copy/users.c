@@ -43,18 +43,18 @@ static int poll_revision(const struct copy_source *source, struct revisions *out
 {
     uint64_t revision = 1; /* That of a new etcd, which has no users or roles either. */
     size_t count = 0;
-    /* This also makes the member catch up. */
-    const int rc = copy_source_count_names(source, &count, err);
-    const struct v3_response_header *header =
-        rc == MS_OK ? message_header(&source->client->response) : NULL;
 
+    /* This also makes the member catch up. */
+    MS_TRY(copy_source_count_names(source, &count, err));
     if (count > 0) {
+        const struct v3_response_header *header = message_header(&source->client->response);
+
         revision = header != NULL ? etcd_http_metric(source->client, header->member_id,
                                                      "etcd_debugging_auth_revision")
                                   : 0;
     }
     out->source = revision != 0 ? 2 * revision + out->source_has_auth : 0;
-    return rc;
+    return MS_OK;
 }
 
 /* With `polls`, also tries the slower way that etcd 3.4 needs. */
@@ -170,8 +170,9 @@ static int run_pass(struct pass *pass, struct ms_err *err)
     const struct copy_users *users = pass->users;
     struct client *target = users->sink->client;
     struct ms_auth found = {0};
-    int rc = copy_auth_list(target, &found, err);
+    int rc;
 
+    MS_TRY_GOTO(out, copy_auth_list(target, &found, err));
     if (target->options.user != NULL) {
         (void)snprintf(pass->login, sizeof(pass->login), "%s", target->options.user);
     } else {
@@ -182,10 +183,11 @@ static int run_pass(struct pass *pass, struct ms_err *err)
         pass->difference =
             "a password, role or permission of the source cannot be converted; the mirror's log or --dry-run names it";
     }
-    if (rc == MS_OK && users->wanted.is_enabled && !found.is_enabled) {
-        rc = check_login(pass, err);
+    if (users->wanted.is_enabled && !found.is_enabled) {
+        MS_TRY_GOTO(out, check_login(pass, err));
     }
-    rc = rc == MS_OK ? copy_auth_diff(&found, &users->wanted, write_change, pass, err) : rc;
+    rc = copy_auth_diff(&found, &users->wanted, write_change, pass, err);
+out:
     ms_auth_fini(&found);
     return rc;
 }
@@ -194,14 +196,16 @@ static int run_pass(struct pass *pass, struct ms_err *err)
 static int check_not_fenced(const struct copy_source *source, struct ms_err *err)
 {
     const struct v3_alarm_request get = {.action = V3_ALARM_GET, .alarm = V3_ALARM_CORRUPT};
-    const int rc = client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &get, err);
-    const struct v3_alarm_response *list = source->client->response.fields;
+    const struct v3_alarm_response *list;
 
-    return rc == MS_OK && list->alarms.count > 0
-               ? ms_err_set(
-                     err, MS_EBUSY, 0,
-                     "etcd has a CORRUPT alarm, under which any client can change its users and roles; disarm it, and check them before you start the mirror again")
-               : rc;
+    MS_TRY(client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_ALARM, &get, err));
+    list = source->client->response.fields;
+    if (list->alarms.count > 0) {
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "etcd has a CORRUPT alarm, under which any client can change its users and roles; disarm it, and check them before you start the mirror again");
+    }
+    return MS_OK;
 }
 
 static int copy(struct copy_users *users, struct revisions *now, struct ms_err *err)
@@ -242,19 +246,20 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
     const struct ms_instant began = ms_clock_now();
     const bool polls = client_has_passed(users->poll_at);
     struct revisions now = {0};
-    int rc = read_revisions(users, polls, &now, err);
 
-    if (rc == MS_OK && !is_current(users, &now, polls)) {
-        rc = copy(users, &now, err);
+    MS_TRY(read_revisions(users, polls, &now, err));
+    if (!is_current(users, &now, polls)) {
+        MS_TRY(copy(users, &now, err));
     }
-    if (rc == MS_OK && polls) {
+    if (polls) {
         users->poll_at = ms_clock_add_ms(
             ms_clock_now(),
             MAX(POLL_MS, POLL_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now())));
     }
-    return rc == MS_OK && now.source_has_auth && now.target % 2 == 0
-               ? ms_err_set(err, MS_EPEER, 0, "authentication was switched during the copy")
-               : rc;
+    if (now.source_has_auth && now.target % 2 == 0) {
+        return ms_err_set(err, MS_EPEER, 0, "authentication was switched during the copy");
+    }
+    return MS_OK;
 }
 
 /* ---- takeovers ---- */
@@ -302,16 +307,17 @@ int copy_users_check_unchanged(const struct copy_users *users, struct ms_err *er
 {
     const uint64_t copied = users->sink->position.auth_fingerprint & ~INEXACT;
     struct revisions now = {0};
-    int rc = read_revisions(users, true, &now, err);
+    const int rc = read_revisions(users, true, &now, err);
 
     if (rc == MS_OK && copied != 0 && now.source == 0) {
-        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot read the source's auth revision");
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot read the source's auth revision");
     }
-    return copy_users_is_locked_out(rc, err) ||
-                   (rc == MS_OK && copied != 0 && fingerprint_of(&now) != copied)
-               ? ms_err_set(err, MS_EBUSY, 0,
-                            "the source's users or roles have changed behind the fence")
-               : rc;
+    if (copy_users_is_locked_out(rc, err) ||
+        (rc == MS_OK && copied != 0 && fingerprint_of(&now) != copied)) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the source's users or roles have changed behind the fence");
+    }
+    return rc;
 }
 
 static int print_undo(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
@@ -337,20 +343,21 @@ int copy_users_list_undo(struct copy_users *users, struct ms_err *err)
     struct revisions now = {0};
     bool has_printed = false;
     bool is_exact;
-    int rc = read_target_revision(users, &now.target, err);
+    int rc;
 
-    if (rc != MS_OK || now.target % 2 == 0) {
-        return rc;
+    MS_TRY(read_target_revision(users, &now.target, err));
+    if (now.target % 2 == 0) {
+        return MS_OK;
     }
-    rc = read_revisions(users, true, &now, err);
-    if (rc != MS_OK ||
-        (now.source != 0 &&
-         fingerprint_of(&now) == (users->sink->position.auth_fingerprint & ~INEXACT))) {
-        return rc;
+    MS_TRY(read_revisions(users, true, &now, err));
+    if (now.source != 0 &&
+        fingerprint_of(&now) == (users->sink->position.auth_fingerprint & ~INEXACT)) {
+        return MS_OK;
     }
-    rc = read_wanted(users, now.source, err);
-    rc = rc == MS_OK ? copy_auth_download(&standby, users->activity, &copied, &is_exact, err) : rc;
-    rc = rc == MS_OK ? copy_auth_diff(&users->wanted, &copied, print_undo, &has_printed, err) : rc;
+    MS_TRY(read_wanted(users, now.source, err));
+    MS_TRY_GOTO(out, copy_auth_download(&standby, users->activity, &copied, &is_exact, err));
+    rc = copy_auth_diff(&users->wanted, &copied, print_undo, &has_printed, err);
+out:
     ms_auth_fini(&copied);
     return has_printed
                ? ms_err_set(err, MS_EBUSY, 0,

@@ -35,19 +35,22 @@ static int compare_page(struct scan *scan, struct client *other, bool may_skip,
     const struct bytes *difference;
     struct page page = {0};
     struct bytes first = {0};
-    int rc = bytes_copy(&first, query_first_key(&scan->query), err);
+    int rc;
 
-    rc = rc == MS_OK ? scan_next_page(scan, err) : rc;
+    MS_TRY(bytes_copy(&first, query_first_key(&scan->query), err));
+    MS_TRY_GOTO(out, scan_next_page(scan, err));
     range.request = (struct v3_range_request){
         .key = bytes_to_span(first),
         .range_end = bytes_to_span(scan->page.has_more ? scan->next_key : bytes_of("")),
         .revision = (int64_t)scan->revision,
         .limit = (int64_t)scan->page.records.count + 1};
-    rc = rc == MS_OK ? scan_page(other, range, &page, err) : rc;
-    if (rc == MS_OK &&
-        (difference = find_difference(&scan->page.records, &page.records, size_bytes)) != NULL) {
+    MS_TRY_GOTO(out, scan_page(other, range, &page, err));
+    difference = find_difference(&scan->page.records, &page.records, size_bytes);
+    if (difference != NULL) {
         rc = copy_sink_differs(*difference, scan->revision, err);
-    } else if (rc == MS_ECOMPACTED && may_skip) {
+    }
+out:
+    if (rc == MS_ECOMPACTED && may_skip) {
         rc = MS_OK; /* The standby is too far behind. A seed will replace these keys. */
     } else if (rc == MS_ECOMPACTED) {
         /* The source has just compacted this revision. Repeat the page at a later one. */
@@ -101,20 +104,20 @@ int copy_verifier_compare_members(const struct copy_source pair[2], struct copy_
 
     scan_init(&scan, pair[0].client, query_prefix(bytes_of("")));
     *activity = (struct copy_activity){.what = "comparing"};
-    while (rc == MS_OK && scan.page.has_more) {
+    while (scan.page.has_more) {
         const struct ms_instant began = ms_clock_now();
         uint64_t size_bytes = 0;
 
         scan.revision = 0;
-        rc = compare_page(&scan, pair[1].client, false, &size_bytes, err);
+        MS_TRY_GOTO(out, compare_page(&scan, pair[1].client, false, &size_bytes, err));
         activity->done += scan.page.records.count;
         activity->total = MAX(scan.total, activity->done);
-        if (rc == MS_OK) {
-            rc = client_pause(scan.client,
-                              ms_clock_add_ms(began, copy_source_cost_ms(&pair[0], size_bytes)),
-                              err);
-        }
+        MS_TRY_GOTO(out,
+                    client_pause(scan.client,
+                                 ms_clock_add_ms(began, copy_source_cost_ms(&pair[0], size_bytes)),
+                                 err));
     }
+out:
     *activity = (struct copy_activity){0};
     scan_fini(&scan);
     return rc;

@@ -42,6 +42,17 @@ static void print_error(const char *text)
     (void)fputc('\n', stderr);
 }
 
+/* Flushes the output. Returns the command's error in preference to that of the output. */
+static int end_output(struct command_context *ctx, int status, struct ms_err *err)
+{
+    progress_end(&ctx->progress);
+    if (status != MS_OK) {
+        (void)output_flush(&ctx->output, NULL);
+        return status;
+    }
+    return output_flush(&ctx->output, err);
+}
+
 int command_context_run(data_command_fn *command, const struct arguments *arguments)
 {
     const char *const *text = arguments->text;
@@ -62,20 +73,15 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
                                  ? OUTPUT_JSON
                                  : (enum output_format)arguments->number[OPTION_OUTPUT]);
     progress_begin(&ctx.progress);
-    if (rc == MS_OK) {
-        rc = credentials_load(&credentials, arguments, CREDENTIALS_OF_ENDPOINTS, &err);
+    if (rc != MS_OK) {
+        goto out;
     }
-    if (rc == MS_OK) {
-        options.user = credentials.is_set ? credentials.user : NULL;
-        rc = client_init(&ctx.client, &options, &err);
-    }
-    if (rc == MS_OK) {
-        rc = command(&ctx, &err);
-    }
-    progress_end(&ctx.progress);
-    if (output_flush(&ctx.output, rc == MS_OK ? &err : NULL) != MS_OK && rc == MS_OK) {
-        rc = MS_EIO;
-    }
+    MS_TRY_GOTO(out, credentials_load(&credentials, arguments, CREDENTIALS_OF_ENDPOINTS, &err));
+    options.user = credentials.is_set ? credentials.user : NULL;
+    MS_TRY_GOTO(out, client_init(&ctx.client, &options, &err));
+    rc = command(&ctx, &err);
+out:
+    rc = end_output(&ctx, rc, &err);
     client_fini(&ctx.client);
     if (rc == MS_OK) {
         return ctx.exit_status;

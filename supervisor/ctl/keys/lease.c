@@ -35,25 +35,22 @@ int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
 int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
 {
     struct client_lease lease = {0};
-    int rc = command_context_parse_lease(ctx->arguments->operands[0], &lease.id, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = client_lease_renew(&lease, &ctx->client, err);
-    }
-    if (rc == MS_OK) {
-        output_fields(&ctx->output, fields_of(&lease));
-        rc = output_flush(&ctx->output, err);
-    }
+    MS_TRY(command_context_parse_lease(ctx->arguments->operands[0], &lease.id, err));
+    MS_TRY(client_lease_renew(&lease, &ctx->client, err));
+    output_fields(&ctx->output, fields_of(&lease));
+    MS_TRY(output_flush(&ctx->output, err));
     if (arguments_has(ctx->arguments, OPTION_ONCE)) {
-        return rc;
+        return MS_OK;
     }
-    while (rc == MS_OK || (rc == MS_EUNAVAILABLE && !client_has_passed(lease.expires_at))) {
-        rc = client_pause(&ctx->client, lease.renew_at, err);
-        if (rc == MS_OK) {
-            rc = client_lease_renew(&lease, &ctx->client, err);
+    for (;;) {
+        MS_TRY(client_pause(&ctx->client, lease.renew_at, err));
+        rc = client_lease_renew(&lease, &ctx->client, err);
+        if (rc != MS_OK && (rc != MS_EUNAVAILABLE || client_has_passed(lease.expires_at))) {
+            return rc;
         }
     }
-    return rc;
 }
 
 static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, struct ms_err *err)
@@ -64,9 +61,7 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
     const struct v3_lease_time_to_live_response *response = ctx->client.response.fields;
     struct client_lease lease = {.id = id};
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     lease.ttl_s = (uint64_t)response->granted_ttl;
     if (lease.ttl_s == 0) {
         return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " not found", id);
@@ -97,15 +92,18 @@ int ctl_lease_show(struct command_context *ctx, struct ms_err *err)
 int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 {
     struct message response = {0};
-    int rc = client_read(&ctx->client, V3_CALL_LEASE_LEASES, &(struct v3_lease_leases_request){},
-                         &response, err);
-    const struct v3_lease_leases_response *list = response.fields;
+    const struct v3_lease_leases_response *list;
+    int rc;
 
-    for (size_t i = 0; rc == MS_OK && i < list->leases.count; i++) {
+    MS_TRY_GOTO(out, client_read(&ctx->client, V3_CALL_LEASE_LEASES,
+                                 &(struct v3_lease_leases_request){}, &response, err));
+    list = response.fields;
+    for (size_t i = 0; i < list->leases.count; i++) {
         rc = show_lease(ctx, (uint64_t)list->leases.items[i].id, false, err);
         /* MS_ENOENT is not an error here: the lease expired after the list of leases was read. */
-        rc = rc == MS_ENOENT ? MS_OK : rc;
+        MS_TRY_GOTO(out, rc == MS_ENOENT ? MS_OK : rc);
     }
+out:
     message_fini(&response);
     return rc;
 }

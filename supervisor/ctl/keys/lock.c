@@ -39,12 +39,17 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
         arguments_has(arguments, OPTION_WAIT)
             ? ms_clock_add_ms(ms_clock_now(), arguments->number[OPTION_WAIT] * 1000)
             : CLIENT_NEVER;
-    int rc = client_mutex_enqueue(mutex, bytes_of(arguments->operands[1]), err);
+    int rc;
 
-    while (rc == MS_OK && !mutex->is_holder) {
+    MS_TRY_GOTO(out, client_mutex_enqueue(mutex, bytes_of(arguments->operands[1]), err));
+    while (!mutex->is_holder) {
         rc = client_mutex_poll(mutex, until, err);
         progress_show(&ctx->progress, "waiting for the lock", 0, 0);
+        if (rc != MS_OK) {
+            break;
+        }
     }
+out:
     progress_end(&ctx->progress);
     return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is held by another client",
                                         arguments->operands[0])
@@ -58,13 +63,14 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
 static int hold_until(struct client_mutex *mutex, struct ms_instant until, int *number,
                       struct ms_err *err)
 {
-    int rc;
+    for (;;) {
+        const int rc = client_mutex_poll(mutex, until, err);
 
-    do {
-        rc = client_mutex_poll(mutex, until, err);
-    } while (rc == MS_OK);
-    *number = ctl_signals_read(mutex->client->interrupt_fd);
-    return rc == MS_EINTR || rc == MS_EAGAIN ? MS_OK : rc;
+        if (rc != MS_OK) {
+            *number = ctl_signals_read(mutex->client->interrupt_fd);
+            return rc == MS_EINTR || rc == MS_EAGAIN ? MS_OK : rc;
+        }
+    }
 }
 
 static int hold_without_program(struct command_context *ctx, struct client_mutex *mutex,
@@ -125,34 +131,33 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
         .new_process_group = isatty(STDIN_FILENO) != 1,
     };
     struct job job;
-    int rc = ctl_signals_extend(ctx->client.interrupt_fd, true, err);
+    int rc = MS_OK;
 
-    if (rc == MS_OK) {
-        rc = job_start(&job, &options, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    while (rc == MS_OK && !job_is_gone(&job)) {
+    MS_TRY(ctl_signals_extend(ctx->client.interrupt_fd, true, err));
+    MS_TRY(job_start(&job, &options, err));
+    while (!job_is_gone(&job)) {
         int number;
 
         rc = hold_until(mutex, job.child.pid != 0 ? CLIENT_NEVER : next_job_poll(), &number, err);
         if (rc != MS_OK) {
             stop_job(mutex, &job);
-        } else if (number != 0 && number != SIGCHLD) {
+            break;
+        }
+        if (number != 0 && number != SIGCHLD) {
             job_signal(&job, number);
         }
     }
     job_fini(&job);
+    ctx->exit_status = job.child.status;
+    MS_TRY(rc);
     /*
      * Report an error if the lease has expired, because the program may have run without the lock.
      * The lease can expire if metastorectl was suspended.
      */
-    if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
-        rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);
+    if (client_has_passed(mutex->lease.expires_at)) {
+        return ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);
     }
-    ctx->exit_status = job.child.status;
-    return rc;
+    return MS_OK;
 }
 
 static int contend(struct command_context *ctx, const char *prefix, struct ms_err *err)
@@ -166,21 +171,22 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
             arguments_has(arguments, OPTION_TTL) ? arguments->number[OPTION_TTL] : DEFAULT_TTL_S,
     };
     struct ms_err why;
-    int rc = ctl_signals_open(&client->interrupt_fd, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = ctl_signals_extend(client->interrupt_fd, false, err);
-    }
-    if (rc == MS_OK) {
-        rc = acquire(ctx, &mutex, err);
-    }
+    MS_TRY_GOTO(out, ctl_signals_open(&client->interrupt_fd, err));
+    MS_TRY_GOTO(out, ctl_signals_extend(client->interrupt_fd, false, err));
+    rc = acquire(ctx, &mutex, err);
     if (rc == MS_EINTR) {
         ctx->exit_status = EXIT_OF_SIGNAL(ctl_signals_read(client->interrupt_fd));
         rc = MS_OK;
-    } else if (rc == MS_OK) {
-        rc = arguments->program != NULL ? hold_for_program(ctx, &mutex, err)
-                                        : hold_without_program(ctx, &mutex, err);
+        goto out;
     }
+    if (rc != MS_OK) {
+        goto out;
+    }
+    rc = arguments->program != NULL ? hold_for_program(ctx, &mutex, err)
+                                    : hold_without_program(ctx, &mutex, err);
+out:
     ms_file_close(client->interrupt_fd);
     client->interrupt_fd = -1;
     if (client_mutex_release(&mutex, &why) != MS_OK && rc != MS_EPEER) {
@@ -214,23 +220,24 @@ static int observe(struct command_context *ctx, const char *prefix, struct ms_er
     int rc;
 
     do {
-        rc = client_mutex_read_holder(&ctx->client, prefix, &page, err);
-        if (rc == MS_OK && page.records.count > 0 && page.records.at[0].mod_revision != shown) {
+        MS_TRY_GOTO(out, client_mutex_read_holder(&ctx->client, prefix, &page, err));
+        if (page.records.count > 0 && page.records.at[0].mod_revision != shown) {
             shown = page.records.at[0].mod_revision;
             output_value(&ctx->output, &page.records.at[0]);
             if (follows && ctx->output.format == OUTPUT_RAW) {
                 (void)putchar('\n');
             }
-            rc = output_flush(&ctx->output, err);
+            MS_TRY_GOTO(out, output_flush(&ctx->output, err));
         }
-        if (rc == MS_OK && follows) {
-            rc = wait_for_change(ctx, prefix, page.revision, err);
+        if (follows) {
+            MS_TRY_GOTO(out, wait_for_change(ctx, prefix, page.revision, err));
         }
-    } while (rc == MS_OK && follows);
-    records_fini(&page.records);
-    if (rc == MS_OK && shown == 0) {
+    } while (follows);
+    if (shown == 0) {
         rc = ms_err_set(err, MS_ENOENT, 0, "%s has no leader", ctx->arguments->operands[0]);
     }
+out:
+    records_fini(&page.records);
     return rc;
 }
 

@@ -8,15 +8,17 @@
 int ctl_get(struct command_context *ctx, struct ms_err *err)
 {
     struct page page = {0};
-    int rc = scan_page(&ctx->client, command_context_range(ctx, false), &page, err);
+    const int rc = scan_page(&ctx->client, command_context_range(ctx, false), &page, err);
+    const bool is_found = page.records.count > 0;
 
-    if (page.records.count > 0) {
+    if (is_found) {
         output_value(&ctx->output, &page.records.at[0]);
-    } else if (rc == MS_OK) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "key %s not found", ctx->arguments->operands[0]);
     }
     records_fini(&page.records);
-    return rc;
+    MS_TRY(rc);
+    return is_found
+               ? MS_OK
+               : ms_err_set(err, MS_ENOENT, 0, "key %s not found", ctx->arguments->operands[0]);
 }
 
 static int count_keys(struct command_context *ctx, struct ms_err *err)
@@ -48,10 +50,10 @@ int ctl_list(struct command_context *ctx, struct ms_err *err)
     }
     query.request.keys_only = keys_only;
     scan_init(&scan, &ctx->client, query);
-    for (uint64_t count = 0; rc == MS_OK && (limit == 0 || count < limit); count++) {
+    for (uint64_t count = 0; limit == 0 || count < limit; count++) {
         const struct record *record = NULL;
 
-        rc = scan_next(&scan, &record, err);
+        MS_TRY_GOTO(out, scan_next(&scan, &record, err));
         if (record == NULL) {
             break;
         }
@@ -59,8 +61,9 @@ int ctl_list(struct command_context *ctx, struct ms_err *err)
             output_fit(&ctx->output, &scan.page.records);
         }
         output_row(&ctx->output, record, !keys_only);
-        rc = output_check(&ctx->output, err);
+        MS_TRY_GOTO(out, output_check(&ctx->output, err));
     }
+out:
     scan_fini(&scan);
     return rc;
 }

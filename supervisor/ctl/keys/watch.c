@@ -24,7 +24,6 @@ static int run_program(struct command_context *ctx, const struct record *change,
         .input_bytes = change->value.len_bytes,
     };
     struct child child = {0};
-    int rc;
 
     /*
      * Skip a key that contains a NUL byte. The child program receives the key in an environment
@@ -35,11 +34,10 @@ static int run_program(struct command_context *ctx, const struct record *change,
                       change->mod_revision);
         return MS_OK;
     }
-    MS_TRY_GOTO(out, child_start(&child, &options, err));
-    rc = child_reap(&child, err);
-out:
+    MS_TRY(child_start(&child, &options, err));
+    MS_TRY(child_reap(&child, err));
     ctx->exit_status = child.status;
-    return rc;
+    return MS_OK;
 }
 
 static int report_change(struct command_context *ctx, const struct record *change,
@@ -64,15 +62,16 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
     client_watcher_init(&watcher, &ctx->client,
                         command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
                         arguments->number[OPTION_SINCE]);
-    while (rc == MS_OK && left > 0 && ctx->exit_status == 0) {
+    while (left > 0 && ctx->exit_status == 0) {
         if (position < watcher.changes.count) {
-            rc = report_change(ctx, &watcher.changes.at[position++], err);
+            MS_TRY_GOTO(out, report_change(ctx, &watcher.changes.at[position++], err));
             left--;
         } else {
-            rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
+            MS_TRY_GOTO(out, client_watcher_next(&watcher, CLIENT_NEVER, err));
             position = 0;
         }
     }
+out:
     if (rc == MS_EUNAVAILABLE && watcher.next_revision != 0) {
         (void)fprintf(stderr, "to resume without missing changes, use --since %" PRIu64 "\n",
                       watcher.next_revision);
@@ -156,14 +155,13 @@ int ctl_history(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     do {
-        rc = show_oldest(&history, err);
-        if (rc == MS_OK) {
-            rc = show_since_oldest(&history, err);
-        }
+        MS_TRY(show_oldest(&history, err));
+        rc = show_since_oldest(&history, err);
     } while (rc == MS_EAGAIN);
-    if (rc == MS_OK && history.shown == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "key %s has not changed since revision %" PRIu64,
-                        ctx->arguments->operands[0], history.oldest);
+    MS_TRY(rc);
+    if (history.shown == 0) {
+        return ms_err_set(err, MS_ENOENT, 0, "key %s has not changed since revision %" PRIu64,
+                          ctx->arguments->operands[0], history.oldest);
     }
-    return rc;
+    return MS_OK;
 }

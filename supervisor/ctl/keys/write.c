@@ -60,19 +60,18 @@ int ctl_put(struct command_context *ctx, struct ms_err *err)
     struct bytes value = bytes_of(arguments->operands[1]);
     struct buffer input = {0};
     uint64_t lease = 0;
-    int rc = MS_OK;
+    int rc;
 
     if (arguments_has(arguments, OPTION_LEASE)) {
-        rc = command_context_parse_lease(arguments->text[OPTION_LEASE], &lease, err);
+        MS_TRY(command_context_parse_lease(arguments->text[OPTION_LEASE], &lease, err));
     }
-    if (rc == MS_OK && arguments->operands[1] == NULL) {
-        rc = command_context_read_input(&input, err);
+    if (arguments->operands[1] == NULL) {
+        MS_TRY_GOTO(out, command_context_read_input(&input, err));
         value = buffer_take_rest(&input);
     }
-    if (rc == MS_OK) {
-        rc = arguments_has(arguments, OPTION_TTL) ? put_with_new_lease(ctx, value, err)
-                                                  : put(ctx, value, lease, err);
-    }
+    rc = arguments_has(arguments, OPTION_TTL) ? put_with_new_lease(ctx, value, err)
+                                              : put(ctx, value, lease, err);
+out:
     buffer_fini(&input);
     return rc;
 }
@@ -83,26 +82,24 @@ static int delete_keys(struct command_context *ctx, uint64_t *deleted, struct ms
 {
     struct query keys = command_context_range(ctx, false);
     const struct v3_txn_response *response;
+    struct v3_delete_range_request request = {0};
+    const struct v3_request_op operation = {.which = V3_REQUEST_DELETE_RANGE,
+                                            .request_delete_range = &request};
     struct v3_arena arena;
     int rc;
 
     v3_arena_init(&arena, SIZE_MAX);
-    rc = query_resolve(&keys, &arena, err);
-    if (rc == MS_OK) {
-        struct v3_delete_range_request request = {.key = keys.request.key,
-                                                  .range_end = keys.request.range_end};
-
-        rc = command_context_write(ctx,
-                                   (struct v3_request_op){.which = V3_REQUEST_DELETE_RANGE,
-                                                          .request_delete_range = &request},
-                                   err);
-    }
-    v3_arena_fini(&arena);
+    MS_TRY_GOTO(out, query_resolve(&keys, &arena, err));
+    request.key = keys.request.key;
+    request.range_end = keys.request.range_end;
+    MS_TRY_GOTO(out, command_context_write(ctx, operation, err));
     response = ctx->client.response.fields;
-    if (rc == MS_OK && response->responses.count > 0 &&
+    if (response->responses.count > 0 &&
         response->responses.items[0].which == V3_RESPONSE_DELETE_RANGE) {
         *deleted = (uint64_t)response->responses.items[0].response_delete_range->deleted;
     }
+out:
+    v3_arena_fini(&arena);
     return rc;
 }
 
@@ -135,11 +132,14 @@ static int print_reads(struct command_context *ctx, const struct v3_txn_response
     struct records found = {0};
     int rc = MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < response->responses.count; i++) {
+    for (size_t i = 0; i < response->responses.count; i++) {
         rc = records_of_range(&found, message_txn_range(response, i), err);
         output_fit(&ctx->output, &found);
         for (size_t j = 0; j < found.count; j++) {
             output_row(&ctx->output, &found.at[j], true);
+        }
+        if (rc != MS_OK) {
+            break;
         }
     }
     records_fini(&found);
@@ -148,28 +148,23 @@ static int print_reads(struct command_context *ctx, const struct v3_txn_response
 
 int ctl_txn(struct command_context *ctx, struct ms_err *err)
 {
-    const struct v3_txn_response *response = NULL;
+    const struct v3_txn_response *response;
+    const char *branch;
     struct message request = {0};
     struct buffer input;
-    int rc = command_context_read_input(&input, err);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = txn_parser_parse(buffer_take_rest(&input), &request, err);
-    }
-    if (rc == MS_OK) {
-        rc = client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request.fields, err);
-        response = ctx->client.response.fields;
-    }
-    if (rc == MS_OK) {
-        const char *branch = response->succeeded ? "then" : "else";
-
-        output_fields(&ctx->output,
-                      with_revision(json_pack("{ss}", "branch", branch), &ctx->client));
-        rc = print_reads(ctx, response, err);
-    }
-    if (rc == MS_OK && !response->succeeded) {
+    MS_TRY_GOTO(out, command_context_read_input(&input, err));
+    MS_TRY_GOTO(out, txn_parser_parse(buffer_take_rest(&input), &request, err));
+    MS_TRY_GOTO(out, client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request.fields, err));
+    response = ctx->client.response.fields;
+    branch = response->succeeded ? "then" : "else";
+    output_fields(&ctx->output, with_revision(json_pack("{ss}", "branch", branch), &ctx->client));
+    MS_TRY_GOTO(out, print_reads(ctx, response, err));
+    if (!response->succeeded) {
         rc = ms_err_set(err, MS_EBUSY, 0, "a condition of the transaction was false");
     }
+out:
     message_fini(&request);
     buffer_fini(&input);
     return rc;
