@@ -14,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 
 struct rocks;       /* An open database. */
@@ -227,28 +228,24 @@ void rocks_batch_clear(struct rocks_batch *batch);
 /* Returns the approximate size of the batch in memory and on disk, or 0 if the batch is empty. */
 size_t rocks_batch_bytes(const struct rocks_batch *batch);
 
-/* One part of a value that is concatenated from several buffers. */
-struct rocks_slice {
-    const void *data;
-    size_t bytes;
-};
+/* Maximum number of buffers from which a value is concatenated. */
 #define ROCKS_SLICES_MAX 4
 
 /* Returns the batch in RocksDB's encoding. The bytes are valid until the batch changes. */
-struct rocks_slice rocks_batch_encoded(const struct rocks_batch *batch);
+struct ms_bytes rocks_batch_encoded(const struct rocks_batch *batch);
 
 /*
  * Replaces the batch's content with `encoded`, which rocks_batch_encoded() must have returned for a
  * batch of the same database.
  */
-void rocks_batch_load(struct rocks_batch *batch, struct rocks_slice encoded);
+void rocks_batch_load(struct rocks_batch *batch, struct ms_bytes encoded);
 
 /*
  * Adds a put to the batch. The value is the concatenation of the slices in `value`. Key and value
  * are copied. A later change in a batch overrides an earlier one.
  */
 void rocks_batch_put(struct rocks_batch *batch, size_t cf, const uint8_t *key, size_t key_bytes,
-                     const struct rocks_slice *value, size_t slices);
+                     const struct ms_bytes *value, size_t slices);
 
 /* Adds the deletion of one key to the batch. */
 void rocks_batch_remove(struct rocks_batch *batch, size_t cf, const uint8_t *key, size_t key_bytes);
@@ -333,7 +330,7 @@ struct rocks_iter_options {
      * until it finds a live key. The bytes are borrowed and must be valid whenever the iterator
      * moves.
      */
-    struct rocks_slice end;
+    struct ms_bytes end;
 };
 
 /*
@@ -347,7 +344,7 @@ struct rocks_iter *rocks_iter_create(struct rocks *db, const struct rocks_iter_o
  * Replaces the iterator's upper bound. The iterator must have been created with an upper bound, and
  * `end` must not be empty. The iterator's next move must be a seek.
  */
-void rocks_iter_set_end(struct rocks_iter *iter, struct rocks_slice end);
+void rocks_iter_set_end(struct rocks_iter *iter, struct ms_bytes end);
 
 /* Frees an iterator. `iter` may be NULL. */
 void rocks_iter_destroy(struct rocks_iter *iter);

@@ -107,21 +107,22 @@ struct rocks_iter *rocks_iter_create(struct rocks *db, const struct rocks_iter_o
         db->lib.readoptions_set_fill_cache(iter->read, 0);
         db->lib.readoptions_set_readahead_size(iter->read, SCAN_READAHEAD);
     }
-    if (options->end.bytes > 0) {
+    if (options->end.len_bytes > 0) {
         rocks_iter_set_end(iter, options->end);
     }
     iter->iter = db->lib.create_iterator_cf(db->db, iter->read, db->cfs[options->cf]);
     return iter;
 }
 
-void rocks_iter_set_end(struct rocks_iter *iter, struct rocks_slice end)
+void rocks_iter_set_end(struct rocks_iter *iter, struct ms_bytes end)
 {
-    assert(end.bytes > 0);
+    assert(end.len_bytes > 0);
     /*
      * The existing iterator picks up the new bound, because it rereads the bound from its read
      * options at each seek.
      */
-    iter->db->lib.readoptions_set_iterate_upper_bound(iter->read, end.data, end.bytes);
+    iter->db->lib.readoptions_set_iterate_upper_bound(iter->read, (const char *)end.data,
+                                                      end.len_bytes);
 }
 
 void rocks_iter_destroy(struct rocks_iter *iter)

@@ -44,22 +44,24 @@ size_t rocks_batch_bytes(const struct rocks_batch *batch)
     return bytes;
 }
 
-struct rocks_slice rocks_batch_encoded(const struct rocks_batch *batch)
+struct ms_bytes rocks_batch_encoded(const struct rocks_batch *batch)
 {
-    struct rocks_slice encoded;
+    struct ms_bytes encoded;
 
-    encoded.data = batch->db->lib.writebatch_data(batch->batch, &encoded.bytes);
+    encoded.data =
+        (const uint8_t *)batch->db->lib.writebatch_data(batch->batch, &encoded.len_bytes);
     return encoded;
 }
 
-void rocks_batch_load(struct rocks_batch *batch, struct rocks_slice encoded)
+void rocks_batch_load(struct rocks_batch *batch, struct ms_bytes encoded)
 {
     batch->db->lib.writebatch_destroy(batch->batch);
-    batch->batch = batch->db->lib.writebatch_create_from(encoded.data, encoded.bytes);
+    batch->batch =
+        batch->db->lib.writebatch_create_from((const char *)encoded.data, encoded.len_bytes);
 }
 
 void rocks_batch_put(struct rocks_batch *batch, size_t cf, const uint8_t *key, size_t key_bytes,
-                     const struct rocks_slice *value, size_t slices)
+                     const struct ms_bytes *value, size_t slices)
 {
     const char *keys[1] = {(const char *)key};
     const char *values[ROCKS_SLICES_MAX];
@@ -67,8 +69,8 @@ void rocks_batch_put(struct rocks_batch *batch, size_t cf, const uint8_t *key, s
 
     assert(cf < batch->db->cf_count && slices <= ROCKS_SLICES_MAX);
     for (size_t i = 0; i < slices; i++) {
-        values[i] = value[i].bytes > 0 ? value[i].data : "";
-        sizes[i] = value[i].bytes;
+        values[i] = value[i].len_bytes > 0 ? (const char *)value[i].data : "";
+        sizes[i] = value[i].len_bytes;
     }
     batch->db->lib.writebatch_putv_cf(batch->batch, batch->db->cfs[cf], 1, keys, &key_bytes,
                                       (int)slices, values, sizes);

@@ -122,7 +122,7 @@ int rocks_engine_write(struct rocks_engine *engine, struct rocks_batch *batch, s
 int rocks_engine_write_batch(struct rocks_engine *engine, struct ms_err *err)
 {
     uint8_t record[ROCKS_LAYOUT_META_BYTES];
-    const struct rocks_slice slice = {record, sizeof(record)};
+    const struct ms_bytes slice = {record, sizeof(record)};
 
     rocks_layout_encode_meta(&engine->meta, record);
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_META, (const uint8_t *)ROCKS_LAYOUT_META_KEY,

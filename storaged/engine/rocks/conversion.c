@@ -55,7 +55,7 @@ static void put_progress(struct rocks_engine *engine)
     const struct rocks_conversion *conversion = &engine->conversion;
     const bool is_done = conversion->stage == ROCKS_CONVERSION_DONE;
     const uint8_t stored = is_done ? STORED_DONE : STORED_SCANNING;
-    const struct rocks_slice row[] = {{&stored, 1}, {conversion->next, conversion->next_bytes}};
+    const struct ms_bytes row[] = {{&stored, 1}, {conversion->next, conversion->next_bytes}};
 
     rocks_batch_put(engine->batch, progress_key.cf, progress_key.data, progress_key.bytes, row,
                     is_done ? 1 : 2);
@@ -167,11 +167,11 @@ static int convert_row(struct rocks_engine *engine, const struct rocks_iter *ite
 {
     struct rocks_conversion *conversion = &engine->conversion;
     struct rocks_version version;
-    struct rocks_slice key;
+    struct ms_bytes key;
 
     MS_TRY(rocks_engine_version(engine, iter, &version, err));
-    key.data = rocks_iter_key(iter, &key.bytes);
-    *examined_bytes += ROW_BYTES + key.bytes;
+    key.data = rocks_iter_key(iter, &key.len_bytes);
+    *examined_bytes += ROW_BYTES + key.len_bytes;
     if (rocks_layout_is_separated(&version.kv)) {
         return MS_OK;
     }

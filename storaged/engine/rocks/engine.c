@@ -476,7 +476,7 @@ static int rocks_engine_record_put(struct engine *base, const uint8_t *name, siz
                                    const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    const struct rocks_slice slice = {value, value_bytes};
+    const struct ms_bytes slice = {value, value_bytes};
 
     (void)err;
     assert(engine->in_batch);
@@ -500,7 +500,7 @@ static int rocks_engine_set_conf(struct engine *base, const uint8_t *conf, size_
                                  struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
-    const struct rocks_slice slice = {conf, len_bytes};
+    const struct ms_bytes slice = {conf, len_bytes};
 
     (void)err;
     assert(engine->in_batch);

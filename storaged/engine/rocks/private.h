@@ -250,7 +250,7 @@ static inline bool rocks_engine_separates(const struct rocks_engine *engine)
  * Adds the row of one version to the current write batch, and a second row if its value is to be
  * separated. `key` is the complete key in the versions column family.
  */
-void rocks_engine_put_version(struct rocks_engine *engine, struct rocks_slice key,
+void rocks_engine_put_version(struct rocks_engine *engine, struct ms_bytes key,
                               const struct engine_change *change);
 
 /*
@@ -416,7 +416,7 @@ int rocks_engine_load_change(const struct rocks_engine *engine, const struct roc
  * Like rocks_engine_load_change(), but takes the row of the versions column family from the caller.
  * out->kv.value then points into that row. Returns MS_ECORRUPT if the row or the key is invalid.
  */
-int rocks_engine_decode_change(const struct rocks_engine *engine, struct rocks_slice row,
+int rocks_engine_decode_change(const struct rocks_engine *engine, struct ms_bytes row,
                                struct ms_change *out, struct ms_err *err);
 
 /* ---- write.c ---- */

@@ -273,7 +273,7 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
 
     MS_TRY(check_range(engine, range, err));
     set_end(range, &engine->range_end);
-    options.end = (struct rocks_slice){engine->range_end.data, engine->range_end.prefix_bytes};
+    options.end = ms_bytes_of(engine->range_end.data, engine->range_end.prefix_bytes);
     if (engine->range_iter == NULL) {
         engine->range_iter = rocks_iter_create(engine->db, &options);
     } else {

@@ -165,7 +165,7 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
 
 /* ---- history ------------------------------------------------------------------------------- */
 
-int rocks_engine_decode_change(const struct rocks_engine *engine, struct rocks_slice row,
+int rocks_engine_decode_change(const struct rocks_engine *engine, struct ms_bytes row,
                                struct ms_change *out, struct ms_err *err)
 {
     const struct ms_kv position = out->kv;
@@ -173,7 +173,7 @@ int rocks_engine_decode_change(const struct rocks_engine *engine, struct rocks_s
     if (position.key_bytes == 0 || position.key_bytes > MS_KEY_BYTES_MAX) {
         return rocks_engine_corrupt(engine, "a key in the history", err);
     }
-    if (rocks_layout_decode_version(row.data, row.bytes, &out->kv, &out->tombstone) != MS_OK) {
+    if (rocks_layout_decode_version(row.data, row.len_bytes, &out->kv, &out->tombstone) != MS_OK) {
         return rocks_engine_corrupt(engine, "a version of a key", err);
     }
     out->kv.key = position.key;
@@ -205,8 +205,7 @@ int rocks_engine_load_change(const struct rocks_engine *engine, const struct roc
                    ? rocks_engine_corrupt(engine, "a change whose version is missing", err)
                    : rc;
     }
-    rc = rocks_engine_decode_change(engine, (struct rocks_slice){value->data, value->bytes}, out,
-                                    err);
+    rc = rocks_engine_decode_change(engine, ms_bytes_of(value->data, value->bytes), out, err);
     if (rc != MS_OK) {
         rocks_value_release(engine->db, value);
     }

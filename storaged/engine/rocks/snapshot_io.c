@@ -61,13 +61,13 @@ static bool is_sort_ok(int rc, const struct ms_err *err)
     return rc == MS_OK;
 }
 
-static void add_row(struct sorted_rows *rows, struct engine_rev rev, struct rocks_slice row)
+static void add_row(struct sorted_rows *rows, struct engine_rev rev, struct ms_bytes row)
 {
     uint8_t key[ROCKS_LAYOUT_REV_BYTES];
-    const struct sorter_item item = {key, sizeof(key), row.data, row.bytes};
+    const struct sorter_item item = {key, sizeof(key), row.data, row.len_bytes};
     struct ms_err err;
 
-    if (rows->is_adding && row.bytes <= SORTED_ROW_BYTES_MAX) {
+    if (rows->is_adding && row.len_bytes <= SORTED_ROW_BYTES_MAX) {
         rocks_layout_history_key(rev.revision, rev.sub, key);
         rows->is_adding = is_sort_ok(sorter_add(rows->sorter, &item, &err), &err);
     }
@@ -80,7 +80,7 @@ static void drop_rows(struct sorted_rows *rows)
 }
 
 /* Finds the row of a revision. Revisions must be requested in ascending order. */
-static bool find_row(struct sorted_rows *rows, struct engine_rev rev, struct rocks_slice *out)
+static bool find_row(struct sorted_rows *rows, struct engine_rev rev, struct ms_bytes *out)
 {
     uint8_t key[ROCKS_LAYOUT_REV_BYTES];
 
@@ -91,7 +91,7 @@ static bool find_row(struct sorted_rows *rows, struct engine_rev rev, struct roc
         struct ms_err err;
 
         if (order >= 0) {
-            *out = (struct rocks_slice){current->value, current->value_bytes};
+            *out = ms_bytes_of(current->value, current->value_bytes);
             return order == 0;
         }
         if (!is_sort_ok(sorter_next(rows->sorter, &rows->current, &err), &err)) {
@@ -261,7 +261,7 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
     for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid;
          valid = rocks_iter_next(iter)) {
         struct rocks_version version;
-        struct rocks_slice row;
+        struct ms_bytes row;
         size_t bytes = 0;
         const uint8_t *key = rocks_iter_key(iter, &bytes);
 
@@ -275,7 +275,7 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
             at->revs[at->count] = version.rev;
         }
         at->count++;
-        row.data = rocks_iter_value(iter, &row.bytes);
+        row.data = rocks_iter_value(iter, &row.len_bytes);
         add_row(snapshot->rows, version.rev, row);
     }
     MS_TRY(rocks_iter_status(iter, err));
@@ -312,7 +312,7 @@ static int export_change(const struct engine_snapshot *snapshot, struct rocks_la
     const struct engine_rev rev = {.revision = found->kv.mod_revision, .sub = found->kv.sub};
     struct rocks_value value = {0};
     struct engine_change change;
-    struct rocks_slice row;
+    struct ms_bytes row;
     int rc;
 
     if (find_row(snapshot->rows, rev, &row)) {
@@ -426,7 +426,7 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
                           size_t value_bytes, struct ms_err *err)
 {
     struct rocks_engine *engine = ctx;
-    const struct rocks_slice slice = {value, value_bytes};
+    const struct ms_bytes slice = {value, value_bytes};
 
     MS_TRY(content_check_record(name, name_bytes, err));
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_RECORDS, name, name_bytes, &slice, 1);
@@ -498,7 +498,7 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
     assert(engine->install != NULL);
     MS_TRY(content_check_finish(engine->install, info, err));
     if (info->conf_bytes > 0) {
-        const struct rocks_slice slice = {info->conf, info->conf_bytes};
+        const struct ms_bytes slice = {info->conf, info->conf_bytes};
 
         rocks_batch_put(engine->batch, ROCKS_LAYOUT_META, (const uint8_t *)ROCKS_LAYOUT_CONF_KEY,
                         strlen(ROCKS_LAYOUT_CONF_KEY), &slice, 1);

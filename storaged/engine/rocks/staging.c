@@ -60,7 +60,7 @@ static void part_name(uint64_t number, uint8_t dst[NAME_BYTES])
  */
 static int store_part(struct rocks_engine *engine, struct ms_err *err)
 {
-    const struct rocks_slice part = rocks_batch_encoded(engine->batch);
+    const struct ms_bytes part = rocks_batch_encoded(engine->batch);
     struct rocks_batch *row;
     uint8_t name[NAME_BYTES];
     int rc;
@@ -83,9 +83,9 @@ int rocks_engine_stage(struct rocks_engine *engine, struct ms_err *err)
 /* Executes the saved part at the iterator's position. This is step 3 at the top of this file. */
 static int publish(struct rocks_engine *engine, const struct rocks_iter *parts, struct ms_err *err)
 {
-    struct rocks_slice part;
+    struct ms_bytes part;
 
-    part.data = rocks_iter_value(parts, &part.bytes);
+    part.data = rocks_iter_value(parts, &part.len_bytes);
     rocks_batch_load(engine->batch, part);
     return rocks_engine_write(engine, engine->batch, err);
 }

@@ -11,21 +11,21 @@
 
 #include "storaged/engine/rocks/private.h"
 
-void rocks_engine_put_version(struct rocks_engine *engine, struct rocks_slice key,
+void rocks_engine_put_version(struct rocks_engine *engine, struct ms_bytes key,
                               const struct engine_change *change)
 {
     const struct ms_kv *kv = &change->kv;
     uint8_t header[ROCKS_LAYOUT_REFERENCE_BYTES];
-    struct rocks_slice row[] = {{header, sizeof(header)}, {kv->value, kv->value_bytes}};
+    struct ms_bytes row[] = {{header, sizeof(header)}, {kv->value, kv->value_bytes}};
     uint8_t rev[ROCKS_LAYOUT_REV_BYTES];
 
     if (kv->value_bytes < ROCKS_LAYOUT_LARGE_BYTES || !rocks_engine_separates(engine)) {
-        row[0].bytes = rocks_layout_encode_header(kv, change->tombstone, header);
-        rocks_batch_put(engine->batch, ROCKS_LAYOUT_VERSIONS, key.data, key.bytes, row, 2);
+        row[0].len_bytes = rocks_layout_encode_header(kv, change->tombstone, header);
+        rocks_batch_put(engine->batch, ROCKS_LAYOUT_VERSIONS, key.data, key.len_bytes, row, 2);
         return;
     }
     rocks_layout_encode_reference(kv, header);
-    rocks_batch_put(engine->batch, ROCKS_LAYOUT_VERSIONS, key.data, key.bytes, &row[0], 1);
+    rocks_batch_put(engine->batch, ROCKS_LAYOUT_VERSIONS, key.data, key.len_bytes, &row[0], 1);
     rocks_layout_history_key(kv->mod_revision, change->sub, rev);
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_VALUES, rev, sizeof(rev), &row[1], 1);
 }

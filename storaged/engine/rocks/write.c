@@ -146,13 +146,12 @@ void rocks_engine_put_change(struct rocks_engine *engine, const struct engine_ch
     const struct ms_kv *kv = &change->kv;
     uint8_t rev[ROCKS_LAYOUT_REV_BYTES];
     uint8_t before[ROCKS_LAYOUT_PREV_BYTES];
-    const struct rocks_slice changed[] = {{before, sizeof(before)}, {kv->key, kv->key_bytes}};
+    const struct ms_bytes changed[] = {{before, sizeof(before)}, {kv->key, kv->key_bytes}};
     struct rocks_layout_key *key = &engine->seek_key;
 
     rocks_layout_set_key(key, kv->key, kv->key_bytes);
     rocks_layout_set_rev(key, kv->mod_revision, change->sub);
-    rocks_engine_put_version(engine, (struct rocks_slice){key->data, rocks_layout_bytes(key)},
-                             change);
+    rocks_engine_put_version(engine, ms_bytes_of(key->data, rocks_layout_bytes(key)), change);
     rocks_layout_encode_prev(prev, before);
     rocks_layout_history_key(kv->mod_revision, change->sub, rev);
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_HISTORY, rev, sizeof(rev), changed, 2);

@@ -73,7 +73,7 @@ static void put_state(struct rocks_batch *batch, const struct rocks_log_extent *
 {
     static const uint8_t name = ROCKS_LOG_KEY_STATE;
     uint8_t value[ROCKS_LOG_STATE_BYTES];
-    const struct rocks_slice slice = {value, sizeof(value)};
+    const struct ms_bytes slice = {value, sizeof(value)};
 
     rocks_log_encode(extent, value);
     rocks_batch_put(batch, ROCKS_LOG_CF, &name, sizeof(name), &slice, 1);
@@ -82,7 +82,7 @@ static void put_state(struct rocks_batch *batch, const struct rocks_log_extent *
 static void put_conf(struct rocks_batch *batch, raft_index index, const uint8_t *conf,
                      size_t conf_bytes)
 {
-    const struct rocks_slice slice = {conf, conf_bytes};
+    const struct ms_bytes slice = {conf, conf_bytes};
     uint8_t key[ROCKS_LOG_KEY_BYTES];
 
     rocks_log_put_key(key, ROCKS_LOG_KEY_CONF, index);
@@ -246,8 +246,8 @@ static void stage_entries(struct rocks_log *log, const struct log_entry *entries
     }
     for (size_t i = 0; i < count; i++) {
         uint8_t header[ROCKS_LOG_ENTRY_HEADER_BYTES];
-        const struct rocks_slice slices[] = {{header, sizeof(header)},
-                                             {entries[i].data, entries[i].data_bytes}};
+        const struct ms_bytes slices[] = {{header, sizeof(header)},
+                                          {entries[i].data, entries[i].data_bytes}};
         uint8_t key[ROCKS_LOG_KEY_BYTES];
 
         ms_le_put_u64(header, entries[i].term);

@@ -138,7 +138,7 @@ void rocks_log_put_key(uint8_t dst[ROCKS_LOG_KEY_BYTES], uint8_t kind, raft_inde
 bool rocks_log_get_key(const uint8_t *key, size_t key_bytes, uint8_t kind, raft_index *index);
 
 /* Decodes an entry's value, to which *out then refers. Returns false for an invalid size. */
-bool rocks_log_decode_entry(raft_index index, struct rocks_slice value, struct log_entry *out);
+bool rocks_log_decode_entry(raft_index index, struct ms_bytes value, struct log_entry *out);
 
 /* Decodes the value of the state record. Returns MS_ECORRUPT if it is invalid. */
 int rocks_log_decode(const uint8_t *src, size_t bytes, struct rocks_log_extent *out);

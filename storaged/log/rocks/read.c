@@ -38,12 +38,12 @@ bool rocks_log_get_key(const uint8_t *key, size_t key_bytes, uint8_t kind, raft_
     return true;
 }
 
-bool rocks_log_decode_entry(raft_index index, struct rocks_slice value, struct log_entry *out)
+bool rocks_log_decode_entry(raft_index index, struct ms_bytes value, struct log_entry *out)
 {
     const uint8_t *data = value.data;
 
-    if (index == 0 || value.bytes < ROCKS_LOG_ENTRY_HEADER_BYTES ||
-        value.bytes - ROCKS_LOG_ENTRY_HEADER_BYTES > UINT32_MAX) {
+    if (index == 0 || value.len_bytes < ROCKS_LOG_ENTRY_HEADER_BYTES ||
+        value.len_bytes - ROCKS_LOG_ENTRY_HEADER_BYTES > UINT32_MAX) {
         return false;
     }
     *out = (struct log_entry){
@@ -51,7 +51,7 @@ bool rocks_log_decode_entry(raft_index index, struct rocks_slice value, struct l
         .index = index,
         .type = ms_le_get_u32(data + 8),
         .data = data + ROCKS_LOG_ENTRY_HEADER_BYTES,
-        .data_bytes = (uint32_t)(value.bytes - ROCKS_LOG_ENTRY_HEADER_BYTES),
+        .data_bytes = (uint32_t)(value.len_bytes - ROCKS_LOG_ENTRY_HEADER_BYTES),
     };
     return true;
 }
@@ -182,7 +182,7 @@ static int view_decode_entry(const struct rocks_log *log, const struct view *vie
                           rocks_directory(log->db), index);
     }
     data = rocks_iter_value(view->iter, &bytes);
-    if (!rocks_log_decode_entry(index, (struct rocks_slice){data, bytes}, out)) {
+    if (!rocks_log_decode_entry(index, ms_bytes_of(data, bytes), out)) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "%s: entry %" PRIu64 " has an invalid size (%zu bytes)",
                           rocks_directory(log->db), index, bytes);

@@ -50,23 +50,23 @@ static void report_gap(const struct salvage_reader *reader, const char *text)
 }
 
 /* Passes on one record of the log store. Returns MS_ECORRUPT if the record is malformed. */
-static int pass_record(struct salvage_reader *reader, struct rocks_slice key,
-                       struct rocks_slice value, struct ms_err *err)
+static int pass_record(struct salvage_reader *reader, struct ms_bytes key, struct ms_bytes value,
+                       struct ms_err *err)
 {
     struct rocks_log_extent extent;
     struct log_entry entry;
     raft_index index = 0;
 
-    if (rocks_log_get_key(key.data, key.bytes, ROCKS_LOG_KEY_ENTRY, &index) &&
+    if (rocks_log_get_key(key.data, key.len_bytes, ROCKS_LOG_KEY_ENTRY, &index) &&
         rocks_log_decode_entry(index, value, &entry)) {
         return reader->salvage != NULL ? log_salvage_entry(reader->salvage, &entry, err) : MS_OK;
     }
-    if (rocks_log_get_key(key.data, key.bytes, ROCKS_LOG_KEY_CONF, &index)) {
+    if (rocks_log_get_key(key.data, key.len_bytes, ROCKS_LOG_KEY_CONF, &index)) {
         return reader->salvage != NULL
-                   ? log_salvage_conf(reader->salvage, index, value.data, value.bytes, err)
+                   ? log_salvage_conf(reader->salvage, index, value.data, value.len_bytes, err)
                    : MS_OK;
     }
-    if (key.bytes != 1 || rocks_log_decode(value.data, value.bytes, &extent) != MS_OK) {
+    if (key.len_bytes != 1 || rocks_log_decode(value.data, value.len_bytes, &extent) != MS_OK) {
         return MS_ECORRUPT;
     }
     reader->first_index = MAX(reader->first_index, extent.state.first_index);
@@ -79,39 +79,39 @@ static int pass_record(struct salvage_reader *reader, struct rocks_slice key,
 
 /* ---- the write-ahead log ---- */
 
-static bool take_varint(struct rocks_slice *input, uint32_t *out)
+static bool take_varint(struct ms_bytes *input, uint32_t *out)
 {
     const uint8_t *bytes = input->data;
 
     *out = 0;
-    for (size_t i = 0; i < input->bytes && i < 5; i++) {
+    for (size_t i = 0; i < input->len_bytes && i < 5; i++) {
         *out |= (uint32_t)(bytes[i] & 0x7f) << (7 * i);
         if ((bytes[i] & 0x80) == 0) {
-            *input = (struct rocks_slice){bytes + i + 1, input->bytes - i - 1};
+            *input = ms_bytes_of(bytes + i + 1, input->len_bytes - i - 1);
             return true;
         }
     }
     return false;
 }
 
-static bool take_string(struct rocks_slice *input, struct rocks_slice *out)
+static bool take_string(struct ms_bytes *input, struct ms_bytes *out)
 {
     uint32_t bytes;
 
-    if (!take_varint(input, &bytes) || bytes > input->bytes) {
+    if (!take_varint(input, &bytes) || bytes > input->len_bytes) {
         return false;
     }
-    *out = (struct rocks_slice){input->data, bytes};
-    *input = (struct rocks_slice){(const uint8_t *)input->data + bytes, input->bytes - bytes};
+    *out = ms_bytes_of(input->data, bytes);
+    *input = ms_bytes_of((const uint8_t *)input->data + bytes, input->len_bytes - bytes);
     return true;
 }
 
 /* Passes on the puts of a write batch. Each deletion is implied by the puts that follow it. */
-static int pass_changes(struct salvage_reader *reader, struct rocks_slice input, struct ms_err *err)
+static int pass_changes(struct salvage_reader *reader, struct ms_bytes input, struct ms_err *err)
 {
-    while (input.bytes > 0) {
-        struct rocks_slice value = {0};
-        struct rocks_slice key;
+    while (input.len_bytes > 0) {
+        struct ms_bytes value = {0};
+        struct ms_bytes key;
         uint32_t type;
         uint32_t cf;
 
@@ -146,9 +146,8 @@ static int on_write(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_
         report_gap(reader, "earlier records are missing");
     }
     reader->next_sequence = sequence + ms_le_get_u32(data + 8);
-    rc = pass_changes(
-        reader, (struct rocks_slice){data + BATCH_HEADER_BYTES, len_bytes - BATCH_HEADER_BYTES},
-        err);
+    rc = pass_changes(reader,
+                      ms_bytes_of(data + BATCH_HEADER_BYTES, len_bytes - BATCH_HEADER_BYTES), err);
     if (rc == MS_ECORRUPT) {
         report_gap(reader, "malformed write batch");
         return MS_OK;
@@ -184,14 +183,14 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
 
         rocks_log_put_key(first, kind, low);
         for (bool valid = rocks_iter_seek(iter, first, sizeof(first)); valid;) {
-            struct rocks_slice value;
-            struct rocks_slice key;
+            struct ms_bytes value;
+            struct ms_bytes key;
             int lookup;
             int rc = MS_OK;
 
-            key.data = rocks_iter_key(iter, &key.bytes);
-            value.data = rocks_iter_value(iter, &value.bytes);
-            if (!rocks_log_get_key(key.data, key.bytes, kind, &low) || low > high) {
+            key.data = rocks_iter_key(iter, &key.len_bytes);
+            value.data = rocks_iter_value(iter, &value.len_bytes);
+            if (!rocks_log_get_key(key.data, key.len_bytes, kind, &low) || low > high) {
                 return MS_OK;
             }
             /* Unlike an entry, a truncated configuration is not always overwritten. */

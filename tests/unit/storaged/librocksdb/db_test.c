@@ -36,7 +36,7 @@ static int open_db(const char *dir, enum rocks_durability durability, struct roc
 
 static void put(struct rocks *db, size_t cf, const char *key, const char *value)
 {
-    const struct rocks_slice slices[] = {{value, strlen(value)}, {"!", 1}};
+    const struct ms_bytes slices[] = {ms_bytes_of_text(value), MS_BYTES_LITERAL("!")};
     struct rocks_batch *batch;
 
     MUST(rocks_batch_create(db, &batch, err));
