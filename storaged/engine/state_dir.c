@@ -26,9 +26,9 @@ void state_dir_close(struct state_dir *state_dir, bool stopped)
 int state_dir_write_shutdown_copy(const struct state_dir *state_dir, struct engine *engine,
                                   uint64_t budget_ms, struct ms_err *err)
 {
-    return state_dir->ops->checkpoint == NULL
+    return state_dir->ops->write_shutdown_copy == NULL
                ? MS_OK
-               : state_dir->ops->checkpoint(state_dir, engine, budget_ms, err);
+               : state_dir->ops->write_shutdown_copy(state_dir, engine, budget_ms, err);
 }
 
 int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,

@@ -40,8 +40,8 @@ struct state_dir_ops {
     int (*create)(const struct state_dir *state_dir, const char *path, struct engine **out,
                   struct ms_err *err);
     /* Saves an in-memory state to disk at shutdown. NULL if the engine does not need this step. */
-    int (*checkpoint)(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
-                      struct ms_err *err);
+    int (*write_shutdown_copy)(const struct state_dir *state_dir, struct engine *engine,
+                               uint64_t budget_ms, struct ms_err *err);
     /*
      * True if the flushed state survives a power failure. This decides what happens if the state
      * contradicts the Raft log at startup: if true, corruption is reported; if false, the state is

@@ -49,16 +49,16 @@ static void scan(int fd)
     }
     window.chunk_bytes = WAL_BLOCK_BYTES;
     while (wal_scan_batch(&window, &header, offset, &batch, &err) == MS_OK) {
-        struct wal_summary summary;
+        struct wal_batch_contents contents;
 
         if (batch.end <= offset || batch.end > FILE_BYTES) {
             abort();
         }
-        if (wal_batch_apply(&batch, &state, &summary, &err) != MS_OK ||
+        if (wal_batch_apply(&batch, &state, &contents, &err) != MS_OK ||
             wal_index_reserve(&directory, &err) != MS_OK) {
             break;
         }
-        wal_index_add(&directory, &summary, offset);
+        wal_index_add(&directory, &contents, offset);
         if (state.last_index + 1 < state.first_index || state.snapshot_index > state.last_index) {
             abort();
         }

@@ -10,7 +10,7 @@
  *   32      8      XXH3-64 of the header before this field
  *   4096           the file
  *
- * The header is written last, so an interrupted write leaves no valid checkpoint.
+ * The header is written last, so an interrupted write leaves no valid copy.
  */
 #include "storaged/engine/memory/shutdown_copy.h"
 
@@ -179,7 +179,7 @@ out:
     (void)close(copy.to);
     if (rc != MS_OK) {
         /*
-         * If unlink() fails, the partial checkpoint stays on disk. The next startup ignores that
+         * If unlink() fails, the partial copy stays on disk. The next startup ignores that
          * file, because it has no header.
          */
         (void)unlink(path);
@@ -190,7 +190,7 @@ out:
 /* ---- reading ------------------------------------------------------------------------------- */
 
 /*
- * Reads and verifies the checkpoint's header. The caller sets header->data_id to the expected id of
+ * Reads and verifies the copy's header. The caller sets header->data_id to the expected id of
  * the data directory. This function fills in the other fields.
  */
 static int read_header(int fd, const char *path, struct header *header, struct ms_err *err)
@@ -243,7 +243,7 @@ static int copy_verified(int from, const struct header *header, int to, struct m
 }
 
 /*
- * Copies the checkpoint's contents to a temporary file, and renames the file once its checksum is
+ * Copies the copy's contents to a temporary file, and renames the file once its checksum is
  * verified. An interrupted copy therefore leaves no file that LMDB could open.
  */
 static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)

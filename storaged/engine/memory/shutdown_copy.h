@@ -1,9 +1,9 @@
 /*
  * Shutdown copy: a copy of the memory engine's file, stored in the data directory.
  *
- * A graceful shutdown writes the checkpoint, and the next startup loads it instead of replaying the
- * log. The checkpoint is only an optimization. Snapshots and the log remain authoritative, so the
- * file is never synced. A checksum detects an incomplete file. After loading the checkpoint, the
+ * A graceful shutdown writes the copy, and the next startup loads it instead of replaying the
+ * log. The copy is only an optimization. Snapshots and the log remain authoritative, so the
+ * file is never synced. A checksum detects an incomplete file. After loading the copy, the
  * caller must verify that the Raft log continues from the loaded state without a gap.
  */
 #ifndef METASTORE_STORAGED_ENGINE_MEMORY_SHUTDOWN_COPY_H
@@ -13,10 +13,7 @@
 
 #include "common/base/err.h"
 
-/*
- * Describes the file from which a shutdown copy is written. A shutdown copy is a copy
- * of the memory engine's file that is saved to disk at shutdown.
- */
+/* The file from which a shutdown copy is written. */
 struct shutdown_copy_source {
     int fd; /* The engine's file. It must not be modified during the copy. */
     uint64_t len_bytes;
@@ -33,15 +30,15 @@ int shutdown_copy_write(const char *path, const struct shutdown_copy_source *sou
                         struct ms_err *err);
 
 /*
- * Restores the engine's files from the checkpoint at `path` into `directory`, which must exist and
- * be empty. Returns MS_ENOENT if there is no checkpoint, and MS_ECORRUPT if the checkpoint is
+ * Restores the engine's files from the copy at `path` into `directory`, which must exist and
+ * be empty. Returns MS_ENOENT if there is no copy, and MS_ECORRUPT if the copy is
  * corrupt, incomplete or from another data directory. May also return MS_ENOSPC, MS_EIO or
  * MS_ENOMEM. After a failure, the files in `directory` are unusable. data_id 0 accepts any id.
  */
 int shutdown_copy_read(const char *path, uint64_t data_id, const char *directory,
                        struct ms_err *err);
 
-/* Like shutdown_copy_read(), but only verifies the checkpoint. */
+/* Like shutdown_copy_read(), but only verifies the copy. */
 int shutdown_copy_verify(const char *path, uint64_t data_id, struct ms_err *err);
 
 #endif

@@ -53,7 +53,7 @@ struct memory_state_dir {
     struct memory_quota quota;
     const char *invalid_reason;
     const char *fallback_reason;
-    char checkpoint_path[STATE_DIR_PATH_BYTES];
+    char shutdown_copy_path[STATE_DIR_PATH_BYTES];
     char node_dir[STATE_DIR_PATH_BYTES];
     /*
      * Path of the state directory if it is placed in the node's data directory instead of in shared
@@ -69,7 +69,7 @@ struct memory_state_dir {
      * True if the previous storaged process crashed. The shutdown copy is then not trusted,
      * because its contents may have caused the crash.
      */
-    bool checkpoint_is_suspect;
+    bool shutdown_copy_is_suspect;
     uint64_t data_id;
 };
 
@@ -299,7 +299,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
 static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
                                           const struct memory_state_dir_options *options)
 {
-    struct stat checkpoint;
+    struct stat copy;
 
     if (options->limit_bytes == 0 && dir->base.in_use.epoch == 0 &&
         dir->limit_bytes < options->wanted_bytes &&
@@ -307,10 +307,9 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
                      ms_disk_measure(-1, dir->node_dir).free_bytes)) {
         return "the memory directory or the cgroup is too small for --quota-backend-bytes";
     }
-    if (options->files_bytes_max != 0 &&
-        (options->limit_bytes > options->files_bytes_max ||
-         (stat(dir->checkpoint_path, &checkpoint) == 0 &&
-          (uint64_t)checkpoint.st_size > options->files_bytes_max))) {
+    if (options->files_bytes_max != 0 && (options->limit_bytes > options->files_bytes_max ||
+                                          (stat(dir->shutdown_copy_path, &copy) == 0 &&
+                                           (uint64_t)copy.st_size > options->files_bytes_max))) {
         return "the memory limit of the cgroup is too low";
     }
     if (options->exceeds_memory ||
@@ -409,32 +408,32 @@ static int memory_state_dir_write_shutdown_copy(const struct state_dir *base, st
     /*
      * Skip the shutdown copy if the engine's file has moved to disk and is now mostly unused.
      * The next start then rebuilds the state in a smaller file, which might fit in shared memory
-     * again. Restoring a checkpoint would keep the file at its current size.
+     * again. Restoring a copy would keep the file at its current size.
      */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
     }
-    return shutdown_copy_write(dir->checkpoint_path, &source, err);
+    return shutdown_copy_write(dir->shutdown_copy_path, &source, err);
 }
 
 /*
  * Loads the shutdown copy and makes it the current state. Sets *out to NULL if there is no
- * usable checkpoint. If a checkpoint exists but cannot be loaded, also stores the reason in
+ * usable copy. If a copy exists but cannot be loaded, also stores the reason in
  * *invalid_reason.
  */
-static int open_checkpoint(struct memory_state_dir *dir, struct engine **out,
-                           const char **invalid_reason, struct ms_err *err)
+static int open_shutdown_copy(struct memory_state_dir *dir, struct engine **out,
+                              const char **invalid_reason, struct ms_err *err)
 {
     struct state_location location;
 
-    if (dir->checkpoint_is_suspect || access(dir->checkpoint_path, F_OK) != 0) {
+    if (dir->shutdown_copy_is_suspect || access(dir->shutdown_copy_path, F_OK) != 0) {
         return MS_OK;
     }
     /* Discard the existing state, which is unusable, to free its space. */
     dir->base.in_use.epoch = 0;
     MS_TRY(state_dir_remove_unused(&dir->base, err));
     MS_TRY(state_dir_new_epoch(&dir->base, &location, err));
-    if (shutdown_copy_read(dir->checkpoint_path, dir->data_id, location.path, err) != MS_OK ||
+    if (shutdown_copy_read(dir->shutdown_copy_path, dir->data_id, location.path, err) != MS_OK ||
         open_engine(&dir->base, location.path, false, out, err) != MS_OK) {
         *out = NULL;
         *invalid_reason = "the shutdown checkpoint could not be loaded";
@@ -462,14 +461,14 @@ static int memory_state_dir_open_existing(struct state_dir *base, struct engine 
         *invalid_reason = rc == MS_ENOENT ? "the previous state is incomplete"
                                           : "the previous state has an invalid layout";
     }
-    return open_checkpoint((struct memory_state_dir *)base, out, invalid_reason, err);
+    return open_shutdown_copy((struct memory_state_dir *)base, out, invalid_reason, err);
 }
 
 static const struct state_dir_ops memory_state_dir_ops = {
     .close = memory_state_dir_close,
     .open_existing = memory_state_dir_open_existing,
     .create = memory_state_dir_create,
-    .checkpoint = memory_state_dir_write_shutdown_copy,
+    .write_shutdown_copy = memory_state_dir_write_shutdown_copy,
     .shared = true,
 };
 
@@ -493,8 +492,8 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
     }
     dir->base.ops = &memory_state_dir_ops;
     dir->data_id = options->data_id;
-    dir->checkpoint_is_suspect = options->previous_end == MS_END_CRASHED;
-    (void)snprintf(dir->checkpoint_path, sizeof(dir->checkpoint_path),
+    dir->shutdown_copy_is_suspect = options->previous_end == MS_END_CRASHED;
+    (void)snprintf(dir->shutdown_copy_path, sizeof(dir->shutdown_copy_path),
                    "%s/" NODE_FILE_SHUTDOWN_COPY, options->node_dir);
     (void)snprintf(dir->node_dir, sizeof(dir->node_dir), "%s", options->node_dir);
     (void)snprintf(dir->fallback_path, sizeof(dir->fallback_path), "%s/" NODE_DIR_MEMORY,

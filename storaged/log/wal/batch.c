@@ -11,7 +11,7 @@
 void wal_unstage(struct wal *wal)
 {
     wal->payload_bytes = 0;
-    memset(&wal->summary, 0, sizeof(wal->summary));
+    memset(&wal->contents, 0, sizeof(wal->contents));
     /* Only this thread modifies wal->durable, so reading it needs no lock. */
     wal->staged = wal->durable;
 }
@@ -152,17 +152,17 @@ int wal_ensure_space(struct wal *wal, size_t payload_bytes, size_t reserve_bytes
     return MS_OK;
 }
 
-void wal_publish_batch(struct wal *wal, const struct wal_summary *summary, uint64_t offset,
+void wal_publish_batch(struct wal *wal, const struct wal_batch_contents *contents, uint64_t offset,
                        const struct log_state *after)
 {
     struct wal_segment *segment = wal_last_segment(wal);
 
     (void)pthread_mutex_lock(&wal->lock);
-    wal_index_add(&segment->index, summary, offset);
-    if (summary->lowest != 0 && (segment->lowest == 0 || summary->lowest < segment->lowest)) {
-        segment->lowest = summary->lowest;
+    wal_index_add(&segment->index, contents, offset);
+    if (contents->lowest != 0 && (segment->lowest == 0 || contents->lowest < segment->lowest)) {
+        segment->lowest = contents->lowest;
     }
-    segment->confs += summary->conf_count;
+    segment->confs += contents->conf_count;
     wal->durable = *after;
     (void)pthread_mutex_unlock(&wal->lock);
 }

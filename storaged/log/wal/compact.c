@@ -130,7 +130,7 @@ static int wal_stage_install(struct wal *wal, const struct log_store_install *in
     dst += wal_put_conf(dst, install->index, install->conf, install->conf_bytes);
     dst += wal_put_hard_state(dst, &install->hard_state);
     wal->payload_bytes = (size_t)(dst - wal->batch) - WAL_BATCH_HEADER_BYTES;
-    wal->summary = (struct wal_summary){.conf_count = 1, .confs = {install->index}};
+    wal->contents = (struct wal_batch_contents){.conf_count = 1, .confs = {install->index}};
     return MS_OK;
 }
 
@@ -152,7 +152,7 @@ int wal_install(struct log_store *store, const struct log_store_install *install
         wal_unstage(wal);
         return rc;
     }
-    wal_publish_batch(wal, &wal->summary, offset, &after);
+    wal_publish_batch(wal, &wal->contents, offset, &after);
     wal_unstage(wal);
     wal_release_segments(wal);
     return MS_OK;
@@ -167,7 +167,7 @@ int wal_compact(struct log_store *store, raft_index index, struct ms_err *err)
     if (index < wal->durable.first_index) {
         return MS_OK;
     }
-    MS_TRY(log_store_check_compact(&wal->durable, index, wal->summary.lowest, err));
+    MS_TRY(log_store_check_compact(&wal->durable, index, wal->contents.lowest, err));
     /*
      * Read the entry's term from the log only if `index` is below the snapshot's index, whose term
      * is already known.

@@ -100,43 +100,43 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
                       state->last_index);
 }
 
-void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count)
+void wal_contents_add_entries(struct wal_batch_contents *contents, raft_index first, uint64_t count)
 {
     size_t kept = 0;
 
-    summary->entries += count;
-    if (summary->lowest == 0 || first < summary->lowest) {
-        summary->lowest = first;
+    contents->entries += count;
+    if (contents->lowest == 0 || first < contents->lowest) {
+        contents->lowest = first;
     }
-    for (size_t i = 0; i < summary->conf_count; i++) {
-        if (summary->confs[i] < first) {
-            summary->confs[kept++] = summary->confs[i];
+    for (size_t i = 0; i < contents->conf_count; i++) {
+        if (contents->confs[i] < first) {
+            contents->confs[kept++] = contents->confs[i];
         }
     }
-    summary->conf_count = kept;
+    contents->conf_count = kept;
 }
 
 int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
-                    struct wal_summary *summary, struct ms_err *err)
+                    struct wal_batch_contents *contents, struct ms_err *err)
 {
     struct wal_record record;
     size_t offset = 0;
     int rc;
 
-    memset(summary, 0, sizeof(*summary));
+    memset(contents, 0, sizeof(*contents));
     while ((rc = wal_record_next(batch->payload, batch->payload_bytes, &offset, &record)) ==
            MS_OK) {
         if (state != NULL) {
             MS_TRY(wal_state_apply(state, &record, err));
         }
         if (record.type == WAL_RECORD_ENTRY) {
-            wal_summary_add_entries(summary, record.entry.index, 1);
+            wal_contents_add_entries(contents, record.entry.index, 1);
         } else if (record.type == WAL_RECORD_CONF) {
-            if (summary->conf_count == WAL_BATCH_CONFS_MAX) {
+            if (contents->conf_count == WAL_BATCH_CONFS_MAX) {
                 return ms_err_set(err, MS_ECORRUPT, 0,
                                   "a WAL batch has too many cluster configuration records");
             }
-            summary->confs[summary->conf_count++] = record.conf.index;
+            contents->confs[contents->conf_count++] = record.conf.index;
         }
     }
     if (rc != MS_ENOENT) {
@@ -156,25 +156,25 @@ int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err)
     return MS_OK;
 }
 
-void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
+void wal_index_add(struct wal_index *segment_index, const struct wal_batch_contents *contents,
                    uint64_t offset)
 {
     uint32_t block = (uint32_t)(offset / WAL_BLOCK_BYTES);
 
-    if (summary->lowest != 0) {
+    if (contents->lowest != 0) {
         while (segment_index->location_count > 0 &&
                segment_index->locations[segment_index->location_count - 1].lowest >=
-                   summary->lowest) {
+                   contents->lowest) {
             segment_index->location_count--;
         }
         assert(segment_index->location_count < segment_index->location_capacity);
         segment_index->locations[segment_index->location_count++] =
-            (struct wal_batch_location){.lowest = summary->lowest, .block = block};
+            (struct wal_batch_location){.lowest = contents->lowest, .block = block};
     }
-    assert(segment_index->conf_count + summary->conf_count <= segment_index->conf_capacity);
-    for (size_t i = 0; i < summary->conf_count; i++) {
+    assert(segment_index->conf_count + contents->conf_count <= segment_index->conf_capacity);
+    for (size_t i = 0; i < contents->conf_count; i++) {
         segment_index->confs[segment_index->conf_count++] =
-            (struct wal_conf_location){.index = summary->confs[i], .block = block};
+            (struct wal_conf_location){.index = contents->confs[i], .block = block};
     }
 }
 

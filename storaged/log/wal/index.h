@@ -52,8 +52,8 @@ struct wal_index {
     size_t conf_capacity;
 };
 
-/* Summary of the log entries and cluster configurations in one WAL batch. */
-struct wal_summary {
+/* The log entries and cluster configurations in one WAL batch. */
+struct wal_batch_contents {
     raft_index lowest; /* Lowest entry index, or 0 if the batch has no entries. */
     uint64_t entries;
     size_t conf_count;
@@ -61,11 +61,12 @@ struct wal_summary {
 };
 
 /*
- * Adds `count` entries, starting at log index `first`, to the summary. The new entries overwrite
+ * Adds `count` entries, starting at log index `first`, to *contents. The new entries overwrite
  * any existing entries from `first` onward. Cluster configurations that belong to overwritten
- * entries are dropped from the summary.
+ * entries are dropped from *contents.
  */
-void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count);
+void wal_contents_add_entries(struct wal_batch_contents *contents, raft_index first,
+                              uint64_t count);
 
 /* Initializes `state` to that of a new, empty log. */
 void wal_state_init(struct log_state *state);
@@ -78,12 +79,12 @@ void wal_state_init(struct log_state *state);
 int wal_state_apply(struct log_state *state, const struct wal_record *record, struct ms_err *err);
 
 /*
- * Applies all records of a batch to `state` and fills in *summary. If `state` is NULL, the records
- * are only summarized. Returns MS_ECORRUPT if a record cannot be decoded or is inconsistent with
+ * Applies all records of a batch to `state` and fills in *contents. If `state` is NULL, the records
+ * are only listed. Returns MS_ECORRUPT if a record cannot be decoded or is inconsistent with
  * the state.
  */
 int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
-                    struct wal_summary *summary, struct ms_err *err);
+                    struct wal_batch_contents *contents, struct ms_err *err);
 
 /*
  * Allocates space in the segment index for one more batch, so that the next wal_index_add() cannot
@@ -95,7 +96,7 @@ int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err);
  * Adds the batch at byte `offset` of the segment to the segment index. Call wal_index_reserve()
  * first.
  */
-void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
+void wal_index_add(struct wal_index *segment_index, const struct wal_batch_contents *contents,
                    uint64_t offset);
 
 /* Frees the index's memory and leaves the index empty. */

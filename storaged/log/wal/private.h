@@ -74,7 +74,7 @@ struct wal {
     size_t batch_capacity; /* Maximum payload size of `batch`. */
     size_t payload_bytes;
     struct log_state staged;
-    struct wal_summary summary;
+    struct wal_batch_contents contents;
     uint8_t *scratch_block; /* One-block buffer for summary, snapshot and compaction records. */
 
     pthread_mutex_t lock;
@@ -148,7 +148,7 @@ void wal_unstage(struct wal *wal);
  * Adds the batch written at `offset` to the last segment's index. Also stores `after` in
  * wal->durable, which makes the batch visible to readers.
  */
-void wal_publish_batch(struct wal *wal, const struct wal_summary *summary, uint64_t offset,
+void wal_publish_batch(struct wal *wal, const struct wal_batch_contents *contents, uint64_t offset,
                        const struct log_state *after);
 
 /* Implements log_store_term(). */

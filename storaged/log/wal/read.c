@@ -117,11 +117,11 @@ static int reader_load_batch(struct wal_reader *reader, uint64_t offset, struct 
 static int index_batch(struct wal_index *segment_index, const struct wal_batch *batch,
                        struct ms_err *err)
 {
-    struct wal_summary summary;
+    struct wal_batch_contents contents;
 
-    MS_TRY(wal_batch_apply(batch, NULL, &summary, err));
+    MS_TRY(wal_batch_apply(batch, NULL, &contents, err));
     MS_TRY(wal_index_reserve(segment_index, err));
-    wal_index_add(segment_index, &summary, batch->offset);
+    wal_index_add(segment_index, &contents, batch->offset);
     return MS_OK;
 }
 

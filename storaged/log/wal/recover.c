@@ -4,7 +4,7 @@
  * Recovery validates the directory before it modifies anything, so a log that is rejected stays
  * unchanged. The newest non-empty segment is always read in full. If verify_all is set, so are the
  * older segments. Otherwise recovery does a quick start: instead of reading an older segment, it
- * normally uses that segment's summary, the summary record at the start of the next segment.
+ * normally uses the summary record at the start of the next segment.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -118,7 +118,7 @@ static int recover_scan(const struct wal_segment_file *file, struct wal_window *
 {
     segment->end = WAL_BATCHES_AT;
     for (;;) {
-        struct wal_summary summary;
+        struct wal_batch_contents contents;
         struct wal_batch batch;
         const int rc = wal_scan_batch(window, &file->header, segment->end, &batch, err);
 
@@ -128,13 +128,13 @@ static int recover_scan(const struct wal_segment_file *file, struct wal_window *
         if (rc != MS_OK) {
             return rc;
         }
-        MS_TRY(wal_batch_apply(&batch, state, &summary, err));
+        MS_TRY(wal_batch_apply(&batch, state, &contents, err));
         MS_TRY(wal_index_reserve(&segment->index, err));
-        wal_index_add(&segment->index, &summary, segment->end);
-        if (summary.lowest != 0 && (segment->lowest == 0 || summary.lowest < segment->lowest)) {
-            segment->lowest = summary.lowest;
+        wal_index_add(&segment->index, &contents, segment->end);
+        if (contents.lowest != 0 && (segment->lowest == 0 || contents.lowest < segment->lowest)) {
+            segment->lowest = contents.lowest;
         }
-        segment->confs += summary.conf_count;
+        segment->confs += contents.conf_count;
         segment->end = batch.end;
         (*number)++;
     }
@@ -273,8 +273,8 @@ static int recover_chain(struct wal_recovery *recovery, const struct log_state *
 }
 
 /*
- * Loads a segment other than the last one. Either reads the segment's file, or uses the summary of
- * the segment that is stored in the next segment's summary record.
+ * Loads a segment other than the last one. Either reads the segment's file, or uses the summary
+ * record of the next segment.
  */
 static int recover_older_segment(struct wal_recovery *recovery, size_t at, struct ms_err *err)
 {

@@ -51,8 +51,8 @@ static int wal_sync(struct log_store *store, struct ms_err *err)
         return MS_OK;
     }
     MS_TRY(wal_write_staged(wal, WAL_RESERVE_BYTES, &offset, err));
-    wal->stats.entries += wal->summary.entries;
-    wal_publish_batch(wal, &wal->summary, offset, &wal->staged);
+    wal->stats.entries += wal->contents.entries;
+    wal_publish_batch(wal, &wal->contents, offset, &wal->staged);
     wal_unstage(wal);
     return MS_OK;
 }
@@ -123,7 +123,7 @@ static int wal_append(struct log_store *store, const struct log_entry *entries, 
         wal->staged.truncations += entries[0].index <= wal->staged.last_index;
         wal->staged.last_index = entries[count - 1].index;
         wal->staged.last_term = entries[count - 1].term;
-        wal_summary_add_entries(&wal->summary, entries[0].index, count);
+        wal_contents_add_entries(&wal->contents, entries[0].index, count);
     }
     return MS_OK;
 }
@@ -140,13 +140,13 @@ static int wal_put_conf_record(struct log_store *store, raft_index index, const 
                           conf_bytes);
     }
     MS_TRY(wal_ensure_batch_capacity(wal, bytes, err));
-    if (wal->summary.conf_count == WAL_BATCH_CONFS_MAX) {
+    if (wal->contents.conf_count == WAL_BATCH_CONFS_MAX) {
         return ms_err_set(err, MS_EAGAIN, 0, "the WAL's write batch is full");
     }
     (void)wal_put_conf(wal->batch + WAL_BATCH_HEADER_BYTES + wal->payload_bytes, index, conf,
                        conf_bytes);
     wal->payload_bytes += bytes;
-    wal->summary.confs[wal->summary.conf_count++] = index;
+    wal->contents.confs[wal->contents.conf_count++] = index;
     return MS_OK;
 }
 

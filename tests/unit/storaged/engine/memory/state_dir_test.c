@@ -364,7 +364,7 @@ static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
     cr_assert_eq(state_files_in(fixture->memory), 0);
 }
 
-Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
+Test(memory_state_dir, a_graceful_shutdown_writes_a_copy)
 {
     struct state_location part;
     struct state_dir *dir;
@@ -381,7 +381,7 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
     expect_kept(&fixture, true, true);
 
     /*
-     * A startup that is interrupted while loading the checkpoint leaves a partial state, which must
+     * A startup that is interrupted while loading the copy leaves a partial state, which must
      * be ignored.
      */
     dir = open_fixture(&fixture);
