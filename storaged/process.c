@@ -352,6 +352,15 @@ static void run(struct process *process)
     }
 }
 
+/* Creates the node and runs it until the process must exit. Returns an error of the startup. */
+static int start_and_run(struct process *process, struct ms_err *err)
+{
+    MS_TRY(map_apply_times(process, err));
+    MS_TRY(create_node(process, err));
+    run(process);
+    return MS_OK;
+}
+
 int storaged_process_run(struct ms_worker *worker)
 {
     struct process process = {.worker = worker, .exit_status = MS_EXIT_OK};
@@ -363,13 +372,8 @@ int storaged_process_run(struct ms_worker *worker)
         ms_log_err(MS_LOG_ERROR, "cannot start storaged", &err);
         return MS_EXIT_INTERNAL;
     }
-    rc = map_apply_times(&process, &err);
-    if (rc == MS_OK) {
-        rc = create_node(&process, &err);
-    }
-    if (rc == MS_OK) {
-        run(&process);
-    } else {
+    rc = start_and_run(&process, &err);
+    if (rc != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "cannot start storaged", &err);
         /* RocksDB reports some failed reads as corruption. */
         process.exit_status = startup_exit_code(err.sys_errno == EIO ? MS_EIO : rc, worker);

@@ -170,9 +170,7 @@ int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_
     if (rc == MS_ERANGE) {
         rc = raft_buffer_create(alloc, entry.len_bytes, &entry.owner, &bytes);
     }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     entry.data = bytes;
     *out = entry;
     return raft_conf_change_encode(change, bytes, entry.len_bytes, &out->len_bytes);
@@ -229,37 +227,21 @@ static int read_bytes(struct reader *reader, uint64_t len_bytes, struct reader *
 static int read_field(struct reader *reader, struct field *field)
 {
     uint64_t len_bytes;
-    int rc = read_varint(reader, &field->tag);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_varint(reader, &field->tag));
     switch (field->tag & 7) {
     case WIRE_VARINT:
         return read_varint(reader, &field->number);
     case WIRE_FIXED64:
         return read_bytes(reader, 8, &field->bytes);
     case WIRE_BYTES:
-        rc = read_varint(reader, &len_bytes);
-        return rc != MS_OK ? rc : read_bytes(reader, len_bytes, &field->bytes);
+        MS_TRY(read_varint(reader, &len_bytes));
+        return read_bytes(reader, len_bytes, &field->bytes);
     case WIRE_FIXED32:
         return read_bytes(reader, 4, &field->bytes);
     default:
         return MS_ECORRUPT;
     }
-}
-
-/*
- * Reads the next field. Returns false at the end of the input, or if *rc holds an error from this
- * or an earlier call.
- */
-static bool next_field(struct reader *reader, struct field *field, int *rc)
-{
-    if (*rc != MS_OK || reader->at == reader->end) {
-        return false;
-    }
-    *rc = read_field(reader, field);
-    return *rc == MS_OK;
 }
 
 static int set_type(struct raft_change *change, uint64_t number)
@@ -280,43 +262,43 @@ static void set_context(struct raft_conf_change *change, const struct reader *by
 static int decode_v1(struct reader *reader, struct raft_conf_change *change)
 {
     struct field field;
-    int rc = MS_OK;
 
     change->v1 = true;
     change->count = 1;
-    while (next_field(reader, &field, &rc)) {
+    while (reader->at != reader->end) {
+        MS_TRY(read_field(reader, &field));
         if (field.tag == V1_TYPE) {
-            rc = set_type(&change->changes[0], field.number);
+            MS_TRY(set_type(&change->changes[0], field.number));
         } else if (field.tag == V1_ID) {
             change->changes[0].id = field.number;
         } else if (field.tag == V1_CONTEXT) {
             set_context(change, &field.bytes);
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int decode_single(struct reader *reader, struct raft_change *change)
 {
     struct field field;
-    int rc = MS_OK;
 
-    while (next_field(reader, &field, &rc)) {
+    while (reader->at != reader->end) {
+        MS_TRY(read_field(reader, &field));
         if (field.tag == CHANGE_TYPE) {
-            rc = set_type(change, field.number);
+            MS_TRY(set_type(change, field.number));
         } else if (field.tag == CHANGE_ID) {
             change->id = field.number;
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 static int decode_v2(struct reader *reader, struct raft_conf_change *change)
 {
     struct field field;
-    int rc = MS_OK;
 
-    while (next_field(reader, &field, &rc)) {
+    while (reader->at != reader->end) {
+        MS_TRY(read_field(reader, &field));
         if (field.tag == V2_TRANSITION) {
             if (field.number > RAFT_TRANSITION_EXPLICIT) {
                 return MS_ECORRUPT;
@@ -326,12 +308,12 @@ static int decode_v2(struct reader *reader, struct raft_conf_change *change)
             if (change->count == RAFT_CHANGES_MAX) {
                 return MS_ECORRUPT;
             }
-            rc = decode_single(&field.bytes, &change->changes[change->count++]);
+            MS_TRY(decode_single(&field.bytes, &change->changes[change->count++]));
         } else if (field.tag == V2_CONTEXT) {
             set_context(change, &field.bytes);
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int raft_conf_change_decode(const struct raft_entry *entry, struct raft_conf_change *out)
@@ -353,8 +335,7 @@ int raft_conf_change_decode(const struct raft_entry *entry, struct raft_conf_cha
         rc = decode_v2(&reader, &change);
         break;
     }
-    if (rc == MS_OK) {
-        *out = change;
-    }
-    return rc;
+    MS_TRY(rc);
+    *out = change;
+    return MS_OK;
 }

@@ -84,20 +84,17 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
 static int reserve_windows(struct raft *raft, struct tracker *next)
 {
     const struct raft_alloc *alloc = &raft->options.alloc;
-    int rc = MS_OK;
+    int rc;
 
-    for (size_t i = 0; i < next->count && rc == MS_OK; i++) {
+    for (size_t i = 0; i < next->count; i++) {
         if (next->peers[i].inflights.ring == NULL) {
-            rc = inflights_reserve(alloc, &next->peers[i].inflights, 1);
+            MS_TRY_GOTO(fail, inflights_reserve(alloc, &next->peers[i].inflights, 1));
         }
     }
-    if (rc == MS_OK) {
-        return MS_OK;
-    }
-    /*
-     * Allocation failed. Free only the newly allocated inflight windows, because the current
-     * configuration still uses the others.
-     */
+    return MS_OK;
+
+fail:
+    /* Free only the new windows, because the current configuration still uses the others. */
     for (size_t i = 0; i < next->count; i++) {
         struct progress *progress = &next->peers[i];
         const struct progress *current = tracker_get(&raft->tracker, progress->id);

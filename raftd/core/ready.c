@@ -219,16 +219,12 @@ int raft_ready(struct raft *raft, struct raft_ready *out)
 {
     struct message_list responses = {0};
     struct raft_ready ready;
-    int rc = reserve_ready(raft, &responses);
+    int rc;
 
     memset(&ready, 0, sizeof(ready));
-    if (rc == MS_OK) {
-        rc = raftlog_next_committed(&raft->log, may_apply_unstable(raft), &ready.committed);
-    }
-    if (rc != MS_OK) {
-        core_list_clear(&raft->options.alloc, &responses);
-        return rc;
-    }
+    MS_TRY_GOTO(fail, reserve_ready(raft, &responses));
+    MS_TRY_GOTO(fail,
+                raftlog_next_committed(&raft->log, may_apply_unstable(raft), &ready.committed));
     collect_state(raft, &ready);
     if (raft->options.async_storage) {
         push_storage_append(raft, &ready);
@@ -254,6 +250,10 @@ int raft_ready(struct raft *raft, struct raft_ready *out)
     raft->read_state_capacity = 0;
     *out = ready;
     return MS_OK;
+
+fail:
+    core_list_clear(&raft->options.alloc, &responses);
+    return rc;
 }
 
 void raft_ready_release(struct raft *raft, struct raft_ready *ready)

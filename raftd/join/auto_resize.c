@@ -71,12 +71,9 @@ int auto_resize_run(const struct ms_config *config, int bundle_fd, struct ms_err
     struct auto_resize resize = {.config = config};
     const struct peers_events events = {
         .auto_fill = fill_request, .auto_received = on_response, .ctx = &resize};
-    const int rc = lookup_transport_init(&resize.transport, config, &events, bundle_fd, err);
     const char *reason = resize.reason;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(lookup_transport_init(&resize.transport, config, &events, bundle_fd, err));
     extend_deadline(&resize);
     (void)uv_run(&resize.transport.loop, UV_RUN_DEFAULT);
     lookup_transport_fini(&resize.transport);

@@ -70,16 +70,15 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
     transport->peers = NULL;
     (void)uv_timer_init(&transport->loop, &transport->timer); /* uv_timer_init() cannot fail. */
     transport->timer.data = events->ctx;
-    rc = peers_create(&options, &transport->peers, err);
-    if (rc == MS_OK && options.uses_tls) {
-        rc = peers_set_credentials(transport->peers, bundle_fd, err);
+    MS_TRY_GOTO(fail, peers_create(&options, &transport->peers, err));
+    if (options.uses_tls) {
+        MS_TRY_GOTO(fail, peers_set_credentials(transport->peers, bundle_fd, err));
     }
-    if (rc == MS_OK) {
-        rc = dial_members(transport, config, err);
-    }
-    if (rc != MS_OK) {
-        lookup_transport_fini(transport);
-    }
+    MS_TRY_GOTO(fail, dial_members(transport, config, err));
+    return MS_OK;
+
+fail:
+    lookup_transport_fini(transport);
     return rc;
 }
 

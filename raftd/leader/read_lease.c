@@ -42,12 +42,11 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
         /* The Raft core cannot accept the lease renewal now. The next tick tries again. */
         return MS_OK;
     }
-    if (rc == MS_OK) {
-        lease->last_seq = id.seq;
-        lease->requests[id.seq % READ_LEASE_REQUESTS_MAX] =
-            (struct read_lease_request){.sent_at = now, .guarantee_ms = lease->guarantee_ms};
-    }
-    return rc;
+    MS_TRY(rc);
+    lease->last_seq = id.seq;
+    lease->requests[id.seq % READ_LEASE_REQUESTS_MAX] =
+        (struct read_lease_request){.sent_at = now, .guarantee_ms = lease->guarantee_ms};
+    return MS_OK;
 }
 
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms)

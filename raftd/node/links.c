@@ -224,11 +224,13 @@ static bool receive_storage(struct raftd_links *links, uint32_t doorbell)
         if (rc == MS_EAGAIN) {
             return false;
         }
-        if (rc == MS_OK) {
-            rc = doorbell == DOORBELL_LOG ? log_client_handle(&links->storage->log, &message)
-                                          : handle_apply(links, &message);
-            ms_link_release(link);
+        if (rc != MS_OK) {
+            link_failed(links, doorbell, rc);
+            return false;
         }
+        rc = doorbell == DOORBELL_LOG ? log_client_handle(&links->storage->log, &message)
+                                      : handle_apply(links, &message);
+        ms_link_release(link);
         if (rc != MS_OK) {
             link_failed(links, doorbell, rc);
             return false;
@@ -255,10 +257,12 @@ static void receive_api(struct raftd_links *links, uint32_t instance)
             client->drained = true;
             return;
         }
-        if (rc == MS_OK) {
-            rc = handle_api(links, from, &message);
-            ms_link_release(&client->link);
+        if (rc != MS_OK) {
+            link_failed(links, DOORBELL_API + instance, rc);
+            return;
         }
+        rc = handle_api(links, from, &message);
+        ms_link_release(&client->link);
         if (rc != MS_OK) {
             link_failed(links, DOORBELL_API + instance, rc);
             return;
@@ -307,27 +311,26 @@ static void flush(struct raftd_links *links)
 }
 
 /* Sends all pending messages on the apply link, the IPC link to storaged's main thread. */
-static int pump_apply(struct raftd_links *links)
+static int send_on_apply_link(struct raftd_links *links)
 {
     /* Until LOG_STATE arrives, the entries may belong to a log that storaged has replaced. */
-    int rc = links->storage->log.have_state ? apply_client_pump(&links->storage->apply) : MS_OK;
+    if (links->storage->log.have_state) {
+        MS_TRY(apply_client_pump(&links->storage->apply));
+    }
+    MS_TRY(raftd_startup_load(links->startup));
+    MS_TRY(raftd_storage_request_terms(links->storage));
+    if (links->storage->apply.have_state) {
+        MS_TRY(log_reader_pump(&links->storage->reader, &links->storage->apply.link));
+    }
+    return raftd_has_core(links->env) ? snapshot_exchange_pump(links->snapshots, links->env->now)
+                                      : MS_OK;
+}
 
-    if (rc == MS_OK) {
-        rc = raftd_startup_load(links->startup);
-    }
-    if (rc == MS_OK) {
-        rc = raftd_storage_request_terms(links->storage);
-    }
-    if (rc == MS_OK && links->storage->apply.have_state) {
-        rc = log_reader_pump(&links->storage->reader, &links->storage->apply.link);
-    }
-    if (rc == MS_OK && raftd_has_core(links->env)) {
-        rc = snapshot_exchange_pump(links->snapshots, links->env->now);
-    }
-    /*
-     * MS_EPEER means that storaged is down. That is not an error here, and pending messages stay
-     * queued.
-     */
+static int pump_apply(struct raftd_links *links)
+{
+    const int rc = send_on_apply_link(links);
+
+    /* While storaged is down, pending messages stay queued. */
     return rc == MS_EPEER ? MS_OK : rc;
 }
 
@@ -432,16 +435,13 @@ int raftd_links_attach(struct raftd_links *links, const struct ms_link *link, st
     if (rc != MS_OK) {
         rc = ms_err_set(err, rc, 0, "unexpected IPC link of kind %u, instance %u",
                         new_link.info.kind, new_link.info.peer_instance);
-        goto out;
+        goto fail;
     }
     if (ms_link_is_open(link_of(links, doorbell))) {
         drain_link(links, doorbell);
         close_link(links, doorbell);
     }
-    rc = ms_link_watch(&new_link, links->epoll_fd, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
+    MS_TRY_GOTO(fail, ms_link_watch(&new_link, links->epoll_fd, err));
     switch (doorbell) {
     case DOORBELL_LOG:
         log_client_attach_link(&links->storage->log, &new_link);
@@ -456,7 +456,7 @@ int raftd_links_attach(struct raftd_links *links, const struct ms_link *link, st
             ms_link_unwatch(&new_link, links->epoll_fd);
             rc = ms_err_set(err, rc, 0, "cannot attach the IPC link to apid %u",
                             new_link.info.peer_instance);
-            goto out;
+            goto fail;
         }
         if (links->slots_used <= new_link.info.peer_instance) {
             links->slots_used = new_link.info.peer_instance + 1;
@@ -466,7 +466,7 @@ int raftd_links_attach(struct raftd_links *links, const struct ms_link *link, st
     raftd_storage_update_entry_limit(links->storage);
     return raftd_failure_status(links->env, err);
 
-out:
+fail:
     ms_link_fini(&new_link);
     return rc;
 }

@@ -136,6 +136,14 @@ static void publish_progress(struct raftd_node *node)
     ms_metrics_set_members(node->env.options.metrics, members, status.progress_count);
 }
 
+static int tick_core(struct raftd_node *node)
+{
+    MS_TRY(raft_tick(node->env.raft));
+    return node->env.config.read_mode == MS_READ_LEASE
+               ? read_lease_renew(&node->lease, node->env.raft, &node->env.basic, node->env.now)
+               : MS_OK;
+}
+
 /*
  * Runs the periodic checks and calls raft_tick(). While the disk is stalled, raft_tick() is
  * skipped, so that the node neither campaigns nor renews its leader lease.
@@ -162,10 +170,7 @@ static void handle_tick(struct raftd_node *node)
     if (stalled) {
         read_lease_revoke(&node->lease);
     } else if (!admission_elections_disabled(&node->admission, node->env.now)) {
-        rc = raft_tick(node->env.raft);
-        if (rc == MS_OK && node->env.config.read_mode == MS_READ_LEASE) {
-            rc = read_lease_renew(&node->lease, node->env.raft, &node->env.basic, node->env.now);
-        }
+        rc = tick_core(node);
     }
     if (raftd_check(&node->env, rc, "raft core failed to handle a tick") != MS_OK) {
         return;

@@ -261,11 +261,10 @@ void raftd_members_check_url(struct raftd_members *members)
 static int record_membership(struct raftd_members *members, struct conf_record *out)
 {
     struct conf_record record = {0};
-    int rc = membership_encode(&members->membership, &members->env->options.alloc, &record);
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = log_client_write_conf(&members->storage->log, &record, members->env->now);
-    }
+    MS_TRY(membership_encode(&members->membership, &members->env->options.alloc, &record));
+    rc = log_client_write_conf(&members->storage->log, &record, members->env->now);
     if (rc != MS_OK) {
         raft_buffer_release(record.buffer);
         return rc;
@@ -284,10 +283,10 @@ int raftd_members_change_conf(struct raftd_members *members, const struct raft_e
         .index = entry->index, .change = &change, .context = &context};
     const struct membership before = members->membership;
     const char *reject_reason = NULL;
-    int rc = raft_conf_change_decode(entry, &change);
+    int rc = raft_conf_change_decode(entry, &change) == MS_OK
+                 ? member_context_decode(change.context, change.context_bytes, &context)
+                 : MS_EVERSION;
 
-    rc = rc == MS_OK ? member_context_decode(change.context, change.context_bytes, &context)
-                     : MS_EVERSION;
     if (rc == MS_EVERSION) {
         return raftd_fail(
             members->env, rc,
@@ -323,10 +322,7 @@ int raftd_members_change_conf(struct raftd_members *members, const struct raft_e
     if (entry->index > members->env->initial_hard.commit) {
         membership_events_record(&before, &members->membership, members->env->config.id);
     }
-    rc = record_membership(members, out);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(record_membership(members, out));
     raft_basic_status(members->env->raft, &members->env->basic);
     raftd_members_changed(members);
     member_service_changed(members->service, entry->index, &context, NULL);

@@ -232,6 +232,19 @@ static void init_handlers(struct raftd_node *node)
                                        .epoll_fd = node->epoll_fd};
 }
 
+/* The steps of raftd_node_create() that can fail. */
+static int create_parts(struct raftd_node *node, const struct raftd_node_options *options,
+                        struct ms_err *err)
+{
+    MS_TRY(admission_init(&node->admission, options->config, options->data_id, options->now, err));
+    if (raftd_changes_create_service(&node->changes) != MS_OK ||
+        raftd_snapshots_create_exchange(&node->snapshots) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the Raft node");
+    }
+    node->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    return node->epoll_fd < 0 ? ms_err_set(err, MS_EIO, errno, "epoll_create1") : MS_OK;
+}
+
 int raftd_node_create(const struct raftd_node_options *options, struct raftd_node **out,
                       struct ms_err *err)
 {
@@ -246,17 +259,7 @@ int raftd_node_create(const struct raftd_node_options *options, struct raftd_nod
     init_queues(node);
     init_reports(node);
     init_leadership(node);
-    rc = admission_init(&node->admission, options->config, options->data_id, options->now, err);
-    if (rc == MS_OK && (raftd_changes_create_service(&node->changes) != MS_OK ||
-                        raftd_snapshots_create_exchange(&node->snapshots) != MS_OK)) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the Raft node");
-    }
-    if (rc == MS_OK) {
-        node->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-        if (node->epoll_fd < 0) {
-            rc = ms_err_set(err, MS_EIO, errno, "epoll_create1");
-        }
-    }
+    rc = create_parts(node, options, err);
     init_handlers(node); /* Also after a failure, so that every module can be destroyed. */
     if (rc != MS_OK) {
         raftd_node_destroy(node);

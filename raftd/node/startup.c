@@ -204,17 +204,15 @@ static void bootstrap_cluster(struct raftd_startup *startup)
         (struct raft_hard_state){.term = message.term, .commit = message.commit};
     entry_store_reset(&startup->storage->store, 0, 0);
     log_client_adopt(&startup->storage->log);
-    rc = entry_store_append(&startup->storage->store, message.entries.entries,
-                            message.entries.count);
-    if (rc == MS_OK) {
-        rc = log_client_append(&startup->storage->log, &message, startup->env->now);
-    }
-    if (rc != MS_OK) {
-        (void)raftd_fail(startup->env, rc, "cannot queue the bootstrap entries");
-        raft_message_release(&startup->env->options.alloc, &message);
-        return;
-    }
+    MS_TRY_GOTO(fail, entry_store_append(&startup->storage->store, message.entries.entries,
+                                         message.entries.count));
+    MS_TRY_GOTO(fail, log_client_append(&startup->storage->log, &message, startup->env->now));
     startup->phase = NODE_BOOTSTRAP;
+    return;
+
+fail:
+    (void)raftd_fail(startup->env, rc, "cannot queue the bootstrap entries");
+    raft_message_release(&startup->env->options.alloc, &message);
 }
 
 /*
@@ -440,22 +438,21 @@ int raftd_startup_load(struct raftd_startup *startup)
     while (startup->phase == NODE_LOADING) {
         const raft_index next = entry_store_last_index(&startup->storage->store) + 1;
         struct raft_slice entries = {0};
-        int rc = MS_OK;
+        int rc;
 
         if (next == end) {
             create_core(startup);
             break;
         }
         rc = log_reader_entries(&startup->storage->reader, next, end, RAFT_NO_LIMIT, &entries);
-        if (rc == MS_OK) {
-            rc = is_contiguous(startup, &entries)
-                     ? entry_store_append(&startup->storage->store, entries.entries, entries.count)
-                     : MS_EPROTO;
-            raft_slice_release(&entries);
-        }
         if (rc != MS_OK) {
             return rc == MS_EAGAIN ? MS_OK : rc;
         }
+        rc = is_contiguous(startup, &entries)
+                 ? entry_store_append(&startup->storage->store, entries.entries, entries.count)
+                 : MS_EPROTO;
+        raft_slice_release(&entries);
+        MS_TRY(rc);
     }
     return MS_OK;
 }

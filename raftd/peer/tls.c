@@ -303,39 +303,32 @@ int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err)
     struct ms_tls_bundle bundle;
     SSL_CTX *context = NULL;
     SSL_CTX *dialing_context = NULL;
-    int rc = ms_tls_bundle_map(bundle_fd, &bundle, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
+    MS_TRY(ms_tls_bundle_map(bundle_fd, &bundle, err));
+    MS_TRY_GOTO(out, ms_tls_bundle_cluster_keys(&bundle, &keys, err));
+    MS_TRY_GOTO(out, ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &context, err));
+    MS_TRY_GOTO(out, ms_tls_context_create_dialing(bundle_fd, context, &dialing_context, err));
+    MS_TRY_GOTO(out, configure(context, err));
+    MS_TRY_GOTO(out, configure(dialing_context, err));
+    SSL_CTX_free(tls->context); /* Each session holds its own reference. */
+    SSL_CTX_free(tls->dialing_context);
+    tls->context = context;
+    tls->dialing_context = dialing_context;
+    tls->keys = keys;
+    tls->allows_any_certificate = bundle.settings->allows_any_certificate != 0;
+    tls->skips_host_check = bundle.settings->skips_host_check != 0;
+    tls->dials_without_host = bundle.files[MS_TLS_CLIENT_CERT].len_bytes > 0 &&
+                              !ms_tls_names_a_host(SSL_CTX_get0_certificate(dialing_context));
+    for (size_t i = 0; i < keys.count; i++) {
+        /* This call fails only for an invalid length. */
+        (void)crypto_kdf_derive_from_key(tls->key_ids[i], KEY_ID_BYTES, 0, "MSkey_id",
+                                         keys.keys[i]);
     }
-    rc = ms_tls_bundle_cluster_keys(&bundle, &keys, err);
-    if (rc == MS_OK) {
-        rc = ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &context, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_tls_context_create_dialing(bundle_fd, context, &dialing_context, err);
-    }
-    rc = rc == MS_OK ? configure(context, err) : rc;
-    rc = rc == MS_OK ? configure(dialing_context, err) : rc;
-    if (rc != MS_OK) {
-        SSL_CTX_free(context);
-        SSL_CTX_free(dialing_context);
-    } else {
-        SSL_CTX_free(tls->context); /* Each session holds its own reference. */
-        SSL_CTX_free(tls->dialing_context);
-        tls->context = context;
-        tls->dialing_context = dialing_context;
-        tls->keys = keys;
-        tls->allows_any_certificate = bundle.settings->allows_any_certificate != 0;
-        tls->skips_host_check = bundle.settings->skips_host_check != 0;
-        tls->dials_without_host = bundle.files[MS_TLS_CLIENT_CERT].len_bytes > 0 &&
-                                  !ms_tls_names_a_host(SSL_CTX_get0_certificate(dialing_context));
-        for (size_t i = 0; i < keys.count; i++) {
-            /* This call fails only for an invalid length. */
-            (void)crypto_kdf_derive_from_key(tls->key_ids[i], KEY_ID_BYTES, 0, "MSkey_id",
-                                             keys.keys[i]);
-        }
-    }
+    context = dialing_context = NULL;
+out:
+    SSL_CTX_free(context);
+    SSL_CTX_free(dialing_context);
     explicit_bzero(&keys, sizeof(keys));
     ms_tls_bundle_unmap(&bundle);
     return rc;

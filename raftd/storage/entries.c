@@ -105,7 +105,7 @@ int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_
         *out = (struct raft_slice){0};
         return MS_OK;
     }
-    MS_TRY_GOTO(out, raft_buffer_create(alloc, payload_bytes, &buffer, &copy));
+    MS_TRY(raft_buffer_create(alloc, payload_bytes, &buffer, &copy));
     /* Copy the payload before parsing it, because storaged can modify the shared ring. */
     memcpy(copy, payload, payload_bytes);
     walk = (struct ms_entries){.payload = copy, .payload_bytes = payload_bytes};

@@ -122,21 +122,19 @@ static int create_stream(const struct api_backups *backups, struct export_stream
 {
     struct export_stream *stream = NULL;
     int fds[EXPORT_STREAM_FDS];
-    int rc = export_stream_create(&stream, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(export_stream_create(&stream, err));
     export_stream_fds(stream, fds);
-    for (size_t i = 0; i < EXPORT_STREAM_FDS && rc == MS_OK; i++) {
-        rc = backups->watch(backups->ctx, fds[i], err);
-    }
-    if (rc != MS_OK) {
-        export_stream_destroy(stream);
-        return rc;
+    for (size_t i = 0; i < EXPORT_STREAM_FDS; i++) {
+        MS_TRY_GOTO(fail, backups->watch(backups->ctx, fds[i], err));
     }
     *out = stream;
     return MS_OK;
+
+fail:
+    export_stream_destroy(stream);
+    return rc;
 }
 
 /*

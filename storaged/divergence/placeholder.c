@@ -29,12 +29,10 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
                          struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
-    int rc = node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, err);
+    int rc = MS_OK;
     int fd;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, err));
     /* Overwriting needs no free space. */
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
     if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, 0)) {
@@ -127,12 +125,11 @@ int placeholder_describe(const struct ms_config *config, struct log_store *log,
                          struct ms_err *err)
 {
     struct log_state state;
-    int rc;
 
     log_store_state(log, &state);
-    rc = snapshot_files_reinstate(snapshots, state.first_index - 1, state.last_index, err);
-    if (rc != MS_OK || describe(config, log, snapshots, out)) {
-        return rc;
+    MS_TRY(snapshot_files_reinstate(snapshots, state.first_index - 1, state.last_index, err));
+    if (describe(config, log, snapshots, out)) {
+        return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "the state is corrupt, and so is %s/" MS_NODE_FILE_SUMMARY
@@ -155,14 +152,12 @@ int placeholder_install(struct engine *engine, const struct engine_snapshot_info
 {
     struct engine_snapshot_info empty = *info;
     struct engine_sink sink;
-    int rc = engine_install_begin(engine, &sink, err);
 
     empty.meta.keys = 0;
     empty.compacted_to = empty.meta.compact_revision;
-    if (rc == MS_OK) {
-        rc = version_record_export(&sink, info->cluster_version, err);
-    }
-    return rc == MS_OK ? engine_install_finish(engine, &empty, err) : rc;
+    MS_TRY(engine_install_begin(engine, &sink, err));
+    MS_TRY(version_record_export(&sink, info->cluster_version, err));
+    return engine_install_finish(engine, &empty, err);
 }
 
 bool placeholder_is_unnecessary(const struct ms_config *config, struct log_store *log)
@@ -235,16 +230,15 @@ int placeholder_remove(const struct ms_config *config, struct ms_err *err)
     char path[MS_CONFIG_PATH_BYTES];
     uint64_t newest;
     int dir_fd;
-    int rc = node_dirs_path(config, NODE_DIR_PLACEHOLDER, path, err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(node_dirs_path(config, NODE_DIR_PLACEHOLDER, path, err));
     dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0) {
         return errno == ENOENT ? MS_OK : DISK_IO_ERROR(err, "cannot open %s", path);
     }
     rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
     ms_file_close(dir_fd);
-    return rc == MS_OK && rmdir(path) != 0 ? DISK_IO_ERROR(err, "cannot remove %s", path) : rc;
+    MS_TRY(rc);
+    return rmdir(path) != 0 ? DISK_IO_ERROR(err, "cannot remove %s", path) : MS_OK;
 }

@@ -38,14 +38,9 @@ static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_
     return *out_fd < 0 ? DISK_IO_ERROR(err, "cannot open %s", config->node_dir) : MS_OK;
 }
 
-/* If rc is MS_OK, syncs the node's directory to make its changes durable. Always closes dir_fd. */
-static int sync_and_close(const struct ms_config *config, int dir_fd, int rc, struct ms_err *err)
+static int sync_node_dir(const struct ms_config *config, int dir_fd, struct ms_err *err)
 {
-    if (rc == MS_OK && fsync(dir_fd) != 0) {
-        rc = DISK_IO_ERROR(err, "cannot fsync %s", config->node_dir);
-    }
-    ms_file_close(dir_fd);
-    return rc;
+    return fsync(dir_fd) != 0 ? DISK_IO_ERROR(err, "cannot fsync %s", config->node_dir) : MS_OK;
 }
 
 /* ---- the quarantine file ---- */
@@ -57,11 +52,9 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
     ssize_t len_bytes = 0;
     int dir_fd;
     int fd;
-    int rc = open_node_dir(config, &dir_fd, err);
+    int rc = MS_OK;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(open_node_dir(config, &dir_fd, err));
     loaded.is_copy = faccessat(dir_fd, NODE_FILE_COPIED, F_OK, 0) == 0 || errno != ENOENT;
     fd = ms_file_open(dir_fd, NODE_FILE_QUARANTINE, O_RDONLY);
     if (fd >= 0) {
@@ -70,8 +63,10 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
     }
     if (fd < 0 && errno != ENOENT) {
         rc = DISK_IO_ERROR(err, "cannot read %s/" NODE_FILE_QUARANTINE, config->node_dir);
-    } else if (len_bytes == FILE_BYTES &&
-               ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
+        goto out;
+    }
+    if (len_bytes == FILE_BYTES &&
+        ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
         loaded.is_state_kept = (ms_le_get_u64(bytes) & FLAG_STATE_KEPT) != 0;
         loaded.has_placeholder = (ms_le_get_u64(bytes) & FLAG_PLACEHOLDER) != 0;
         loaded.is_only_unreadable = (ms_le_get_u64(bytes) & FLAG_ONLY_UNREADABLE) != 0;
@@ -79,11 +74,10 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
         loaded.index = ms_le_get_u64(bytes + 8);
         loaded.term = ms_le_get_u64(bytes + 16);
     }
+    *out = loaded;
+out:
     ms_file_close(fd);
     ms_file_close(dir_fd);
-    if (rc == MS_OK) {
-        *out = loaded;
-    }
     return rc;
 }
 
@@ -92,15 +86,12 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
 {
     uint8_t bytes[FILE_BYTES];
     int dir_fd;
-    int rc;
+    int rc = MS_OK;
 
     if (quarantine->is_unread && quarantine->index == 0) {
         return MS_OK;
     }
-    rc = open_node_dir(config, &dir_fd, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(open_node_dir(config, &dir_fd, err));
     ms_le_put_u64(bytes, (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
                              (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0) |
                              (quarantine->is_only_unreadable ? FLAG_ONLY_UNREADABLE : 0));
@@ -118,34 +109,42 @@ int quarantine_end(const struct ms_config *config, struct quarantine *quarantine
                    struct ms_err *err)
 {
     int dir_fd;
-    int rc = open_node_dir(config, &dir_fd, err);
+    int rc;
 
-    if (rc == MS_OK && renameat(dir_fd, NODE_FILE_QUARANTINE, dir_fd, NODE_FILE_COPIED) != 0) {
+    MS_TRY(open_node_dir(config, &dir_fd, err));
+    if (renameat(dir_fd, NODE_FILE_QUARANTINE, dir_fd, NODE_FILE_COPIED) != 0) {
         rc = DISK_IO_ERROR(err, "cannot rename %s/" NODE_FILE_QUARANTINE, config->node_dir);
+        goto out;
     }
-    rc = sync_and_close(config, dir_fd, rc, err);
-    if (rc == MS_OK) {
-        *quarantine = (struct quarantine){.is_copy = true};
-    }
+    MS_TRY_GOTO(out, sync_node_dir(config, dir_fd, err));
+    *quarantine = (struct quarantine){.is_copy = true};
+out:
+    ms_file_close(dir_fd);
     return rc;
 }
 
 int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_err *err)
 {
     int dir_fd;
-    int rc = open_node_dir(config, &dir_fd, err);
+    int rc;
 
-    if (rc == MS_OK && is_copy) {
+    MS_TRY(open_node_dir(config, &dir_fd, err));
+    if (is_copy) {
         const int fd = openat(dir_fd, NODE_FILE_COPIED, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
         if (fd < 0) {
             rc = DISK_IO_ERROR(err, "cannot create %s/" NODE_FILE_COPIED, config->node_dir);
+            goto out;
         }
         ms_file_close(fd);
-    } else if (rc == MS_OK && unlinkat(dir_fd, NODE_FILE_COPIED, 0) != 0 && errno != ENOENT) {
+    } else if (unlinkat(dir_fd, NODE_FILE_COPIED, 0) != 0 && errno != ENOENT) {
         rc = DISK_IO_ERROR(err, "cannot remove %s/" NODE_FILE_COPIED, config->node_dir);
+        goto out;
     }
-    return sync_and_close(config, dir_fd, rc, err);
+    rc = sync_node_dir(config, dir_fd, err);
+out:
+    ms_file_close(dir_fd);
+    return rc;
 }
 
 bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term)
@@ -187,11 +186,10 @@ static int write_snapshot(const char *path, const struct engine *engine,
     struct snapshot_file file;
     int rc;
 
-    MS_TRY_GOTO(out, snapshot_files_open(path, &files, err));
+    MS_TRY(snapshot_files_open(path, &files, err));
     engine_snapshot_info(engine, snapshot, &info);
     file = (struct snapshot_file){.index = info.meta.applied, .term = info.meta.applied_term};
     rc = snapshot_files_put(files, &file, cancel, produce_dump, &dump, err);
-out:
     snapshot_files_close(files);
     return rc;
 }
@@ -203,8 +201,8 @@ int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err)
     int dir_fd = -1;
     int rc;
 
-    MS_TRY_GOTO(out, node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
-    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
+    MS_TRY(node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
+    MS_TRY(disk_dir_open(path, &dir_fd, err));
     MS_TRY_GOTO(out, state_epochs_scan(dir_fd, true, 0, &newest, err));
     rc = ms_dir_remove_files(dir_fd, NULL, path, err);
 out:
@@ -220,14 +218,13 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
     int dir_fd = -1;
     int rc;
 
-    MS_TRY_GOTO(out, node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
-    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
+    MS_TRY(node_dirs_path(config, NODE_DIR_DIVERGED, path, err));
+    MS_TRY(disk_dir_open(path, &dir_fd, err));
     if (!ms_disk_fits(MS_DISK_STATE_COPY, state_bytes, disk_dir_free_bytes(dir_fd))) {
         rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
-        goto out;
+    } else {
+        rc = write_snapshot(path, engine, snapshot, cancel, err);
     }
-    rc = write_snapshot(path, engine, snapshot, cancel, err);
-out:
     ms_file_close(dir_fd);
     return rc;
 }
@@ -239,12 +236,13 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
     char from[sizeof(NODE_DIR_SNAPSHOTS) + SNAPSHOT_NAME_BYTES];
     char to[sizeof(NODE_DIR_DIVERGED) + SNAPSHOT_NAME_BYTES];
     int dir_fd;
-    int rc = open_node_dir(config, &dir_fd, err);
+    int rc = MS_OK;
 
+    MS_TRY(open_node_dir(config, &dir_fd, err));
     snapshot_files_name(file, name);
     (void)snprintf(from, sizeof(from), NODE_DIR_SNAPSHOTS "/%s", name);
     (void)snprintf(to, sizeof(to), NODE_DIR_DIVERGED "/%s", name);
-    if (rc == MS_OK && linkat(dir_fd, from, dir_fd, to, 0) != 0) {
+    if (linkat(dir_fd, from, dir_fd, to, 0) != 0) {
         rc = DISK_IO_ERROR(err, "cannot create %s/%s", config->node_dir, to);
     }
     ms_file_close(dir_fd);
@@ -254,17 +252,19 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
 int quarantine_keep_database(const struct ms_config *config, const char *path, struct ms_err *err)
 {
     char to[sizeof(NODE_DIR_DIVERGED) + NAME_MAX + 1];
-    int dir_fd = -1;
-    int rc = quarantine_discard_kept(config, err);
+    int dir_fd;
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = open_node_dir(config, &dir_fd, err);
-    }
+    MS_TRY(quarantine_discard_kept(config, err));
+    MS_TRY(open_node_dir(config, &dir_fd, err));
     (void)snprintf(to, sizeof(to), NODE_DIR_DIVERGED "%s", strrchr(path, '/'));
-    if (rc == MS_OK && renameat(AT_FDCWD, path, dir_fd, to) != 0) {
+    if (renameat(AT_FDCWD, path, dir_fd, to) != 0) {
         rc = DISK_IO_ERROR(err, "cannot move %s to %s", path, to);
+    } else {
+        rc = sync_node_dir(config, dir_fd, err);
     }
-    return sync_and_close(config, dir_fd, rc, err);
+    ms_file_close(dir_fd);
+    return rc;
 }
 
 static int remove_states(int dir_fd, struct ms_err *err)
@@ -288,14 +288,19 @@ out:
 int quarantine_move_state(const struct ms_config *config, struct ms_err *err)
 {
     int dir_fd;
-    int rc = open_node_dir(config, &dir_fd, err);
+    int rc;
 
-    if (rc == MS_OK && renameat(dir_fd, NODE_DIR_ROCKS_STATE, dir_fd, NODE_DIR_DIVERGED) != 0) {
+    MS_TRY(open_node_dir(config, &dir_fd, err));
+    if (renameat(dir_fd, NODE_DIR_ROCKS_STATE, dir_fd, NODE_DIR_DIVERGED) != 0) {
         if (errno == ENOTEMPTY || errno == EEXIST) {
-            rc = remove_states(dir_fd, err);
+            MS_TRY_GOTO(out, remove_states(dir_fd, err));
         } else if (errno != ENOENT) {
             rc = DISK_IO_ERROR(err, "cannot rename %s/" NODE_DIR_ROCKS_STATE, config->node_dir);
+            goto out;
         }
     }
-    return sync_and_close(config, dir_fd, rc, err);
+    rc = sync_node_dir(config, dir_fd, err);
+out:
+    ms_file_close(dir_fd);
+    return rc;
 }

@@ -50,21 +50,18 @@ static void write_segment(void *ctx)
     struct snapshot_writer *writer = NULL;
     struct engine_sink sink;
     uint64_t content_bytes;
-    int rc = snapshot_writer_create(&output, &writer, err);
+    int rc;
 
     archiver->taken.first_index = choose_first_index(archiver);
-    if (rc == MS_OK) {
-        snapshot_writer_sink(writer, &sink);
-        rc = snapshot_writer_begin(writer, &archiver->info, SNAPSHOT_ENGINE_SEGMENT, err);
-    }
-    if (rc == MS_OK) {
-        rc = snapshot_log_suffix_write_applied(archiver->options.store, &archiver->info,
-                                               archiver->taken.first_index, &sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = timeline_export(&archiver->timeline, &sink, err);
-    }
-    err->status = rc == MS_OK ? snapshot_writer_finish(writer, &content_bytes, err) : rc;
+    MS_TRY_GOTO(out, snapshot_writer_create(&output, &writer, err));
+    snapshot_writer_sink(writer, &sink);
+    MS_TRY_GOTO(out, snapshot_writer_begin(writer, &archiver->info, SNAPSHOT_ENGINE_SEGMENT, err));
+    MS_TRY_GOTO(out, snapshot_log_suffix_write_applied(archiver->options.store, &archiver->info,
+                                                       archiver->taken.first_index, &sink, err));
+    MS_TRY_GOTO(out, timeline_export(&archiver->timeline, &sink, err));
+    rc = snapshot_writer_finish(writer, &content_bytes, err);
+out:
+    err->status = rc;
     snapshot_writer_destroy(writer);
 }
 

@@ -527,18 +527,18 @@ static int read_all_keys(struct lease_expiry *expiry, const struct ms_lease_read
     struct ms_history_pos from = {.revision = read->from_revision, .sub = read->from_sub};
     uint64_t ids[LEASES_PER_KEY_QUERY];
     size_t count = 0;
-    int rc = lease_table_list(engine, read->lease, ids, LEASES_PER_KEY_QUERY, &count, err);
 
-    for (size_t i = 0; rc == MS_OK && i < LEASES_PER_KEY_QUERY; i++) {
-        rc = lease_table_keys(engine, info->lease, &from, on_key, payload, err);
+    MS_TRY(lease_table_list(engine, read->lease, ids, LEASES_PER_KEY_QUERY, &count, err));
+    for (size_t i = 0; i < LEASES_PER_KEY_QUERY; i++) {
+        MS_TRY(lease_table_keys(engine, info->lease, &from, on_key, payload, err));
         if (info->more != 0 || i == count) {
-            return rc;
+            return MS_OK;
         }
         info->lease = ids[i];
         from = (struct ms_history_pos){0};
     }
     info->more = 1;
-    return rc;
+    return MS_OK;
 }
 
 int lease_expiry_read(struct lease_expiry *expiry, const struct ms_lease_read *read,

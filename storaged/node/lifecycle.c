@@ -72,16 +72,14 @@ static bool claim_snapshot(void *ctx, raft_index index, raft_term term)
 static int create_archiver(struct store_node *node, struct ms_err *err)
 {
     struct archiver *archiver = &node->archiver;
-    const int rc = archiver_init(archiver, err);
 
+    MS_TRY(archiver_init(archiver, err));
     archiver->options = (struct archiver_options){.config = node->options.config,
                                                   .applier = node->applier,
                                                   .store = node->parts.store,
                                                   .log = node->log,
                                                   .events = node->options.snapshot_events};
-    return rc == MS_OK ? node_events_watch(node->epoll_fd, archiver->thread.done_fd,
-                                           NODE_EVENT_SEGMENT, err)
-                       : rc;
+    return node_events_watch(node->epoll_fd, archiver->thread.done_fd, NODE_EVENT_SEGMENT, err);
 }
 
 static int create_parts(struct store_node *node, struct ms_err *err)
@@ -296,10 +294,10 @@ int store_node_fd(const struct store_node *node)
 
 /*
  * Closes all components and frees the node. If `stopped` is true (a graceful shutdown), the memory
- * engine's file is removed. checkpoint_ms is the time limit for writing a shutdown copy, or 0
- * to skip the checkpoint.
+ * engine's file is removed. copy_limit_ms is the time limit for writing a shutdown copy, or 0
+ * to write none.
  */
-static void close_node(struct store_node *node, bool stopped, uint64_t checkpoint_ms)
+static void close_node(struct store_node *node, bool stopped, uint64_t copy_limit_ms)
 {
     state_reread_fini(&node->state_reread);
     archiver_fini(&node->archiver);
@@ -319,8 +317,8 @@ static void close_node(struct store_node *node, bool stopped, uint64_t checkpoin
     snapshot_outgoing_destroy(node->out);
     api_links_fini(&node->api);
     raftd_links_fini(&node->links);
-    if (checkpoint_ms > 0) {
-        recovery_write_shutdown_copy(&node->parts, checkpoint_ms);
+    if (copy_limit_ms > 0) {
+        recovery_write_shutdown_copy(&node->parts, copy_limit_ms);
     }
     recovery_close(&node->parts, stopped);
     ms_file_close(node->epoll_fd);

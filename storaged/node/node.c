@@ -252,10 +252,7 @@ static int run_check_and_repair(struct store_node *node, struct ms_instant now, 
         repair_begin(node->repair);
     }
     checker_run(node->checker, now);
-    rc = restart_if_corrupt(node, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(restart_if_corrupt(node, err));
     node_enforce_restrictions(node);
     rc = repair_run(node->repair, now, err);
     /*
@@ -421,15 +418,14 @@ static int process_events(struct store_node *node, struct ms_instant now, bool *
 {
     struct epoll_event events[NODE_EVENTS];
     int count = epoll_wait(node->epoll_fd, events, NODE_EVENTS, 0);
-    int rc = MS_OK;
 
     *more = count == NODE_EVENTS;
-    for (int i = 0; rc == MS_OK && i < count; i++) {
+    for (int i = 0; i < count; i++) {
         switch ((enum node_event)events[i].data.u32) {
         case NODE_EVENT_DOORBELL:
             break; /* nothing to do, because every iteration polls all links */
         case NODE_EVENT_LOG:
-            rc = collect_log(node, err);
+            MS_TRY(collect_log(node, err));
             break;
         case NODE_EVENT_SNAPSHOT:
             reclaimer_collect(node->reclaimer, now);
@@ -438,10 +434,10 @@ static int process_events(struct store_node *node, struct ms_instant now, bool *
             snapshot_outgoing_collect(node->out);
             break;
         case NODE_EVENT_RECEIVED:
-            rc = collect_received(node, err);
+            MS_TRY(collect_received(node, err));
             break;
         case NODE_EVENT_HASHED:
-            rc = collect_hash(node, err);
+            MS_TRY(collect_hash(node, err));
             break;
         case NODE_EVENT_STATE_KEPT:
             repair_collect(node->repair);
@@ -453,11 +449,11 @@ static int process_events(struct store_node *node, struct ms_instant now, bool *
             archiver_collect(&node->archiver);
             break;
         case NODE_EVENT_INSTALLED:
-            rc = install_result(node, install_collect(&node->install, err));
+            MS_TRY(install_result(node, install_collect(&node->install, err)));
             break;
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err *err)

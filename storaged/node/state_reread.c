@@ -21,19 +21,23 @@
  */
 #define RELAPSE_PAUSE_MS 13000
 
+static int read_state(struct state_reread *reread, const char *name, struct snapshot_summary *out)
+{
+    const struct snapshot_verify_options options = {.allows_checkpoint = true};
+    struct saved_state state;
+    struct ms_err err;
+
+    MS_TRY(saved_state_locate(&reread->config, name, &state, &err));
+    state.cancel = &reread->thread.cancel;
+    return saved_state_read(&state, &options, out, &err);
+}
+
 /* Verifies a database or a snapshot. Returns false if the startup would not choose it. */
 static bool examine(struct state_reread *reread, const char *name)
 {
-    const struct snapshot_verify_options options = {.allows_checkpoint = true};
     struct snapshot_summary summary = {.format = 0};
-    struct saved_state state;
-    struct ms_err err;
-    int rc = saved_state_locate(&reread->config, name, &state, &err);
+    const int rc = read_state(reread, name, &summary);
 
-    if (rc == MS_OK) {
-        state.cancel = &reread->thread.cancel;
-        rc = saved_state_read(&state, &options, &summary, &err);
-    }
     /* Only the startup can read a database whose last write was interrupted. */
     if (rc != MS_EUNAVAILABLE && summary.info.meta.applied < reread->min_index) {
         return false;

@@ -221,39 +221,38 @@ static int send_to_raftd(struct applier *applier, enum ms_ipc_type type, const v
 static int send_pending_to_raftd(struct applier *applier)
 {
     const struct ms_store_meta *meta = &applier->meta;
-    int rc = MS_OK;
 
     if (!ms_link_is_open(&applier->link)) {
         return MS_OK;
     }
+    applier->done_waits_for_apids =
+        applier->done_waits_for_apids && !api_links_all_initialized(applier->options.api);
     if (!applier->initial_state_sent) {
         const struct ms_apply_state state = {.applied = meta->applied,
                                              .applied_term = meta->applied_term,
                                              .revision = meta->revision,
                                              .cluster_version = applier->cluster_version};
 
-        rc = send_to_raftd(applier, MS_IPC_APPLY_STATE, &state);
-        applier->initial_state_sent = rc == MS_OK;
+        MS_TRY(send_to_raftd(applier, MS_IPC_APPLY_STATE, &state));
+        applier->initial_state_sent = true;
     }
-    applier->done_waits_for_apids =
-        applier->done_waits_for_apids && !api_links_all_initialized(applier->options.api);
-    if (rc == MS_OK && applier->done_due && !applier->done_waits_for_apids) {
+    if (applier->done_due && !applier->done_waits_for_apids) {
         const struct ms_apply_done done = {.applied = meta->applied,
                                            .revision = meta->revision,
                                            .cluster_version = applier->cluster_version};
 
-        rc = send_to_raftd(applier, MS_IPC_APPLY_DONE, &done);
-        applier->done_due = rc != MS_OK;
+        MS_TRY(send_to_raftd(applier, MS_IPC_APPLY_DONE, &done));
+        applier->done_due = false;
     }
-    if (rc == MS_OK && applier->compacted_due) {
-        rc = send_to_raftd(applier, MS_IPC_LOG_COMPACTED, &applier->compacted);
-        applier->compacted_due = rc != MS_OK;
+    if (applier->compacted_due) {
+        MS_TRY(send_to_raftd(applier, MS_IPC_LOG_COMPACTED, &applier->compacted));
+        applier->compacted_due = false;
     }
-    if (rc == MS_OK && !applier->draining && raft_requests_has_pending(&applier->requests)) {
+    if (!applier->draining && raft_requests_has_pending(&applier->requests)) {
         applier->needs_wakeup = true;
-        rc = raft_requests_send_pending(&applier->requests, &applier->link);
+        return raft_requests_send_pending(&applier->requests, &applier->link);
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Sends the unsent results to the apids, then notifies raftd. Returns MS_EAGAIN on a full ring. */

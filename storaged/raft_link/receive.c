@@ -219,9 +219,7 @@ int applier_fill_batch(struct applier *applier, bool *ring_full, struct ms_err *
                               "invalid %s message on the apply link (IPC from raftd)",
                               ms_ipc_name(applier->message.type));
         }
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(rc);
         if (applier->references_ring) {
             applier->message_consumed = true;
             return MS_OK;
