@@ -79,7 +79,7 @@ static int change_member(struct client *client, const struct ms_control_member_r
                           why.text);
     }
     if (rc == MS_OK) {
-        (void)message_quote(bytes_of_span(result->message), MS_EIO, &message);
+        (void)message_quote(result->message, MS_EIO, &message);
         admin_member_describe(&change->header, json, result->id, message.text, line);
         (void)puts(line);
     }

@@ -21,11 +21,10 @@
 
 static json_t *row_json(const struct v3_usage_row *row, bool is_load)
 {
-    const struct bytes name = bytes_of_span(row->name);
-    json_t *object =
-        quote_is_text(name)
-            ? json_pack("{s:s%}", "name", name.len_bytes > 0 ? name.data : "", name.len_bytes)
-            : json_pack("{s:o}", "name_base64", message_bytes(name));
+    const struct ms_bytes name = row->name;
+    json_t *object = quote_is_text(name)
+                         ? json_pack("{s:s%}", "name", ms_bytes_chars(name), name.len_bytes)
+                         : json_pack("{s:o}", "name_base64", message_bytes(name));
 
     object = message_with(object, is_load ? "requests" : "keys",
                           message_number(is_load ? row->requests : row->keys));
@@ -79,7 +78,7 @@ static void print_row(const struct v3_usage_row *row, const char *indent, bool i
                      ms_decimal_format_size(row->live_bytes, sizes[0]),
                      ms_decimal_format_size(row->history_bytes, sizes[1]), indent);
     }
-    (void)quote_print(stdout, bytes_of_span(row->name));
+    (void)quote_print(stdout, row->name);
     (void)putchar('\n');
 }
 
@@ -323,7 +322,7 @@ static int sample_endpoints(struct command_context *ctx, const struct v3_usage_r
             }
         } else if (all->endpoint_count > 1) {
             (void)fprintf(stderr, "warning: %s is not counted: ", options.endpoints);
-            (void)quote_print(stderr, bytes_of(err->text));
+            (void)quote_print(stderr, ms_bytes_of_text(err->text));
             (void)fputc('\n', stderr);
         }
         client_fini(&client);

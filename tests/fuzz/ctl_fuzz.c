@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "supervisor/ctl/client/buffer.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/record.h"
 #include "supervisor/ctl/copy/etcd_http.h"
@@ -17,7 +18,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void read_response(struct bytes encoded)
+static void read_response(struct ms_bytes encoded)
 {
     struct message message = {0};
     struct records records = {0};
@@ -39,7 +40,7 @@ static void read_response(struct bytes encoded)
     message_fini(&message);
 }
 
-static void read_line(struct bytes line)
+static void read_line(struct ms_bytes line)
 {
     char text[LINE_BYTES_MAX / 8];
     struct record_line parsed;
@@ -47,26 +48,25 @@ static void read_line(struct bytes line)
 
     message_unescape(line, text, sizeof(text));
     (void)message_status(line.len_bytes % 17, text, &err);
-    assert(quote_is_text(bytes_of(err.text)));
+    assert(quote_is_text(ms_bytes_of_text(err.text)));
     (void)message_parse_cancel(line, &err);
-    assert(quote_is_text(bytes_of(err.text)));
+    assert(quote_is_text(ms_bytes_of_text(err.text)));
     if (record_parse(line, &parsed, &err) == MS_OK) {
         record_fini(&parsed.record);
     }
 }
 
-static void read_in_chunks(struct bytes input)
+static void read_in_chunks(struct ms_bytes input)
 {
     struct buffer buffer = {.limit_bytes = LINE_BYTES_MAX};
     int rc = MS_OK;
 
     for (size_t at = 0; rc == MS_OK && at < input.len_bytes; at += CHUNK_BYTES) {
         const size_t left = input.len_bytes - at;
-        struct bytes line;
+        struct ms_bytes line;
 
-        rc = buffer_add(&buffer,
-                        (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES},
-                        NULL);
+        rc = buffer_add(
+            &buffer, ms_bytes_of(input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES), NULL);
         while (buffer_take_frame(&buffer, &line)) {
             read_response(line);
         }
@@ -78,34 +78,35 @@ static void read_in_chunks(struct bytes input)
     buffer_fini(&buffer);
 }
 
-static void round_trip_quoting(struct bytes input)
+static void round_trip_quoting(struct ms_bytes input)
 {
-    struct bytes line;
-    struct bytes decoded;
+    struct ms_bytes line;
+    struct ms_bytes decoded;
     char *text;
     char *buf;
     FILE *out = open_memstream(&text, &line.len_bytes);
 
     (void)quote_print(out, input);
     (void)fclose(out);
-    line.data = text;
+    line.data = (const uint8_t *)text;
     buf = malloc(line.len_bytes);
     if (!quote_is_text(line) || quote_next_token(&line, buf, &decoded) != MS_OK ||
-        bytes_compare(input, decoded) != 0) {
+        !ms_bytes_equal(input, decoded)) {
         abort();
     }
     free(buf);
     free(text);
 }
 
-static void round_trip_export(struct bytes input)
+static void round_trip_export(struct ms_bytes input)
 {
-    json_t *json = record_to_json(&(struct record){.key = bytes_of("k"), .value = input}, true);
+    json_t *json =
+        record_to_json(&(struct record){.key = ms_bytes_of_text("k"), .value = input}, true);
     char *line = json_dumps(json, JSON_COMPACT);
     struct record_line decoded;
 
-    if (record_parse(bytes_of(line), &decoded, NULL) != MS_OK ||
-        bytes_compare(input, decoded.record.value) != 0) {
+    if (record_parse(ms_bytes_of_text(line), &decoded, NULL) != MS_OK ||
+        !ms_bytes_equal(input, decoded.record.value)) {
         abort();
     }
     record_fini(&decoded.record);
@@ -113,9 +114,9 @@ static void round_trip_export(struct bytes input)
     json_decref(json);
 }
 
-static void read_metrics(struct bytes input)
+static void read_metrics(struct ms_bytes input)
 {
-    char *text = strndup(input.data, input.len_bytes);
+    char *text = strndup(ms_bytes_chars(input), input.len_bytes);
 
     (void)etcd_http_find_metric(text, 1, "etcd_debugging_auth_revision");
     free(text);
@@ -123,7 +124,7 @@ static void read_metrics(struct bytes input)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct bytes input = {(const char *)data, size};
+    const struct ms_bytes input = {data, size};
     struct message request = {0};
 
     read_response(input);

@@ -18,9 +18,9 @@
 int auth_check_names(const struct command_context *ctx, size_t count, struct ms_err *err)
 {
     for (size_t i = 0; i < count; i++) {
-        const struct bytes name = bytes_of(ctx->arguments->operands[i]);
+        const struct ms_bytes name = ms_bytes_of_text(ctx->arguments->operands[i]);
 
-        if (name.len_bytes == 0 || !ms_utf8_is_valid((const uint8_t *)name.data, name.len_bytes)) {
+        if (name.len_bytes == 0 || !ms_utf8_is_valid(name.data, name.len_bytes)) {
             return ms_err_set(
                 err, MS_EUSAGE, 0,
                 "the name of a user or role must be UTF-8 text and must not be empty");
@@ -30,7 +30,7 @@ int auth_check_names(const struct command_context *ctx, size_t count, struct ms_
 }
 
 static int print_result(struct command_context *ctx, const char *sentence,
-                        const struct bytes *names, struct ms_err *err)
+                        const struct ms_bytes *names, struct ms_err *err)
 {
     char *text = NULL;
     size_t text_bytes;
@@ -59,7 +59,7 @@ static int print_result(struct command_context *ctx, const char *sentence,
 }
 
 int auth_change(struct command_context *ctx, enum v3_call_id method, const void *request,
-                const char *sentence, const struct bytes *names, struct ms_err *err)
+                const char *sentence, const struct ms_bytes *names, struct ms_err *err)
 {
     MS_TRY(client_invoke(&ctx->client, CLIENT_ONCE, method, request, err));
     return print_result(ctx, sentence, names, err);
@@ -71,14 +71,14 @@ int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
     const int rc = client_auth_list(&ctx->client, strcmp(kind, "user") == 0, &names, err);
 
     for (size_t i = 0; i < names.count; i++) {
-        const struct bytes name = bytes_of(names.at[i]);
+        const struct ms_bytes name = ms_bytes_of_text(names.at[i]);
 
         switch (ctx->output.format) {
         case OUTPUT_JSON:
-            output_json(&ctx->output, json_pack("{ss}", kind, name.data));
+            output_json(&ctx->output, json_pack("{ss}", kind, names.at[i]));
             break;
         case OUTPUT_RAW:
-            (void)puts(name.data);
+            (void)puts(names.at[i]);
             break;
         case OUTPUT_TABLE:
             (void)quote_print(stdout, name);

@@ -15,7 +15,7 @@ int auth_check_names(const struct command_context *ctx, size_t count, struct ms_
  * as the member "result". `request` is the method's request struct.
  */
 int auth_change(struct command_context *ctx, enum v3_call_id method, const void *request,
-                const char *sentence, const struct bytes *names, struct ms_err *err);
+                const char *sentence, const struct ms_bytes *names, struct ms_err *err);
 
 /*
  * Prints the names of all users or all roles, one per line. `kind` is "user" or "role".

@@ -41,7 +41,7 @@ static bool is_prefix(const struct key_range *range)
 {
     size_t stem_bytes = range->key.len_bytes;
 
-    while (stem_bytes > 0 && (uint8_t)range->key.data[stem_bytes - 1] == UINT8_MAX) {
+    while (stem_bytes > 0 && range->key.data[stem_bytes - 1] == UINT8_MAX) {
         stem_bytes--;
     }
     if (stem_bytes == 0) {
@@ -49,7 +49,7 @@ static bool is_prefix(const struct key_range *range)
     }
     return range->end.len_bytes == stem_bytes &&
            memcmp(range->key.data, range->end.data, stem_bytes - 1) == 0 &&
-           (uint8_t)range->end.data[stem_bytes - 1] == (uint8_t)range->key.data[stem_bytes - 1] + 1;
+           range->end.data[stem_bytes - 1] == range->key.data[stem_bytes - 1] + 1;
 }
 
 /* ---- showing a role -------------------------------------------------------------------------- */
@@ -77,7 +77,7 @@ static void print_range(const struct key_range *range)
 
 static struct key_range range_of(const struct v3_permission *permission)
 {
-    return (struct key_range){bytes_of_span(permission->key), bytes_of_span(permission->range_end)};
+    return (struct key_range){permission->key, permission->range_end};
 }
 
 /* Prints the key range of each permission that grants the `wanted` access (read or write). */
@@ -131,7 +131,7 @@ int auth_show_role(struct command_context *ctx, const char *role, struct ms_err 
         return MS_OK;
     }
     (void)fputs("Role ", stdout);
-    (void)quote_print(stdout, bytes_of(role));
+    (void)quote_print(stdout, ms_bytes_of_text(role));
     (void)putchar('\n');
     print_ranges(response, TYPE_READ);
     print_ranges(response, TYPE_WRITE);
@@ -153,8 +153,8 @@ int ctl_role_list(struct command_context *ctx, struct ms_err *err)
 
 int ctl_role_add(struct command_context *ctx, struct ms_err *err)
 {
-    const struct bytes name = bytes_of(ctx->arguments->operands[0]);
-    const struct v3_auth_role_add_request request = {.name = bytes_to_span(name)};
+    const struct ms_bytes name = ms_bytes_of_text(ctx->arguments->operands[0]);
+    const struct v3_auth_role_add_request request = {.name = name};
 
     MS_TRY(auth_check_names(ctx, 1, err));
     return auth_change(ctx, V3_CALL_ROLE_ADD, &request, "Role % created", &name, err);
@@ -162,8 +162,8 @@ int ctl_role_add(struct command_context *ctx, struct ms_err *err)
 
 int ctl_role_delete(struct command_context *ctx, struct ms_err *err)
 {
-    const struct bytes name = bytes_of(ctx->arguments->operands[0]);
-    const struct v3_auth_role_delete_request request = {.role = bytes_to_span(name)};
+    const struct ms_bytes name = ms_bytes_of_text(ctx->arguments->operands[0]);
+    const struct v3_auth_role_delete_request request = {.role = name};
 
     MS_TRY(auth_check_names(ctx, 1, err));
     return auth_change(ctx, V3_CALL_ROLE_DELETE, &request, "Role % deleted", &name, err);
@@ -179,11 +179,12 @@ static int parse_keys(const struct command_context *ctx, size_t position, struct
 {
     const option_set range_options = OPTION(PREFIX) | OPTION(OPEN_ENDED);
     const struct arguments *arguments = ctx->arguments;
-    const struct bytes key = bytes_of(arguments->operands[position]);
+    const struct ms_bytes key = ms_bytes_of_text(arguments->operands[position]);
     const char *end_text = arguments->operands[position + 1];
-    const struct bytes unbounded = {"\0", 1};
-    const struct bytes end =
-        arguments_has(arguments, OPTION_OPEN_ENDED) ? unbounded : bytes_of(end_text);
+    const struct ms_bytes unbounded = MS_BYTES_LITERAL("\0");
+    const struct ms_bytes end = arguments_has(arguments, OPTION_OPEN_ENDED)
+                                    ? unbounded
+                                    : arguments_operand(arguments, position + 1);
     struct query keys = key.len_bytes == 0 || arguments_has(arguments, OPTION_PREFIX)
                             ? query_prefix(key)
                             : query_key(key);
@@ -195,21 +196,21 @@ static int parse_keys(const struct command_context *ctx, size_t position, struct
     if (key.len_bytes == 0 && (arguments->given & range_options) == 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "KEY is empty; add --prefix to select all keys");
     }
-    if (end_text != NULL && bytes_compare(end, key) <= 0) {
+    if (end_text != NULL && ms_bytes_compare(end, key) <= 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "END must sort after KEY");
     }
     MS_TRY(query_resolve(&keys, arena, err));
     out->key = keys.request.key;
-    out->range_end = keys.is_prefix ? keys.request.range_end : bytes_to_span(end);
+    out->range_end = keys.is_prefix ? keys.request.range_end : end;
     return MS_OK;
 }
 
 int ctl_role_grant_permission(struct command_context *ctx, struct ms_err *err)
 {
-    const struct bytes name = bytes_of(ctx->arguments->operands[0]);
+    const struct ms_bytes name = ms_bytes_of_text(ctx->arguments->operands[0]);
     struct v3_permission permission = {.perm_type =
                                            (int32_t)type_named(ctx->arguments->operands[1])};
-    const struct v3_auth_role_grant_permission_request request = {.name = bytes_to_span(name),
+    const struct v3_auth_role_grant_permission_request request = {.name = name,
                                                                   .perm = &permission};
     struct v3_arena arena;
     int rc;
@@ -228,12 +229,12 @@ out:
 static int revoke_range(struct command_context *ctx, const struct v3_permission *keys,
                         struct ms_err *err)
 {
-    const struct bytes role = bytes_of(ctx->arguments->operands[0]);
+    const struct ms_bytes role = ms_bytes_of_text(ctx->arguments->operands[0]);
     const struct v3_auth_role_revoke_permission_request request = {
-        .role = bytes_to_span(role), .key = keys->key, .range_end = keys->range_end};
+        .role = role, .key = keys->key, .range_end = keys->range_end};
     const struct key_range range = range_of(keys);
     const char *sentence = "Permission of range [%, %) is revoked from role %";
-    struct bytes names[] = {range.key, range.end, role};
+    struct ms_bytes names[] = {range.key, range.end, role};
 
     if (range.end.len_bytes == 0) {
         sentence = "Permission of key % is revoked from role %";

@@ -13,7 +13,7 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
 {
     struct credentials new;
     const int rc = credentials_load_new(&new, ctx->arguments->operands[0], ctx->arguments, err);
-    const struct bytes name = bytes_of(new.user);
+    const struct ms_bytes name = ms_bytes_of_text(new.user);
     struct v3_user_add_options options = {.no_password =
                                               arguments_has(ctx->arguments, OPTION_NO_PASSWORD)};
 
@@ -40,8 +40,8 @@ int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
 
 int ctl_user_delete(struct command_context *ctx, struct ms_err *err)
 {
-    const struct bytes name = bytes_of(ctx->arguments->operands[0]);
-    const struct v3_auth_user_delete_request request = {.name = bytes_to_span(name)};
+    const struct ms_bytes name = ms_bytes_of_text(ctx->arguments->operands[0]);
+    const struct v3_auth_user_delete_request request = {.name = name};
 
     MS_TRY(auth_check_names(ctx, 1, err));
     return auth_change(ctx, V3_CALL_USER_DELETE, &request, "User % deleted", &name, err);
@@ -78,11 +78,11 @@ static void print_user(struct command_context *ctx, const char *name,
         break;
     case OUTPUT_TABLE:
         (void)fputs("User: ", stdout);
-        (void)quote_print(stdout, bytes_of(name));
+        (void)quote_print(stdout, ms_bytes_of_text(name));
         (void)fputs(has_details ? "" : "\nRoles:", stdout);
         for (size_t i = 0; !has_details && i < roles->count; i++) {
             (void)putchar(' ');
-            (void)quote_print(stdout, bytes_of(roles->at[i]));
+            (void)quote_print(stdout, ms_bytes_of_text(roles->at[i]));
         }
         (void)putchar('\n');
         break;
@@ -126,7 +126,7 @@ int ctl_user_list(struct command_context *ctx, struct ms_err *err)
 int ctl_user_grant_role(struct command_context *ctx, struct ms_err *err)
 {
     char *const *operands = ctx->arguments->operands;
-    const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
+    const struct ms_bytes names[] = {ms_bytes_of_text(operands[1]), ms_bytes_of_text(operands[0])};
     const struct v3_auth_user_grant_role_request request = {.user = ms_bytes_of_text(operands[0]),
                                                             .role = ms_bytes_of_text(operands[1])};
 
@@ -138,7 +138,7 @@ int ctl_user_grant_role(struct command_context *ctx, struct ms_err *err)
 int ctl_user_revoke_role(struct command_context *ctx, struct ms_err *err)
 {
     char *const *operands = ctx->arguments->operands;
-    const struct bytes names[] = {bytes_of(operands[1]), bytes_of(operands[0])};
+    const struct ms_bytes names[] = {ms_bytes_of_text(operands[1]), ms_bytes_of_text(operands[0])};
     const struct v3_auth_user_revoke_role_request request = {.name = ms_bytes_of_text(operands[0]),
                                                              .role = ms_bytes_of_text(operands[1])};
 

@@ -178,7 +178,7 @@ struct remote {
     bool can_retry; /* True if the failure may be limited to the current endpoint. */
 };
 
-static int on_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
+static int on_part(void *ctx, struct ms_bytes part, uint64_t total_bytes, struct ms_err *err)
 {
     struct remote *remote = ctx;
     int rc;
@@ -191,7 +191,7 @@ static int on_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms
         progress_show(&remote->command->progress, "waiting for the snapshot", 0, 0);
         return MS_OK;
     }
-    rc = backup_job_write(remote->job, (const uint8_t *)part.data, part.len_bytes, err);
+    rc = backup_job_write(remote->job, part.data, part.len_bytes, err);
 out:
     remote->has_job_failed = rc != MS_OK;
     return rc;

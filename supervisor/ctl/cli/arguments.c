@@ -258,3 +258,8 @@ int arguments_usage_error(const struct arguments *arguments, const char *text)
                   is_bound ? arguments->syntax->name : "", is_bound ? " " : "");
     return MS_EXIT_USAGE;
 }
+
+struct ms_bytes arguments_operand(const struct arguments *arguments, size_t index)
+{
+    return ms_bytes_of_text(index < arguments->operand_count ? arguments->operands[index] : "");
+}

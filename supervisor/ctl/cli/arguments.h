@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "supervisor/ctl/cli/options.h"
 
@@ -92,5 +93,8 @@ int arguments_forbid(const struct arguments *arguments, option_set options, cons
 
 /* Prints text as a usage error, with a hint to run --help. Returns MS_EXIT_USAGE. */
 int arguments_usage_error(const struct arguments *arguments, const char *text);
+
+/* Returns an optional operand, or an empty string if it was omitted. */
+struct ms_bytes arguments_operand(const struct arguments *arguments, size_t index);
 
 #endif

@@ -17,9 +17,8 @@ static int copy_names(const struct ms_bytes *names, size_t count, struct client_
 {
     out->at = calloc(count + 1, sizeof(*out->at));
     for (; out->at != NULL && out->count < count; out->count++) {
-        const struct bytes name = bytes_of_span(names[out->count]);
-
-        out->at[out->count] = strndup(name.data, name.len_bytes);
+        out->at[out->count] =
+            strndup(ms_bytes_chars(names[out->count]), names[out->count].len_bytes);
         if (out->at[out->count] == NULL) {
             client_names_fini(out);
             break;

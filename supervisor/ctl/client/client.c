@@ -101,7 +101,7 @@ static struct grpc_request request_of(const struct client *client, const struct 
 static int receive(const struct client *client, struct grpc_call *call, enum v3_call_id method,
                    const struct connection_wait *wait, struct message *response, struct ms_err *err)
 {
-    struct bytes encoded;
+    struct ms_bytes encoded;
 
     MS_TRY(grpc_receive(call, wait, &encoded, err));
     MS_TRY(message_decode(response, v3_calls[method].response, encoded, err));
@@ -180,9 +180,9 @@ out:
 static int keep_token(struct client *client, struct ms_err *err)
 {
     const struct v3_authenticate_response *response = client->response.fields;
-    const struct bytes token = bytes_of_span(response->token);
+    const struct ms_bytes token = response->token;
 
-    client->token = strndup(token.data, token.len_bytes);
+    client->token = strndup(ms_bytes_chars(token), token.len_bytes);
     if (client->token == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }

@@ -503,7 +503,7 @@ int connection_read(struct connection *connection, void *dst, size_t *len_bytes,
     return tls_status(connection, SSL_read_ex(connection->ssl, dst, *len_bytes, len_bytes), err);
 }
 
-int connection_write(struct connection *connection, struct bytes data, size_t *written_bytes,
+int connection_write(struct connection *connection, struct ms_bytes data, size_t *written_bytes,
                      struct ms_err *err)
 {
     if (connection->ssl == NULL) {

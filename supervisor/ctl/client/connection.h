@@ -8,9 +8,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/types.h"
-#include "supervisor/ctl/client/bytes.h"
 
 /* Paths of PEM files. Each may be NULL. */
 struct connection_tls {
@@ -70,7 +70,7 @@ int connection_read(struct connection *connection, void *dst, size_t *len_bytes,
  * Writes a part of `data`, and sets *written_bytes to its length. Returns MS_EAGAIN if the socket's
  * buffer is full. The next call must then pass the same data. Returns MS_EUNAVAILABLE on failure.
  */
-int connection_write(struct connection *connection, struct bytes data, size_t *written_bytes,
+int connection_write(struct connection *connection, struct ms_bytes data, size_t *written_bytes,
                      struct ms_err *err);
 
 /* Waits until the connection is readable or, if also_writable is true, writable. */

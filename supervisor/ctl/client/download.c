@@ -26,7 +26,7 @@ static int receive_part(const struct client *client, struct download *download, 
         client_wait(client, ms_clock_add_ms(ms_clock_now(), CONNECTION_TICK_MS));
     const struct v3_snapshot_response *part;
     struct message message = {0};
-    struct bytes encoded;
+    struct ms_bytes encoded;
     int rc = grpc_receive(download->call, &wait, &encoded, err);
 
     if (rc == MS_EAGAIN) {
@@ -34,7 +34,8 @@ static int receive_part(const struct client *client, struct download *download, 
                    ? ms_err_set(err, MS_EUNAVAILABLE, 0,
                                 "timed out waiting for the snapshot; a large store may need a "
                                 "longer --timeout")
-                   : download->on_part(download->ctx, bytes_of(""), download->total_bytes, err);
+                   : download->on_part(download->ctx, ms_bytes_of_text(""), download->total_bytes,
+                                       err);
     }
     if (rc != MS_OK) {
         return rc == MS_EUNAVAILABLE && grpc_is_complete(download->call) ? MS_OK : rc;
@@ -43,7 +44,9 @@ static int receive_part(const struct client *client, struct download *download, 
     part = message.fields;
     download->done_bytes += part->blob.len_bytes;
     download->total_bytes = download->done_bytes + part->remaining_bytes;
-    rc = download->on_part(download->ctx, bytes_of_span(part->blob), download->total_bytes, err);
+    rc = download->on_part(download->ctx,
+                           ms_bytes_of(ms_bytes_chars(part->blob), part->blob.len_bytes),
+                           download->total_bytes, err);
     download->give_up_at = ms_clock_add_ms(ms_clock_now(), client->options.timeout_ms);
 out:
     message_fini(&message);

@@ -11,7 +11,8 @@
  * While no data arrives, the callback is called regularly with an empty part. Returning an error
  * ends the download.
  */
-typedef int client_part_fn(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err);
+typedef int client_part_fn(void *ctx, struct ms_bytes part, uint64_t total_bytes,
+                           struct ms_err *err);
 
 /*
  * Calls `method`, whose responses must be SnapshotResponse messages, on the client's current

@@ -18,6 +18,7 @@
 #include "common/config/config.h"
 #include "common/config/peer_url.h"
 #include "common/v3/proto.h"
+#include "supervisor/ctl/client/buffer.h"
 #include "supervisor/ctl/client/message.h"
 
 #define MESSAGE_BYTES_MAX ((size_t)256 << 20)
@@ -115,21 +116,21 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
                      void *ctx)
 {
     struct grpc_call *call = call_of(session, frame->hd.stream_id);
-    const struct bytes field = {(const char *)name, name_bytes};
-    const struct bytes text = {(const char *)value, value_bytes};
+    const struct ms_bytes field = {name, name_bytes};
+    const struct ms_bytes text = {value, value_bytes};
 
     (void)flags;
     (void)ctx;
     if (call == NULL) {
         return 0;
     }
-    if (bytes_compare(field, bytes_of("grpc-status")) == 0) {
-        call->has_status = ms_decimal_parse(text.data, text.len_bytes, &call->status);
-    } else if (bytes_compare(field, bytes_of("grpc-message")) == 0) {
+    if (ms_bytes_equal_text(field, "grpc-status")) {
+        call->has_status = ms_decimal_parse(ms_bytes_chars(text), text.len_bytes, &call->status);
+    } else if (ms_bytes_equal_text(field, "grpc-message")) {
         message_unescape(text, call->status_text, sizeof(call->status_text));
-    } else if (bytes_compare(field, bytes_of(":status")) == 0) {
+    } else if (ms_bytes_equal_text(field, ":status")) {
         /* libnghttp2 has verified that the status is a number. */
-        (void)ms_decimal_parse(text.data, text.len_bytes, &call->http_status);
+        (void)ms_decimal_parse(ms_bytes_chars(text), text.len_bytes, &call->http_status);
     }
     return 0;
 }
@@ -142,8 +143,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
     (void)flags;
     (void)ctx;
     if (call == NULL || call->http_status != 200 ||
-        buffer_add(&call->responses, (struct bytes){(const char *)data, len_bytes},
-                   &call->failure) == MS_OK) {
+        buffer_add(&call->responses, ms_bytes_of(data, len_bytes), &call->failure) == MS_OK) {
         return 0;
     }
     detach(call);
@@ -191,7 +191,7 @@ static ssize_t read_request(nghttp2_session *session, int32_t stream_id, uint8_t
                             void *ctx)
 {
     struct grpc_call *call = call_of(session, stream_id);
-    struct bytes part;
+    struct ms_bytes part;
 
     (void)source;
     (void)ctx;
@@ -224,8 +224,7 @@ static int fill_output(struct grpc_channel *channel, struct ms_err *err)
         if (len_bytes <= 0) {
             return len_bytes == 0 ? MS_OK : protocol_error(len_bytes, err);
         }
-        MS_TRY(buffer_add(&channel->output, (struct bytes){(const char *)data, (size_t)len_bytes},
-                          err));
+        MS_TRY(buffer_add(&channel->output, ms_bytes_of(data, (size_t)len_bytes), err));
     }
     return MS_OK;
 }
@@ -515,7 +514,7 @@ static int explain_end(const struct grpc_call *call, struct ms_err *err)
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "the response ended unexpectedly");
 }
 
-int grpc_receive(struct grpc_call *call, const struct connection_wait *wait, struct bytes *out,
+int grpc_receive(struct grpc_call *call, const struct connection_wait *wait, struct ms_bytes *out,
                  struct ms_err *err)
 {
     const bool is_stream = call->stays_open || call->method->streams == V3_STREAMS_SERVER;

@@ -71,7 +71,7 @@ int grpc_send(struct grpc_call *call, const void *message, struct ms_err *err);
  *   MS_EUNAVAILABLE  The connection broke, or the call ended without another message.
  *   MS_ERANGE        The response is too large.
  */
-int grpc_receive(struct grpc_call *call, const struct connection_wait *wait, struct bytes *out,
+int grpc_receive(struct grpc_call *call, const struct connection_wait *wait, struct ms_bytes *out,
                  struct ms_err *err);
 
 /* Returns true if the call has succeeded and all its responses have been received. */

@@ -71,17 +71,16 @@ void *message_reset(struct message *message, const struct v3_type *type)
     return message->fields;
 }
 
-int message_decode(struct message *message, const struct v3_type *type, struct bytes encoded,
+int message_decode(struct message *message, const struct v3_type *type, struct ms_bytes encoded,
                    struct ms_err *err)
 {
-    struct ms_bytes text = bytes_to_span(encoded);
     struct ms_err why;
     int rc;
 
     if (message_reset(message, type) == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    rc = v3_proto.decode(type, &text, &message->arena, message->fields, &why);
+    rc = v3_proto.decode(type, &encoded, &message->arena, message->fields, &why);
     return rc == MS_OK ? MS_OK
                        : ms_err_set(err, rc == MS_EFULL ? MS_ERANGE : MS_EUNAVAILABLE, 0,
                                     "invalid response: %s", why.text);
@@ -132,15 +131,15 @@ const struct v3_range_response *message_txn_range(const struct v3_txn_response *
     return result != NULL && result->which == V3_RESPONSE_RANGE ? result->response_range : &none;
 }
 
-struct v3_compare message_compare_revision(struct bytes key, uint64_t revision)
+struct v3_compare message_compare_revision(struct ms_bytes key, uint64_t revision)
 {
-    return (struct v3_compare){.key = bytes_to_span(key),
+    return (struct v3_compare){.key = key,
                                .target = V3_COMPARE_MOD,
                                .which = V3_OPERAND_MOD,
                                .mod_revision = (int64_t)revision};
 }
 
-json_t *message_bytes(struct bytes bytes)
+json_t *message_bytes(struct ms_bytes bytes)
 {
     char *text = malloc(MS_BASE64_ENCODED_BYTES(bytes.len_bytes) + 1);
     json_t *string;
@@ -148,8 +147,7 @@ json_t *message_bytes(struct bytes bytes)
     if (text == NULL) {
         return NULL;
     }
-    string = json_stringn_nocheck(
-        text, ms_base64_encode((const uint8_t *)bytes.data, bytes.len_bytes, text));
+    string = json_stringn_nocheck(text, ms_base64_encode(bytes.data, bytes.len_bytes, text));
     free(text);
     return string;
 }
@@ -168,32 +166,31 @@ json_t *message_with(json_t *object, const char *name, json_t *value)
     return object;
 }
 
-int message_quote(struct bytes server_text, int status, struct ms_err *err)
+int message_quote(struct ms_bytes server_text, int status, struct ms_err *err)
 {
     static const char sender[] = "etcdserver: ";
     char text[QUOTE_BYTES_MAX + 1] = "";
 
     for (size_t i = 0; i < MIN(server_text.len_bytes, QUOTE_BYTES_MAX); i++) {
-        text[i] = isprint((unsigned char)server_text.data[i]) ? server_text.data[i] : ' ';
+        text[i] = (char)(isprint(server_text.data[i]) ? server_text.data[i] : ' ');
     }
     return ms_err_set(err, status, 0, "%s",
                       strncmp(text, sender, strlen(sender)) == 0 ? text + strlen(sender) : text);
 }
 
-void message_unescape(struct bytes text, char *dst, size_t capacity_bytes)
+void message_unescape(struct ms_bytes text, char *dst, size_t capacity_bytes)
 {
     size_t used = 0;
 
     for (size_t i = 0; i < text.len_bytes && used + 1 < capacity_bytes; i++) {
-        if (text.data[i] == '%' && i + 2 < text.len_bytes &&
-            isxdigit((unsigned char)text.data[i + 1]) &&
-            isxdigit((unsigned char)text.data[i + 2])) {
-            const char digits[] = {text.data[i + 1], text.data[i + 2], '\0'};
+        if (text.data[i] == '%' && i + 2 < text.len_bytes && isxdigit(text.data[i + 1]) &&
+            isxdigit(text.data[i + 2])) {
+            const char digits[] = {(char)text.data[i + 1], (char)text.data[i + 2], '\0'};
 
             dst[used++] = (char)strtoul(digits, NULL, 16);
             i += 2;
         } else {
-            dst[used++] = text.data[i];
+            dst[used++] = (char)text.data[i];
         }
     }
     dst[used] = '\0';
@@ -203,13 +200,13 @@ int message_status(uint64_t code, const char *server_text, struct ms_err *err)
 {
     for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++) {
         if (rejections[i].code == code && strstr(server_text, rejections[i].server_text) != NULL) {
-            return message_quote(bytes_of(server_text), rejections[i].status, err);
+            return message_quote(ms_bytes_of_text(server_text), rejections[i].status, err);
         }
     }
-    return message_quote(bytes_of(server_text), MS_EUNAVAILABLE, err);
+    return message_quote(ms_bytes_of_text(server_text), MS_EUNAVAILABLE, err);
 }
 
-int message_parse_cancel(struct bytes reason, struct ms_err *err)
+int message_parse_cancel(struct ms_bytes reason, struct ms_err *err)
 {
     static const char separator[] = " desc = ";
     static const char *const access_errors[] = {"permission denied", "user name is empty",
@@ -219,7 +216,7 @@ int message_parse_cancel(struct bytes reason, struct ms_err *err)
     int status = MS_EINVAL;
 
     (void)snprintf(text, sizeof(text), "%.*s", (int)MIN(reason.len_bytes, sizeof(text)),
-                   reason.data);
+                   ms_bytes_chars(reason));
     description = strstr(text, separator);
     if (reason.len_bytes == 0) {
         return ms_err_set(err, status, 0, "the watch was canceled");
@@ -227,8 +224,9 @@ int message_parse_cancel(struct bytes reason, struct ms_err *err)
     for (size_t i = 0; i < sizeof(access_errors) / sizeof(access_errors[0]); i++) {
         status = strstr(text, access_errors[i]) != NULL ? MS_EPERM : status;
     }
-    return message_quote(bytes_of(description != NULL ? description + strlen(separator) : text),
-                         status, err);
+    return message_quote(
+        ms_bytes_of_text(description != NULL ? description + strlen(separator) : text), status,
+        err);
 }
 
 bool message_error_has(const struct ms_err *err, const char *text)

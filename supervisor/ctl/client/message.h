@@ -15,8 +15,8 @@
 
 #include "common/base/err.h"
 #include "common/v3/arena.h"
+#include "common/v3/messages.h"
 #include "common/v3/schema.h"
-#include "supervisor/ctl/client/bytes.h"
 
 /* An API message in decoded form, and the arena that holds its fields. Zero-initialize it. */
 struct message {
@@ -32,7 +32,7 @@ void *message_reset(struct message *message, const struct v3_type *type);
  * Replaces *message with a decoded protobuf message, which points into `encoded`. Returns
  * MS_EUNAVAILABLE if the encoding is invalid, or MS_ERANGE if the message needs too much memory.
  */
-int message_decode(struct message *message, const struct v3_type *type, struct bytes encoded,
+int message_decode(struct message *message, const struct v3_type *type, struct ms_bytes encoded,
                    struct ms_err *err);
 
 /* Replaces *copy with a copy that does not point into `message`. Returns MS_ENOMEM on failure. */
@@ -55,10 +55,10 @@ const struct v3_range_response *message_txn_range(const struct v3_txn_response *
  * Returns a transaction condition that is true if the key was last modified at the given revision.
  * If the revision is 0, the condition is true if the key does not exist. The key is borrowed.
  */
-struct v3_compare message_compare_revision(struct bytes key, uint64_t revision);
+struct v3_compare message_compare_revision(struct ms_bytes key, uint64_t revision);
 
 /* Returns bytes as a base64 JSON string. */
-json_t *message_bytes(struct bytes bytes);
+json_t *message_bytes(struct ms_bytes bytes);
 
 /* Returns number as a JSON integer. */
 json_t *message_number(uint64_t number);
@@ -83,13 +83,13 @@ json_t *message_with(json_t *object, const char *name, json_t *value);
 int message_status(uint64_t code, const char *server_text, struct ms_err *err);
 
 /* Decodes the percent-encoded text of a gRPC error into a string, truncating it if necessary. */
-void message_unescape(struct bytes text, char *dst, size_t capacity_bytes);
+void message_unescape(struct ms_bytes text, char *dst, size_t capacity_bytes);
 
 /*
  * Stores the reason why the server canceled a watch in err. Returns MS_EPERM if authentication
  * failed or permission was denied, and MS_EINVAL otherwise.
  */
-int message_parse_cancel(struct bytes reason, struct ms_err *err);
+int message_parse_cancel(struct ms_bytes reason, struct ms_err *err);
 
 /*
  * Returns true if the server's message in err contains `text`. etcd uses the same code for many
@@ -100,6 +100,6 @@ bool message_error_has(const struct ms_err *err, const char *text);
 /*
  * Stores a server's message in err, truncated and with unprintable bytes replaced. Returns status.
  */
-int message_quote(struct bytes server_text, int status, struct ms_err *err);
+int message_quote(struct ms_bytes server_text, int status, struct ms_err *err);
 
 #endif

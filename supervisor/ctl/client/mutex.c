@@ -8,7 +8,7 @@
 
 static struct query by_create_revision(const char *prefix, enum v3_sort_order order, int64_t limit)
 {
-    struct query query = query_prefix(bytes_of(prefix));
+    struct query query = query_prefix(ms_bytes_of_text(prefix));
 
     query.request.sort_target = V3_SORT_BY_CREATE;
     query.request.sort_order = (int32_t)order;
@@ -27,11 +27,11 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
  * to retry. A retry cannot recreate a key whose lease has expired, because a put with an expired
  * lease fails.
  */
-static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
+static int make_key(struct client_mutex *mutex, struct ms_bytes value, struct ms_err *err)
 {
-    struct v3_compare is_absent = message_compare_revision(bytes_of(mutex->key), 0);
+    struct v3_compare is_absent = message_compare_revision(ms_bytes_of_text(mutex->key), 0);
     struct v3_put_request put = {
-        .key = is_absent.key, .value = bytes_to_span(value), .lease = (int64_t)mutex->lease.id};
+        .key = is_absent.key, .value = value, .lease = (int64_t)mutex->lease.id};
     struct v3_range_request get = {.key = is_absent.key};
     struct v3_request_op success = {.which = V3_REQUEST_PUT, .request_put = &put};
     struct v3_request_op failure = {.which = V3_REQUEST_RANGE, .request_range = &get};
@@ -49,7 +49,7 @@ static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_er
     return rc;
 }
 
-int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
+int client_mutex_enqueue(struct client_mutex *mutex, struct ms_bytes value, struct ms_err *err)
 {
     MS_TRY(client_lease_grant(&mutex->lease, mutex->client, err));
     if (asprintf(&mutex->key, "%s%" PRIx64, mutex->prefix, mutex->lease.id) < 0) {

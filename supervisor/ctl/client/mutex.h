@@ -41,7 +41,7 @@ struct client_mutex {
  * call client_mutex_release() afterwards, even on error. Returns the same errors as
  * client_invoke().
  */
-int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err);
+int client_mutex_enqueue(struct client_mutex *mutex, struct ms_bytes value, struct ms_err *err);
 
 /*
  * Renews the mutex's lease and tracks this client's position in the wait queue. This function

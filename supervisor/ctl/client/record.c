@@ -11,8 +11,27 @@
 
 #define LEASE_DIGITS 16
 
+int record_copy_bytes(struct ms_bytes *copy, struct ms_bytes bytes, struct ms_err *err)
+{
+    char *data = malloc(bytes.len_bytes + 1);
+
+    if (data == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    *(char *)mempcpy(data, ms_bytes_chars(bytes), bytes.len_bytes) = '\0';
+    record_free_bytes(copy);
+    *copy = ms_bytes_of(data, bytes.len_bytes);
+    return MS_OK;
+}
+
+void record_free_bytes(struct ms_bytes *copy)
+{
+    free((void *)copy->data);
+    *copy = ms_bytes_of(NULL, 0);
+}
+
 /* Copies a JSON string into newly allocated memory, decoding base64 if requested. */
-static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
+static int copy_string(const json_t *string, bool is_base64, struct ms_bytes *out)
 {
     size_t len_bytes = json_string_length(string);
     char *data;
@@ -30,7 +49,7 @@ static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
         return MS_EPROTO;
     }
     data[len_bytes] = '\0';
-    *out = (struct bytes){data, len_bytes};
+    *out = ms_bytes_of(data, len_bytes);
     return MS_OK;
 }
 
@@ -43,8 +62,8 @@ int records_add(struct records *records, const struct v3_key_value *kv, bool is_
         return ms_err_set(err, MS_EPROTO, 0, "the response contains an empty key");
     }
     if (MS_ARRAY_RESERVE(&records->at, &records->capacity, records->count + 1) != MS_OK ||
-        bytes_copy(&record.key, bytes_of_span(kv->key), NULL) != MS_OK ||
-        bytes_copy(&record.value, bytes_of_span(kv->value), NULL) != MS_OK) {
+        record_copy_bytes(&record.key, kv->key, NULL) != MS_OK ||
+        record_copy_bytes(&record.value, kv->value, NULL) != MS_OK) {
         record_fini(&record);
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
@@ -77,8 +96,8 @@ void records_fini(struct records *records)
 
 void record_fini(struct record *record)
 {
-    bytes_free(&record->key);
-    bytes_free(&record->value);
+    record_free_bytes(&record->key);
+    record_free_bytes(&record->value);
 }
 
 /* ---- user-facing format ---------------------------------------------------------------------- */
@@ -92,13 +111,14 @@ static const struct field key_field = {"key", "key_base64"};
 static const struct field value_field = {"value", "value_base64"};
 static const struct field end_field = {"range_end", "range_end_base64"};
 
-static json_t *with_field(json_t *object, const struct field *field, struct bytes bytes)
+static json_t *with_field(json_t *object, const struct field *field, struct ms_bytes bytes)
 {
-    if (memchr(bytes.data, 0, bytes.len_bytes) != NULL ||
-        !ms_utf8_is_valid((const uint8_t *)bytes.data, bytes.len_bytes)) {
+    if (memchr(ms_bytes_chars(bytes), 0, bytes.len_bytes) != NULL ||
+        !ms_utf8_is_valid(bytes.data, bytes.len_bytes)) {
         return message_with(object, field->as_base64, message_bytes(bytes));
     }
-    return message_with(object, field->as_text, json_stringn_nocheck(bytes.data, bytes.len_bytes));
+    return message_with(object, field->as_text,
+                        json_stringn_nocheck(ms_bytes_chars(bytes), bytes.len_bytes));
 }
 
 static json_t *with_number(json_t *object, const char *name, uint64_t number)
@@ -127,7 +147,7 @@ json_t *key_range_to_json(const struct key_range *range)
     return range->end.len_bytes > 0 ? with_field(object, &end_field, range->end) : object;
 }
 
-static int parse_field(const json_t *object, const struct field *field, struct bytes *out,
+static int parse_field(const json_t *object, const struct field *field, struct ms_bytes *out,
                        struct ms_err *err)
 {
     const json_t *text = json_object_get(object, field->as_text);
@@ -145,11 +165,11 @@ static int parse_field(const json_t *object, const struct field *field, struct b
     return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "out of memory");
 }
 
-int record_parse(struct bytes line, struct record_line *out, struct ms_err *err)
+int record_parse(struct ms_bytes line, struct record_line *out, struct ms_err *err)
 {
     json_error_t error;
-    json_t *object =
-        json_loadb(line.data, line.len_bytes, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
+    json_t *object = json_loadb(ms_bytes_chars(line), line.len_bytes,
+                                JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
     const json_t *lease = json_object_get(object, "lease");
     const json_int_t ttl = json_integer_value(json_object_get(object, "ttl"));
     const json_t *count = json_object_get(object, RECORD_EXPORT_KEYS);
@@ -159,7 +179,7 @@ int record_parse(struct bytes line, struct record_line *out, struct ms_err *err)
     int rc = MS_OK;
 
     if (object == NULL) {
-        return message_quote(bytes_of(error.text), MS_EINVAL, err);
+        return message_quote(ms_bytes_of_text(error.text), MS_EINVAL, err);
     }
     if (export_keys == 0 && json_object_size(object) == 1) {
         *out = (struct record_line){.starts_export = true};
@@ -176,7 +196,8 @@ int record_parse(struct bytes line, struct record_line *out, struct ms_err *err)
         goto out;
     }
     if ((lease != NULL || ttl != 0) &&
-        (ttl <= 0 || !record_lease_parse(bytes_of(json_string_value(lease)), &record.lease))) {
+        (ttl <= 0 || !json_is_string(lease) ||
+         !record_lease_parse(ms_bytes_of_text(json_string_value(lease)), &record.lease))) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "\"lease\" must be hexadecimal, \"ttl\" must be positive, and neither "
                         "may be given without the other");
@@ -199,14 +220,14 @@ json_t *record_lease_to_json(uint64_t lease)
     return json_sprintf("%0*" PRIx64, LEASE_DIGITS, lease);
 }
 
-bool record_lease_parse(struct bytes text, uint64_t *out)
+bool record_lease_parse(struct ms_bytes text, uint64_t *out)
 {
     char digits[LEASE_DIGITS + 1] = "";
 
     if (text.len_bytes > LEASE_DIGITS) {
         return false;
     }
-    memcpy(digits, text.data, text.len_bytes);
+    memcpy(digits, ms_bytes_chars(text), text.len_bytes);
     if (strspn(digits, "0123456789abcdefABCDEF") < text.len_bytes ||
         strspn(digits, "0") == text.len_bytes) {
         return false;
@@ -218,6 +239,6 @@ bool record_lease_parse(struct bytes text, uint64_t *out)
 bool record_is_same(const struct record *a, const struct record *b)
 {
     return a->create_revision == b->create_revision && a->mod_revision == b->mod_revision &&
-           a->version == b->version && a->lease == b->lease && bytes_compare(a->key, b->key) == 0 &&
-           bytes_compare(a->value, b->value) == 0;
+           a->version == b->version && a->lease == b->lease && ms_bytes_equal(a->key, b->key) &&
+           ms_bytes_equal(a->value, b->value);
 }

@@ -18,15 +18,15 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "supervisor/ctl/client/bytes.h"
+#include "common/v3/messages.h"
 
 /*
  * One version of a key. The struct owns its key and value. Both are followed by a NUL byte that is
  * not counted in their lengths.
  */
 struct record {
-    struct bytes key;
-    struct bytes value;
+    struct ms_bytes key;
+    struct ms_bytes value;
     uint64_t create_revision;
     uint64_t mod_revision;
     uint64_t version;
@@ -71,7 +71,7 @@ struct record_line {
  * lease with its "ttl". On MS_OK, the caller must free out->record with record_fini(). Returns
  * MS_EINVAL if the line is invalid.
  */
-int record_parse(struct bytes line, struct record_line *out, struct ms_err *err);
+int record_parse(struct ms_bytes line, struct record_line *out, struct ms_err *err);
 
 /* Returns true if two records are the same version of the same key. */
 bool record_is_same(const struct record *a, const struct record *b);
@@ -79,19 +79,28 @@ bool record_is_same(const struct record *a, const struct record *b);
 /* Frees the record's key and value. */
 void record_fini(struct record *record);
 
+/*
+ * Replaces *copy, which is zeroed or an earlier copy, with a copy of `bytes` that is followed by a
+ * NUL byte. Returns MS_ENOMEM, and then leaves *copy unchanged.
+ */
+int record_copy_bytes(struct ms_bytes *copy, struct ms_bytes bytes, struct ms_err *err);
+
+/* Frees what record_copy_bytes() has allocated, and zeroes *copy. */
+void record_free_bytes(struct ms_bytes *copy);
+
 /* Returns a lease id as a hexadecimal JSON string. */
 json_t *record_lease_to_json(uint64_t lease);
 
 /* Parses a hexadecimal lease id. Returns false if text is invalid or the id is 0. */
-bool record_lease_parse(struct bytes text, uint64_t *out);
+bool record_lease_parse(struct ms_bytes text, uint64_t *out);
 
 /*
  * The keys that a permission covers. An empty `end` means a single key, and "\0" means no end. Both
  * strings are borrowed.
  */
 struct key_range {
-    struct bytes key;
-    struct bytes end;
+    struct ms_bytes key;
+    struct ms_bytes end;
 };
 
 /* Returns the range in the user-facing JSON format, or NULL if out of memory. */

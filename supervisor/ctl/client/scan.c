@@ -43,19 +43,19 @@ void scan_init(struct scan *scan, struct client *client, struct query query)
 void scan_fini(struct scan *scan)
 {
     records_fini(&scan->page.records);
-    bytes_free(&scan->next_key);
+    record_free_bytes(&scan->next_key);
 }
 
 static int plan_next_page(struct scan *scan, struct ms_err *err)
 {
     const struct records *records = &scan->page.records;
-    const struct bytes last = records->at[records->count - 1].key;
+    const struct ms_bytes last = records->at[records->count - 1].key;
     /*
      * The next page starts at the last key of this page with a NUL byte appended, which is the next
      * possible key.
      */
-    const struct bytes after_last = {last.data, last.len_bytes + 1};
-    const int rc = bytes_copy(&scan->next_key, after_last, err);
+    const struct ms_bytes after_last = {last.data, last.len_bytes + 1};
+    const int rc = record_copy_bytes(&scan->next_key, after_last, err);
     uint64_t page_bytes = 1;
 
     MS_TRY(rc);
@@ -64,7 +64,7 @@ static int plan_next_page(struct scan *scan, struct ms_err *err)
     }
     scan->page_keys = MIN(scan->page_keys * PAGE_GROWTH, PAGE_KEYS_MAX);
     scan->page_keys = MIN(scan->page_keys, records->count * PAGE_BYTES_WANTED / page_bytes + 1);
-    scan->query.request.key = bytes_to_span(scan->next_key);
+    scan->query.request.key = scan->next_key;
     return MS_OK;
 }
 

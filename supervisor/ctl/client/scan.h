@@ -27,8 +27,8 @@ int scan_page(struct client *client, struct query query, struct page *page, stru
 
 struct scan {
     struct client *client;
-    struct query query;    /* The query for the next page. */
-    struct bytes next_key; /* Owned copy of the key at which the next page starts. */
+    struct query query;       /* The query for the next page. */
+    struct ms_bytes next_key; /* Owned copy of the key at which the next page starts. */
     struct page page;
     size_t position;    /* Index of the next record to return from the current page. */
     uint64_t page_keys; /* Maximum number of keys to request for the next page. */

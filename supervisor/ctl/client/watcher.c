@@ -125,8 +125,8 @@ static void change_over(struct client_watcher *watcher)
 }
 
 /* Waits for the next message, and opens the planned watches if it is not already on its way. */
-static int read_message(struct client_watcher *watcher, struct ms_instant until, struct bytes *out,
-                        struct ms_err *err)
+static int read_message(struct client_watcher *watcher, struct ms_instant until,
+                        struct ms_bytes *out, struct ms_err *err)
 {
     const struct connection_wait wait = client_wait(watcher->client, until);
     const size_t wanted_count = watcher->wanted_count;
@@ -213,7 +213,7 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
                           watcher->next_revision, watcher->compact_revision);
     }
     if (message->canceled) {
-        return message_parse_cancel(bytes_of_span(message->cancel_reason), err);
+        return message_parse_cancel(message->cancel_reason, err);
     }
     MS_TRY(client_check_cluster(watcher->client, message->header, err));
     if (message->created) {
@@ -240,7 +240,7 @@ static int receive(struct client_watcher *watcher, struct ms_instant until, stru
 {
     const uint64_t first_revision = watcher->next_revision;
     struct message message = {0};
-    struct bytes encoded;
+    struct ms_bytes encoded;
     int rc;
 
     MS_TRY(ensure_watch(watcher, err));

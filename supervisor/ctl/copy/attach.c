@@ -343,7 +343,7 @@ static int compare_change(struct client *target, const struct record *change, st
     const bool is_same = page.records.count == 0
                              ? change->is_deletion
                              : page.records.at[0].mod_revision == change->mod_revision &&
-                                   bytes_compare(page.records.at[0].value, change->value) == 0;
+                                   ms_bytes_equal(page.records.at[0].value, change->value);
 
     records_fini(&page.records);
     MS_TRY(rc);
@@ -357,7 +357,7 @@ static bool is_changed_again(const struct records *changes, size_t index)
 
     for (size_t i = index + 1;
          i < changes->count && changes->at[i].mod_revision == change->mod_revision; i++) {
-        if (bytes_compare(changes->at[i].key, change->key) == 0) {
+        if (ms_bytes_equal(changes->at[i].key, change->key)) {
             return true;
         }
     }
@@ -375,7 +375,8 @@ static int compare_last_changes(struct copier *copier, struct ms_err *err)
     const struct records *changes = &watcher.changes;
     int rc;
 
-    client_watcher_init(&watcher, copier->source.client, query_prefix(bytes_of("")), revision);
+    client_watcher_init(&watcher, copier->source.client, query_prefix(ms_bytes_of_text("")),
+                        revision);
     MS_TRY_GOTO(
         out, client_watcher_next(&watcher, ms_clock_add_ms(ms_clock_now(), CHANGES_WAIT_MS), err));
     for (size_t i = 0;

@@ -6,13 +6,9 @@
 
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
+#include "supervisor/ctl/client/buffer.h"
 
 /* ---- reading ---- */
-
-static struct ms_bytes auth_bytes(struct ms_bytes bytes)
-{
-    return (struct ms_bytes){bytes.data, bytes.len_bytes};
-}
 
 /* Leaves out what metastore cannot store. A download reports that. */
 static int add(struct ms_auth *auth, struct ms_auth_change change, struct ms_err *err)
@@ -28,7 +24,7 @@ static int add(struct ms_auth *auth, struct ms_auth_change change, struct ms_err
 static int list_role(struct client *client, struct ms_bytes name, struct ms_auth *out,
                      struct ms_err *err)
 {
-    struct ms_auth_change change = {MS_AUTH_ADD_ROLE, .name = auth_bytes(name)};
+    struct ms_auth_change change = {MS_AUTH_ADD_ROLE, .name = name};
     const struct v3_auth_role_get_response *role;
 
     MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
@@ -39,8 +35,8 @@ static int list_role(struct client *client, struct ms_bytes name, struct ms_auth
     /* The root role allows everything, and the API shows that instead of what is stored. */
     for (size_t i = 0; !ms_bytes_equal_text(name, "root") && i < role->perm.count; i++) {
         change.access = MS_AUTH_READ + (unsigned)role->perm.items[i].perm_type;
-        change.argument = auth_bytes(role->perm.items[i].key);
-        change.range_end = auth_bytes(role->perm.items[i].range_end);
+        change.argument = role->perm.items[i].key;
+        change.range_end = role->perm.items[i].range_end;
         MS_TRY(add(out, change, err));
     }
     return MS_OK;
@@ -49,8 +45,8 @@ static int list_role(struct client *client, struct ms_bytes name, struct ms_auth
 static int list_user(struct client *client, struct ms_bytes name, struct ms_auth *out,
                      struct ms_err *err)
 {
-    struct ms_auth_change change = {MS_AUTH_ADD_USER, .name = auth_bytes(name),
-                                    .argument = auth_bytes(ms_bytes_of_text("unknown"))};
+    struct ms_auth_change change = {MS_AUTH_ADD_USER, .name = name,
+                                    .argument = ms_bytes_of_text("unknown")};
     const struct v3_auth_user_get_response *user;
 
     MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
@@ -59,7 +55,7 @@ static int list_user(struct client *client, struct ms_bytes name, struct ms_auth
     MS_TRY(add(out, change, err));
     change.action = MS_AUTH_GRANT_ROLE;
     for (size_t i = 0; i < user->roles.count; i++) {
-        change.argument = auth_bytes(user->roles.items[i]);
+        change.argument = user->roles.items[i];
         MS_TRY(add(out, change, err));
     }
     return MS_OK;
@@ -100,7 +96,7 @@ int copy_auth_download(const struct copy_source *source, struct copy_activity *a
 {
     struct buffer changes = {.limit_bytes = 2 * MS_AUTH_STATE_BYTES_MAX};
     struct copy_extract extract = {.fd = -1};
-    struct bytes encoded;
+    struct ms_bytes encoded;
     size_t count = 0;
     int rc;
 
@@ -117,8 +113,7 @@ int copy_auth_download(const struct copy_source *source, struct copy_activity *a
     while (buffer_take_frame(&changes, &encoded)) {
         struct ms_auth_change change;
 
-        if (ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, &change) !=
-            MS_OK) {
+        if (ms_auth_change_decode(encoded.data, encoded.len_bytes, &change) != MS_OK) {
             rc = ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
             goto out;
         }

@@ -12,7 +12,7 @@ static bool fits(const struct batch *batch, const struct record *record)
 {
     /* A transaction may modify each key only once. */
     for (size_t i = 0; i < batch->pending.count; i++) {
-        if (bytes_compare(batch->pending.at[i].key, record->key) == 0) {
+        if (ms_bytes_equal(batch->pending.at[i].key, record->key)) {
             return false;
         }
     }
@@ -22,9 +22,8 @@ static bool fits(const struct batch *batch, const struct record *record)
 
 int batch_add(struct batch *batch, const struct record *record, struct ms_err *err)
 {
-    const struct v3_key_value kv = {.key = bytes_to_span(record->key),
-                                    .value = bytes_to_span(record->value),
-                                    .lease = (int64_t)record->lease};
+    const struct v3_key_value kv = {
+        .key = record->key, .value = record->value, .lease = (int64_t)record->lease};
 
     if (!fits(batch, record)) {
         MS_TRY(batch_flush(batch, err));
@@ -43,9 +42,8 @@ int batch_flush(struct batch *batch, struct ms_err *err)
     for (size_t i = 0; i < batch->pending.count; i++) {
         const struct record *record = &batch->pending.at[i];
 
-        puts[i] = (struct v3_put_request){.key = bytes_to_span(record->key),
-                                          .value = bytes_to_span(record->value),
-                                          .lease = (int64_t)record->lease};
+        puts[i] = (struct v3_put_request){
+            .key = record->key, .value = record->value, .lease = (int64_t)record->lease};
         operations[i] = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &puts[i]};
     }
     if (batch->pending.count > 0) {

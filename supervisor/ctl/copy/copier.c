@@ -64,13 +64,13 @@ int copier_check_readable(struct client *client, uint64_t revision, struct ms_er
 {
     uint64_t count;
 
-    return count_keys(client, query_key((struct bytes){"\0", 1}), revision, &count, err);
+    return count_keys(client, query_key(MS_BYTES_LITERAL("\0")), revision, &count, err);
 }
 
 int copier_compare_counts(struct copier *copier, struct ms_err *err)
 {
     const uint64_t revision = copier->sink.position.revision;
-    const struct query all = query_prefix(bytes_of(""));
+    const struct query all = query_prefix(ms_bytes_of_text(""));
     uint64_t expected = 0;
     uint64_t found = 0;
 
@@ -94,7 +94,7 @@ int copier_compare_counts(struct copier *copier, struct ms_err *err)
 static int check_deletions(const struct copier *copier, struct ms_err *err)
 {
     const struct copy_sink *sink = &copier->sink;
-    const struct query all = query_prefix(bytes_of(""));
+    const struct query all = query_prefix(ms_bytes_of_text(""));
     uint64_t expected = 0;
     uint64_t count = 0;
     const int rc = copier_check_readable(copier->source.client, sink->position.revision, err);
@@ -217,7 +217,7 @@ int copier_start(struct copier *copier, struct ms_err *err)
     MS_TRY_GOTO(out, copy_leases_adopt(&copier->leases, err));
     rc = refresh(copier, err);
 out:
-    client_watcher_init(&copier->watcher, copier->source.client, query_prefix(bytes_of("")),
+    client_watcher_init(&copier->watcher, copier->source.client, query_prefix(ms_bytes_of_text("")),
                         copier->sink.position.revision + 1);
     copier->advanced_at = ms_clock_now();
     return rc;

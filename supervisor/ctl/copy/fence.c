@@ -171,9 +171,9 @@ int fence_lift(struct fence *fence, struct ms_err *err)
 
 static int try_write(struct fence *fence, struct ms_err *err)
 {
-    const struct bytes key = bytes_of("metastorectl-takeover-probe");
+    const struct ms_bytes key = ms_bytes_of_text("metastorectl-takeover-probe");
     struct v3_compare never = message_compare_revision(key, INT64_MAX);
-    struct v3_put_request put = {.key = bytes_to_span(key)};
+    struct v3_put_request put = {.key = key};
     struct v3_request_op operation = {.which = V3_REQUEST_PUT, .request_put = &put};
     const struct v3_txn_request request = {.compare = {&never, 1}, .success = {&operation, 1}};
 

@@ -70,7 +70,7 @@ static int write_record(struct import *import, const struct record_line *line, s
     return lease_mirror_renew(&import->leases, err);
 }
 
-static int import_line(struct import *import, struct bytes text, bool has_newline,
+static int import_line(struct import *import, struct ms_bytes text, bool has_newline,
                        struct ms_err *err)
 {
     struct record_line line;
@@ -116,7 +116,7 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
     int rc;
 
     while (!is_at_end) {
-        struct bytes line;
+        struct ms_bytes line;
 
         MS_TRY_GOTO(out, buffer_take_line(&input, &line)
                              ? import_line(import, line, true, err)

@@ -27,7 +27,7 @@
 
 static void copy_text(char *dst, size_t capacity_bytes, struct ms_bytes text)
 {
-    (void)snprintf(dst, capacity_bytes, "%.*s", (int)text.len_bytes, bytes_of_span(text).data);
+    (void)snprintf(dst, capacity_bytes, "%.*s", (int)text.len_bytes, ms_bytes_chars(text));
 }
 
 static struct copy_member *member_of(const struct copy_members *members, uint64_t id)

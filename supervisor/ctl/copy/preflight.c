@@ -82,8 +82,8 @@ static void check_option(const struct inspection *inspection, const struct etcd_
     uint64_t number;
 
     (void)snprintf(actual, sizeof(actual), "--%.*s=%.*s", (int)MIN(option->name.len_bytes, 64),
-                   bytes_of_span(option->name).data, (int)option->value.len_bytes,
-                   bytes_of_span(option->value).data);
+                   ms_bytes_chars(option->name), (int)option->value.len_bytes,
+                   ms_bytes_chars(option->value));
     name_bytes = strcspn(actual, "=") + 1;
     number = strtoull(actual + name_bytes, NULL, 10);
     for (int i = 0; i < given->argc; i++) {

@@ -28,7 +28,7 @@ static int check_health(struct client *target, struct copy_findings *findings, s
         }
         if (client_has_passed(due)) {
             copy_report(findings, COPY_FORCIBLE, "the target is %.*s",
-                        (int)health->summary.len_bytes, bytes_of_span(health->summary).data);
+                        (int)health->summary.len_bytes, ms_bytes_chars(health->summary));
             break;
         }
         rc = client_pause(target, ms_clock_add_ms(ms_clock_now(), HEALTH_POLL_MS), err);

@@ -12,6 +12,7 @@
 #include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/os/file.h"
+#include "supervisor/ctl/client/buffer.h"
 
 struct seed {
     struct copy_sink *sink;
@@ -26,7 +27,7 @@ struct seed {
 };
 
 /* Consumes len_bytes, or fewer at the end of the file. */
-static int take(struct seed *seed, size_t len_bytes, struct bytes *out, struct ms_err *err)
+static int take(struct seed *seed, size_t len_bytes, struct ms_bytes *out, struct ms_err *err)
 {
     bool is_at_end = false;
 
@@ -41,7 +42,7 @@ static int take(struct seed *seed, size_t len_bytes, struct bytes *out, struct m
 static int next_item(struct seed *seed, struct ms_err *err)
 {
     struct ms_offline_change item = {0};
-    struct bytes bytes;
+    struct ms_bytes bytes;
 
     MS_TRY(take(seed, sizeof(item), &bytes, err));
     memcpy(&item, bytes.data, bytes.len_bytes);
@@ -109,7 +110,7 @@ static bool is_survivor(const struct seed *seed, const struct record *record)
 }
 
 /* Handles a key of the standby whose version the snapshot does not have. */
-static int delete_key(struct seed *seed, struct bytes key, struct ms_err *err)
+static int delete_key(struct seed *seed, struct ms_bytes key, struct ms_err *err)
 {
     const struct record deletion = {
         .key = key, .mod_revision = seed->revision + 1, .is_deletion = true};
@@ -122,7 +123,7 @@ static int delete_key(struct seed *seed, struct bytes key, struct ms_err *err)
 /* Merges the standby's keys with the snapshot's keys at the standby's revision. */
 static int compare_old_keys(struct seed *seed, struct ms_err *err)
 {
-    struct query query = query_prefix(bytes_of(""));
+    struct query query = query_prefix(ms_bytes_of_text(""));
     const struct record *found = NULL;
     struct scan standby;
     int rc;
@@ -132,7 +133,7 @@ static int compare_old_keys(struct seed *seed, struct ms_err *err)
     MS_TRY_GOTO(out, scan_next(&standby, &found, err));
     while (found != NULL || has_old_key(seed)) {
         const int order = found == NULL       ? -1
-                          : has_old_key(seed) ? bytes_compare(seed->item.key, found->key)
+                          : has_old_key(seed) ? ms_bytes_compare(seed->item.key, found->key)
                                               : 1;
 
         if (order > 0 && !is_survivor(seed, found)) {
@@ -259,7 +260,7 @@ static int compare_events(struct seed *seed, struct ms_err *err)
     int rc = MS_OK;
 
     MS_TRY(skip_through(seed, sink->compact_revision, err));
-    client_watcher_init(&watcher, sink->client, query_prefix(bytes_of("")),
+    client_watcher_init(&watcher, sink->client, query_prefix(ms_bytes_of_text("")),
                         sink->compact_revision + 1);
     while (has_old_key(seed)) {
         MS_TRY_GOTO(

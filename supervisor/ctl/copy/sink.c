@@ -100,11 +100,10 @@ bool copy_sink_is_full(const struct copy_sink *sink)
 
 static struct v3_key_value key_value_of(const struct record *change)
 {
-    struct v3_key_value kv = {.key = bytes_to_span(change->key),
-                              .mod_revision = (int64_t)change->mod_revision};
+    struct v3_key_value kv = {.key = change->key, .mod_revision = (int64_t)change->mod_revision};
 
     if (!change->is_deletion) {
-        kv.value = bytes_to_span(change->value);
+        kv.value = change->value;
         kv.create_revision = (int64_t)change->create_revision;
         kv.version = (int64_t)change->version;
         kv.lease = (int64_t)change->lease;
@@ -120,22 +119,22 @@ int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms
         return ms_err_set(err, MS_EINVAL, 0,
                           "cannot copy the key that starts with %.*s: it is longer than %d bytes; "
                           "delete it in the source, and compact the history",
-                          SHOWN_BYTES_MAX, change->key.data, MS_KEY_BYTES_MAX);
+                          SHOWN_BYTES_MAX, ms_bytes_chars(change->key), MS_KEY_BYTES_MAX);
     }
     sink->pending_bytes += change->key.len_bytes + change->value.len_bytes;
     return records_add(&sink->pending, &kv, change->is_deletion, err);
 }
 
-int copy_sink_differs(struct bytes key, uint64_t revision, struct ms_err *err)
+int copy_sink_differs(struct ms_bytes key, uint64_t revision, struct ms_err *err)
 {
     return ms_err_set(err, MS_ECORRUPT, 0, "the key %.*s differs at revision %" PRIu64,
-                      (int)MIN(key.len_bytes, SHOWN_BYTES_MAX / 2), key.data, revision);
+                      (int)MIN(key.len_bytes, SHOWN_BYTES_MAX / 2), ms_bytes_chars(key), revision);
 }
 
 static int by_key(const void *left, const void *right)
 {
-    return bytes_compare(bytes_of_span(((const struct v3_key_value *)left)->key),
-                         bytes_of_span(((const struct v3_key_value *)right)->key));
+    return ms_bytes_compare(((const struct v3_key_value *)left)->key,
+                            ((const struct v3_key_value *)right)->key);
 }
 
 static int reject_large_value(const struct v3_key_value *kv, struct ms_err *err)
@@ -144,8 +143,7 @@ static int reject_large_value(const struct v3_key_value *kv, struct ms_err *err)
         err, MS_EINVAL, 0,
         "cannot copy the key %.*s: its value of %zu bytes is too large for the "
         "target; raise --max-request-bytes on the target's members, and run the command again",
-        (int)MIN(kv->key.len_bytes, SHOWN_BYTES_MAX), (const char *)kv->key.data,
-        kv->value.len_bytes);
+        (int)MIN(kv->key.len_bytes, SHOWN_BYTES_MAX), ms_bytes_chars(kv->key), kv->value.len_bytes);
 }
 
 /* Returns how many of the keys, but at least one, fit in one write. */

@@ -66,6 +66,6 @@ int copy_sink_write_auth(struct copy_sink *sink, const struct ms_auth_change *ch
                          struct ms_err *err);
 
 /* Describes a key that differs between the standby and the source, and returns MS_ECORRUPT. */
-int copy_sink_differs(struct bytes key, uint64_t revision, struct ms_err *err);
+int copy_sink_differs(struct ms_bytes key, uint64_t revision, struct ms_err *err);
 
 #endif

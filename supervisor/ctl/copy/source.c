@@ -43,7 +43,7 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
 
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
 {
-    const struct bytes first_key = {"\0", 1};
+    const struct ms_bytes first_key = MS_BYTES_LITERAL("\0");
     struct query query = query_key(first_key);
 
     *out = (struct page){.revision = 0};
@@ -270,7 +270,7 @@ static int check_size(struct download *download, struct ms_err *err)
                : MS_OK;
 }
 
-static int save_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
+static int save_part(void *ctx, struct ms_bytes part, uint64_t total_bytes, struct ms_err *err)
 {
     struct download *download = ctx;
     struct copy_activity *activity = download->activity;

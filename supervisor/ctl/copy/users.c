@@ -96,25 +96,20 @@ struct pass {
     const char *difference;
 };
 
-static struct ms_bytes auth_text(const char *text)
-{
-    return (struct ms_bytes){(const uint8_t *)text, bytes_of(text).len_bytes};
-}
-
 /* `user` must be from a row, whose hash is a C string. */
 static bool accepts_password(const struct pass *pass, const struct ms_auth_change *user)
 {
     const struct client_options *login = &pass->users->sink->client->options;
 
     return login->user == NULL ||
-           ms_password_verify((const char *)user->argument.data, auth_text(login->password),
+           ms_password_verify((const char *)user->argument.data, ms_bytes_of_text(login->password),
                               MS_BCRYPT_COST_MIN) == MS_OK;
 }
 
 /* Returns the reason why a standby with authentication must not get a change, or NULL. */
 static const char *find_reason_to_skip(const struct pass *pass, const struct ms_auth_change *change)
 {
-    const bool is_login = ms_bytes_equal(change->name, auth_text(pass->login));
+    const bool is_login = ms_bytes_equal_text(change->name, pass->login);
     const bool is_root = ms_bytes_equal(change->name, MS_AUTH_ROOT);
     const bool demotes =
         change->action == MS_AUTH_DELETE_USER ||
@@ -155,7 +150,8 @@ static int write_change(void *ctx, const struct ms_auth_change *change, struct m
 static int check_login(const struct pass *pass, struct ms_err *err)
 {
     const struct ms_auth *wanted = &pass->users->wanted;
-    const struct ms_auth_row *user = ms_auth_find(wanted, MS_AUTH_ADD_USER, auth_text(pass->login));
+    const struct ms_auth_row *user =
+        ms_auth_find(wanted, MS_AUTH_ADD_USER, ms_bytes_of_text(pass->login));
 
     return user != NULL && ms_auth_has_role(wanted, user->value.name, MS_AUTH_ROOT) &&
                    accepts_password(pass, &user->value)

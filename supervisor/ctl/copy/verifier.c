@@ -10,15 +10,15 @@
 #define PASS_PAUSE_MS_MIN 30000
 
 /* Adds the size of the records to *size_bytes. Returns the first key that differs, or NULL. */
-static const struct bytes *find_difference(const struct records *a, const struct records *b,
-                                           uint64_t *size_bytes)
+static const struct ms_bytes *find_difference(const struct records *a, const struct records *b,
+                                              uint64_t *size_bytes)
 {
     size_t i = 0;
 
     for (; i < a->count && i < b->count && record_is_same(&a->at[i], &b->at[i]); i++) {
         *size_bytes += a->at[i].key.len_bytes + a->at[i].value.len_bytes;
     }
-    if (i < a->count && (i == b->count || bytes_compare(a->at[i].key, b->at[i].key) < 0)) {
+    if (i < a->count && (i == b->count || ms_bytes_compare(a->at[i].key, b->at[i].key) < 0)) {
         return &a->at[i].key;
     }
     return i < b->count ? &b->at[i].key : NULL;
@@ -31,17 +31,17 @@ static const struct bytes *find_difference(const struct records *a, const struct
 static int compare_page(struct scan *scan, struct client *other, bool may_skip,
                         uint64_t *size_bytes, struct ms_err *err)
 {
-    struct query range = query_prefix(bytes_of(""));
-    const struct bytes *difference;
+    struct query range = query_prefix(ms_bytes_of_text(""));
+    const struct ms_bytes *difference;
     struct page page = {0};
-    struct bytes first = {0};
+    struct ms_bytes first = {0};
     int rc;
 
-    MS_TRY(bytes_copy(&first, query_first_key(&scan->query), err));
+    MS_TRY(record_copy_bytes(&first, query_first_key(&scan->query), err));
     MS_TRY_GOTO(out, scan_next_page(scan, err));
     range.request = (struct v3_range_request){
-        .key = bytes_to_span(first),
-        .range_end = bytes_to_span(scan->page.has_more ? scan->next_key : bytes_of("")),
+        .key = first,
+        .range_end = scan->page.has_more ? scan->next_key : ms_bytes_of_text(""),
         .revision = (int64_t)scan->revision,
         .limit = (int64_t)scan->page.records.count + 1};
     MS_TRY_GOTO(out, scan_page(other, range, &page, err));
@@ -54,12 +54,12 @@ out:
         rc = MS_OK; /* The standby is too far behind. A seed will replace these keys. */
     } else if (rc == MS_ECOMPACTED) {
         /* The source has just compacted this revision. Repeat the page at a later one. */
-        rc = bytes_copy(&scan->next_key, first, err);
-        scan->query.request.key = bytes_to_span(scan->next_key);
+        rc = record_copy_bytes(&scan->next_key, first, err);
+        scan->query.request.key = scan->next_key;
         scan->page.has_more = true;
     }
     records_fini(&page.records);
-    bytes_free(&first);
+    record_free_bytes(&first);
     return rc;
 }
 
@@ -73,7 +73,7 @@ int copy_verifier_step(struct copy_verifier *verifier, struct copier *copier, bo
     int rc;
 
     if (verifier->standby.client == NULL) {
-        scan_init(&verifier->standby, sink->client, query_prefix(bytes_of("")));
+        scan_init(&verifier->standby, sink->client, query_prefix(ms_bytes_of_text("")));
         verifier->first_revision = sink->position.revision;
         verifier->began = began;
     }
@@ -102,7 +102,7 @@ int copy_verifier_compare_members(const struct copy_source pair[2], struct copy_
     struct scan scan;
     int rc = MS_OK;
 
-    scan_init(&scan, pair[0].client, query_prefix(bytes_of("")));
+    scan_init(&scan, pair[0].client, query_prefix(ms_bytes_of_text("")));
     *activity = (struct copy_activity){.what = "comparing"};
     while (scan.page.has_more) {
         const struct ms_instant began = ms_clock_now();

@@ -33,12 +33,12 @@ static int exit_status_of(int status)
  */
 static void print_error(const char *text)
 {
-    if (quote_is_text(bytes_of(text))) {
+    if (quote_is_text(ms_bytes_of_text(text))) {
         (void)fprintf(stderr, "error: %s\n", text);
         return;
     }
     (void)fputs("error: ", stderr);
-    (void)quote_print(stderr, bytes_of(text));
+    (void)quote_print(stderr, ms_bytes_of_text(text));
     (void)fputc('\n', stderr);
 }
 
@@ -96,7 +96,7 @@ out:
 struct query command_context_range(const struct command_context *ctx, bool is_prefix)
 {
     const struct arguments *arguments = ctx->arguments;
-    const struct bytes key = bytes_of(arguments->operands[0]);
+    const struct ms_bytes key = arguments_operand(arguments, 0);
     struct query query =
         is_prefix || arguments_has(arguments, OPTION_PREFIX) ? query_prefix(key) : query_key(key);
 
@@ -123,7 +123,7 @@ int command_context_read_input(struct buffer *input, struct ms_err *err)
 
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
 {
-    if (!record_lease_parse(bytes_of(text), out)) {
+    if (!record_lease_parse(ms_bytes_of_text(text), out)) {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "invalid lease id \"%.64s\": expected a hexadecimal number", text);
     }
@@ -137,7 +137,7 @@ int command_context_write(struct command_context *ctx, struct v3_request_op oper
     const char *key = arguments->operands[0];
     const uint64_t revision = arguments->number[OPTION_IF_REVISION];
     const bool has_condition = revision != 0 || arguments_has(arguments, OPTION_IF_ABSENT);
-    struct v3_compare condition = message_compare_revision(bytes_of(key), revision);
+    struct v3_compare condition = message_compare_revision(ms_bytes_of_text(key), revision);
     const struct v3_txn_request request = {.compare = {&condition, has_condition ? 1 : 0},
                                            .success = {&operation, 1}};
     const int rc = client_invoke(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, &request, err);

@@ -7,6 +7,7 @@
 
 #include "supervisor/ctl/cli/arguments.h"
 #include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/client/buffer.h"
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/keys/output.h"

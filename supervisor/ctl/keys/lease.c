@@ -69,7 +69,7 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
     output_fields(&ctx->output,
                   message_with(fields_of(&lease), "remaining", json_integer(response->ttl)));
     for (size_t i = 0; i < response->keys.count; i++) {
-        const struct record record = {.key = bytes_of_span(response->keys.items[i])};
+        const struct record record = {.key = response->keys.items[i]};
 
         if (ctx->output.format == OUTPUT_TABLE) {
             (void)quote_print(stdout, record.key);

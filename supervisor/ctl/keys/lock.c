@@ -41,7 +41,7 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
             : CLIENT_NEVER;
     int rc;
 
-    MS_TRY_GOTO(out, client_mutex_enqueue(mutex, bytes_of(arguments->operands[1]), err));
+    MS_TRY_GOTO(out, client_mutex_enqueue(mutex, arguments_operand(arguments, 1), err));
     while (!mutex->is_holder) {
         rc = client_mutex_poll(mutex, until, err);
         progress_show(&ctx->progress, "waiting for the lock", 0, 0);
@@ -76,8 +76,9 @@ static int hold_until(struct client_mutex *mutex, struct ms_instant until, int *
 static int hold_without_program(struct command_context *ctx, struct client_mutex *mutex,
                                 struct ms_err *err)
 {
-    const struct record own = {
-        .key = bytes_of(mutex->key), .mod_revision = mutex->revision, .lease = mutex->lease.id};
+    const struct record own = {.key = ms_bytes_of_text(mutex->key),
+                               .mod_revision = mutex->revision,
+                               .lease = mutex->lease.id};
     int number;
 
     if (ctx->output.format == OUTPUT_JSON) {
@@ -206,7 +207,8 @@ static int wait_for_change(struct command_context *ctx, const char *prefix, uint
     struct client_watcher watcher;
     int rc;
 
-    client_watcher_init(&watcher, &ctx->client, query_prefix(bytes_of(prefix)), revision + 1);
+    client_watcher_init(&watcher, &ctx->client, query_prefix(ms_bytes_of_text(prefix)),
+                        revision + 1);
     rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
     client_watcher_fini(&watcher);
     return rc == MS_ECOMPACTED ? MS_OK : rc;

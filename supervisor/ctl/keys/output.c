@@ -24,8 +24,10 @@
 void output_init(struct output *output, enum output_format format)
 {
     const bool is_terminal = isatty(STDOUT_FILENO) == 1;
-    const bool wants_plain = bytes_of(getenv("NO_COLOR")).len_bytes > 0 ||
-                             strcmp(bytes_of(getenv("TERM")).data, "dumb") == 0;
+    const char *no_color = getenv("NO_COLOR");
+    const char *term = getenv("TERM");
+    const bool wants_plain =
+        (no_color != NULL && no_color[0] != '\0') || (term != NULL && strcmp(term, "dumb") == 0);
 
     /* Ignore a failure of setlocale(). At worst, table columns are misaligned. */
     (void)setlocale(LC_CTYPE, "C.UTF-8");
@@ -40,16 +42,16 @@ static const char *color(const struct output *output, const char *sequence)
     return output->has_colors ? sequence : "";
 }
 
-static void print_bytes(struct bytes bytes, const char *end)
+static void print_bytes(struct ms_bytes bytes, const char *end)
 {
-    (void)fwrite(bytes.data, 1, bytes.len_bytes, stdout);
+    (void)fwrite(ms_bytes_chars(bytes), 1, bytes.len_bytes, stdout);
     (void)fputs(end, stdout);
 }
 
 /* Prints the value column, truncated to CELL_BYTES_MAX. */
-static void print_cell(const struct output *output, struct bytes value)
+static void print_cell(const struct output *output, struct ms_bytes value)
 {
-    struct bytes shown = {value.data, MIN(value.len_bytes, CELL_BYTES_MAX)};
+    struct ms_bytes shown = {value.data, MIN(value.len_bytes, CELL_BYTES_MAX)};
 
     if (shown.len_bytes < value.len_bytes && quote_is_text(value)) {
         while (!quote_is_text(shown)) {
@@ -101,7 +103,7 @@ void output_fields(struct output *output, json_t *fields)
 
 void output_value(struct output *output, const struct record *record)
 {
-    const struct bytes value = record->value;
+    const struct ms_bytes value = record->value;
     const bool ends_line = value.len_bytes > 0 && value.data[value.len_bytes - 1] == '\n';
 
     switch (output->format) {

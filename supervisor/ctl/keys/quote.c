@@ -16,16 +16,16 @@ static const char letters[] = "\\\"nt";
  * Returns the length of the UTF-8 character at offset `at`. Returns 0 for a control character (C0,
  * DEL, C1) or invalid UTF-8.
  */
-static size_t printable_bytes(struct bytes bytes, size_t at)
+static size_t printable_bytes(struct ms_bytes bytes, size_t at)
 {
-    const uint8_t *data = (const uint8_t *)bytes.data + at;
+    const uint8_t *data = bytes.data + at;
     const size_t len_bytes = ms_utf8_sequence(data, bytes.len_bytes - at);
     const bool is_c1 = len_bytes == 2 && data[0] == 0xc2 && data[1] < 0xa0;
 
     return iscntrl(data[0]) || is_c1 ? 0 : len_bytes;
 }
 
-bool quote_is_text(struct bytes bytes)
+bool quote_is_text(struct ms_bytes bytes)
 {
     for (size_t at = 0, step; at < bytes.len_bytes; at += step) {
         step = bytes.data[at] == '\n' || bytes.data[at] == '\t' ? 1 : printable_bytes(bytes, at);
@@ -36,7 +36,7 @@ bool quote_is_text(struct bytes bytes)
     return true;
 }
 
-static bool needs_quotes(struct bytes bytes)
+static bool needs_quotes(struct ms_bytes bytes)
 {
     for (size_t at = 0, step; at < bytes.len_bytes; at += step) {
         step = printable_bytes(bytes, at);
@@ -67,7 +67,7 @@ static size_t columns_of(const char *text, size_t len_bytes)
     return columns < 0 ? 1 : (size_t)columns;
 }
 
-size_t quote_print(FILE *out, struct bytes bytes)
+size_t quote_print(FILE *out, struct ms_bytes bytes)
 {
     const bool is_quoted = needs_quotes(bytes);
     size_t width = emit(out, is_quoted ? "\"" : "");
@@ -81,7 +81,7 @@ size_t quote_print(FILE *out, struct bytes bytes)
             width += emit(out, (const char[]){'\\', letters[special - escaped], '\0'});
             at++;
         } else if (len_bytes == 0) {
-            (void)snprintf(text, sizeof(text), "\\x%02x", (uint8_t)bytes.data[at++]);
+            (void)snprintf(text, sizeof(text), "\\x%02x", bytes.data[at++]);
             width += emit(out, text);
         } else {
             (void)emit(out, memcpy(text, bytes.data + at, len_bytes));
@@ -127,10 +127,10 @@ static const char *unquote(const char *at, const char *end, char *dst, size_t *l
     return NULL;
 }
 
-int quote_next_token(struct bytes *line, char *dst, struct bytes *out)
+int quote_next_token(struct ms_bytes *line, char *dst, struct ms_bytes *out)
 {
-    const char *end = line->data + line->len_bytes;
-    const char *at = line->data;
+    const char *at = ms_bytes_chars(*line);
+    const char *end = at + line->len_bytes;
     size_t len_bytes = 0;
 
     while (at < end && isspace((unsigned char)*at)) {
@@ -148,7 +148,7 @@ int quote_next_token(struct bytes *line, char *dst, struct bytes *out)
     while (at < end && !isspace((unsigned char)*at)) {
         dst[len_bytes++] = *at++;
     }
-    *line = (struct bytes){at, (size_t)(end - at)};
-    *out = (struct bytes){dst, len_bytes};
+    *line = ms_bytes_of(at, (size_t)(end - at));
+    *out = ms_bytes_of(dst, len_bytes);
     return MS_OK;
 }

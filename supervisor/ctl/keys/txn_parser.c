@@ -11,7 +11,7 @@
 #define TOKENS_MAX 5
 
 struct line {
-    struct bytes tokens[TOKENS_MAX + 1];
+    struct ms_bytes tokens[TOKENS_MAX + 1];
     size_t count;
 };
 
@@ -50,7 +50,7 @@ static const struct keyword operations[] = {
 
 static bool token_is(const struct line *line, size_t position, const char *token)
 {
-    return position < line->count && bytes_compare(line->tokens[position], bytes_of(token)) == 0;
+    return position < line->count && ms_bytes_equal_text(line->tokens[position], token);
 }
 
 static const struct keyword *find(const struct line *line, size_t position,
@@ -64,18 +64,19 @@ static const struct keyword *find(const struct line *line, size_t position,
 
 static bool parse_operand(const struct line *line, struct v3_compare *out)
 {
-    const struct bytes token = line->tokens[4];
+    const struct ms_bytes token = line->tokens[4];
     uint64_t number = 0;
     bool is_valid;
 
     if (token_is(line, 1, "value")) {
-        out->value = bytes_to_span(token);
+        out->value = token;
         return true;
     }
     if (token_is(line, 1, "lease")) {
         is_valid = token_is(line, 4, "0") || record_lease_parse(token, &number);
     } else {
-        is_valid = ms_decimal_parse(token.data, token.len_bytes, &number) && number <= INT64_MAX;
+        is_valid = ms_decimal_parse(ms_bytes_chars(token), token.len_bytes, &number) &&
+                   number <= INT64_MAX;
     }
     /* All numeric operands share one place in the union. */
     out->version = (int64_t)number;
@@ -92,7 +93,7 @@ static int parse_condition(const struct line *line, struct v3_compare *out, stru
                           "expected a condition: value|version|create|mod|lease KEY =|!=|<|> "
                           "OPERAND");
     }
-    out->key = bytes_to_span(line->tokens[2]);
+    out->key = line->tokens[2];
     out->result = relation->value;
     out->target = target->value;
     out->which = target->which;
@@ -110,7 +111,7 @@ static int parse_operation(const struct line *line, struct v3_arena *arena,
                            struct v3_request_op *out, struct ms_err *err)
 {
     const struct keyword *operation = find(line, 1, operations);
-    const struct bytes key = line->tokens[2];
+    const struct ms_bytes key = line->tokens[2];
     union operation *request = v3_arena_alloc(arena, sizeof(*request));
     uint64_t lease = 0;
 
@@ -137,9 +138,8 @@ static int parse_operation(const struct line *line, struct v3_arena *arena,
     }
     if (token_is(line, 1, "put") &&
         (line->count == 4 || (line->count == 5 && record_lease_parse(line->tokens[4], &lease)))) {
-        request->put = (struct v3_put_request){.key = bytes_to_span(key),
-                                               .value = bytes_to_span(line->tokens[3]),
-                                               .lease = (int64_t)lease};
+        request->put =
+            (struct v3_put_request){.key = key, .value = line->tokens[3], .lease = (int64_t)lease};
         *out = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &request->put};
         return MS_OK;
     }
@@ -152,10 +152,10 @@ static int parse_operation(const struct line *line, struct v3_arena *arena,
  * Splits text into tokens, decoding them into buf, which must be as large as text. A comment line
  * yields no tokens. Returns false for invalid quotes or escapes.
  */
-static bool split(struct bytes text, char *buf, struct line *line)
+static bool split(struct ms_bytes text, char *buf, struct line *line)
 {
     for (; line->count <= TOKENS_MAX; line->count++) {
-        struct bytes *token = &line->tokens[line->count];
+        struct ms_bytes *token = &line->tokens[line->count];
         const int rc = quote_next_token(&text, buf, token);
 
         if (rc != MS_OK || (line->count == 0 && token->len_bytes > 0 && token->data[0] == '#')) {
@@ -182,7 +182,8 @@ static int add_line(struct message *request, const struct line *line, struct ms_
     }
     if (list->count == MS_TXN_TREE_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "the transaction has more than %d \"%.*s\" lines",
-                          MS_TXN_TREE_MAX, (int)line->tokens[0].len_bytes, line->tokens[0].data);
+                          MS_TXN_TREE_MAX, (int)line->tokens[0].len_bytes,
+                          ms_bytes_chars(line->tokens[0]));
     }
     item = v3_list_add(&request->arena, list,
                        is_condition ? sizeof(struct v3_compare) : sizeof(struct v3_request_op));
@@ -194,19 +195,17 @@ static int add_line(struct message *request, const struct line *line, struct ms_
 }
 
 /* The request points into buf, in which each line has the same offset as in text. */
-static int add_lines(struct message *request, struct bytes text, char *buf, struct ms_err *err)
+static int add_lines(struct message *request, struct ms_bytes text, char *buf, struct ms_err *err)
 {
     bool is_empty = true;
 
-    for (size_t at = 0, number = 1; at < text.len_bytes; number++) {
-        const char *begin = text.data + at;
-        const char *end = memchr(begin, '\n', text.len_bytes - at);
-        const struct bytes one = {begin, end != NULL ? (size_t)(end - begin) : text.len_bytes - at};
+    for (size_t number = 1; text.len_bytes > 0; number++) {
+        const struct ms_bytes one = ms_bytes_split(&text, '\n');
         struct line line = {.count = 0};
         struct ms_err why;
         int rc = MS_OK;
 
-        if (!split(one, buf + at, &line)) {
+        if (!split(one, buf, &line)) {
             rc = ms_err_set(&why, MS_EUSAGE, 0, "invalid quotes or escapes");
         } else if (line.count > 0) {
             rc = add_line(request, &line, &why);
@@ -215,12 +214,12 @@ static int add_lines(struct message *request, struct bytes text, char *buf, stru
         if (rc != MS_OK) {
             return ms_err_set(err, rc, 0, "line %zu: %s", number, why.text);
         }
-        at += one.len_bytes + 1;
+        buf += one.len_bytes + 1;
     }
     return is_empty ? ms_err_set(err, MS_EUSAGE, 0, "the transaction is empty") : MS_OK;
 }
 
-int txn_parser_parse(struct bytes text, struct message *request, struct ms_err *err)
+int txn_parser_parse(struct ms_bytes text, struct message *request, struct ms_err *err)
 {
     char *buf = message_reset(request, &v3_txn_request_type) != NULL
                     ? v3_arena_alloc(&request->arena, text.len_bytes + 1)

@@ -14,6 +14,6 @@
  * Replaces *request with the v3 transaction request that `text` describes. Call message_fini() even
  * after an error. Returns MS_EUSAGE, with the line number, for a syntax error, or MS_ENOMEM.
  */
-int txn_parser_parse(struct bytes text, struct message *request, struct ms_err *err);
+int txn_parser_parse(struct ms_bytes text, struct message *request, struct ms_err *err);
 
 #endif

@@ -18,7 +18,7 @@ static int run_program(struct command_context *ctx, const struct record *change,
     const struct child_options options = {
         .argv = ctx->arguments->program,
         .event = change->is_deletion ? "delete" : "put",
-        .key = change->key.data,
+        .key = ms_bytes_chars(change->key),
         .revision = change->mod_revision,
         .input = change->value.data,
         .input_bytes = change->value.len_bytes,
@@ -29,7 +29,7 @@ static int run_program(struct command_context *ctx, const struct record *change,
      * Skip a key that contains a NUL byte. The child program receives the key in an environment
      * variable, which would be cut off at that byte.
      */
-    if (strlen(change->key.data) < change->key.len_bytes) {
+    if (strlen(ms_bytes_chars(change->key)) < change->key.len_bytes) {
         (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
                       change->mod_revision);
         return MS_OK;

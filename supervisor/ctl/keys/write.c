@@ -19,10 +19,11 @@ static json_t *with_revision(json_t *fields, const struct client *client)
 
 /* ---- put ------------------------------------------------------------------------------------- */
 
-static int put(struct command_context *ctx, struct bytes value, uint64_t lease, struct ms_err *err)
+static int put(struct command_context *ctx, struct ms_bytes value, uint64_t lease,
+               struct ms_err *err)
 {
     struct v3_put_request request = {.key = ms_bytes_of_text(ctx->arguments->operands[0]),
-                                     .value = bytes_to_span(value),
+                                     .value = value,
                                      .lease = (int64_t)lease};
     const int rc = command_context_write(
         ctx, (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &request}, err);
@@ -37,7 +38,8 @@ static int put(struct command_context *ctx, struct bytes value, uint64_t lease, 
     return rc;
 }
 
-static int put_with_new_lease(struct command_context *ctx, struct bytes value, struct ms_err *err)
+static int put_with_new_lease(struct command_context *ctx, struct ms_bytes value,
+                              struct ms_err *err)
 {
     struct client_lease lease = {.ttl_s = ctx->arguments->number[OPTION_TTL]};
     struct ms_err why;
@@ -57,7 +59,7 @@ static int put_with_new_lease(struct command_context *ctx, struct bytes value, s
 int ctl_put(struct command_context *ctx, struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
-    struct bytes value = bytes_of(arguments->operands[1]);
+    struct ms_bytes value = arguments_operand(arguments, 1);
     struct buffer input = {0};
     uint64_t lease = 0;
     int rc;

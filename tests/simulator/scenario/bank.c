@@ -63,11 +63,11 @@ static bool list_accounts(struct client *client, uint64_t first_page_keys, struc
     int64_t total = 0;
     int rc;
 
-    scan_init(&scan, client, query_prefix(bytes_of(PREFIX)));
+    scan_init(&scan, client, query_prefix(ms_bytes_of_text(PREFIX)));
     scan.page_keys = first_page_keys;
     while ((rc = scan_next(&scan, &record, &err)) == MS_OK && record != NULL) {
         check_that(count < ACCOUNTS, "wrong list: it has too many accounts");
-        out->balances[count] = strtoll(record->value.data, NULL, 10);
+        out->balances[count] = strtoll(ms_bytes_chars(record->value), NULL, 10);
         out->mod_revisions[count] = record->mod_revision;
         total += out->balances[count++];
     }
@@ -128,8 +128,8 @@ static void transfer(struct teller *teller, const struct accounts *accounts)
         {.which = V3_REQUEST_PUT, .request_put = &ballast},
     };
     struct v3_compare unchanged[] = {
-        message_compare_revision(bytes_of(debit.key), accounts->mod_revisions[from]),
-        message_compare_revision(bytes_of(credit.key), accounts->mod_revisions[to]),
+        message_compare_revision(ms_bytes_of_text(debit.key), accounts->mod_revisions[from]),
+        message_compare_revision(ms_bytes_of_text(credit.key), accounts->mod_revisions[to]),
     };
 
     commit(teller, &(struct v3_txn_request){.compare = {unchanged, COUNT_OF(unchanged)},
@@ -218,7 +218,7 @@ static void check_receipts(const struct ledger *ledger, const struct records *co
         ledger_path(ledger, i, key, sizeof(key));
         for (size_t j = 0; is_missing && j < copies->count; j++) {
             is_missing = (copies->at[j].mod_revision != entry->revision && !may_renumber) ||
-                         bytes_compare(copies->at[j].key, bytes_of(key)) != 0;
+                         !ms_bytes_equal_text(copies->at[j].key, key);
         }
         check_that(!is_missing, "incomplete copy: it lacks %s at revision %" PRIu64, key,
                    entry->revision);
@@ -235,7 +235,7 @@ void bank_check_copy(int host, uint64_t revision, bool may_renumber)
     rpc_init(&client, HOST_BIT(host), "tester");
     /* Without a revision jump, this list would count as stale. */
     check_that(list_accounts(&client, ACCOUNTS, &accounts) &&
-                   scan_page(&client, query_prefix(bytes_of("/")), &page, &err) == MS_OK,
+                   scan_page(&client, query_prefix(ms_bytes_of_text("/")), &page, &err) == MS_OK,
                "the copy does not serve: host %d", host);
     for (size_t i = 0; i < BANK_TELLERS; i++) {
         check_receipts(&ledgers[i], &page.records, revision, may_renumber);

@@ -71,14 +71,14 @@ static void check_key(struct client *client, const struct record *record)
     struct ms_err err;
     uint64_t ttl_s;
 
-    if (strncmp(record->key.data, "/once/", strlen("/once/")) == 0) {
-        check_that(record->version == 1, "a write was applied twice: %s", record->key.data);
+    if (strncmp(ms_bytes_chars(record->key), "/once/", strlen("/once/")) == 0) {
+        check_that(record->version == 1, "a write was applied twice: %s",
+                   ms_bytes_chars(record->key));
     } else if (record->lease != 0 &&
                client_lease_get_ttl(client, record->lease, &ttl_s, &err) == MS_OK && ttl_s == 0) {
-        range = rpc_call(client, V3_CALL_RANGE,
-                         &(struct v3_range_request){.key = ms_bytes_of_text(record->key.data)});
+        range = rpc_call(client, V3_CALL_RANGE, &(struct v3_range_request){.key = record->key});
         check_that(range != NULL && range->count == 0, "a key outlives its lease: %s",
-                   record->key.data);
+                   ms_bytes_chars(record->key));
     }
 }
 
@@ -90,11 +90,11 @@ static void check_keys(void)
     struct ms_err err;
 
     rpc_init(&client, machine_hosts(ROLE_VOTER), "root");
-    check_that(scan_page(&client, query_prefix(bytes_of("/")), &page, &err) == MS_OK,
+    check_that(scan_page(&client, query_prefix(ms_bytes_of_text("/")), &page, &err) == MS_OK,
                "cannot list the keys: %s", err.text);
     for (size_t i = 0; i < page.records.count; i++) {
         check_key(&client, &page.records.at[i]);
-        if (strcmp(page.records.at[i].key.data, REST_WRITE_KEY) == 0) {
+        if (strcmp(ms_bytes_chars(page.records.at[i].key), REST_WRITE_KEY) == 0) {
             writes = page.records.at[i].version;
         }
     }

@@ -86,7 +86,7 @@ bool copies_restore_backup(struct step *step)
     return true;
 }
 
-static int save_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
+static int save_part(void *ctx, struct ms_bytes part, uint64_t total_bytes, struct ms_err *err)
 {
     (void)total_bytes;
     (void)err;

@@ -40,7 +40,7 @@ static void contend(struct contender *self, struct client *client)
     struct client_mutex mutex = {.client = client, .prefix = "/lock/", .lease.ttl_s = TTL_S};
     struct ms_instant release_at = CLIENT_NEVER;
     struct ms_err err;
-    int rc = client_mutex_enqueue(&mutex, bytes_of(""), &err);
+    int rc = client_mutex_enqueue(&mutex, ms_bytes_of_text(""), &err);
 
     while (rc == MS_OK && !is_done && !client_has_passed(release_at)) {
         rc = client_mutex_poll(&mutex, release_at, &err);
