@@ -7,11 +7,19 @@
 #include <unistd.h>
 
 #include "common/base/array.h"
-#include "common/base/be.h"
+#include "common/base/wire.h"
 
-#define READ_BYTES 65536
+#define READ_BYTES         65536
+#define FRAME_PREFIX_BYTES 5
 
-int buffer_extend(struct buffer *buffer, size_t len_bytes, char **out, struct ms_err *err)
+static void wire_frame_prefix(struct ms_wire *wire, size_t *len_bytes)
+{
+    ms_wire_constant(wire, 0, 1); /* The compression flag. */
+    MS_WIRE_BE32(wire, len_bytes);
+}
+
+/* Makes space for len_bytes bytes at buffer->end. */
+static int reserve(struct buffer *buffer, size_t len_bytes, struct ms_err *err)
 {
     if (buffer->taken > 0) {
         buffer->end -= buffer->taken;
@@ -27,20 +35,27 @@ int buffer_extend(struct buffer *buffer, size_t len_bytes, char **out, struct ms
         MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    *out = buffer->data + buffer->end;
-    buffer->end += len_bytes;
     return MS_OK;
 }
 
 int buffer_add(struct buffer *buffer, struct ms_bytes more, struct ms_err *err)
 {
-    char *dst = NULL;
-    const int rc = buffer_extend(buffer, more.len_bytes, &dst, err);
+    MS_TRY(reserve(buffer, more.len_bytes, err));
+    memcpy(buffer->data + buffer->end, ms_bytes_chars(more), more.len_bytes);
+    buffer->end += more.len_bytes;
+    return MS_OK;
+}
 
-    if (dst != NULL) {
-        memcpy(dst, ms_bytes_chars(more), more.len_bytes);
-    }
-    return rc;
+int buffer_add_frame(struct buffer *buffer, size_t len_bytes, uint8_t **out, struct ms_err *err)
+{
+    struct ms_wire wire;
+
+    MS_TRY(reserve(buffer, FRAME_PREFIX_BYTES + len_bytes, err));
+    wire = ms_wire_writer(buffer->data + buffer->end, FRAME_PREFIX_BYTES);
+    wire_frame_prefix(&wire, &len_bytes);
+    *out = wire.output + wire.used_bytes;
+    buffer->end += wire.used_bytes + len_bytes;
+    return MS_OK;
 }
 
 int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *err)
@@ -58,7 +73,7 @@ int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *e
 bool buffer_take_line(struct buffer *buffer, struct ms_bytes *line)
 {
     const size_t left_bytes = buffer->end - buffer->searched;
-    const char *end =
+    const uint8_t *end =
         left_bytes > 0 ? memchr(buffer->data + buffer->searched, '\n', left_bytes) : NULL;
 
     if (end == NULL) {
@@ -74,24 +89,23 @@ bool buffer_take_line(struct buffer *buffer, struct ms_bytes *line)
 bool buffer_take_frame(struct buffer *buffer, struct ms_bytes *message)
 {
     const struct ms_bytes rest = buffer_peek(buffer);
-    size_t len_bytes;
+    struct ms_wire wire = ms_wire_reader(rest.data, rest.len_bytes);
+    size_t len_bytes = 0;
 
-    if (rest.len_bytes < BUFFER_FRAME_BYTES || rest.data[0] != 0) {
+    wire_frame_prefix(&wire, &len_bytes);
+    if (!ms_wire_skip(&wire, len_bytes)) {
         return false;
     }
-    len_bytes = ms_be_get_u32(rest.data + 1);
-    if (len_bytes > rest.len_bytes - BUFFER_FRAME_BYTES) {
-        return false;
-    }
-    (void)buffer_take(buffer, BUFFER_FRAME_BYTES);
+    (void)buffer_take(buffer, FRAME_PREFIX_BYTES);
     *message = buffer_take(buffer, len_bytes);
     return true;
 }
 
 struct ms_bytes buffer_peek(const struct buffer *buffer)
 {
-    return ms_bytes_of(buffer->data != NULL ? buffer->data + buffer->taken : "",
-                       buffer->end - buffer->taken);
+    return buffer->data != NULL
+               ? ms_bytes_of(buffer->data + buffer->taken, buffer->end - buffer->taken)
+               : MS_BYTES_LITERAL("");
 }
 
 struct ms_bytes buffer_take(struct buffer *buffer, size_t max_bytes)

@@ -13,7 +13,7 @@
 /* To initialize a buffer, set limit_bytes and zero all other fields. */
 struct buffer {
     size_t limit_bytes; /* Maximum number of unconsumed bytes. */
-    char *data;
+    uint8_t *data;
     size_t capacity_bytes;
     size_t end; /* The three offsets into `data` always satisfy taken <= searched <= end. */
     /* The bytes between the offset `taken` and this offset are known to contain no newline. */
@@ -27,8 +27,8 @@ struct buffer {
  */
 int buffer_add(struct buffer *buffer, struct ms_bytes more, struct ms_err *err);
 
-/* Like buffer_add(), but only makes space. The caller must write len_bytes bytes at *out. */
-int buffer_extend(struct buffer *buffer, size_t len_bytes, char **out, struct ms_err *err);
+/* Like buffer_add(), for a gRPC message. The caller must write its len_bytes bytes at *out. */
+int buffer_add_frame(struct buffer *buffer, size_t len_bytes, uint8_t **out, struct ms_err *err);
 
 /*
  * Appends the result of one read() from fd, and sets *is_at_end at end of file. Returns MS_EIO or
@@ -41,9 +41,6 @@ int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *e
  * complete line.
  */
 bool buffer_take_line(struct buffer *buffer, struct ms_bytes *line);
-
-/* Size of the prefix of a gRPC message: a compression flag, and the big-endian length. */
-#define BUFFER_FRAME_BYTES 5
 
 /*
  * Consumes the next complete gRPC message and returns it without its prefix. Returns false if there

@@ -11,7 +11,6 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "common/base/be.h"
 #include "common/base/clock.h"
 #include "common/base/decimal.h"
 #include "common/base/queue.h"
@@ -402,16 +401,11 @@ fail:
 static int add_request(struct grpc_call *call, const void *message, struct ms_err *err)
 {
     const size_t len_bytes = v3_proto.max_encoded_bytes(call->method->request, message);
-    char *frame = NULL;
-    const int rc = buffer_extend(&call->requests, BUFFER_FRAME_BYTES + len_bytes, &frame, err);
+    uint8_t *dst;
 
-    if (frame != NULL) {
-        frame[0] = 0;
-        ms_be_put_u32((uint8_t *)frame + 1, (uint32_t)len_bytes);
-        (void)v3_proto.encode(call->method->request, message, (uint8_t *)frame + BUFFER_FRAME_BYTES,
-                              len_bytes);
-    }
-    return rc;
+    MS_TRY(buffer_add_frame(&call->requests, len_bytes, &dst, err));
+    (void)v3_proto.encode(call->method->request, message, dst, len_bytes);
+    return MS_OK;
 }
 
 static nghttp2_nv header(const char *name, const char *value)
