@@ -280,37 +280,36 @@ static int fail_short(const struct search *search, struct ms_err *err)
                       replay->revision);
 }
 
-static int replay_segments(struct search *search, struct ms_err *err)
+static int load_base(struct search *search, struct ms_err *err)
 {
-    struct progress progress;
-    char path[PATH_MAX];
-    int rc = MS_OK;
-
-    progress_begin(&progress);
-    while (!search->response.replay.is_at_target && take_next(search, path)) {
-        rc = apply_file(search, MS_OFFLINE_REPLAY_SEGMENT, path, err);
-        progress_show_count(&progress, "replaying", search->point->segments, 0, "segments");
-        if (rc != MS_OK) {
-            break;
-        }
-    }
-    progress_end(&progress);
-    return rc;
-}
-
-static int replay_to_target(struct search *search, struct ms_err *err)
-{
-    const struct ms_offline_replay *replay = &search->response.replay;
-    uint64_t base_revision;
-
-    while (replay->index == 0) {
+    while (search->response.replay.index == 0) {
         if (!take_next(search, search->point->base)) {
             return fail_short(search, err);
         }
         MS_TRY(apply_file(search, MS_OFFLINE_REPLAY_BASE, search->point->base, err));
     }
-    base_revision = replay->revision;
-    MS_TRY(replay_segments(search, err));
+    return MS_OK;
+}
+
+static int replay_to_target(struct search *search, struct ms_err *err)
+{
+    const struct ms_offline_replay *replay = &search->response.replay;
+    int rc = load_base(search, err);
+    const uint64_t base_revision = replay->revision;
+    struct progress progress;
+    char path[PATH_MAX];
+
+    progress_begin(&progress);
+    MS_TRY(rc);
+    while (!replay->is_at_target && take_next(search, path)) {
+        rc = apply_file(search, MS_OFFLINE_REPLAY_SEGMENT, path, err);
+        progress_show_count(&progress, "replaying", search->point->segments, 0, "segments");
+        if (rc != MS_OK) {
+            progress_end(&progress);
+            return rc;
+        }
+    }
+    progress_end(&progress);
     /* Another member, which can read the skipped file, might stop at a later entry. */
     if (!replay->is_at_target &&
         (replay->index < search->sufficient_index ||

@@ -79,12 +79,10 @@ int client_lease_revoke(const struct client_lease *lease, struct client *client,
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
 {
     const struct v3_lease_time_to_live_request request = {.id = (int64_t)id};
-    const int rc =
-        client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, &request, err);
-    const struct v3_lease_time_to_live_response *response = client->response.fields;
+    const struct v3_lease_time_to_live_response *response;
 
-    if (rc == MS_OK) {
-        *ttl_s = (uint64_t)response->granted_ttl;
-    }
-    return rc;
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, &request, err));
+    response = client->response.fields;
+    *ttl_s = (uint64_t)response->granted_ttl;
+    return MS_OK;
 }

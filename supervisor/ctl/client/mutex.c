@@ -37,16 +37,15 @@ static int make_key(struct client_mutex *mutex, struct ms_bytes value, struct ms
     struct v3_request_op failure = {.which = V3_REQUEST_RANGE, .request_range = &get};
     const struct v3_txn_request request = {
         .compare = {&is_absent, 1}, .success = {&success, 1}, .failure = {&failure, 1}};
-    const int rc = client_invoke(mutex->client, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err);
+    const struct v3_txn_response *response;
+    const struct v3_range_response *found;
 
-    if (rc == MS_OK) {
-        const struct v3_txn_response *response = mutex->client->response.fields;
-        const struct v3_range_response *found = message_txn_range(response, 0);
-
-        mutex->revision = found->kvs.count > 0 ? (uint64_t)found->kvs.items[0].create_revision
-                                               : message_header_revision(response->header);
-    }
-    return rc;
+    MS_TRY(client_invoke(mutex->client, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err));
+    response = mutex->client->response.fields;
+    found = message_txn_range(response, 0);
+    mutex->revision = found->kvs.count > 0 ? (uint64_t)found->kvs.items[0].create_revision
+                                           : message_header_revision(response->header);
+    return MS_OK;
 }
 
 int client_mutex_enqueue(struct client_mutex *mutex, struct ms_bytes value, struct ms_err *err)

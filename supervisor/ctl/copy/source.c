@@ -274,7 +274,6 @@ static int save_part(void *ctx, struct ms_bytes part, uint64_t total_bytes, stru
 {
     struct download *download = ctx;
     struct copy_activity *activity = download->activity;
-    int rc;
 
     if (!ms_file_write_at(download->fd, part.data, part.len_bytes, (off_t)activity->done)) {
         return ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
@@ -282,9 +281,9 @@ static int save_part(void *ctx, struct ms_bytes part, uint64_t total_bytes, stru
     activity->done += part.len_bytes;
     activity->total = total_bytes;
     tick(download);
-    rc = check_size(download, err);
-    if (rc != MS_OK || download->has_grown) {
-        return rc;
+    MS_TRY(check_size(download, err));
+    if (download->has_grown) {
+        return MS_OK;
     }
     return client_pause(
         download->source->client,

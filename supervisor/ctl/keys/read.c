@@ -28,10 +28,9 @@ static int count_keys(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     query.request.count_only = true;
-    rc = scan_page(&ctx->client, query, &page, err);
-    if (rc == MS_OK) {
-        output_fields(&ctx->output, json_pack("{so}", "count", message_number(page.total)));
-    }
+    MS_TRY_GOTO(out, scan_page(&ctx->client, query, &page, err));
+    output_fields(&ctx->output, json_pack("{so}", "count", message_number(page.total)));
+out:
     records_fini(&page.records);
     return rc;
 }

@@ -25,17 +25,14 @@ static int put(struct command_context *ctx, struct ms_bytes value, uint64_t leas
     struct v3_put_request request = {.key = ms_bytes_of_text(ctx->arguments->operands[0]),
                                      .value = value,
                                      .lease = (int64_t)lease};
-    const int rc = command_context_write(
-        ctx, (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &request}, err);
+    const struct v3_request_op operation = {.which = V3_REQUEST_PUT, .request_put = &request};
+    json_t *fields;
 
-    if (rc == MS_OK) {
-        json_t *fields = with_revision(json_object(), &ctx->client);
-
-        output_fields(&ctx->output, lease != 0
-                                        ? message_with(fields, "lease", record_lease_to_json(lease))
-                                        : fields);
-    }
-    return rc;
+    MS_TRY(command_context_write(ctx, operation, err));
+    fields = with_revision(json_object(), &ctx->client);
+    output_fields(&ctx->output,
+                  lease != 0 ? message_with(fields, "lease", record_lease_to_json(lease)) : fields);
+    return MS_OK;
 }
 
 static int put_with_new_lease(struct command_context *ctx, struct ms_bytes value,
