@@ -69,9 +69,8 @@ Test(request, key_includes_the_leading_slash)
 
 Test(request, put_value_is_the_unmodified_body)
 {
-    struct request_input input = {.method = text("PUT"),
-                                  .target = text("/a"),
-                                  .body = ms_bytes_of(.data = "v\0w", .len_bytes = 3)};
+    struct request_input input = {
+        .method = text("PUT"), .target = text("/a"), .body = ms_bytes_of("v\0w", 3)};
     struct translated *t = translate(&input);
 
     expect_key(t, "/a", 2);
@@ -92,9 +91,8 @@ Test(request, put_without_body_is_an_empty_value)
 Test(request, body_over_the_limit_is_too_large)
 {
     static char body[BODY_MAX + 1];
-    struct request_input input = {.method = text("PUT"),
-                                  .target = text("/a"),
-                                  .body = ms_bytes_of(.data = body, .len_bytes = BODY_MAX)};
+    struct request_input input = {
+        .method = text("PUT"), .target = text("/a"), .body = ms_bytes_of(body, BODY_MAX)};
 
     cr_assert_eq(translate(&input)->rc, MS_OK);
     input.body.len_bytes = BODY_MAX + 1;
