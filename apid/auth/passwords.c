@@ -550,7 +550,9 @@ int passwords_verify(struct passwords *passwords, struct password_job *job)
     const uint64_t id = queue_id(passwords, &job->attempt);
     struct login_queue *queue = find_queue(passwords, id);
 
-    MS_TRY(queue != NULL ? MS_OK : create_queue(passwords, &job->attempt, id, &queue));
+    if (queue == NULL) {
+        MS_TRY(create_queue(passwords, &job->attempt, id, &queue));
+    }
     job->queue = queue;
     ms_queue_append(&queue->jobs, &job->node);
     if (!queue->is_active) {

@@ -66,18 +66,23 @@ static int send_read(struct store *store, struct store_backup *backup)
     return MS_OK;
 }
 
-void backups_send(struct store *store)
+static int send_all(struct store *store)
 {
     struct store_backup *backup;
-    int rc = MS_OK;
 
-    while (rc == MS_OK && store->backups_ended_count > 0) {
-        rc = send_end(store);
+    while (store->backups_ended_count > 0) {
+        MS_TRY(send_end(store));
     }
-    while (rc == MS_OK &&
-           (backup = MS_QUEUE_FIRST(&store->backups_unsent, struct store_backup, node)) != NULL) {
-        rc = send_read(store, backup);
+    while ((backup = MS_QUEUE_FIRST(&store->backups_unsent, struct store_backup, node)) != NULL) {
+        MS_TRY(send_read(store, backup));
     }
+    return MS_OK;
+}
+
+void backups_send(struct store *store)
+{
+    const int rc = send_all(store);
+
     if (rc != MS_OK) {
         worker_link_on_send_error(&store->storaged, rc);
     }

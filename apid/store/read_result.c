@@ -42,7 +42,9 @@ int read_result_finish_body(const struct store_read_request *req, enum ms_result
 {
     struct ms_op_result op;
 
-    MS_TRY(code == MS_RESULT_OK ? ms_op_result_decode(body->data, body->used, &op) : MS_OK);
+    if (code == MS_RESULT_OK) {
+        MS_TRY(ms_op_result_decode(body->data, body->used, &op));
+    }
     read_result_finish(req, code, code == MS_RESULT_OK ? &op : NULL);
     return MS_OK;
 }

@@ -144,14 +144,16 @@ static void step(struct store *store, struct store_read_request *req)
     }
     read->result = (struct ms_result_writer){0};
     call_unlink(&req->call);
-    if (rc == MS_OK && !access_permits_op(store, req, &denial)) {
-        store_audit_denial(req->call.origin, req->op, &denial);
-        req->call.done(req->call.ctx, &denial);
-    } else if (rc == MS_OK) {
-        rc = read_result_finish_body(req, code, &body);
-    }
     if (rc != MS_OK) {
         fail(store, req, rc);
+    } else if (!access_permits_op(store, req, &denial)) {
+        store_audit_denial(req->call.origin, req->op, &denial);
+        req->call.done(req->call.ctx, &denial);
+    } else {
+        rc = read_result_finish_body(req, code, &body);
+        if (rc != MS_OK) {
+            fail(store, req, rc);
+        }
     }
     ms_result_writer_fini(&body);
 }

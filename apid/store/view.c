@@ -177,9 +177,7 @@ static int begin_read(struct view *view)
         rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
     }
     view->has_idle_transaction = false;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(rc);
     rc = check_auth_index(view);
     if (rc != MS_OK) {
         ms_memdb_read_end(view->read);
@@ -199,21 +197,20 @@ int view_step(struct view *view, struct ms_long_read *read)
     const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     int rc = begin_read(view);
 
-    if (rc == MS_OK) {
-        rc = ms_read_scheduler_step(&view->scheduler, read, &reader);
-        ms_memdb_read_end(view->read);
+    if (rc != MS_OK) {
+        return rc == VIEW_AUTH_IS_NEWER ? MS_EAGAIN : rc;
     }
-    return rc == VIEW_AUTH_IS_NEWER ? MS_EAGAIN : rc;
+    rc = ms_read_scheduler_step(&view->scheduler, read, &reader);
+    ms_memdb_read_end(view->read);
+    return rc;
 }
 
 int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
     bool is_reusable = false;
-    int rc = begin_read(view);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(begin_read(view));
     view->in_transaction = true;
     if (req->history != NULL) {
         rc = read_history(view, req, read_bytes);

@@ -219,7 +219,6 @@ static int check_txn(struct check *check, const struct ms_op *op)
 static int check_op(struct check *check, const struct ms_op *op)
 {
     const unsigned to_write = (op->flags & MS_OP_PREV_KV) != 0 ? MS_AUTH_READ_WRITE : MS_AUTH_WRITE;
-    int rc;
 
     switch (op->kind) {
     case MS_OP_RANGE:
@@ -227,10 +226,10 @@ static int check_op(struct check *check, const struct ms_op *op)
     case MS_OP_DELETE_RANGE:
         return check_range(check, &op->range, to_write);
     case MS_OP_PUT:
-        rc = check_range(check, &op->range, to_write);
-        return rc == MS_OK && op->put.lease != 0 && (op->flags & MS_OP_OWN_LEASE) == 0
+        MS_TRY(check_range(check, &op->range, to_write));
+        return op->put.lease != 0 && (op->flags & MS_OP_OWN_LEASE) == 0
                    ? check_lease(check, op->put.lease)
-                   : rc;
+                   : MS_OK;
     case MS_OP_TXN:
         return check_txn(check, op);
     }

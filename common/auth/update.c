@@ -184,11 +184,15 @@ static int remove_rows(struct ms_auth *auth, const struct ms_auth_change *change
     for (size_t i = 0; i < auth->count; i++) {
         struct ms_auth_row *row = auth->rows[i];
 
-        if (rc == MS_OK && (row->node.id == replaced_id || is_dependent(change, &row->value))) {
-            rc = records->remove(records->ctx, (uint32_t)row->node.id);
-            ms_auth_free_row(auth, row);
-        } else {
+        if (row->node.id != replaced_id && !is_dependent(change, &row->value)) {
             auth->rows[kept++] = row;
+            continue;
+        }
+        rc = records->remove(records->ctx, (uint32_t)row->node.id);
+        ms_auth_free_row(auth, row);
+        /* After a failure, the table must still hold the other rows for ms_auth_fini(). */
+        while (rc != MS_OK && i + 1 < auth->count) {
+            auth->rows[kept++] = auth->rows[++i];
         }
     }
     auth->count = kept;
@@ -216,9 +220,11 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
     if (adds_row(change)) {
         const struct ms_auth_row *row = ms_auth_insert(auth, &value);
 
-        MS_TRY(row == NULL ? MS_ENOMEM
-                           : records->put(records->ctx, (uint32_t)row->node.id, row->encoded,
-                                          row->encoded_bytes));
+        if (row == NULL) {
+            return MS_ENOMEM;
+        }
+        MS_TRY(
+            records->put(records->ctx, (uint32_t)row->node.id, row->encoded, row->encoded_bytes));
     }
     auth->index = index;
     /* In etcd, neither enabling authentication nor logging in increases the auth revision. */

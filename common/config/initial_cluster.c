@@ -131,10 +131,9 @@ static int add_url(struct entries *entries, const char *name, size_t name_bytes,
 static int parse(const struct ms_config *config, struct entries *out, struct ms_err *err)
 {
     const char *text = config->initial_cluster;
-    int rc = MS_OK;
 
     /* Like etcd, skip empty pairs. Scripts that build the list often leave a trailing comma. */
-    while (rc == MS_OK && *(text += strspn(text, ",")) != '\0') {
+    while (*(text += strspn(text, ",")) != '\0') {
         const size_t pair_bytes = strcspn(text, ",");
         const size_t name_bytes = strcspn(text, "=,");
         struct ms_peer_url url;
@@ -146,10 +145,10 @@ static int parse(const struct ms_config *config, struct entries *out, struct ms_
                               "NAME=http://HOST:PORT or NAME=https://HOST:PORT",
                               (int)(pair_bytes < 128 ? pair_bytes : 128), text);
         }
-        rc = add_url(out, text, name_bytes, url.text, err);
+        MS_TRY(add_url(out, text, name_bytes, url.text, err));
         text += pair_bytes;
     }
-    return rc;
+    return MS_OK;
 }
 
 /* Makes this node the only member. */
@@ -339,29 +338,28 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
     const char *name = ms_config_name(config);
     struct entries entries = {.count = 0};
     const struct entry *own;
-    int rc = config->initial_cluster[0] != '\0' ? parse(config, &entries, err)
-                                                : list_self(config, &entries, err);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(config->initial_cluster[0] != '\0' ? parse(config, &entries, err)
+                                              : list_self(config, &entries, err));
     qsort(entries.at, entries.count, sizeof(entries.at[0]), by_urls);
     own = config->resize_cluster ? NULL : find_entry(&entries, name, strlen(name));
-    rc = check_own_entry(config, own, err);
     memset(config->members, 0, sizeof(config->members));
-    for (size_t i = 0; rc == MS_OK && i < entries.count; i++) {
+    MS_TRY(check_own_entry(config, own, err));
+    for (size_t i = 0; i < entries.count; i++) {
         struct ms_config_member member = {.id = i + 1};
         struct ms_err why;
 
         memcpy(member.peer_urls, entries.at[i].peer_urls, sizeof(member.peer_urls));
         if (ms_peer_urls_check_security(member.peer_urls, ms_config_peer_security(config), &why) !=
             MS_OK) {
-            rc = ms_err_set(err, MS_EUSAGE, 0, "peer URL %s", why.text);
-        } else if (ms_config_add_member(config, &member) != MS_OK) {
-            rc = ms_err_set(err, MS_EUSAGE, 0, "option --initial-cluster is too long");
-        } else if (&entries.at[i] == own) {
+            return ms_err_set(err, MS_EUSAGE, 0, "peer URL %s", why.text);
+        }
+        if (ms_config_add_member(config, &member) != MS_OK) {
+            return ms_err_set(err, MS_EUSAGE, 0, "option --initial-cluster is too long");
+        }
+        if (&entries.at[i] == own) {
             config->id = member.id;
         }
     }
-    return rc;
+    return MS_OK;
 }

@@ -476,55 +476,61 @@ static int range_start(struct ms_memdb_walker *walker, const struct ms_scan *ran
                                 range->after);
 }
 
+/* Returns MS_ENOENT if the iterator's key does not exist at the revision of the scan. */
+static int load_current_key(const struct ms_memdb_walker *walker, const struct ms_scan *range,
+                            struct ms_kv *out)
+{
+    struct ms_memdb_rev rev;
+
+    MS_TRY(ms_memdb_rev_at(walker->at, range->revision, &rev));
+    if (rev.tombstone) {
+        return MS_ENOENT;
+    }
+    if (!range->keys_only) {
+        return ms_memdb_load_change(walker->cursors, &rev, walker->key, walker->key_bytes, out);
+    }
+    *out = (struct ms_kv){.key = walker->key,
+                          .key_bytes = walker->key_bytes,
+                          .mod_revision = rev.revision,
+                          .sub = rev.sub};
+    return MS_OK;
+}
+
 int ms_memdb_walk(struct ms_memdb_read *read, const struct ms_scan *range,
                   bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx)
 {
     struct ms_memdb_walker walker;
-    int rc;
 
     assert(read->begun);
     if ((range->from != NULL && range->from_bytes > MS_KEY_BYTES_MAX) ||
         (range->prefix != NULL && range->prefix_bytes > MS_KEY_BYTES_MAX)) {
         return MS_EINVAL;
     }
-    rc = check_revision(read, range->revision);
-    if (rc == MS_OK) {
-        rc = ensure_branches_cursor(read);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_revision(read, range->revision));
+    MS_TRY(ensure_branches_cursor(read));
     ms_memdb_walker_init(&walker, &read->cursors);
-    for (rc = range_start(&walker, range); rc == MS_OK; rc = ms_memdb_walker_next(&walker)) {
-        struct ms_memdb_rev rev;
+    for (int rc = range_start(&walker, range);; rc = ms_memdb_walker_next(&walker)) {
         struct ms_kv kv;
 
+        if (rc != MS_OK) {
+            return rc == MS_ENOENT ? MS_OK : rc;
+        }
         if (is_past_end(range, walker.key, walker.key_bytes)) {
             return MS_OK;
         }
-        rc = ms_memdb_rev_at(walker.at, range->revision, &rev);
-        if (rc == MS_ENOENT || (rc == MS_OK && rev.tombstone)) {
+        rc = load_current_key(&walker, range, &kv);
+        if (rc == MS_ENOENT) {
             if (!range->include_deleted) {
                 continue;
             }
             kv = (struct ms_kv){.key = walker.key, .key_bytes = walker.key_bytes};
-            rc = MS_OK;
-        } else if (rc == MS_OK && range->keys_only) {
-            kv = (struct ms_kv){.key = walker.key,
-                                .key_bytes = walker.key_bytes,
-                                .mod_revision = rev.revision,
-                                .sub = rev.sub};
-        } else if (rc == MS_OK) {
-            rc = ms_memdb_load_change(&read->cursors, &rev, walker.key, walker.key_bytes, &kv);
-        }
-        if (rc != MS_OK) {
+        } else if (rc != MS_OK) {
             return rc;
         }
         if (!visit(ctx, &kv)) {
             return MS_OK;
         }
     }
-    return rc == MS_ENOENT ? MS_OK : rc;
 }
 
 int ms_memdb_history(struct ms_memdb_read *read, const struct ms_history_pos *from,

@@ -60,8 +60,9 @@ int ms_dir_remove_files(int dir_fd, bool (*matches)(const char *name), const cha
 
     while (ms_dir_next(&dir)) {
         if ((matches == NULL || matches(dir.name)) && unlinkat(dir_fd, dir.name, 0) != 0 &&
-            errno != ENOENT && rc == MS_OK) {
+            errno != ENOENT) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot remove %s/%s", label, dir.name);
+            err = NULL; /* Remove the other files too, but report the first failure. */
         }
     }
     return ms_dir_close(&dir, rc, label, err);
@@ -77,8 +78,9 @@ int ms_dir_remove(int at_fd, const char *path, struct ms_err *err)
     }
     rc = ms_dir_remove_files(fd, NULL, path, err);
     (void)close(fd);
-    if (rc == MS_OK && unlinkat(at_fd, path, AT_REMOVEDIR) != 0 && errno != ENOENT) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
+    MS_TRY(rc);
+    if (unlinkat(at_fd, path, AT_REMOVEDIR) != 0 && errno != ENOENT) {
+        return ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
     }
-    return rc;
+    return MS_OK;
 }

@@ -5,9 +5,10 @@
  *
  *     struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
  *
- *     while (rc == MS_OK && ms_dir_next(&dir)) {
- *         rc = use(dir.name);
+ *     while (ms_dir_next(&dir)) {
+ *         MS_TRY_GOTO(out, use(dir.name));
  *     }
+ * out:
  *     return ms_dir_close(&dir, rc, path, err);
  */
 #ifndef METASTORE_COMMON_OS_DIR_H

@@ -82,11 +82,9 @@ static int map_sealed(int fd, void *address, size_t size_bytes, bool writable, v
 {
     int read_only_fd = -1;
     void *memory;
-    int rc = check_sealed(fd, size_bytes, err);
+    int rc = MS_OK;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(check_sealed(fd, size_bytes, err));
     if (!writable) {
         char path[32];
 

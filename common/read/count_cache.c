@@ -194,27 +194,29 @@ static int replay(const struct ms_kv_reader *reader, struct ms_history_pos from,
 {
     struct ms_store_meta meta;
     struct ms_kv before;
-    int rc = reader->meta(reader->ctx, &meta);
+    int rc;
 
-    while (rc == MS_OK && update->cost_bytes <= HISTORY_BYTES_MAX) {
+    MS_TRY(reader->meta(reader->ctx, &meta));
+    while (update->cost_bytes <= HISTORY_BYTES_MAX) {
         update->compact_revision = meta.compact_revision;
         update->key_bytes = 0;
-        rc = reader->history(reader->ctx, &from, on_change, update);
-        if (rc != MS_OK || update->key_bytes == 0) {
+        MS_TRY(reader->history(reader->ctx, &from, on_change, update));
+        if (update->key_bytes == 0) {
             break;
         }
         from = update->position;
         from.sub++;
-        rc = from.revision > meta.compact_revision
-                 ? reader->get(reader->ctx, update->key, update->key_bytes, from.revision - 1,
-                               &before)
-                 : MS_ECOMPACTED;
+        if (from.revision <= meta.compact_revision) {
+            return MS_ECOMPACTED;
+        }
+        rc = reader->get(reader->ctx, update->key, update->key_bytes, from.revision - 1, &before);
         if (rc == MS_ENOENT) {
             update->keys++;
-            rc = MS_OK;
+        } else if (rc != MS_OK) {
+            return rc;
         }
     }
-    return rc;
+    return MS_OK;
 }
 
 int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_range *range,
@@ -235,8 +237,7 @@ int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_ran
     if (rc == MS_ECOMPACTED || rc == MS_EAGAIN || update.cost_bytes > HISTORY_BYTES_MAX) {
         return MS_ENOENT;
     }
-    if (rc == MS_OK) {
-        *keys = update.keys;
-    }
-    return rc;
+    MS_TRY(rc);
+    *keys = update.keys;
+    return MS_OK;
 }

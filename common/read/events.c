@@ -106,26 +106,33 @@ static int emit_page(const struct ms_kv_reader *reader, struct page *page,
 
     MS_QUEUE_FOR_EACH(item, &page->items, const struct item, node) {
         struct ms_event event = {.kv = item->change.kv, .deleted = item->change.tombstone};
-        int rc = MS_OK;
 
         if (page->request->prev_kv) {
-            rc = find_prev(reader, meta, &event);
+            MS_TRY(find_prev(reader, meta, &event));
             prev_bytes += event.has_prev ? event.prev.key_bytes + event.prev.value_bytes : 0;
         }
-        if (rc == MS_OK && prev_bytes > MS_EVENTS_PAGE_BYTES &&
-            &item->node != ms_queue_first(&page->items)) {
+        if (prev_bytes > MS_EVENTS_PAGE_BYTES && &item->node != ms_queue_first(&page->items)) {
             page->next = (struct ms_history_pos){event.kv.mod_revision, event.kv.sub};
             page->full = true;
             break;
         }
-        if (rc == MS_OK) {
-            rc = emit(page->ctx, &event);
-        }
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(emit(page->ctx, &event));
     }
     return MS_OK;
+}
+
+static int read_page(const struct ms_kv_reader *reader, struct page *page,
+                     const struct ms_store_meta *meta, ms_event_emit *emit)
+{
+    if (page->request->from.revision < meta->compact_revision) {
+        return MS_ECOMPACTED;
+    }
+    MS_TRY(reader->history(reader->ctx, &page->request->from, on_change, page));
+    MS_TRY(page->rc);
+    if (!page->full && page->next.revision <= meta->revision) {
+        page->next = (struct ms_history_pos){.revision = meta->revision + 1};
+    }
+    return emit_page(reader, page, meta, emit);
 }
 
 int ms_events_read(const struct ms_kv_reader *reader, const struct ms_events_request *request,
@@ -133,26 +140,11 @@ int ms_events_read(const struct ms_kv_reader *reader, const struct ms_events_req
 {
     struct page page = {.request = request, .ctx = ctx, .next = request->from, .rc = MS_OK};
     struct ms_store_meta meta;
-    int rc = reader->meta(reader->ctx, &meta);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(reader->meta(reader->ctx, &meta));
     ms_queue_init(&page.items);
-    if (request->from.revision < meta.compact_revision) {
-        rc = MS_ECOMPACTED;
-    } else {
-        rc = reader->history(reader->ctx, &request->from, on_change, &page);
-    }
-    if (rc == MS_OK) {
-        rc = page.rc;
-    }
-    if (rc == MS_OK && !page.full && page.next.revision <= meta.revision) {
-        page.next = (struct ms_history_pos){.revision = meta.revision + 1};
-    }
-    if (rc == MS_OK) {
-        rc = emit_page(reader, &page, &meta, emit);
-    }
+    rc = read_page(reader, &page, &meta, emit);
     if (rc == MS_ECOMPACTED && request->from.revision >= meta.compact_revision) {
         /*
          * Compaction can also remove changes at the compact revision itself, for example tombstones

@@ -13,14 +13,14 @@ static int write_event(void *ctx, const struct ms_event *event)
                                     .key_bytes = event->kv.key_bytes,
                                     .mod_revision = event->kv.mod_revision};
     struct encoder *encoder = ctx;
-    int rc = ms_result_kv(encoder->writer, event->deleted ? &tombstone : &event->kv);
 
+    MS_TRY(ms_result_kv(encoder->writer, event->deleted ? &tombstone : &event->kv));
     encoder->count++;
-    if (rc == MS_OK && event->has_prev) {
-        rc = ms_result_kv(encoder->writer, &event->prev);
+    if (event->has_prev) {
+        MS_TRY(ms_result_kv(encoder->writer, &event->prev));
         encoder->count++;
     }
-    return rc;
+    return MS_OK;
 }
 
 int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_events_request *request,
@@ -29,11 +29,10 @@ int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_even
     const struct ms_events_page_header empty = {.count = 0};
     const size_t begin = writer->used;
     struct encoder encoder = {.writer = writer};
-    int rc = ms_result_bytes(writer, (const uint8_t *)&empty, sizeof(empty));
+    int rc;
 
-    if (rc == MS_OK) {
-        rc = ms_events_read(reader, request, write_event, &encoder, out);
-    }
+    MS_TRY(ms_result_bytes(writer, (const uint8_t *)&empty, sizeof(empty)));
+    rc = ms_events_read(reader, request, write_event, &encoder, out);
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
         const struct ms_events_page_header header = {
             .next_revision = out->next.revision,

@@ -83,7 +83,6 @@ static int scan_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit,
     struct ms_incremental_scan *scan = ctx;
     struct walk_state walk_state = {.scan = scan, .range = range, .visit = visit, .ctx = visit_ctx};
     struct ms_scan rest = *range;
-    int rc;
 
     if (budget_exhausted(scan)) {
         return MS_EAGAIN;
@@ -97,8 +96,8 @@ static int scan_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit,
     }
     scan->last_bytes = 0;
     scan->cost_bytes += MS_KEY_COST_BYTES;
-    rc = scan->inner.walk(scan->inner.ctx, &rest, on_key, &walk_state);
-    return rc == MS_OK && scan->last_bytes > 0 ? MS_EAGAIN : rc;
+    MS_TRY(scan->inner.walk(scan->inner.ctx, &rest, on_key, &walk_state));
+    return scan->last_bytes > 0 ? MS_EAGAIN : MS_OK;
 }
 
 struct history_state {

@@ -133,24 +133,19 @@ static int begin(struct ms_key_counter *counter, const struct ms_kv_reader *read
     const struct ms_op *op = counter->options.op;
     struct ms_store_meta meta;
     uint64_t revision;
-    int rc = reader->meta(reader->ctx, &meta);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(reader->meta(reader->ctx, &meta));
     revision = op->get.revision != 0 ? op->get.revision : meta.revision;
     /*
      * Also accept a count that was cached at an older revision. A paginated read without a fixed
      * revision probably cached its count on the previous page, when the store's revision was lower.
      */
     if (op->get.revision == 0 && (op->flags & MS_OP_COUNT_ONLY) == 0) {
-        rc = use_cached(counter, reader, ms_count_cache_find_up_to(cache, &op->range, revision),
-                        revision);
+        MS_TRY(use_cached(counter, reader, ms_count_cache_find_up_to(cache, &op->range, revision),
+                          revision));
     }
-    if (rc == MS_OK) {
-        rc = use_cached(counter, reader, ms_count_cache_find_at(cache, &op->range, revision),
-                        revision);
-    }
+    MS_TRY(
+        use_cached(counter, reader, ms_count_cache_find_at(cache, &op->range, revision), revision));
     if (!counter->has_known && revision == meta.revision) {
         use_total(counter, meta.keys);
     }
@@ -158,7 +153,7 @@ static int begin(struct ms_key_counter *counter, const struct ms_kv_reader *read
     counter->current = counter->cached_serial != 0 ? &counter->indirect : &counter->direct;
     counter->turn_keys = MAX(TURN_KEYS_MIN, MIN(counter->options.counted * 4, TURN_KEYS_MAX));
     counter->turn_left = counter->turn_keys;
-    return rc;
+    return MS_OK;
 }
 
 static bool on_key(void *ctx, const struct ms_kv *kv)
@@ -195,7 +190,9 @@ int ms_key_counter_run(struct ms_key_counter *counter, const struct ms_kv_reader
 {
     const struct ms_key_counter_options *options = &counter->options;
 
-    MS_TRY(counter->current == NULL ? begin(counter, reader) : MS_OK);
+    if (counter->current == NULL) {
+        MS_TRY(begin(counter, reader));
+    }
     while (counter->current->scan_count > 0) {
         struct tally *tally = counter->current;
         const struct ms_scan scan = tally->scans[tally->scan_count - 1];

@@ -195,17 +195,19 @@ static bool on_sorted_key(void *ctx, const struct ms_kv *kv)
         return true;
     }
     query->rc = push(batch, kv);
+    if (query->rc != MS_OK) {
+        return false;
+    }
     /* Evict items to stay within the limits, but always keep one item, however large. */
-    while (
-        query->rc == MS_OK && batch->heap.count > 1 &&
-        (batch->heap.count > limit_remaining(query) || batch->bytes > query->options.sort_bytes)) {
+    while (batch->heap.count > 1 && (batch->heap.count > limit_remaining(query) ||
+                                     batch->bytes > query->options.sort_bytes)) {
         struct item *evicted = pop_max(batch);
 
         batch->bytes -= evicted->bytes;
         free(evicted);
         batch->overflowed = true;
     }
-    return query->rc == MS_OK;
+    return true;
 }
 
 /*
@@ -237,7 +239,7 @@ static int emit_batch(struct batch *batch)
         top = pop_max(batch);
         batch->heap.nodes[batch->heap.count] = &top->node;
     }
-    while (batch->emitted < batch->collected && query->rc == MS_OK) {
+    while (batch->emitted < batch->collected) {
         struct item *item = item_of(batch->heap.nodes[batch->emitted]);
 
         if (charge(query, item->bytes) != MS_OK) {
@@ -248,6 +250,7 @@ static int emit_batch(struct batch *batch)
         batch->bytes -= item->bytes;
         free(batch->last);
         batch->last = item;
+        MS_TRY(query->rc);
     }
     return MS_OK;
 }
@@ -257,19 +260,14 @@ static int read_sorted(struct batch *batch, const struct ms_scan *bounds)
     const struct query *query = batch->query;
 
     for (;;) {
-        int rc;
-
         if (batch->collected == 0) {
-            rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_sorted_key, batch);
-            if (rc != MS_OK || query->rc != MS_OK) {
-                return rc;
-            }
+            MS_TRY(query->kv_reader->walk(query->kv_reader->ctx, bounds, on_sorted_key, batch));
+            MS_TRY(query->rc);
             batch->collected = batch->heap.count;
         }
-        rc = emit_batch(batch);
-        if (rc != MS_OK || query->rc != MS_OK || !batch->overflowed ||
-            limit_remaining(query) == 0) {
-            return rc;
+        MS_TRY(emit_batch(batch));
+        if (!batch->overflowed || limit_remaining(query) == 0) {
+            return MS_OK;
         }
         batch->overflowed = false;
         batch->collected = 0;
@@ -430,12 +428,9 @@ int ms_range_reader_run(struct ms_range_reader *reader, const struct ms_kv_reade
     struct query *query = &reader->query;
     const struct ms_op *op = query->op;
     struct ms_store_meta meta;
-    int rc = kv_reader->meta(kv_reader->ctx, &meta);
 
     query->kv_reader = kv_reader;
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(kv_reader->meta(kv_reader->ctx, &meta));
     if (op->get.revision > meta.revision) {
         return MS_EUNAVAILABLE;
     }

@@ -119,13 +119,13 @@ int ms_range_read_ordered(struct ordered *ordered, const struct ms_scan *bounds)
 {
     struct query *query = ordered->query;
     struct ms_scan rest;
-    int rc = MS_OK;
+    int rc;
 
     if (ordered->last_bytes == 0) {
-        rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_ordered_key, ordered);
+        MS_TRY(query->kv_reader->walk(query->kv_reader->ctx, bounds, on_ordered_key, ordered));
     }
-    if (rc != MS_OK || ordered->last_bytes == 0) {
-        return rc;
+    if (ordered->last_bytes == 0) {
+        return MS_OK;
     }
     rest = rest_of(ordered, bounds);
     rc = ms_range_count(ordered, &rest);
@@ -176,13 +176,12 @@ int ms_range_read_page(struct ordered *ordered, const struct ms_scan *bounds)
 {
     struct query *query = ordered->query;
     struct ms_scan rest;
-    int rc = MS_OK;
 
     if (ordered->last_bytes == 0) {
-        rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_page_key, ordered);
+        MS_TRY(query->kv_reader->walk(query->kv_reader->ctx, bounds, on_page_key, ordered));
     }
-    if (rc != MS_OK || ordered->last_bytes == 0) {
-        return rc;
+    if (ordered->last_bytes == 0) {
+        return MS_OK;
     }
     rest = rest_of(ordered, bounds);
     rest.keys_only = false; /* The filter needs the create revision. */

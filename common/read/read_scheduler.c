@@ -64,11 +64,11 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
     drop_tried(scheduler);
     begin_op(scheduler, &scheduler->tried_reader, op, writer);
     ms_incremental_scan_init(scan);
-    rc =
-        ms_incremental_scan_begin(scan, reader, is_busy ? BUSY_TRY_BYTES : TRY_BYTES, &step_reader);
-    if (rc == MS_OK) {
-        rc = ms_op_reader_run(&scheduler->tried_reader, &step_reader, code);
-    }
+    MS_TRY_GOTO(out, ms_incremental_scan_begin(scan, reader, is_busy ? BUSY_TRY_BYTES : TRY_BYTES,
+                                               &step_reader));
+    rc = ms_op_reader_run(&scheduler->tried_reader, &step_reader, code);
+
+out:
     if (rc != MS_EAGAIN || is_busy) {
         drop_tried(scheduler);
     }
@@ -146,13 +146,17 @@ int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_r
     struct ms_kv_reader step_reader;
     int rc = ms_incremental_scan_begin(&read->scan, reader, STEP_BYTES, &step_reader);
 
-    if (rc == MS_OK) {
-        rc = ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
-    } else if (rc == MS_ECOMPACTED) {
+    if (rc == MS_ECOMPACTED) {
         ms_op_reader_fini(&read->op_reader);
         restart_read(scheduler, read, read->op_reader.op);
         rc = MS_EAGAIN;
     }
+    if (rc != MS_OK) {
+        goto out;
+    }
+    rc = ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
+
+out:
     update_held_bytes(scheduler, read);
     return rc;
 }

@@ -281,18 +281,16 @@ static int read_op(const struct query *query, const struct ms_op *op, size_t dep
     struct ms_result_writer *writer = query->reader->writer;
     struct ms_op_level *level = &query->reader->levels[depth];
     struct ms_result_summary summary = {.revision = query->revision};
-    int rc = level->has_begun ? MS_OK : ms_result_begin(writer, op->kind, &level->at);
 
-    level->has_begun = true;
-    if (rc == MS_OK) {
-        rc = op->kind == MS_OP_RANGE ? read_range(query, op, &summary)
-                                     : read_txn(query, op, depth, &summary);
+    if (!level->has_begun) {
+        level->has_begun = true;
+        MS_TRY(ms_result_begin(writer, op->kind, &level->at));
     }
-    if (rc == MS_OK) {
-        ms_result_end(writer, level->at, &summary);
-        *level = (struct ms_op_level){0};
-    }
-    return rc;
+    MS_TRY(op->kind == MS_OP_RANGE ? read_range(query, op, &summary)
+                                   : read_txn(query, op, depth, &summary));
+    ms_result_end(writer, level->at, &summary);
+    *level = (struct ms_op_level){0};
+    return MS_OK;
 }
 
 void ms_op_reader_init(struct ms_op_reader *reader, const struct ms_op *op,
@@ -319,17 +317,21 @@ void ms_op_reader_fini(struct ms_op_reader *reader)
     reader->range = NULL;
 }
 
-int ms_op_reader_run(struct ms_op_reader *reader, const struct ms_kv_reader *kv_reader,
-                     enum ms_result_code *code)
+static int read_root(struct ms_op_reader *reader, const struct ms_kv_reader *kv_reader)
 {
     struct query query = {.kv_reader = kv_reader, .reader = reader};
     struct ms_store_meta meta;
-    int rc = kv_reader->meta(kv_reader->ctx, &meta);
 
-    if (rc == MS_OK) {
-        query.revision = meta.revision;
-        rc = read_op(&query, reader->op, 0);
-    }
+    MS_TRY(kv_reader->meta(kv_reader->ctx, &meta));
+    query.revision = meta.revision;
+    return read_op(&query, reader->op, 0);
+}
+
+int ms_op_reader_run(struct ms_op_reader *reader, const struct ms_kv_reader *kv_reader,
+                     enum ms_result_code *code)
+{
+    const int rc = read_root(reader, kv_reader);
+
     *code = MS_RESULT_OK;
     if (rc != MS_OK && rc != MS_EAGAIN) {
         reader->writer->used = reader->begin;

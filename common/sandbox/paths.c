@@ -129,12 +129,14 @@ int ms_sandbox_restrict_paths(struct ms_err *err)
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a Landlock ruleset");
     }
-    for (size_t i = 0; i < allowed.count && rc == MS_OK; i++) {
-        rc = add_rule(fd, &allowed.paths[i], ruleset.handled_access_fs, err);
+    for (size_t i = 0; i < allowed.count; i++) {
+        MS_TRY_GOTO(out, add_rule(fd, &allowed.paths[i], ruleset.handled_access_fs, err));
     }
-    if (rc == MS_OK && syscall(SYS_landlock_restrict_self, fd, 0) != 0) {
+    if (syscall(SYS_landlock_restrict_self, fd, 0) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot enforce the Landlock ruleset");
     }
+
+out:
     (void)close(fd);
     allowed.is_enforced = rc == MS_OK;
     return rc;

@@ -134,18 +134,13 @@ int ms_sandbox_hide_memory(struct ms_err *err)
 
 int ms_sandbox_enter(enum ms_role role, bool has_unix_peers, int *out_listener, struct ms_err *err)
 {
-    int rc = load_library_settings(err);
-
     *out_listener = -1;
-    if (rc == MS_OK) {
-        rc = ms_sandbox_hide_memory(err);
+    MS_TRY(load_library_settings(err));
+    MS_TRY(ms_sandbox_hide_memory(err));
+    MS_TRY(drop_privileges(err));
+    if (IS_SANITIZED) {
+        return MS_OK;
     }
-    if (rc == MS_OK) {
-        rc = drop_privileges(err);
-    }
-    if (rc != MS_OK || IS_SANITIZED) {
-        return rc;
-    }
-    rc = ms_sandbox_restrict_paths(err);
-    return rc == MS_OK ? ms_syscalls_restrict(role, has_unix_peers, out_listener, err) : rc;
+    MS_TRY(ms_sandbox_restrict_paths(err));
+    return ms_syscalls_restrict(role, has_unix_peers, out_listener, err);
 }

@@ -13,28 +13,26 @@ int ms_role_page_create(const struct ms_role_page_kind *kind, enum ms_role write
                         void **out, struct ms_err *err)
 {
     int fds[MS_ROLE_COUNT];
-    int rc = MS_OK;
+    int rc;
 
+    memset(fds, -1, sizeof(fds));
     for (int role = 0; role < MS_ROLE_COUNT; role++) {
         /* The other parts have no magic number, because a worker could overwrite it. */
         const size_t magic_bytes = role == MS_ROLE_SUPERVISOR ? sizeof(kind->magic) : 0;
         char name[64];
 
-        fds[role] = -1;
         (void)snprintf(name, sizeof(name), "metastore-%s-%s", kind->name, ms_role_name(role));
-        if (rc == MS_OK) {
-            rc =
-                ms_shm_create(name, MS_ROLE_PART_BYTES, &kind->magic, magic_bytes, &fds[role], err);
-        }
+        MS_TRY_GOTO(out, ms_shm_create(name, MS_ROLE_PART_BYTES, &kind->magic, magic_bytes,
+                                       &fds[role], err));
     }
-    if (rc == MS_OK) {
-        rc = ms_role_page_map(kind, writer, fds, out, err);
-    }
-    if (rc == MS_OK && out_fds != NULL) {
+    MS_TRY_GOTO(out, ms_role_page_map(kind, writer, fds, out, err));
+    if (out_fds != NULL) {
         memcpy(out_fds, fds, sizeof(fds));
-    } else {
-        ms_role_page_close(fds);
+        return MS_OK;
     }
+
+out:
+    ms_role_page_close(fds);
     return rc;
 }
 

@@ -84,6 +84,7 @@ static int copy_file(struct header *header, enum ms_tls_file file, int bundle_fd
     const int fd = open_file(&header->settings, file);
     uint8_t chunk[16384];
     size_t len_bytes = 0;
+    ssize_t read_bytes;
     int rc = MS_OK;
 
     if (fd < 0 && (errno == EISDIR || errno == EISNAM)) {
@@ -93,30 +94,28 @@ static int copy_file(struct header *header, enum ms_tls_file file, int bundle_fd
         return ms_err_set(err, MS_EINVAL, errno, "cannot open %s %s", name, path);
     }
     if (file == MS_TLS_CLUSTER_KEY) {
-        rc = ms_cluster_key_check_mode(fd, path, err);
+        MS_TRY_GOTO(out, ms_cluster_key_check_mode(fd, path, err));
     }
-    while (rc == MS_OK) {
-        const ssize_t read_bytes = ms_file_read(fd, chunk, sizeof(chunk));
-
-        if (read_bytes == 0) {
-            break;
-        }
-        if (read_bytes < 0) {
-            rc = ms_err_set(err, MS_EINVAL, errno, "cannot read %s %s", name, path);
-        } else if (len_bytes + (size_t)read_bytes > FILE_BYTES_MAX) {
+    while ((read_bytes = ms_file_read(fd, chunk, sizeof(chunk))) > 0) {
+        if (len_bytes + (size_t)read_bytes > FILE_BYTES_MAX) {
             rc = ms_err_set(err, MS_EINVAL, 0, "%s %s is larger than %zu bytes", name, path,
                             FILE_BYTES_MAX);
-        } else if (!ms_file_write_at(bundle_fd, chunk, (size_t)read_bytes,
-                                     offset + (off_t)len_bytes)) {
-            rc = ms_err_set(err, MS_EIO, errno, "cannot copy %s %s into memory", name, path);
-        } else {
-            len_bytes += (size_t)read_bytes;
+            goto out;
         }
+        if (!ms_file_write_at(bundle_fd, chunk, (size_t)read_bytes, offset + (off_t)len_bytes)) {
+            rc = ms_err_set(err, MS_EIO, errno, "cannot copy %s %s into memory", name, path);
+            goto out;
+        }
+        len_bytes += (size_t)read_bytes;
     }
-    if (rc == MS_OK && len_bytes == 0) {
+    if (read_bytes < 0) {
+        rc = ms_err_set(err, MS_EINVAL, errno, "cannot read %s %s", name, path);
+    } else if (len_bytes == 0) {
         rc = ms_err_set(err, MS_EINVAL, 0, "%s %s is empty", name, path);
     }
     header->file_bytes[file] = (uint32_t)len_bytes;
+
+out:
     explicit_bzero(chunk, sizeof(chunk));
     (void)close(fd);
     return rc;
@@ -127,27 +126,27 @@ int ms_tls_bundle_create(const struct ms_tls_settings *settings, int *out_fd, st
     const int fd = memfd_create("metastore-tls", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     struct header header = {.settings = *settings};
     off_t offset = sizeof(header);
-    int rc = MS_OK;
+    int rc;
 
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create shared memory for the TLS files");
     }
-    for (int file = 0; rc == MS_OK && file < MS_TLS_FILE_COUNT; file++) {
+    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
         if (settings->paths[file][0] != '\0') {
-            rc = copy_file(&header, (enum ms_tls_file)file, fd, offset, err);
+            MS_TRY_GOTO(fail, copy_file(&header, (enum ms_tls_file)file, fd, offset, err));
             offset += header.file_bytes[file];
         }
     }
-    if (rc == MS_OK &&
-        (!ms_file_write_at(fd, &header, sizeof(header), 0) || fcntl(fd, F_ADD_SEALS, SEALS) != 0)) {
+    if (!ms_file_write_at(fd, &header, sizeof(header), 0) || fcntl(fd, F_ADD_SEALS, SEALS) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot copy the TLS files into memory");
-    }
-    if (rc != MS_OK) {
-        (void)close(fd);
-        return rc;
+        goto fail;
     }
     *out_fd = fd;
     return MS_OK;
+
+fail:
+    (void)close(fd);
+    return rc;
 }
 
 int ms_tls_bundle_map(int fd, struct ms_tls_bundle *out, struct ms_err *err)

@@ -267,20 +267,18 @@ static int use_crls(SSL_CTX *context, const struct ms_tls_bundle *bundle, struct
 static int use_trust(SSL_CTX *context, const struct ms_tls_bundle *bundle, SSL_CTX *accepting,
                      struct ms_err *err)
 {
-    int rc;
-
     if (accepting != NULL) {
         SSL_CTX_set1_cert_store(context, SSL_CTX_get_cert_store(accepting));
         return MS_OK;
     }
-    rc = use_certificates(context, bundle, MS_TLS_CA, add_ca, err);
+    MS_TRY(use_certificates(context, bundle, MS_TLS_CA, add_ca, err));
     limit_ca_names(context);
-    if (rc != MS_OK || bundle->files[MS_TLS_CRL].len_bytes == 0) {
-        return rc;
+    if (bundle->files[MS_TLS_CRL].len_bytes == 0) {
+        return MS_OK;
     }
     MS_TRY(use_crls(context, bundle, err));
     if (!ms_tls_mark_revoked_cas(SSL_CTX_get_cert_store(context))) {
-        MS_TRY(file_error(bundle, MS_TLS_CRL, err));
+        return file_error(bundle, MS_TLS_CRL, err);
     }
     return MS_OK;
 }
@@ -290,13 +288,11 @@ static int verify_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle 
 {
     const int if_missing =
         bundle->settings->allows_no_certificate != 0 ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
-    int rc;
 
-    MS_TRY_GOTO(out, use_trust(context, bundle, accepting, err));
+    MS_TRY(use_trust(context, bundle, accepting, err));
     if (!ms_tls_allow_names(context, bundle->settings->allowed_names)) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot create a TLS context: out of memory");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot create a TLS context: out of memory");
     }
-out:
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | if_missing, NULL);
     SSL_CTX_set_cert_verify_callback(context, ms_tls_verify, NULL);
     /*
@@ -306,7 +302,7 @@ out:
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
     SSL_CTX_set_num_tickets(context, 0);
-    return rc;
+    return MS_OK;
 }
 
 /* ---- cipher suites ---- */
@@ -394,8 +390,6 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
     MS_TRY(use_cipher_suites(context, bundle->settings, err));
     if (has_certificate) {
         MS_TRY(use_certificates(context, bundle, own, add_to_chain, err));
-    }
-    if (has_certificate) {
         MS_TRY(use_key(context, bundle, own, err));
     }
     if (verify == MS_TLS_VERIFY_PEER && bundle->files[MS_TLS_CA].len_bytes > 0) {

@@ -79,11 +79,8 @@ static int read_string(struct reader *reader, struct ms_bytes *out, uint8_t **co
 {
     struct ms_json_string string;
     uint8_t *text = NULL;
-    int rc = scan_string(reader, &string);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(scan_string(reader, &string));
     *out = (struct ms_bytes){.data = string.data, .len_bytes = string.len_bytes};
     if (string.has_escapes) {
         text = v3_arena_alloc(reader->arena, out->len_bytes);
@@ -105,11 +102,8 @@ static int read_bytes(struct reader *reader, struct ms_bytes *out)
 {
     uint8_t *bytes;
     struct ms_bytes text;
-    int rc = read_string(reader, &text, &bytes);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_string(reader, &text, &bytes));
     if (bytes == NULL) {
         bytes = v3_arena_alloc(reader->arena, MS_BASE64_DECODED_BYTES(text.len_bytes));
     }
@@ -144,11 +138,7 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
     bool is_valid;
 
     if (is_string) {
-        int rc = read_string(reader, &text, NULL);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(read_string(reader, &text, NULL));
     } else {
         text = scan_token(reader);
     }
@@ -206,11 +196,7 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
         return MS_OK;
     }
     do {
-        int rc = field != NULL ? read_value(reader, field, list) : skip_value(reader);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(field != NULL ? read_value(reader, field, list) : skip_value(reader));
     } while (ms_json_accept(&reader->in, ','));
     return ms_json_accept(&reader->in, ']')
                ? MS_OK
@@ -228,11 +214,8 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     struct ms_bytes name;
     uint32_t bits;
     void *value;
-    int rc = read_string(reader, &name, NULL);
 
-    if (rc != MS_OK) {
-        return rc;
-    }
+    MS_TRY(read_string(reader, &name, NULL));
     if (!ms_json_accept(&reader->in, ':')) {
         return reject(reader, reader->in.at, "expected a colon");
     }
@@ -268,11 +251,7 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
         return MS_OK;
     }
     do {
-        int rc = read_member(reader, type, message, &seen);
-
-        if (rc != MS_OK) {
-            return rc;
-        }
+        MS_TRY(read_member(reader, type, message, &seen));
     } while (ms_json_accept(&reader->in, ','));
     reader->depth--;
     return ms_json_accept(&reader->in, '}')
@@ -316,18 +295,12 @@ int v3_json_decode(const struct v3_type *type, struct ms_bytes *text, struct v3_
                             .arena = arena,
                             .err = err};
     uint8_t first = ms_json_peek(&reader.in);
-    int rc;
 
     memset(message, 0, type->struct_bytes);
-    if (reader.in.at == reader.in.end) {
-        rc = MS_OK;
-    } else {
-        rc = first == 'n' ? skip_value(&reader) : read_object(&reader, type, message);
+    if (reader.in.at != reader.in.end) {
+        MS_TRY(first == 'n' ? skip_value(&reader) : read_object(&reader, type, message));
     }
-    if (rc == MS_OK) {
-        (void)ms_json_peek(&reader.in);
-        *text = (struct ms_bytes){.data = reader.in.at,
-                                  .len_bytes = (size_t)(reader.in.end - reader.in.at)};
-    }
-    return rc;
+    (void)ms_json_peek(&reader.in);
+    *text = ms_bytes_of(reader.in.at, (size_t)(reader.in.end - reader.in.at));
+    return MS_OK;
 }

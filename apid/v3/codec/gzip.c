@@ -73,29 +73,31 @@ static int inflate_some(z_stream *stream, struct output *output, bool *is_comple
     return rc == Z_OK && stream->avail_out == 0 ? MS_OK : MS_ECORRUPT;
 }
 
+static int inflate_all(z_stream *stream, struct output *output, size_t expected_bytes)
+{
+    bool is_complete = false;
+
+    MS_TRY(grow(output, expected_bytes));
+    while (!is_complete) {
+        if (output->used == output->capacity) {
+            MS_TRY(grow(output, output->capacity * 2));
+        }
+        MS_TRY(inflate_some(stream, output, &is_complete));
+    }
+    return output->used < output->max ? MS_OK : MS_EFULL;
+}
+
 int v3_gunzip(struct ms_bytes compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes)
 {
     z_stream stream = {.next_in = compressed.data, .avail_in = (uInt)compressed.len_bytes};
     struct output output = {.max = max_bytes + 1};
-    bool is_complete = false;
     int rc;
 
     if (inflateInit2(&stream, WINDOW_BITS) != Z_OK) {
         return MS_ENOMEM;
     }
-    rc = grow(&output, compressed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
-    while (rc == MS_OK && !is_complete) {
-        if (output.used == output.capacity) {
-            rc = grow(&output, output.capacity * 2);
-        }
-        if (rc == MS_OK) {
-            rc = inflate_some(&stream, &output, &is_complete);
-        }
-    }
+    rc = inflate_all(&stream, &output, compressed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
     (void)inflateEnd(&stream);
-    if (rc == MS_OK && output.used > max_bytes) {
-        rc = MS_EFULL;
-    }
     if (rc != MS_OK) {
         free(output.data);
         return rc;
