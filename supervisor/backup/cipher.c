@@ -7,18 +7,12 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/os/file.h"
 
 #define MAGIC       "MSCRYPT\n"
 #define MAGIC_BYTES 8
 #define FORMAT      1
-
-/* Offsets in the header. */
-#define FORMAT_AT    8
-#define STREAM_AT    12
-#define KEY_CHECK_AT 36
-#define CHECKSUM_AT  52
 
 #define HASH_BYTES     16
 #define TAG_FINAL      crypto_secretstream_xchacha20poly1305_TAG_FINAL
@@ -27,10 +21,12 @@
 /* Size limit for reading a key file. Every valid key file is smaller. */
 #define KEY_FILE_BYTES_MAX 4096
 
-_Static_assert(KEY_CHECK_AT - STREAM_AT == crypto_secretstream_xchacha20poly1305_HEADERBYTES &&
-                   CHECKSUM_AT + HASH_BYTES == BACKUP_HEADER_BYTES &&
-                   MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES,
-               "the header layout must match libsodium's sizes");
+_Static_assert(MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES, "a key must have libsodium's size");
+
+struct header {
+    uint32_t format;
+    uint8_t stream[crypto_secretstream_xchacha20poly1305_HEADERBYTES];
+};
 
 enum subkey {
     SUBKEY_STREAM = 1,
@@ -76,19 +72,34 @@ static void derive(const uint8_t *key, enum subkey id, uint8_t dst[static MS_CLU
     (void)crypto_kdf_derive_from_key(dst, MS_CLUSTER_KEY_BYTES, id, "msbackup", key);
 }
 
-static void compute_key_check(const uint8_t *header, const uint8_t *key,
-                              uint8_t dst[static HASH_BYTES])
+/* A BLAKE2b of the preceding bytes, with an optional key. Returns false if a reader finds another.
+ */
+static bool wire_hash(struct ms_wire *wire, const uint8_t *key, size_t key_bytes)
 {
-    uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+    uint8_t computed[HASH_BYTES];
+    uint8_t stored[HASH_BYTES];
 
-    derive(key, SUBKEY_CHECK, subkey);
-    (void)crypto_generichash(dst, HASH_BYTES, header, KEY_CHECK_AT, subkey, sizeof(subkey));
-    explicit_bzero(subkey, sizeof(subkey));
+    (void)crypto_generichash(computed, HASH_BYTES, wire->is_reader ? wire->input : wire->output,
+                             wire->used_bytes, key, key_bytes);
+    memcpy(stored, computed, HASH_BYTES);
+    ms_wire_array(wire, stored, HASH_BYTES);
+    return sodium_memcmp(stored, computed, HASH_BYTES) == 0;
 }
 
-static void compute_checksum(const uint8_t *header, uint8_t dst[static HASH_BYTES])
+/* Returns whether the key check matches `key`. A reader fails if the checksum is wrong. */
+static bool wire_header(struct ms_wire *wire, struct header *header, const uint8_t *key)
 {
-    (void)crypto_generichash(dst, HASH_BYTES, header, CHECKSUM_AT, NULL, 0);
+    uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+    bool is_right_key;
+
+    derive(key, SUBKEY_CHECK, subkey);
+    ms_wire_magic(wire, MAGIC, MAGIC_BYTES);
+    MS_WIRE_U32(wire, &header->format);
+    ms_wire_array(wire, header->stream, sizeof(header->stream));
+    is_right_key = wire_hash(wire, subkey, sizeof(subkey));
+    ms_wire_require(wire, wire_hash(wire, NULL, 0));
+    explicit_bzero(subkey, sizeof(subkey));
+    return is_right_key;
 }
 
 /* ---- encrypting ------------------------------------------------------------------------------ */
@@ -96,7 +107,8 @@ static void compute_checksum(const uint8_t *header, uint8_t dst[static HASH_BYTE
 int backup_encoder_init(struct backup_encoder *encoder, const struct ms_cluster_keys *keys,
                         struct backup_sink sink, struct ms_err *err)
 {
-    uint8_t *header = encoder->header;
+    struct ms_wire wire = ms_wire_writer(encoder->header, sizeof(encoder->header));
+    struct header header = {.format = FORMAT};
     uint8_t subkey[MS_CLUSTER_KEY_BYTES];
 
     memset(encoder, 0, sizeof(*encoder));
@@ -105,17 +117,11 @@ int backup_encoder_init(struct backup_encoder *encoder, const struct ms_cluster_
     if (!encoder->is_encrypted) {
         return MS_OK;
     }
-    if (init_library(err) != MS_OK) {
-        return MS_EIO;
-    }
-    memcpy(header, MAGIC, MAGIC_BYTES);
-    ms_le_put_u32(header + FORMAT_AT, FORMAT);
+    MS_TRY(init_library(err));
     derive(keys->keys[0], SUBKEY_STREAM, subkey);
-    (void)crypto_secretstream_xchacha20poly1305_init_push(&encoder->state, header + STREAM_AT,
-                                                          subkey);
+    (void)crypto_secretstream_xchacha20poly1305_init_push(&encoder->state, header.stream, subkey);
     explicit_bzero(subkey, sizeof(subkey));
-    compute_key_check(header, keys->keys[0], header + KEY_CHECK_AT);
-    compute_checksum(header, header + CHECKSUM_AT);
+    (void)wire_header(&wire, &header, keys->keys[0]);
     return MS_OK;
 }
 
@@ -213,18 +219,34 @@ static int copy_plaintext(struct decoder *decoder, struct ms_err *err)
     return MS_OK;
 }
 
-static int select_key(struct decoder *decoder, const struct ms_cluster_keys *keys,
-                      struct ms_err *err)
+/* Reads the header, and starts the stream with the key that matches it. `keys` is not empty. */
+static int read_header(struct decoder *decoder, const struct ms_cluster_keys *keys,
+                       struct ms_err *err)
 {
-    for (size_t i = 0; i < keys->count; i++) {
-        uint8_t check[HASH_BYTES];
-        uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+    size_t len_bytes = sizeof(decoder->header);
 
-        compute_key_check(decoder->header, keys->keys[i], check);
-        if (sodium_memcmp(check, decoder->header + KEY_CHECK_AT, HASH_BYTES) == 0) {
+    MS_TRY(read_next(decoder, decoder->header, &len_bytes, err));
+    for (size_t i = 0; i < keys->count; i++) {
+        struct ms_wire wire = ms_wire_reader(decoder->header, len_bytes);
+        uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+        struct header header;
+        const bool is_right_key = wire_header(&wire, &header, keys->keys[i]);
+
+        if (wire.has_failed) {
+            return ms_err_set(err, MS_ECORRUPT, 0,
+                              "encrypted backup %s is corrupt or truncated: its header is invalid",
+                              decoder->name);
+        }
+        if (header.format != FORMAT) {
+            return ms_err_set(err, MS_EVERSION, 0,
+                              "encrypted backup %s has format %" PRIu32
+                              "; use a later release of metastore",
+                              decoder->name, header.format);
+        }
+        if (is_right_key) {
             derive(keys->keys[i], SUBKEY_STREAM, subkey);
-            (void)crypto_secretstream_xchacha20poly1305_init_pull(
-                &decoder->state, decoder->header + STREAM_AT, subkey);
+            (void)crypto_secretstream_xchacha20poly1305_init_pull(&decoder->state, header.stream,
+                                                                  subkey);
             explicit_bzero(subkey, sizeof(subkey));
             return MS_OK;
         }
@@ -233,29 +255,6 @@ static int select_key(struct decoder *decoder, const struct ms_cluster_keys *key
                       "wrong backup key: %s was encrypted with another key; pass that key with "
                       "--backup-key-file",
                       decoder->name);
-}
-
-static int read_header(struct decoder *decoder, struct ms_err *err)
-{
-    const uint8_t *header = decoder->header;
-    size_t len_bytes = BACKUP_HEADER_BYTES;
-    uint8_t checksum[HASH_BYTES];
-
-    MS_TRY(read_next(decoder, decoder->header, &len_bytes, err));
-    compute_checksum(header, checksum);
-    if (len_bytes < BACKUP_HEADER_BYTES ||
-        memcmp(checksum, header + CHECKSUM_AT, HASH_BYTES) != 0) {
-        return ms_err_set(err, MS_ECORRUPT, 0,
-                          "encrypted backup %s is corrupt or truncated: its header is invalid",
-                          decoder->name);
-    }
-    if (ms_le_get_u32(header + FORMAT_AT) != FORMAT) {
-        return ms_err_set(err, MS_EVERSION, 0,
-                          "encrypted backup %s has format %" PRIu32
-                          "; use a later release of metastore",
-                          decoder->name, ms_le_get_u32(header + FORMAT_AT));
-    }
-    return MS_OK;
 }
 
 static int reject_message(const struct decoder *decoder, uint64_t offset, struct ms_err *err)
@@ -310,8 +309,7 @@ static int decode(struct decoder *decoder, const struct ms_cluster_keys *keys, s
                           decoder->name);
     }
     MS_TRY(init_library(err));
-    MS_TRY(read_header(decoder, err));
-    MS_TRY(select_key(decoder, keys, err));
+    MS_TRY(read_header(decoder, keys, err));
     return decrypt_messages(decoder, err);
 }
 

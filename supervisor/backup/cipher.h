@@ -2,18 +2,10 @@
  * Encrypts and decrypts backups with libsodium's secretstream (XChaCha20-Poly1305), in constant
  * memory. Without a key, the same functions pass the bytes through unchanged.
  *
- * An encrypted backup starts with a header. The table gives offsets and sizes in bytes.
- *
- *   0  8  magic number, "MSCRYPT\n"
- *   8  4  format, little-endian; currently 1
- *  12 24  secretstream header
- *  36 16  key check: BLAKE2b of the preceding bytes, keyed with subkey 2
- *  52 16  checksum: BLAKE2b of the preceding bytes, without a key
- *
- * A header with a valid checksum and an invalid key check means that the key is wrong. Messages
- * follow, encrypted with subkey 1 and with the header as additional data. Each message holds
- * BACKUP_CHUNK_BYTES of plaintext. Only the last one may be shorter, and it has the final tag. The
- * subkeys come from crypto_kdf_derive_from_key(), with the context "msbackup".
+ * An encrypted backup starts with a header. If its checksum is valid and its key check is not, the
+ * key is wrong. Messages follow, encrypted with subkey 1 and with the header as additional data.
+ * Each message holds BACKUP_CHUNK_BYTES of plaintext. Only the last one may be shorter, and it has
+ * the final tag. The subkeys come from crypto_kdf_derive_from_key(), with the context "msbackup".
  */
 #ifndef METASTORE_SUPERVISOR_BACKUP_CIPHER_H
 #define METASTORE_SUPERVISOR_BACKUP_CIPHER_H
