@@ -85,26 +85,25 @@ bool bolt_reader_recognizes(int fd)
 static int read_meta(int fd, uint64_t offset, struct bolt_reader *out, uint64_t *txid,
                      struct ms_err *err)
 {
-    uint8_t page[META_PAGE_BYTES];
-    const uint8_t *meta = page + BOLT_PAGE_HEADER_BYTES;
+    uint8_t page[META_PAGE_BYTES] = {0};
+    struct ms_wire wire = ms_wire_reader(page + BOLT_PAGE_HEADER_BYTES, BOLT_META_BYTES);
+    struct bolt_meta meta;
 
     MS_TRY(read_exactly(fd, page, sizeof(page), offset, err));
-    if (ms_le_get_u32(meta + BOLT_META_MAGIC_AT) != BOLT_MAGIC ||
-        ms_le_get_u64(meta + BOLT_META_CHECKSUM_AT) != bolt_meta_checksum(meta)) {
+    bolt_wire_meta(&wire, &meta);
+    if (wire.has_failed) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "the meta page at byte %" PRIu64 " has a wrong checksum", offset);
     }
-    if (ms_le_get_u32(meta + BOLT_META_VERSION_AT) != BOLT_VERSION) {
+    if (meta.version != BOLT_VERSION) {
         return ms_err_set(err, MS_EVERSION, 0,
                           "the file has version %" PRIu32 " of the bbolt format, but only version "
                           "%d is supported",
-                          ms_le_get_u32(meta + BOLT_META_VERSION_AT), BOLT_VERSION);
+                          meta.version, BOLT_VERSION);
     }
-    *out = (struct bolt_reader){.fd = fd,
-                                .page_bytes = ms_le_get_u32(meta + BOLT_META_PAGE_BYTES_AT),
-                                .pages = ms_le_get_u64(meta + BOLT_META_PAGES_AT),
-                                .root = ms_le_get_u64(meta + BOLT_META_ROOT_AT)};
-    *txid = ms_le_get_u64(meta + BOLT_META_TXID_AT);
+    *out = (struct bolt_reader){
+        .fd = fd, .page_bytes = meta.page_bytes, .pages = meta.pages, .root = meta.root_page};
+    *txid = meta.txid;
     if (out->page_bytes < PAGE_BYTES_MIN || out->page_bytes > PAGE_BYTES_MAX ||
         !powerof2(out->page_bytes)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the page size %" PRIu32 " is invalid",
@@ -165,12 +164,12 @@ static int visit_item(struct scan *scan, const struct node *node, struct ms_byte
  * Visits the item of the leaf element at offset `at`. *end is the offset at which the previous item
  * ends, and is advanced to the end of this item.
  */
-static int visit_element(struct scan *scan, const struct node *node, size_t at, uint64_t *end)
+static int visit_element(struct scan *scan, const struct node *node,
+                         const struct bolt_element *element, size_t at, uint64_t *end)
 {
-    const uint8_t *element = node->head.data + at;
-    const uint64_t start = (uint64_t)at + ms_le_get_u32(element + BOLT_LEAF_POSITION_AT);
-    const size_t key_bytes = ms_le_get_u32(element + BOLT_LEAF_KEY_BYTES_AT);
-    const size_t value_bytes = ms_le_get_u32(element + BOLT_LEAF_VALUE_BYTES_AT);
+    const uint64_t start = (uint64_t)at + element->position;
+    const size_t key_bytes = element->key_bytes;
+    const size_t value_bytes = element->value_bytes;
     const uint64_t item_bytes = (uint64_t)key_bytes + value_bytes;
     uint8_t *item;
     int rc;
@@ -179,7 +178,7 @@ static int visit_element(struct scan *scan, const struct node *node, size_t at, 
         key_bytes > BOLT_KEY_BYTES_MAX || item_bytes > BOLT_READER_ITEM_BYTES_MAX) {
         return corrupt_page(scan, node->page, "has an element with an impossible offset or length");
     }
-    if (ms_le_get_u32(element + BOLT_LEAF_FLAGS_AT) != scan->leaf_flags) {
+    if (element->flags != scan->leaf_flags) {
         return corrupt_page(scan, node->page, "has an element with unexpected flags");
     }
     *end = start + item_bytes;
@@ -201,38 +200,49 @@ out:
 
 static int visit_page(struct scan *scan, uint64_t page, unsigned depth);
 
+static struct bolt_page decode_page_header(const uint8_t *page)
+{
+    struct ms_wire wire = ms_wire_reader(page, BOLT_PAGE_HEADER_BYTES);
+    struct bolt_page header;
+
+    bolt_wire_page(&wire, &header);
+    return header;
+}
+
 /*
  * Visits all items of a node and its descendants. At least the node's page header must already have
  * been read into node->head.
  */
 static int visit_node(struct scan *scan, const struct node *node, unsigned depth)
 {
-    const uint16_t flags = ms_le_get_u16(node->head.data + BOLT_PAGE_FLAGS_AT);
-    const size_t count = ms_le_get_u16(node->head.data + BOLT_PAGE_COUNT_AT);
-    const size_t elements_end = BOLT_PAGE_HEADER_BYTES + count * BOLT_ELEMENT_BYTES;
+    const struct bolt_page header = decode_page_header(node->head.data);
+    const bool is_leaf = header.flags == BOLT_PAGE_LEAF;
+    const size_t elements_end = BOLT_PAGE_HEADER_BYTES + (size_t)header.count * BOLT_ELEMENT_BYTES;
     uint64_t items_end = elements_end;
 
-    if (flags != BOLT_PAGE_LEAF && (flags != BOLT_PAGE_BRANCH || node->page == 0)) {
+    if (!is_leaf && (header.flags != BOLT_PAGE_BRANCH || node->page == 0)) {
         return corrupt_page(scan, node->page, "is neither a branch nor a leaf");
     }
-    if (elements_end > node->head.len_bytes || (flags == BOLT_PAGE_BRANCH && count == 0)) {
+    if (elements_end > node->head.len_bytes || (!is_leaf && header.count == 0)) {
         return corrupt_page(scan, node->page, "has an impossible number of elements");
     }
     for (size_t at = BOLT_PAGE_HEADER_BYTES; at < elements_end; at += BOLT_ELEMENT_BYTES) {
-        MS_TRY(flags == BOLT_PAGE_LEAF
-                   ? visit_element(scan, node, at, &items_end)
-                   : visit_page(scan, ms_le_get_u64(node->head.data + at + BOLT_BRANCH_CHILD_AT),
-                                depth + 1));
+        struct ms_wire wire = ms_wire_reader(node->head.data + at, BOLT_ELEMENT_BYTES);
+        struct bolt_element element = {0};
+
+        bolt_wire_element(&wire, is_leaf, &element);
+        MS_TRY(is_leaf ? visit_element(scan, node, &element, at, &items_end)
+                       : visit_page(scan, element.child, depth + 1));
     }
     return MS_OK;
 }
 
 /* Validates the header of a page, and marks the page and its overflow pages as visited. */
-static int claim_pages(struct scan *scan, uint64_t page, const uint8_t *header)
+static int claim_pages(struct scan *scan, uint64_t page, const struct bolt_page *header)
 {
-    const uint64_t last = page + ms_le_get_u32(header + BOLT_PAGE_OVERFLOW_AT);
+    const uint64_t last = page + header->overflow;
 
-    if (ms_le_get_u64(header + BOLT_PAGE_ID_AT) != page) {
+    if (header->number != page) {
         return corrupt_page(scan, page, "has a wrong page number in its header");
     }
     if (last >= scan->reader->pages) {
@@ -252,6 +262,7 @@ static int read_node(struct scan *scan, struct node *node, uint8_t **buffer)
 {
     const size_t page_bytes = scan->reader->page_bytes;
     const uint64_t offset = node->page * page_bytes;
+    struct bolt_page header;
     size_t head_bytes;
     uint8_t *head;
 
@@ -260,8 +271,9 @@ static int read_node(struct scan *scan, struct node *node, uint8_t **buffer)
         return out_of_memory(scan->err);
     }
     MS_TRY(read_exactly(scan->reader->fd, *buffer, page_bytes, offset, scan->err));
-    MS_TRY(claim_pages(scan, node->page, *buffer));
-    node->size_bytes = ((uint64_t)ms_le_get_u32(*buffer + BOLT_PAGE_OVERFLOW_AT) + 1) * page_bytes;
+    header = decode_page_header(*buffer);
+    MS_TRY(claim_pages(scan, node->page, &header));
+    node->size_bytes = ((uint64_t)header.overflow + 1) * page_bytes;
     head_bytes = MIN(node->size_bytes, HEAD_BYTES_MAX);
     head = realloc(*buffer, head_bytes);
     if (head == NULL) {
@@ -305,21 +317,23 @@ struct bucket_search {
 static int on_bucket(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     struct bucket_search *search = ctx;
+    struct ms_wire wire = ms_wire_reader(value.data, value.len_bytes);
     struct node node = {.page = 0};
 
     if (!ms_bytes_equal_text(name, search->name)) {
         return MS_OK;
     }
     search->is_found = true;
-    if (value.len_bytes >= BOLT_BUCKET_HEADER_BYTES && ms_le_get_u64(value.data) != 0) {
-        return visit_page(&search->bucket, ms_le_get_u64(value.data), 0);
+    bolt_wire_bucket(&wire, &node.page);
+    if (!wire.has_failed && node.page != 0) {
+        return visit_page(&search->bucket, node.page, 0);
     }
-    if (value.len_bytes < BOLT_BUCKET_HEADER_BYTES + BOLT_PAGE_HEADER_BYTES) {
+    ms_wire_rest(&wire, &node.head.data, &node.head.len_bytes);
+    if (node.head.len_bytes < BOLT_PAGE_HEADER_BYTES) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the header of the bucket \"%s\" is too short",
                           search->name);
     }
-    node.size_bytes = value.len_bytes - BOLT_BUCKET_HEADER_BYTES;
-    node.head = (struct ms_bytes){value.data + BOLT_BUCKET_HEADER_BYTES, node.size_bytes};
+    node.size_bytes = node.head.len_bytes;
     return visit_node(&search->bucket, &node, 0);
 }
 

@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "common/base/array.h"
-#include "common/base/le.h"
 #include "common/kv/op.h"
 #include "storaged/etcd/bolt_format.h"
 
@@ -37,15 +36,9 @@
  */
 #define LEVELS_MAX 16
 
-struct element {
-    uint32_t key_bytes;
-    uint32_t value_bytes; /* 0 in a branch */
-    uint64_t child;       /* 0 in a leaf */
-};
-
 /* An unfinished leaf or branch page. */
 struct node {
-    struct element *elements;
+    struct bolt_element *elements;
     size_t count;
     size_t capacity;
     uint8_t *data; /* the keys and values of the elements, concatenated */
@@ -97,20 +90,19 @@ static int end_page(struct bolt_writer *writer, size_t len_bytes, struct ms_err 
 static int write_fixed_page(struct bolt_writer *writer, struct ms_err *err)
 {
     uint8_t page[BOLT_PAGE_HEADER_BYTES + BOLT_META_BYTES] = {0};
-    uint8_t *meta = page + BOLT_PAGE_HEADER_BYTES;
+    struct ms_wire wire = ms_wire_writer(page, sizeof(page));
     const bool is_meta = writer->next_page != FREELIST_PAGE;
+    struct bolt_page header = {.number = writer->next_page,
+                               .flags = is_meta ? BOLT_PAGE_META : BOLT_PAGE_FREELIST};
 
-    ms_le_put_u64(page + BOLT_PAGE_ID_AT, writer->next_page);
-    ms_le_put_u16(page + BOLT_PAGE_FLAGS_AT, is_meta ? BOLT_PAGE_META : BOLT_PAGE_FREELIST);
+    bolt_wire_page(&wire, &header);
     if (is_meta && writer->output != NULL) {
-        ms_le_put_u32(meta + BOLT_META_MAGIC_AT, BOLT_MAGIC);
-        ms_le_put_u32(meta + BOLT_META_VERSION_AT, BOLT_VERSION);
-        ms_le_put_u32(meta + BOLT_META_PAGE_BYTES_AT, BOLT_PAGE_BYTES);
-        ms_le_put_u64(meta + BOLT_META_ROOT_AT, writer->layout->root_page);
-        ms_le_put_u64(meta + BOLT_META_FREELIST_AT, FREELIST_PAGE);
-        ms_le_put_u64(meta + BOLT_META_PAGES_AT, writer->layout->pages);
-        ms_le_put_u64(meta + BOLT_META_TXID_AT, writer->next_page);
-        ms_le_put_u64(meta + BOLT_META_CHECKSUM_AT, bolt_meta_checksum(meta));
+        bolt_wire_meta(&wire, &(struct bolt_meta){.version = BOLT_VERSION,
+                                                  .page_bytes = BOLT_PAGE_BYTES,
+                                                  .root_page = writer->layout->root_page,
+                                                  .freelist_page = FREELIST_PAGE,
+                                                  .pages = writer->layout->pages,
+                                                  .txid = writer->next_page});
     }
     MS_TRY(emit(writer, page, sizeof(page), err));
     return end_page(writer, sizeof(page), err);
@@ -132,44 +124,31 @@ static size_t page_bytes_of(const struct node *node, size_t count)
     return BOLT_PAGE_HEADER_BYTES + count * BOLT_ELEMENT_BYTES + data_bytes_of(node, count);
 }
 
-static int write_element(const struct bolt_writer *writer, const struct element *element,
-                         uint32_t position, struct ms_err *err)
-{
-    uint8_t encoded[BOLT_ELEMENT_BYTES];
-
-    if (element->child == 0) {
-        ms_le_put_u32(encoded + BOLT_LEAF_FLAGS_AT, writer->leaf_flags);
-        ms_le_put_u32(encoded + BOLT_LEAF_POSITION_AT, position);
-        ms_le_put_u32(encoded + BOLT_LEAF_KEY_BYTES_AT, element->key_bytes);
-        ms_le_put_u32(encoded + BOLT_LEAF_VALUE_BYTES_AT, element->value_bytes);
-    } else {
-        ms_le_put_u32(encoded + BOLT_BRANCH_POSITION_AT, position);
-        ms_le_put_u32(encoded + BOLT_BRANCH_KEY_BYTES_AT, element->key_bytes);
-        ms_le_put_u64(encoded + BOLT_BRANCH_CHILD_AT, element->child);
-    }
-    return emit(writer, encoded, sizeof(encoded), err);
-}
-
 /* Writes the node's first `count` elements as the next page. */
 static int write_page(struct bolt_writer *writer, const struct node *node, size_t count,
                       struct ms_err *err)
 {
     const size_t len_bytes = page_bytes_of(node, count);
-    uint8_t header[BOLT_PAGE_HEADER_BYTES];
+    const bool is_leaf = node == writer->levels;
+    struct bolt_page header = {.number = writer->next_page,
+                               .flags = is_leaf ? BOLT_PAGE_LEAF : BOLT_PAGE_BRANCH,
+                               .count = (uint16_t)count,
+                               .overflow = (uint32_t)((len_bytes - 1) / BOLT_PAGE_BYTES)};
+    uint8_t encoded[BOLT_PAGE_HEADER_BYTES]; /* An element has the same size. */
+    struct ms_wire wire = ms_wire_writer(encoded, sizeof(encoded));
     size_t at = 0;
 
-    ms_le_put_u64(header + BOLT_PAGE_ID_AT, writer->next_page);
-    ms_le_put_u16(header + BOLT_PAGE_FLAGS_AT,
-                  node == writer->levels ? BOLT_PAGE_LEAF : BOLT_PAGE_BRANCH);
-    ms_le_put_u16(header + BOLT_PAGE_COUNT_AT, (uint16_t)count);
-    ms_le_put_u32(header + BOLT_PAGE_OVERFLOW_AT, (uint32_t)((len_bytes - 1) / BOLT_PAGE_BYTES));
-    MS_TRY(emit(writer, header, sizeof(header), err));
+    bolt_wire_page(&wire, &header);
+    MS_TRY(emit(writer, encoded, wire.used_bytes, err));
     for (size_t i = 0; i < count; i++) {
-        const struct element *element = &node->elements[i];
+        struct bolt_element element = node->elements[i];
 
-        MS_TRY(
-            write_element(writer, element, (uint32_t)((count - i) * BOLT_ELEMENT_BYTES + at), err));
-        at += (size_t)element->key_bytes + element->value_bytes;
+        element.flags = writer->leaf_flags;
+        element.position = (uint32_t)((count - i) * BOLT_ELEMENT_BYTES + at);
+        wire = ms_wire_writer(encoded, sizeof(encoded));
+        bolt_wire_element(&wire, is_leaf, &element);
+        MS_TRY(emit(writer, encoded, wire.used_bytes, err));
+        at += (size_t)element.key_bytes + element.value_bytes;
     }
     MS_TRY(emit(writer, node->data, at, err));
     return end_page(writer, len_bytes, err);
@@ -177,8 +156,8 @@ static int write_page(struct bolt_writer *writer, const struct node *node, size_
 
 /* ---- trees ---- */
 
-static int append(struct node *node, struct element element, const void *key, const void *value,
-                  struct ms_err *err)
+static int append(struct node *node, struct bolt_element element, const void *key,
+                  const void *value, struct ms_err *err)
 {
     const size_t end = node->data_bytes + element.key_bytes + element.value_bytes;
 
@@ -199,8 +178,8 @@ static int append(struct node *node, struct element element, const void *key, co
 static int move_to_page(struct bolt_writer *writer, struct node *node, size_t count,
                         struct ms_err *err)
 {
-    const struct element link = {.key_bytes = node->elements[0].key_bytes,
-                                 .child = writer->next_page};
+    const struct bolt_element link = {.key_bytes = node->elements[0].key_bytes,
+                                      .child = writer->next_page};
     const size_t moved_bytes = data_bytes_of(node, count);
 
     assert(node + 2 < writer->levels + LEVELS_MAX);
@@ -252,8 +231,8 @@ static bool follows_last_key(const struct node *leaf, const void *key, size_t ke
 int bolt_writer_put(struct bolt_writer *writer, const void *key, size_t key_bytes,
                     const void *value, size_t value_bytes, struct ms_err *err)
 {
-    const struct element element = {.key_bytes = (uint32_t)key_bytes,
-                                    .value_bytes = (uint32_t)value_bytes};
+    const struct bolt_element element = {.key_bytes = (uint32_t)key_bytes,
+                                         .value_bytes = (uint32_t)value_bytes};
     const size_t added_bytes = BOLT_ELEMENT_BYTES + key_bytes + value_bytes;
     struct node *leaf = writer->levels;
 
@@ -294,10 +273,11 @@ int bolt_writer_finish(struct bolt_writer *writer, struct ms_err *err)
     qsort(writer->buckets, writer->bucket_count, sizeof(*writer->buckets), compare_buckets);
     writer->leaf_flags = BOLT_LEAF_BUCKET;
     for (size_t i = 0; i < writer->bucket_count; i++) {
-        const struct bucket *bucket = &writer->buckets[i];
-        uint8_t header[BOLT_BUCKET_HEADER_BYTES] = {0};
+        struct bucket *bucket = &writer->buckets[i];
+        uint8_t header[BOLT_BUCKET_HEADER_BYTES];
+        struct ms_wire wire = ms_wire_writer(header, sizeof(header));
 
-        ms_le_put_u64(header, bucket->root_page);
+        bolt_wire_bucket(&wire, &bucket->root_page);
         MS_TRY(bolt_writer_put(writer, bucket->name, strlen(bucket->name), header, sizeof(header),
                                err));
     }

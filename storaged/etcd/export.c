@@ -146,11 +146,11 @@ static int end_leases(struct exporter *exporter, struct ms_err *err)
 
 /* ---- keys ---- */
 
-static void encode_revision(uint64_t revision, uint32_t sub, uint8_t dst[ETCD_REVISION_BYTES])
+static void encode_revision(uint64_t revision, uint64_t sub, uint8_t dst[ETCD_REVISION_BYTES])
 {
-    ms_be_put_u64(dst, revision);
-    dst[ETCD_REVISION_SEPARATOR_AT] = ETCD_REVISION_SEPARATOR;
-    ms_be_put_u64(dst + ETCD_REVISION_SUB_AT, sub);
+    struct ms_wire wire = ms_wire_writer(dst, ETCD_REVISION_BYTES);
+
+    etcd_wire_revision(&wire, &revision, &sub);
 }
 
 static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)

@@ -191,20 +191,20 @@ static int export_attachment(void *ctx, struct ms_bytes name, struct ms_bytes ke
  */
 static int decode_revision(struct etcd_keys *keys, struct ms_bytes name, struct ms_err *err)
 {
-    const bool is_tombstone = name.len_bytes == ETCD_REVISION_BYTES + 1 &&
-                              name.data[ETCD_REVISION_BYTES] == ETCD_TOMBSTONE_MARK;
+    const bool is_tombstone = name.len_bytes > ETCD_REVISION_BYTES;
     const struct engine_rev *last = &keys->last_change;
+    struct ms_wire wire = ms_wire_reader(name.data, name.len_bytes);
+    uint64_t revision;
+    uint64_t sub;
 
-    if ((name.len_bytes == ETCD_REVISION_BYTES || is_tombstone) &&
-        name.data[ETCD_REVISION_SEPARATOR_AT] == ETCD_REVISION_SEPARATOR) {
-        const uint64_t revision = ms_be_get_u64(name.data);
-        const uint64_t sub = ms_be_get_u64(name.data + ETCD_REVISION_SUB_AT);
-
-        if (revision > 0 && revision <= ETCD_NUMBER_MAX && sub < ENGINE_SUB_MAX &&
-            (revision > last->revision || sub > last->sub)) {
-            keys->last_change = (struct engine_rev){revision, (uint32_t)sub, is_tombstone};
-            return MS_OK;
-        }
+    etcd_wire_revision(&wire, &revision, &sub);
+    if (is_tombstone) {
+        ms_wire_constant(&wire, ETCD_TOMBSTONE_MARK, 1);
+    }
+    if (ms_wire_is_complete(&wire) && revision > 0 && revision <= ETCD_NUMBER_MAX &&
+        sub < ENGINE_SUB_MAX && (revision > last->revision || sub > last->sub)) {
+        keys->last_change = (struct engine_rev){revision, (uint32_t)sub, is_tombstone};
+        return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "the change after revision %" PRIu64 " has an invalid revision",

@@ -20,12 +20,12 @@
 #include <unistd.h>
 
 #include "common/base/array.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/os/file.h"
 #include "storaged/etcd/bolt_reader.h"
 
 #define FRAME_HEADER_BYTES 8
-#define FRAME_LENGTH_BITS  56
+#define FRAME_LENGTH_BYTES 7
 #define SECTOR_BYTES       512
 #define CRC32C_POLYNOMIAL  UINT32_C(0x82f63b78)
 
@@ -342,6 +342,8 @@ static int read_frame(struct wal_scan *scan, struct wal_file *file, bool *is_end
     const uint64_t start = file->offset + FRAME_HEADER_BYTES;
     const bool may_be_torn = file->is_last && !scan->was_closed;
     uint8_t header[FRAME_HEADER_BYTES] = {0};
+    struct ms_wire wire = ms_wire_reader(header, sizeof(header));
+    uint8_t padding;
     uint64_t len_bytes;
     uint64_t padded_bytes;
     ssize_t got = ms_file_read_at(file->fd, header, sizeof(header), (off_t)file->offset);
@@ -349,8 +351,9 @@ static int read_frame(struct wal_scan *scan, struct wal_file *file, bool *is_end
     if (got < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot read %s", file->path);
     }
-    len_bytes = ms_le_get_u64(header) & ((UINT64_C(1) << FRAME_LENGTH_BITS) - 1);
-    padded_bytes = len_bytes + ((header[7] & 0x80) != 0 ? header[7] & 7 : 0);
+    len_bytes = ms_wire_le(&wire, 0, FRAME_LENGTH_BYTES);
+    MS_WIRE_U8(&wire, &padding);
+    padded_bytes = len_bytes + ((padding & 0x80) != 0 ? padding & 7 : 0);
     *is_end = true;
     if (len_bytes == 0) {
         return MS_OK;

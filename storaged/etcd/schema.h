@@ -1,8 +1,8 @@
 /*
  * The buckets and records that etcd 3.4 to 3.7 store in a bbolt file (bolt_format.h).
  *
- * Integers outside of protobuf messages have 8 bytes and are big-endian. A revision is encoded as
- * its main revision, the character '_' and its sub-revision. The buckets, in byte order, are:
+ * Integers outside of protobuf messages have 8 bytes and are big-endian. The buckets, in byte
+ * order, are:
  *
  *   Bucket           Key                        Value
  *   alarm            AlarmMember message        empty
@@ -34,6 +34,8 @@
 #ifndef METASTORE_STORAGED_ETCD_SCHEMA_H
 #define METASTORE_STORAGED_ETCD_SCHEMA_H
 
+#include "common/base/wire.h"
+
 #define ETCD_SNAPSHOT_SHA256_BYTES 32
 #define ETCD_SNAPSHOT_ALIGN_BYTES  512
 
@@ -58,12 +60,18 @@
 #define ETCD_META_STORAGE_VERSION   "storageVersion"
 #define ETCD_META_TERM              "term"
 
-/* The encoding of a revision. A tombstone's key has ETCD_TOMBSTONE_MARK as an additional byte. */
-#define ETCD_REVISION_BYTES        17
-#define ETCD_REVISION_SEPARATOR    '_'
-#define ETCD_REVISION_SEPARATOR_AT 8
-#define ETCD_REVISION_SUB_AT       9
-#define ETCD_TOMBSTONE_MARK        't'
+/* The size of a revision. A tombstone's key has ETCD_TOMBSTONE_MARK as an additional byte. */
+#define ETCD_REVISION_BYTES 17
+#define ETCD_TOMBSTONE_MARK 't'
+
+/* A revision and its sub-revision. */
+static MS_WIRE_INLINE void etcd_wire_revision(struct ms_wire *wire, uint64_t *revision,
+                                              uint64_t *sub)
+{
+    MS_WIRE_BE64(wire, revision);
+    ms_wire_constant(wire, '_', 1);
+    MS_WIRE_BE64(wire, sub);
+}
 
 /* Field numbers of mvccpb.KeyValue. */
 enum etcd_kv_field {

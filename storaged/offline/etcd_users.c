@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "common/base/be.h"
+#include "common/base/wire.h"
 #include "common/os/file.h"
 #include "storaged/etcd/read_auth.h"
 #include "storaged/etcd/schema.h"
@@ -21,9 +21,11 @@ static bool write_rows(int fd, struct ms_auth_rows rows, off_t *offset)
 {
     for (size_t i = 0; i < rows.count; i++) {
         const struct ms_auth_row *row = rows.items[i];
-        uint8_t prefix[PREFIX_BYTES] = {0};
+        uint8_t prefix[PREFIX_BYTES];
+        struct ms_wire wire = ms_wire_writer(prefix, sizeof(prefix));
 
-        ms_be_put_u32(prefix + 1, (uint32_t)row->encoded_bytes);
+        ms_wire_constant(&wire, 0, 1);
+        (void)ms_wire_be(&wire, row->encoded_bytes, 4);
         if (!ms_file_write_at(fd, prefix, sizeof(prefix), *offset) ||
             !ms_file_write_at(fd, row->encoded, row->encoded_bytes, *offset + PREFIX_BYTES)) {
             return false;

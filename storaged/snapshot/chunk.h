@@ -1,6 +1,6 @@
 /*
- * Encoding and validation of the header that precedes each chunk of a snapshot. format.h documents
- * the layout.
+ * A chunk of a snapshot is a header, followed by the stored bytes. Those are either the payload of
+ * up to SNAPSHOT_CHUNK_BYTES itself, or one zstd frame if that is smaller.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_CHUNK_H
 #define METASTORE_STORAGED_SNAPSHOT_CHUNK_H
@@ -11,49 +11,30 @@
 
 #include <xxhash.h>
 
-#include "common/base/le.h"
 #include "storaged/snapshot/format.h"
 
-/*
- * Returns the number of stored bytes that follow the chunk header, or 0 if the length field is
- * invalid.
- */
-static inline size_t snapshot_chunk_length(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
-{
-    uint32_t length = ms_le_get_u32(header) & ~SNAPSHOT_COMPRESSED_BIT;
+struct snapshot_chunk {
+    uint32_t stored_bytes;
+    bool is_compressed;
+    uint32_t number; /* starts at 0 */
+    uint64_t checksum;
+};
 
-    return length <= SNAPSHOT_CHUNK_BYTES ? length : 0;
+/* The header of a chunk. */
+static inline void snapshot_wire_chunk(struct ms_wire *wire, struct snapshot_chunk *chunk)
+{
+    snapshot_wire_flagged(wire, &chunk->stored_bytes, &chunk->is_compressed);
+    MS_WIRE_U32(wire, &chunk->number);
+    MS_WIRE_U64(wire, &chunk->checksum);
+    ms_wire_require(wire, chunk->stored_bytes > 0 && chunk->stored_bytes <= SNAPSHOT_CHUNK_BYTES);
 }
 
-/* Returns true if the chunk's payload is compressed. */
-static inline bool snapshot_chunk_is_compressed(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
+/* Computes the checksum that a chunk with these stored bytes must have. */
+static inline uint64_t snapshot_chunk_checksum(const struct snapshot_chunk *chunk,
+                                               const uint8_t *stored)
 {
-    return (ms_le_get_u32(header) & SNAPSHOT_COMPRESSED_BIT) != 0;
-}
-
-/* Returns the chunk's sequence number. The first chunk has number 0. */
-static inline uint32_t snapshot_chunk_number(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
-{
-    return ms_le_get_u32(header + 4);
-}
-
-/*
- * Computes a chunk's checksum over the bytes as they are stored in the file, that is, after
- * compression.
- */
-static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool compressed,
-                                               const uint8_t *stored, size_t length)
-{
-    return XXH3_64bits_withSeed(stored, length, number + ((uint64_t)compressed << 32));
-}
-
-/* Returns true if the stored bytes match the checksum in the chunk header. */
-static inline bool snapshot_chunk_is_valid(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES],
-                                           const uint8_t *stored, size_t length)
-{
-    return ms_le_get_u64(header + 8) ==
-           snapshot_chunk_checksum(snapshot_chunk_number(header),
-                                   snapshot_chunk_is_compressed(header), stored, length);
+    return XXH3_64bits_withSeed(stored, chunk->stored_bytes,
+                                chunk->number + ((uint64_t)chunk->is_compressed << 32));
 }
 
 /* Fills in the chunk header (length, number and checksum) for the given stored bytes. */
@@ -61,9 +42,12 @@ static inline void snapshot_chunk_encode_header(uint8_t header[SNAPSHOT_CHUNK_HE
                                                 uint32_t number, bool compressed,
                                                 const uint8_t *stored, size_t length)
 {
-    ms_le_put_u32(header, (uint32_t)length | (compressed ? SNAPSHOT_COMPRESSED_BIT : 0));
-    ms_le_put_u32(header + 4, number);
-    ms_le_put_u64(header + 8, snapshot_chunk_checksum(number, compressed, stored, length));
+    struct snapshot_chunk chunk = {
+        .stored_bytes = (uint32_t)length, .is_compressed = compressed, .number = number};
+    struct ms_wire wire = ms_wire_writer(header, SNAPSHOT_CHUNK_HEADER_BYTES);
+
+    chunk.checksum = snapshot_chunk_checksum(&chunk, stored);
+    snapshot_wire_chunk(&wire, &chunk);
 }
 
 #endif

@@ -4,12 +4,11 @@
 #include "storaged/snapshot/log_suffix.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/array.h"
 #include "common/base/clock.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/kv/command_version.h"
 
 #define NAME_BYTES   9
@@ -17,6 +16,14 @@
 
 /* Maximum entry data fetched by one log read. */
 #define READ_BYTES (UINT64_C(1) << 20)
+
+struct record {
+    raft_index index;
+    raft_term term;
+    /* 0 if the entry is known to be committed. Release 0.2.0 needs the backup's time otherwise. */
+    uint64_t created_ms;
+    struct ms_bytes data;
+};
 
 struct suffix_writer {
     const struct engine_sink *sink;
@@ -48,12 +55,13 @@ static uint32_t version_set_by(const struct log_entry *entry)
 }
 
 /* The index is big-endian so that sorting records by name yields log order. */
-static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
+static void wire_record(struct ms_wire *name, struct ms_wire *value, struct record *record)
 {
-    name[0] = ENGINE_RECORD_LOG_SUFFIX;
-    for (size_t i = 1; i < NAME_BYTES; i++) {
-        name[i] = (uint8_t)(index >> (8 * (NAME_BYTES - 1 - i)));
-    }
+    (void)ms_wire_le(name, ENGINE_RECORD_LOG_SUFFIX, 1);
+    MS_WIRE_BE64(name, &record->index);
+    MS_WIRE_U64(value, &record->term);
+    MS_WIRE_U64(value, &record->created_ms);
+    ms_wire_rest(value, &record->data.data, &record->data.len_bytes);
 }
 
 static int reserve_value(struct suffix_writer *suffix_writer, size_t bytes)
@@ -69,8 +77,14 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
 {
     struct suffix_writer *suffix_writer = ctx;
     const struct engine_sink *sink = suffix_writer->sink;
-    size_t data_bytes = entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0;
+    struct record record = {
+        .index = entry->index,
+        .term = entry->term,
+        .created_ms = entry->index <= suffix_writer->committed ? 0 : suffix_writer->created_ms,
+        .data = {entry->data, entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0}};
     uint8_t name[NAME_BYTES];
+    struct ms_wire name_wire = ms_wire_writer(name, sizeof(name));
+    struct ms_wire value_wire;
 
     if (version_set_by(entry) > suffix_writer->cluster_version) {
         suffix_writer->status =
@@ -78,20 +92,15 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
                        "the cluster version was raised during the backup; try again");
         return false;
     }
-    suffix_writer->status = reserve_value(suffix_writer, HEADER_BYTES + data_bytes);
+    suffix_writer->status = reserve_value(suffix_writer, HEADER_BYTES + record.data.len_bytes);
     if (suffix_writer->status != MS_OK) {
         return false;
     }
-    encode_name(entry->index, name);
-    ms_le_put_u64(suffix_writer->value, entry->term);
-    ms_le_put_u64(suffix_writer->value + 8,
-                  entry->index <= suffix_writer->committed ? 0 : suffix_writer->created_ms);
-    if (data_bytes > 0) {
-        memcpy(suffix_writer->value + HEADER_BYTES, entry->data, data_bytes);
-    }
+    value_wire = ms_wire_writer(suffix_writer->value, suffix_writer->capacity);
+    wire_record(&name_wire, &value_wire, &record);
     suffix_writer->next = entry->index + 1;
     suffix_writer->status = sink->record(sink->ctx, name, sizeof(name), suffix_writer->value,
-                                         HEADER_BYTES + data_bytes, suffix_writer->err);
+                                         value_wire.used_bytes, suffix_writer->err);
     return suffix_writer->status == MS_OK;
 }
 
@@ -248,21 +257,21 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
                                size_t value_bytes, struct snapshot_log_suffix_entry *out,
                                struct ms_err *err)
 {
-    raft_index index = 0;
+    struct ms_wire name_wire = ms_wire_reader(name, name_bytes);
+    struct ms_wire value_wire = ms_wire_reader(value, value_bytes);
+    struct record record;
 
-    if (name_bytes != NAME_BYTES || value_bytes < HEADER_BYTES ||
-        value_bytes - HEADER_BYTES > UINT32_MAX) {
+    wire_record(&name_wire, &value_wire, &record);
+    if (!ms_wire_is_complete(&name_wire) || value_wire.has_failed ||
+        record.data.len_bytes > UINT32_MAX) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a log entry in the backup");
     }
-    for (size_t i = 1; i < NAME_BYTES; i++) {
-        index = index << 8 | name[i];
-    }
-    *out = (struct snapshot_log_suffix_entry){
-        .entry = {.term = ms_le_get_u64(value),
-                  .index = index,
-                  .type = MS_ENTRY_NORMAL,
-                  .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
-                  .data = value + HEADER_BYTES},
-        .is_committed = ms_le_get_u64(value + 8) == 0};
+    *out =
+        (struct snapshot_log_suffix_entry){.entry = {.term = record.term,
+                                                     .index = record.index,
+                                                     .type = MS_ENTRY_NORMAL,
+                                                     .data_bytes = (uint32_t)record.data.len_bytes,
+                                                     .data = record.data.data},
+                                           .is_committed = record.created_ms == 0};
     return MS_OK;
 }

@@ -4,13 +4,7 @@
  * A node without a leader cannot learn whether its last entries are committed, so it leaves them
  * unapplied. The old leader may nevertheless have committed them and acknowledged them to clients.
  * A backup of such a node therefore includes these entries. They are stored in log order, before
- * all other records:
- *
- *   name   0 1 ENGINE_RECORD_LOG_SUFFIX, 1 8 index, big-endian
- *   value  0 8 term, 8 8 zero if the entry is known to be committed, 16 . data
- *
- * For other entries, the second field holds the time of the backup in Unix milliseconds, which
- * release 0.2.0 needs.
+ * all other records.
  *
  * Membership changes and the first entry of each term are stored without data, because they are
  * meaningless to a restored cluster. A restore does not copy any log suffix record into the engine.

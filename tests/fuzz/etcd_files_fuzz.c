@@ -121,7 +121,7 @@ static void fix_checksum(const uint8_t *data, size_t size, size_t page_offset)
     if (at + BOLT_META_BYTES <= size) {
         ms_le_put_u64(checksum, bolt_meta_checksum(data + at));
         require(ms_file_write_at(input_fd, checksum, sizeof(checksum),
-                                 (off_t)(at + BOLT_META_CHECKSUM_AT)));
+                                 (off_t)(at + BOLT_META_BYTES - sizeof(checksum))));
     }
 }
 

@@ -11,6 +11,20 @@
 #include "storaged/etcd/bolt_format.h"
 #include "storaged/etcd/bolt_writer.h"
 
+/* bbolt's offsets, so that the test does not depend on the description that it checks. */
+#define BOLT_PAGE_ID_AT          0
+#define BOLT_PAGE_FLAGS_AT       8
+#define BOLT_PAGE_COUNT_AT       10
+#define BOLT_PAGE_OVERFLOW_AT    12
+#define BOLT_META_ROOT_AT        16
+#define BOLT_META_FREELIST_AT    32
+#define BOLT_META_PAGES_AT       40
+#define BOLT_META_CHECKSUM_AT    56
+#define BOLT_BRANCH_POSITION_AT  0
+#define BOLT_BRANCH_CHILD_AT     8
+#define BOLT_LEAF_POSITION_AT    4
+#define BOLT_LEAF_VALUE_BYTES_AT 12
+
 /* With the longest keys, a branch page has space for this many children. */
 #define FANOUT 15
 

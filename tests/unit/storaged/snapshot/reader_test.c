@@ -153,14 +153,14 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
     *compressed_chunks = 0;
     MUST(snapshot_decompressor_create(&decompressor, err));
     for (size_t at = 0; at < len_bytes;) {
-        size_t length = snapshot_chunk_length(data + at);
+        size_t length = ms_le_get_u32(data + at) & INT32_MAX;
         const uint8_t *stored = data + at + SNAPSHOT_CHUNK_HEADER_BYTES;
         size_t payload_bytes = length;
 
         capacity += SNAPSHOT_CHUNK_BYTES;
         stream = realloc(stream, capacity);
         cr_assert_not_null(stream);
-        if (snapshot_chunk_is_compressed(data + at)) {
+        if (ms_le_get_u32(data + at) > INT32_MAX) {
             cr_assert_eq(snapshot_decompress(decompressor, stored, length, stream + *stream_bytes,
                                              &payload_bytes),
                          MS_OK);
