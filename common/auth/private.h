@@ -23,7 +23,4 @@ void ms_auth_free_row(struct ms_auth *auth, struct ms_auth_row *row);
 /* Frees the cached permissions of all users. */
 void ms_auth_drop_grants(struct ms_auth *auth);
 
-/* Encodes the header record. */
-void ms_auth_encode_header(const struct ms_auth *auth, uint8_t dst[MS_AUTH_HEADER_BYTES]);
-
 #endif

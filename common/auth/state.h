@@ -27,6 +27,7 @@
 
 #include "common/base/hash_table.h"
 #include "common/base/types.h"
+#include "common/base/wire.h"
 #include "common/kv/auth_change.h"
 
 /* The name of the administrator, and of the role that permits everything. */
@@ -173,5 +174,15 @@ int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes)
 
 /* Loads the output of ms_auth_encode() into an empty state. Returns MS_ECORRUPT or MS_ENOMEM. */
 int ms_auth_decode(struct ms_auth *auth, const uint8_t *data, size_t len_bytes);
+
+/* Encodes the header record. */
+void ms_auth_encode_header(const struct ms_auth *auth, uint8_t dst[MS_AUTH_HEADER_BYTES]);
+
+/* The name of the record with this row ID. */
+static inline void ms_auth_wire_record_name(struct ms_wire *wire, uint32_t *id)
+{
+    ms_wire_constant(wire, MS_AUTH_RECORD_TAG, 1);
+    MS_WIRE_BE32(wire, id);
+}
 
 #endif

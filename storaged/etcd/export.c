@@ -317,16 +317,19 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
                      size_t value_bytes, struct ms_err *err)
 {
     struct exporter *exporter = ctx;
+    struct ms_wire wire = ms_wire_reader(name, name_bytes);
     struct lease lease;
+    uint32_t id;
     int rc;
 
     if (name[0] == ENGINE_RECORD_LEASE) {
-        rc = lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err);
-        return rc == MS_OK ? put_lease(exporter, &lease, err) : rc;
+        MS_TRY(lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err));
+        return put_lease(exporter, &lease, err);
     }
     if (name[0] == ENGINE_RECORD_AUTH) {
-        rc = name_bytes == MS_AUTH_RECORD_NAME_BYTES
-                 ? ms_auth_load_record(&exporter->auth, ms_be_get_u32(name + 1), value, value_bytes)
+        ms_auth_wire_record_name(&wire, &id);
+        rc = ms_wire_is_complete(&wire)
+                 ? ms_auth_load_record(&exporter->auth, id, value, value_bytes)
                  : MS_ECORRUPT;
         return rc == MS_OK ? MS_OK : auth_failed(rc, err);
     }

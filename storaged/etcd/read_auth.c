@@ -9,7 +9,6 @@
 #include "common/auth/password.h"
 #include "common/base/ascii.h"
 #include "common/base/be.h"
-#include "common/base/le.h"
 #include "common/base/queue.h"
 #include "storaged/etcd/schema.h"
 
@@ -247,9 +246,10 @@ int etcd_auth_read(const struct bolt_reader *bolt, const struct etcd_read_events
 static int export_record(const struct engine_sink *sink, uint32_t id, const uint8_t *value,
                          size_t value_bytes, struct ms_err *err)
 {
-    uint8_t name[MS_AUTH_RECORD_NAME_BYTES] = {ENGINE_RECORD_AUTH};
+    uint8_t name[MS_AUTH_RECORD_NAME_BYTES];
+    struct ms_wire wire = ms_wire_writer(name, sizeof(name));
 
-    ms_be_put_u32(name + 1, id);
+    ms_auth_wire_record_name(&wire, &id);
     return sink->record(sink->ctx, name, sizeof(name), value, value_bytes, err);
 }
 
@@ -257,14 +257,16 @@ int etcd_auth_export(const struct etcd_auth *auth, raft_index index, const struc
                      struct ms_err *err)
 {
     const struct ms_auth *state = &auth->state;
+    const struct ms_auth exported = {.index = index,
+                                     .revision =
+                                         auth->revision != 0 ? auth->revision : state->revision,
+                                     .next_id = state->next_id};
     uint8_t header[MS_AUTH_HEADER_BYTES];
 
     if (state->count == 0 && auth->revision <= state->revision) {
         return MS_OK;
     }
-    ms_le_put_u64(header, index);
-    ms_le_put_u64(header + 8, auth->revision != 0 ? auth->revision : state->revision);
-    ms_le_put_u64(header + 16, state->next_id);
+    ms_auth_encode_header(&exported, header);
     MS_TRY(export_record(sink, MS_AUTH_HEADER_ID, header, sizeof(header), err));
     for (uint32_t id = MS_AUTH_HEADER_ID + 1; id < state->next_id; id++) {
         const struct ms_id_node *node = ms_hash_table_find_id(&state->by_id, id);

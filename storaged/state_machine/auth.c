@@ -16,12 +16,6 @@ static int load_failed(int rc, struct ms_err *err)
     return ms_err_set(err, rc, 0, "cannot load the users and roles: %s", ms_status_text(rc));
 }
 
-static void wire_name(struct ms_wire *wire, uint32_t *id)
-{
-    ms_wire_constant(wire, ENGINE_RECORD_AUTH, 1);
-    MS_WIRE_BE32(wire, id);
-}
-
 static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                        size_t value_bytes, struct ms_err *err)
 {
@@ -29,7 +23,7 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     uint32_t id;
     int rc;
 
-    wire_name(&wire, &id);
+    ms_auth_wire_record_name(&wire, &id);
     rc =
         ms_wire_is_complete(&wire) ? ms_auth_load_record(ctx, id, value, value_bytes) : MS_ECORRUPT;
     return rc == MS_OK ? MS_OK : load_failed(rc, err);
@@ -57,7 +51,7 @@ static int put_record(void *ctx, uint32_t id, const uint8_t *value, size_t value
     uint8_t name[MS_AUTH_RECORD_NAME_BYTES];
     struct ms_wire wire = ms_wire_writer(name, sizeof(name));
 
-    wire_name(&wire, &id);
+    ms_auth_wire_record_name(&wire, &id);
     return engine_record_put(step->apply->engine, name, sizeof(name), value, value_bytes,
                              step->err);
 }
@@ -68,7 +62,7 @@ static int remove_record(void *ctx, uint32_t id)
     uint8_t name[MS_AUTH_RECORD_NAME_BYTES];
     struct ms_wire wire = ms_wire_writer(name, sizeof(name));
 
-    wire_name(&wire, &id);
+    ms_auth_wire_record_name(&wire, &id);
     return engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
 }
 
