@@ -8,6 +8,7 @@
 #include "supervisor/ctl/events.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
+#include "supervisor/ctl/offline/commands.h"
 #include "supervisor/ctl/usage.h"
 
 #define ANY                ARGUMENTS_MAX

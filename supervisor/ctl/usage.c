@@ -9,8 +9,8 @@
 #include "common/base/decimal.h"
 #include "common/os/file.h"
 #include "common/read/usage.h"
-#include "supervisor/ctl/admin/restore_point.h"
 #include "supervisor/ctl/keys/quote.h"
+#include "supervisor/ctl/offline/restore_point.h"
 
 #define ROWS_DEFAULT 10
 

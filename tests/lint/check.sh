@@ -2,6 +2,7 @@
 # Checks the structural rules of the source tree. Usage: check.sh BUILD COMPILER-COMMAND
 #  - A component includes only its own headers and those of common/.
 #  - Within a component, a directory includes only directories in lower layers (see `layers`).
+#  - metastorectl uses only a named part of the supervisor.
 #  - The modules of apid/http/ have no include cycle, and only negotiate.c knows both HTTP versions.
 #  - raftd/core/ includes only itself, common/base/types.h and common/base/err.h, and calls no library
 #    function except mem*(), strlen() and the assertion handler.
@@ -42,7 +43,7 @@ common/status common/ipc
 supervisor/worker supervisor/datadir supervisor/audit supervisor/events supervisor/admin supervisor/fetch
 supervisor/backup supervisor/etcd supervisor/start supervisor/listen supervisor/node
 supervisor/ctl/cli supervisor/ctl/client supervisor/ctl/admin supervisor/ctl/keys supervisor/ctl/auth supervisor/ctl/copy
-supervisor/ctl/backup supervisor/ctl supervisor/main
+supervisor/ctl/offline supervisor/ctl/backup supervisor/ctl supervisor/main
 raftd/core raftd/conf raftd/peer raftd/storage raftd/snapshot raftd/member raftd/api
 raftd/reports raftd/leader raftd/join raftd/node raftd
 storaged/disk storaged/librocksdb storaged/engine storaged/engine/memory storaged/engine/rocks storaged/log storaged/log/wal storaged/log/rocks
@@ -58,6 +59,18 @@ done < <(includes '"' $components | sed -E 's,^supervisor/main\.c,supervisor/mai
     NR == FNR { layer[$1] = NR; next }
     { split($1, of, "/"); split($2, to, "/") }
     of[1] == to[1] && (!($2 in layer) || layer[$2] > layer[$1])' <(echo "$layers") -)
+
+# The part of the supervisor that metastorectl may use. See supervisor/ctl/README.md.
+while read -r file header; do
+    case ${file#supervisor/ctl/}:${header#supervisor/} in
+    *:ctl/* | *:common/* | *:fetch/*) ;;
+    *:admin/address.h | *:admin/connection.h | *:admin/command.h | *:admin/commands.def) ;;
+    cluster.c:admin/execute.h | *:admin/events.h | admin/*:backup/snapshot.h) ;;
+    *:worker/process.h | *:worker/offline.h | *:worker/build_info.h | copy/preflight.c:etcd/translate.h) ;;
+    offline/*:datadir/* | offline/*:etcd/data_files.h | offline/*:backup/* | backup/*:backup/*) ;;
+    *) fail "$file includes $header, which is beyond the boundary of metastorectl" ;;
+    esac
+done < <(includes '"' supervisor/ctl)
 
 # The HTTP server is independent of the store and of the API front ends.
 others=$(grep -rl '"apid/store/' apid/http)
@@ -115,6 +128,8 @@ others=$(grep -rlE '\brocksdb_[a-z]|rocksdb/c\.h' --include='*.c' --include='*.h
 [ -z "$others" ] || fail "RocksDB is used outside storaged/librocksdb/db_*.c and library.*: $others"
 others=$(grep -rlE '"common/status/metrics_(render|layout)\.h"' $components | grep -vE '^(common/status/metrics(_render)?|apid/rest/status_endpoints)\.c$')
 [ -z "$others" ] || fail "only the /metrics endpoint may read the metrics page; use the status page in: $others"
+others=$(grep -rlw f_bavail $components | grep -vx common/os/disk.h)
+[ -z "$others" ] || fail "only ms_disk_measure() may measure disk space: $others"
 others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|loop|peers)\.c$')
 [ -z "$others" ] || fail "a module must name what it uses in its own struct, and not include raftd/node/private.h: $others"
 

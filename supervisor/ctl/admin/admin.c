@@ -20,10 +20,10 @@
 #include "supervisor/admin/connection.h"
 #include "supervisor/backup/snapshot.h"
 #include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/cli/local.h"
 #include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/worker/process.h"
 

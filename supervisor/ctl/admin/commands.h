@@ -1,6 +1,6 @@
 /*
- * Commands that use a running node's admin socket, and commands that work on the files of a stopped
- * node. Each prints its result or an error, and returns the exit status.
+ * Commands that use a running node's admin socket. Each prints its result or an error, and returns
+ * the exit status.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_COMMANDS_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_COMMANDS_H
@@ -29,11 +29,5 @@ int ctl_reset_root(const struct arguments *arguments);
 
 /* Runs `snapshot`: asks the node to take a snapshot and waits for it. */
 int ctl_snapshot(const struct arguments *arguments);
-
-/* Runs `restore`: creates a data directory from a backup or from a surviving member's directory. */
-int ctl_restore(const struct arguments *arguments);
-
-/* Runs `check`: verifies a data directory or a backup file without modifying it. */
-int ctl_check(const struct arguments *arguments);
 
 #endif

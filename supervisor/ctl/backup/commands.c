@@ -17,8 +17,8 @@
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/job.h"
-#include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/cli/local.h"
+#include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/download.h"
 

@@ -14,10 +14,10 @@
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/series.h"
-#include "supervisor/ctl/admin/private.h"
-#include "supervisor/ctl/admin/restore_history.h"
 #include "supervisor/ctl/backup/commands.h"
+#include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/offline/restore_history.h"
 
 /* A range of one series in which every second and every revision can be restored. */
 struct window {

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/base64.h"
 #include "common/v3/proto.h"
 
@@ -171,9 +172,7 @@ int message_quote(struct ms_bytes server_text, int status, struct ms_err *err)
     static const char sender[] = "etcdserver: ";
     char text[QUOTE_BYTES_MAX + 1] = "";
 
-    for (size_t i = 0; i < MIN(server_text.len_bytes, QUOTE_BYTES_MAX); i++) {
-        text[i] = (char)(isprint(server_text.data[i]) ? server_text.data[i] : ' ');
-    }
+    (void)ms_ascii_copy(text, sizeof(text), server_text, ' ');
     return ms_err_set(err, status, 0, "%s",
                       strncmp(text, sender, strlen(sender)) == 0 ? text + strlen(sender) : text);
 }

@@ -10,8 +10,8 @@
  *
  * A salvage first combines what is readable in all data directories into one source.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_SOURCE_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_SOURCE_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_target.h"
+#include "supervisor/ctl/offline/restore_target.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,7 +12,7 @@
 #include "common/node/identity_file.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
-#include "supervisor/ctl/admin/file_owner.h"
+#include "supervisor/ctl/offline/file_owner.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/file_owner.h"
+#include "supervisor/ctl/offline/file_owner.h"
 
 #include <errno.h>
 #include <fcntl.h>

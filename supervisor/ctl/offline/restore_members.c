@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_members.h"
+#include "supervisor/ctl/offline/restore_members.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -17,12 +17,12 @@
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
 #include "common/os/file.h"
-#include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/private.h"
-#include "supervisor/ctl/admin/restore_config.h"
-#include "supervisor/ctl/admin/restore_members.h"
-#include "supervisor/ctl/admin/restore_point.h"
-#include "supervisor/ctl/admin/restore_target.h"
+#include "supervisor/ctl/cli/result.h"
+#include "supervisor/ctl/offline/commands.h"
+#include "supervisor/ctl/offline/restore_config.h"
+#include "supervisor/ctl/offline/restore_members.h"
+#include "supervisor/ctl/offline/restore_point.h"
+#include "supervisor/ctl/offline/restore_target.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60

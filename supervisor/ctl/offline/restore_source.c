@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/offline/restore_source.h"
 
 #include <errno.h>
 #include <fcntl.h>

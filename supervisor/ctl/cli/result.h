@@ -1,8 +1,8 @@
 /*
- * Helpers shared by the admin and offline commands.
+ * Prints the results and errors of the admin, offline and backup commands.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_PRIVATE_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_PRIVATE_H
+#ifndef METASTORE_SUPERVISOR_CTL_CLI_RESULT_H
+#define METASTORE_SUPERVISOR_CTL_CLI_RESULT_H
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_config.h"
+#include "supervisor/ctl/offline/restore_config.h"
 
 #include <stdio.h>
 #include <string.h>

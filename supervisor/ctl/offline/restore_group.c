@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_group.h"
+#include "supervisor/ctl/offline/restore_group.h"
 
 #include <endian.h>
 #include <inttypes.h>
@@ -7,8 +7,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "supervisor/ctl/admin/restore_history.h"
 #include "supervisor/ctl/client/connection.h"
+#include "supervisor/ctl/offline/restore_history.h"
 
 #define CONNECT_TIMEOUT_MS 5000
 

@@ -5,11 +5,11 @@
  * identifies the files of the members that have already started. The lower half is a hash of the
  * restored position in the log, so it does not depend on the files that were replayed.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_GROUP_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_GROUP_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_GROUP_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_GROUP_H
 
 #include "supervisor/backup/series.h"
-#include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/offline/restore_source.h"
 
 /* The new cluster, which has several members. The pointers are borrowed. */
 struct restore_group {

@@ -1,12 +1,10 @@
-/*
- * Helpers for the commands in this directory: error reporting and JSON output.
- */
+#include "supervisor/ctl/cli/result.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/exit_codes.h"
-#include "supervisor/ctl/admin/private.h"
 
 int ctl_failure(const struct ms_err *err)
 {

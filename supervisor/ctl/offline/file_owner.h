@@ -2,8 +2,8 @@
  * Changes the owner of a restored data directory. This is needed when root restores the data of a
  * node that runs as another user.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_FILE_OWNER_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_FILE_OWNER_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_FILE_OWNER_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_FILE_OWNER_H
 
 #include <stddef.h>
 #include <sys/stat.h>

@@ -5,11 +5,11 @@
  * series of other clusters, even with the same ID, and of an older copy that was started again. A
  * restore never guesses between histories.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_HISTORY_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_HISTORY_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_HISTORY_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_HISTORY_H
 
 #include "supervisor/backup/series.h"
-#include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/offline/restore_source.h"
 
 #define RESTORE_HISTORY_HINT "\"metastorectl backup list\" shows what can be restored"
 

@@ -2,8 +2,8 @@
  * Turns the options of `metastorectl restore` into the configuration and the membership of the new
  * node. The command takes the node's own options (--id and --cluster), or those of etcdutl.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_CONFIG_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_CONFIG_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_CONFIG_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_CONFIG_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_history.h"
+#include "supervisor/ctl/offline/restore_history.h"
 
 #include <errno.h>
 #include <inttypes.h>

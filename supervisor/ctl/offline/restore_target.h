@@ -5,8 +5,8 @@
  * which keeps a node from starting, and its last step deletes that file. If the restore is
  * interrupted in between, the next restore discards its files and starts again.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_TARGET_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_TARGET_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_TARGET_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_TARGET_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -5,10 +5,10 @@
  * archive segments (storaged/offline/replay.h). All members archive the same log, so one member's
  * files take the place of another's that are missing or unreadable.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_POINT_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_POINT_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_POINT_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_POINT_H
 
-#include "supervisor/ctl/admin/restore_group.h"
+#include "supervisor/ctl/offline/restore_group.h"
 
 /* How a source was computed. `base` is "" if the source is not a --backup-dir. */
 struct restore_point {

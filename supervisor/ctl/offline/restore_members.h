@@ -5,14 +5,14 @@
  * members are restored with an incomplete list, they could form several clusters, each of which
  * accepts writes.
  */
-#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_MEMBERS_H
-#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_MEMBERS_H
+#ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_MEMBERS_H
+#define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_MEMBERS_H
 
 #include <stddef.h>
 
 #include "common/base/err.h"
-#include "supervisor/ctl/admin/restore_source.h"
 #include "supervisor/ctl/cli/arguments.h"
+#include "supervisor/ctl/offline/restore_source.h"
 
 /*
  * Compares the `count` members of the new cluster with the members in the etcd data of `source`.

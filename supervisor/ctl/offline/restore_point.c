@@ -1,4 +1,4 @@
-#include "supervisor/ctl/admin/restore_point.h"
+#include "supervisor/ctl/offline/restore_point.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,7 +9,7 @@
 
 #include "common/os/file.h"
 #include "supervisor/admin/events.h"
-#include "supervisor/ctl/admin/restore_history.h"
+#include "supervisor/ctl/offline/restore_history.h"
 
 /* Tolerated difference between the clocks of two members. */
 #define CLOCK_SLACK_S 60
