@@ -6,15 +6,7 @@
  * added to the replicated auth state, so every member can verify the token, even after the node has
  * stopped.
  *
- * A token is the URL-safe base64 encoding, without padding, of these little-endian fields:
- *
- *   offset size
- *        0    1  format, 1
- *        1    8  cluster ID
- *        9    4  ID of the public key's row in the auth state
- *       13    4  ID of the user's row in the auth state
- *       17    8  first expiry, in milliseconds since the Unix epoch; use extends it
- *       25   64  signature of the preceding bytes
+ * A token is the URL-safe base64 encoding, without padding, of the claims and their signature.
  */
 #ifndef METASTORE_APID_AUTH_TOKEN_H
 #define METASTORE_APID_AUTH_TOKEN_H
@@ -32,9 +24,9 @@
 
 struct token_claims {
     uint64_t cluster_id;
-    uint32_t key_id;
-    uint32_t user;
-    uint64_t expires_ms;
+    uint32_t key_id;     /* ID of the public key's row in the auth state */
+    uint32_t user;       /* ID of the user's row in the auth state */
+    uint64_t expires_ms; /* Unix time of the first expiry; use extends it */
     uint64_t id; /* the start of the signature, which is as good as random; set by token_parse() */
 };
 

@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 
-#include "common/base/be.h"
+#include "common/base/wire.h"
 
 void http_refresh_poll(h2o_socket_t *socket)
 {
@@ -46,6 +46,7 @@ bool http_connection_process(const struct http_connection *connection, struct uc
 struct http_address http_connection_address(const struct http_connection *connection)
 {
     struct http_address address = {{0}};
+    struct ms_wire wire = ms_wire_writer(address.bytes, sizeof(address.bytes));
     union {
         struct sockaddr_storage storage;
         struct sockaddr any;
@@ -59,16 +60,18 @@ struct http_address http_connection_address(const struct http_connection *connec
          * Build an address from the user ID. It starts with 0xff, the IPv6 multicast prefix, so
          * that it cannot equal the address of a TCP client.
          */
-        address.bytes[0] = 0xff;
-        ms_be_put_u32(address.bytes + 4, process.uid);
+        ms_wire_constant(&wire, 0xff, 1);
+        ms_wire_padding(&wire, 3);
+        MS_WIRE_BE32(&wire, &process.uid);
         return address;
     }
     peer.any.sa_family = AF_UNSPEC;
     (void)h2o_socket_getpeername(connection->socket, &peer.any); /* libh2o caches it. */
     if (peer.any.sa_family == AF_INET) {
         /* Store the address as an IPv4-mapped IPv6 address (RFC 4291 2.5.5.2). */
-        memset(address.bytes + 10, 0xff, 2);
-        memcpy(address.bytes + 12, &peer.v4.sin_addr, 4);
+        ms_wire_padding(&wire, 10);
+        ms_wire_constant(&wire, 0xffff, 2);
+        ms_wire_array(&wire, &peer.v4.sin_addr, sizeof(peer.v4.sin_addr));
     } else if (peer.any.sa_family == AF_INET6) {
         memcpy(address.bytes, &peer.v6.sin6_addr,
                IN6_IS_ADDR_V4MAPPED(&peer.v6.sin6_addr) ? 16 : 8);

@@ -5,7 +5,7 @@
 
 #include "common/auth/private.h"
 #include "common/base/array.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 
 /* Size of the ID and the length that precede each record in the output of ms_auth_encode(). */
 #define FRAME_BYTES 8
@@ -195,27 +195,54 @@ void ms_auth_drop_grants(struct ms_auth *auth)
 
 /* ---- loading and copying ---- */
 
+struct header {
+    raft_index index;
+    uint64_t revision;
+    uint64_t next_id;
+};
+
+static MS_WIRE_INLINE void wire_header(struct ms_wire *wire, struct header *header)
+{
+    MS_WIRE_U64(wire, &header->index);
+    MS_WIRE_U64(wire, &header->revision);
+    MS_WIRE_U64(wire, &header->next_id);
+}
+
 void ms_auth_encode_header(const struct ms_auth *auth, uint8_t dst[MS_AUTH_HEADER_BYTES])
 {
-    ms_le_put_u64(dst, auth->index);
-    ms_le_put_u64(dst + 8, auth->revision);
-    ms_le_put_u64(dst + 16, auth->next_id);
+    struct ms_wire wire = ms_wire_writer(dst, MS_AUTH_HEADER_BYTES);
+
+    wire_header(&wire, &(struct header){auth->index, auth->revision, auth->next_id});
+}
+
+/* Returns zeros if the record has the wrong size. */
+static MS_WIRE_INLINE struct header decode_header(const uint8_t *value, size_t value_bytes)
+{
+    struct ms_wire wire = ms_wire_reader(value, value_bytes);
+    struct header header = {0};
+
+    if (value_bytes == MS_AUTH_HEADER_BYTES) {
+        wire_header(&wire, &header);
+    }
+    return header;
 }
 
 raft_index ms_auth_header_index(const uint8_t *value, size_t value_bytes)
 {
-    return value_bytes == MS_AUTH_HEADER_BYTES ? ms_le_get_u64(value) : 0;
+    return decode_header(value, value_bytes).index;
 }
 
 static int load_header(struct ms_auth *auth, const uint8_t *value, size_t value_bytes)
 {
-    if (auth->index != 0 || ms_auth_header_index(value, value_bytes) == 0 ||
-        ms_le_get_u64(value + 16) == 0 || ms_le_get_u64(value + 16) > MS_USER_SYSTEM) {
+    const struct header header = decode_header(value, value_bytes);
+
+    if (auth->index != 0 || header.index == 0 || header.next_id == 0 ||
+        header.next_id > MS_USER_SYSTEM) {
         return MS_ECORRUPT;
     }
-    auth->index = ms_auth_header_index(value, value_bytes);
-    auth->revision = ms_le_get_u64(value + 8);
-    auth->next_id = (uint32_t)ms_le_get_u64(value + 16);
+    auth->index = header.index;
+    auth->revision = header.revision;
+    auth->next_id = (uint32_t)header.next_id;
     return MS_OK;
 }
 
@@ -260,47 +287,53 @@ int ms_auth_load_finish(struct ms_auth *auth)
     return MS_OK;
 }
 
-static uint8_t *encode_record(uint8_t *dst, uint64_t id, const uint8_t *value, size_t value_bytes)
+struct record {
+    uint64_t id;
+    const uint8_t *value;
+    size_t value_bytes;
+};
+
+static void wire_record(struct ms_wire *wire, struct record *record)
 {
-    ms_le_put_u32(dst, (uint32_t)id);
-    ms_le_put_u32(dst + 4, (uint32_t)value_bytes);
-    return mempcpy(dst + FRAME_BYTES, value, value_bytes);
+    MS_WIRE_U32(wire, &record->id);
+    MS_WIRE_U32(wire, &record->value_bytes);
+    ms_wire_borrow(wire, &record->value, &record->value_bytes);
 }
 
 int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes)
 {
     uint8_t header[MS_AUTH_HEADER_BYTES];
-    uint8_t *data = malloc(FRAME_BYTES + sizeof(header) + auth->size_bytes);
-    uint8_t *at = data;
+    const size_t capacity_bytes = FRAME_BYTES + sizeof(header) + auth->size_bytes;
+    uint8_t *data = malloc(capacity_bytes);
+    struct ms_wire wire = ms_wire_writer(data, capacity_bytes);
 
     _Static_assert(MS_AUTH_ROW_COST_BYTES >= FRAME_BYTES, "size_bytes must cover the frames");
     if (data == NULL) {
         return MS_ENOMEM;
     }
     ms_auth_encode_header(auth, header);
-    at = encode_record(at, MS_AUTH_HEADER_ID, header, sizeof(header));
+    wire_record(&wire, &(struct record){MS_AUTH_HEADER_ID, header, sizeof(header)});
     for (size_t i = 0; i < auth->count; i++) {
         const struct ms_auth_row *row = auth->rows[i];
 
-        at = encode_record(at, row->node.id, row->encoded, row->encoded_bytes);
+        wire_record(&wire, &(struct record){row->node.id, row->encoded, row->encoded_bytes});
     }
     *out = data;
-    *len_bytes = (size_t)(at - data);
+    *len_bytes = wire.used_bytes;
     return MS_OK;
 }
 
 int ms_auth_decode(struct ms_auth *auth, const uint8_t *data, size_t len_bytes)
 {
-    while (len_bytes > 0) {
-        size_t value_bytes;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct record record = {0};
 
-        if (len_bytes < FRAME_BYTES || ms_le_get_u32(data + 4) > len_bytes - FRAME_BYTES) {
+    while (ms_wire_left_bytes(&wire) > 0) {
+        wire_record(&wire, &record);
+        if (wire.has_failed) {
             return MS_ECORRUPT;
         }
-        value_bytes = ms_le_get_u32(data + 4);
-        MS_TRY(ms_auth_load_record(auth, ms_le_get_u32(data), data + FRAME_BYTES, value_bytes));
-        data += FRAME_BYTES + value_bytes;
-        len_bytes -= FRAME_BYTES + value_bytes;
+        MS_TRY(ms_auth_load_record(auth, (uint32_t)record.id, record.value, record.value_bytes));
     }
     return ms_auth_load_finish(auth);
 }

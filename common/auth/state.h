@@ -16,7 +16,7 @@
  * password change replaces that row, and so invalidates the user's tokens.
  *
  * The state is stored as one record per row, plus a header record. The header has the ID 0 and
- * holds three little-endian numbers of 8 bytes: the log index, the revision and the next ID.
+ * holds the log index, the revision and the next ID.
  */
 #ifndef METASTORE_COMMON_AUTH_STATE_H
 #define METASTORE_COMMON_AUTH_STATE_H
@@ -166,10 +166,7 @@ int ms_auth_load_finish(struct ms_auth *auth);
 /* Returns the log index in a header record, or 0 if the record is invalid. */
 raft_index ms_auth_header_index(const uint8_t *value, size_t value_bytes);
 
-/*
- * Encodes the whole auth state as a sequence of records. Each record is preceded by its ID and its
- * length, both 4-byte little-endian numbers. The caller frees *out. Returns MS_ENOMEM on failure.
- */
+/* Encodes all records of the state. The caller frees *out. Returns MS_ENOMEM on failure. */
 int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes);
 
 /* Loads the output of ms_auth_encode() into an empty state. Returns MS_ECORRUPT or MS_ENOMEM. */

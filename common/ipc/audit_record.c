@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/le.h"
+#include "common/base/wire.h"
 
 #define LENGTH_BYTES       2
 #define FIELD_HEADER_BYTES 9
@@ -62,34 +63,36 @@ size_t ms_audit_text_bytes(const struct ms_audit_record *record, enum ms_audit_f
     return len_bytes < limits[field] ? len_bytes : limits[field];
 }
 
+static MS_WIRE_INLINE void wire_field(struct ms_wire *wire, struct ms_audit_record *record,
+                                      enum ms_audit_field field)
+{
+    size_t text_bytes;
+
+    ms_wire_constant(wire, field, 1);
+    MS_WIRE_U64(wire, &record->values[field].number);
+    text_bytes = ms_audit_text_bytes(record, field);
+    ms_wire_borrow(wire, &record->values[field].text, &text_bytes);
+}
+
 size_t ms_audit_encode(const struct ms_audit_record *record,
                        uint8_t dst[static MS_AUDIT_RECORD_BYTES_MAX])
 {
-    size_t at = LENGTH_BYTES;
+    struct ms_wire wire =
+        ms_wire_writer(dst + LENGTH_BYTES, MS_AUDIT_RECORD_BYTES_MAX - LENGTH_BYTES);
 
     for (enum ms_audit_field field = 0; field < MS_AUDIT_FIELD_COUNT; field++) {
-        const struct ms_audit_value *value = &record->values[field];
-        const size_t text_bytes = ms_audit_text_bytes(record, field);
-
-        if (!value->is_set) {
-            continue;
-        }
-        dst[at] = (uint8_t)field;
-        ms_le_put_u64(dst + at + 1, value->number);
-        at += FIELD_HEADER_BYTES;
-        if (text_bytes > 0) {
-            memcpy(dst + at, value->text, text_bytes);
-            at += text_bytes;
+        if (record->values[field].is_set) {
+            wire_field(&wire, (struct ms_audit_record *)record, field);
         }
     }
-    ms_le_put_u16(dst, (uint16_t)(at - LENGTH_BYTES));
-    return at;
+    ms_le_put_u16(dst, (uint16_t)wire.used_bytes);
+    return LENGTH_BYTES + wire.used_bytes;
 }
 
 int ms_audit_decode(const uint8_t *data, size_t len_bytes, struct ms_audit_record *out,
                     size_t *used_bytes)
 {
-    size_t at = LENGTH_BYTES;
+    struct ms_wire wire;
     size_t end;
 
     if (len_bytes < LENGTH_BYTES) {
@@ -103,16 +106,14 @@ int ms_audit_decode(const uint8_t *data, size_t len_bytes, struct ms_audit_recor
         return MS_EAGAIN;
     }
     *out = (struct ms_audit_record){0};
-    for (enum ms_audit_field field = 0;
-         field < MS_AUDIT_FIELD_COUNT && at + FIELD_HEADER_BYTES <= end; field++) {
-        if (data[at] == field) {
-            out->values[field] = (struct ms_audit_value){.is_set = true,
-                                                         .number = ms_le_get_u64(data + at + 1),
-                                                         .text = data + at + FIELD_HEADER_BYTES};
-            at += FIELD_HEADER_BYTES + ms_audit_text_bytes(out, field);
+    wire = ms_wire_reader(data + LENGTH_BYTES, end - LENGTH_BYTES);
+    for (enum ms_audit_field field = 0; field < MS_AUDIT_FIELD_COUNT; field++) {
+        if (ms_wire_left_bytes(&wire) > 0 && wire.input[wire.used_bytes] == field) {
+            out->values[field].is_set = true;
+            wire_field(&wire, out, field);
         }
     }
-    if (at != end) {
+    if (!ms_wire_is_complete(&wire)) {
         return MS_ECORRUPT;
     }
     *used_bytes = end;

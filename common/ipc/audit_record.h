@@ -5,12 +5,7 @@
  * a compromised apid cannot break the format of the log or add fields of its own.
  *
  * A record is a length of 2 bytes, followed by that many bytes of fields in the order of
- * MS_AUDIT_FIELDS. Absent fields are omitted. Numbers are little-endian. Each field is:
- *
- *   offset size
- *        0    1  enum ms_audit_field
- *        1    8  the number, or the original length of a text
- *        9    .  the text, truncated to the field's limit
+ * MS_AUDIT_FIELDS. Absent fields are omitted.
  */
 #ifndef METASTORE_COMMON_IPC_AUDIT_RECORD_H
 #define METASTORE_COMMON_IPC_AUDIT_RECORD_H

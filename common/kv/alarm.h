@@ -2,16 +2,13 @@
  * Alarms, as in etcd. A client raises an alarm for a member, and the alarm stays active until a
  * client deactivates it. Alarms are part of the replicated state, so all members reject the same
  * commands.
- *
- * In records and results, an alarm is encoded as the member id and the kind, 8 bytes each,
- * little-endian.
  */
 #ifndef METASTORE_COMMON_KV_ALARM_H
 #define METASTORE_COMMON_KV_ALARM_H
 
 #include <stdint.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 
 /* Alarm kinds and actions use the same numbers as etcd's API. */
 enum ms_alarm_kind {
@@ -55,17 +52,29 @@ struct ms_alarm {
 /* The bit for an alarm kind in a bitmask of kinds. */
 #define MS_ALARM_BIT(kind) (UINT32_C(1) << (kind))
 
+/* The format of an alarm in records and results. */
+static inline void ms_alarm_wire(struct ms_wire *wire, struct ms_alarm *alarm)
+{
+    MS_WIRE_U64(wire, &alarm->member);
+    MS_WIRE_U64(wire, &alarm->kind);
+}
+
 /* Encodes an alarm into dst. */
 static inline void ms_alarm_encode(const struct ms_alarm *alarm, uint8_t dst[MS_ALARM_BYTES])
 {
-    ms_le_put_u64(dst, alarm->member);
-    ms_le_put_u64(dst + 8, alarm->kind);
+    struct ms_wire wire = ms_wire_writer(dst, MS_ALARM_BYTES);
+
+    ms_alarm_wire(&wire, (struct ms_alarm *)alarm);
 }
 
 /* Decodes an alarm from src without validating its kind. */
 static inline struct ms_alarm ms_alarm_decode(const uint8_t src[MS_ALARM_BYTES])
 {
-    return (struct ms_alarm){.member = ms_le_get_u64(src), .kind = ms_le_get_u64(src + 8)};
+    struct ms_wire wire = ms_wire_reader(src, MS_ALARM_BYTES);
+    struct ms_alarm alarm = {0};
+
+    ms_alarm_wire(&wire, &alarm);
+    return alarm;
 }
 
 #endif

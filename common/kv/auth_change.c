@@ -1,8 +1,5 @@
 #include "common/kv/auth_change.h"
 
-#include <string.h>
-
-#include "common/base/le.h"
 #include "common/base/utf8.h"
 
 struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change)
@@ -98,46 +95,43 @@ enum ms_result_code ms_auth_change_check(const struct ms_auth_change *change)
 
 /* ---- encoding ---- */
 
+void ms_auth_change_wire(struct ms_wire *wire, struct ms_auth_change *change)
+{
+    MS_WIRE_U8(wire, &change->action);
+    MS_WIRE_U8(wire, &change->access);
+    MS_WIRE_U16(wire, &change->name.len_bytes);
+    MS_WIRE_U16(wire, &change->range_end.len_bytes);
+    MS_WIRE_U16(wire, &change->argument.len_bytes);
+    ms_wire_borrow(wire, &change->name.data, &change->name.len_bytes);
+    ms_wire_borrow(wire, &change->range_end.data, &change->range_end.len_bytes);
+    ms_wire_borrow(wire, &change->argument.data, &change->argument.len_bytes);
+    if (wire->is_reader) {
+        ms_wire_require(wire, ms_auth_change_check(change) == MS_RESULT_OK);
+    }
+}
+
 size_t ms_auth_change_encoded_bytes(const struct ms_auth_change *change)
 {
-    return MS_AUTH_CHANGE_HEADER_BYTES + change->name.len_bytes + change->range_end.len_bytes +
-           change->argument.len_bytes;
+    struct ms_wire wire = ms_wire_sizer();
+
+    ms_auth_change_wire(&wire, (struct ms_auth_change *)change);
+    return wire.used_bytes;
 }
 
 void ms_auth_change_encode(const struct ms_auth_change *change, uint8_t *dst)
 {
-    const struct ms_bytes fields[] = {change->name, change->range_end, change->argument};
-    uint8_t *at = dst + MS_AUTH_CHANGE_HEADER_BYTES;
+    struct ms_wire wire = ms_wire_writer(dst, ms_auth_change_encoded_bytes(change));
 
-    dst[0] = (uint8_t)change->action;
-    dst[1] = (uint8_t)change->access;
-    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
-        ms_le_put_u16(dst + 2 + 2 * i, (uint16_t)fields[i].len_bytes);
-        if (fields[i].len_bytes > 0) {
-            at = mempcpy(at, fields[i].data, fields[i].len_bytes);
-        }
-    }
+    ms_auth_change_wire(&wire, (struct ms_auth_change *)change);
 }
 
 int ms_auth_change_decode(const uint8_t *data, size_t len_bytes, struct ms_auth_change *out)
 {
-    struct ms_auth_change change;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct ms_auth_change change = {0};
 
-    if (len_bytes < MS_AUTH_CHANGE_HEADER_BYTES) {
-        return MS_ECORRUPT;
-    }
-    change = (struct ms_auth_change){.action = (enum ms_auth_action)data[0],
-                                     .access = data[1],
-                                     .name.len_bytes = ms_le_get_u16(data + 2),
-                                     .range_end.len_bytes = ms_le_get_u16(data + 4),
-                                     .argument.len_bytes = ms_le_get_u16(data + 6)};
-    if (ms_auth_change_encoded_bytes(&change) != len_bytes) {
-        return MS_ECORRUPT;
-    }
-    change.name.data = data + MS_AUTH_CHANGE_HEADER_BYTES;
-    change.range_end.data = change.name.data + change.name.len_bytes;
-    change.argument.data = change.range_end.data + change.range_end.len_bytes;
-    if (ms_auth_change_check(&change) != MS_RESULT_OK) {
+    ms_auth_change_wire(&wire, &change);
+    if (!ms_wire_is_complete(&wire)) {
         return MS_ECORRUPT;
     }
     *out = change;

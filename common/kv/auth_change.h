@@ -1,15 +1,7 @@
 /*
  * A change to the users, roles or permissions: the body of MS_COMMAND_AUTH.
  *
- * Changes are stored on disk and sent to peers, so the encoding is explicitly little-endian:
- *
- *   offset size
- *        0    1  action, enum ms_auth_action
- *        1    1  access, enum ms_auth_access, or 0
- *        2    2  length of name
- *        4    2  length of range end
- *        6    2  length of argument
- *        8    .  name, range end, argument
+ * Changes are stored on disk and sent to peers.
  */
 #ifndef METASTORE_COMMON_KV_AUTH_CHANGE_H
 #define METASTORE_COMMON_KV_AUTH_CHANGE_H
@@ -17,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/base/bytes.h"
+#include "common/base/wire.h"
 #include "common/kv/op.h"
 #include "common/kv/result_code.h"
 
@@ -68,6 +60,9 @@ struct ms_auth_change {
  *   MS_RESULT_INVALID_AUTH_CHANGE  any other field is invalid, for example an empty range
  */
 enum ms_result_code ms_auth_change_check(const struct ms_auth_change *change);
+
+/* The format of a change. A reader fails unless the change passes ms_auth_change_check(). */
+void ms_auth_change_wire(struct ms_wire *wire, struct ms_auth_change *change);
 
 /* Returns the number of bytes that ms_auth_change_encode() writes. */
 size_t ms_auth_change_encoded_bytes(const struct ms_auth_change *change);

@@ -9,15 +9,8 @@
  * Such a batch raises the revision to `floor`, compacts the history, and writes its keys, which are
  * sorted, in the next revision.
  *
- * Batches are stored on disk and sent to peers, so the encoding is explicitly little-endian. Fields
- * are listed as "offset size name". A batch has keys or leases, but not both:
- *
- *   header  0 7 floor, 7 1 enum ms_mirror_action, 8 4 number of keys, 12 4 number of leases
- *   mirror  0 8 epoch, 8 8 time, 16 4 part, 20 2 position length, 22 2 auth change length,
- *           24 . position and auth change (common/kv/auth_change.h)
- *   key     0 4 key length, 4 4 value length, 8 8 create revision, 16 8 version, 24 8 lease,
- *           32 8 mod revision, 40 . key and value
- *   lease   0 8 id, 8 8 TTL in seconds, 16 4 hold in seconds, 20 4 enum ms_import_action
+ * Batches are stored on disk and sent to peers. A batch is a header and a mirror section, followed
+ * by either keys or leases.
  *
  * Lease ids are in strictly ascending order. A key with version 0 is a deletion.
  */
@@ -34,7 +27,6 @@
 #include "common/kv/standby.h"
 
 #define MS_IMPORT_HEADER_BYTES 16
-#define MS_IMPORT_MIRROR_BYTES 24 /* excluding the position and the auth change */
 #define MS_IMPORT_KEY_BYTES    40 /* excluding the key and the value */
 #define MS_IMPORT_LEASE_BYTES  24
 

@@ -3,14 +3,7 @@
  * continuous copy of another cluster from `metastorectl mirror`. The actions of MS_COMMAND_IMPORT
  * (common/kv/import.h) change this state.
  *
- * The state is stored on disk and returned to the mirror, so the encoding is explicitly
- * little-endian. Fields are listed as "offset size name":
- *
- *   position  0 8 mirror id, 8 8 source id, 16 8 revision, 24 8 source revision,
- *             32 8 auth fingerprint, 40 4 flags, 44 4 length of the note,
- *             48 8 verified revision, 56 8 source size, 64 8 source index, 72 . note
- *   state     0 4 role, 4 4 staged parts, 8 8 epoch, 16 8 sync time, 24 8 promotion index,
- *             32 8 staged keys, 40 8 staged bytes, 48 . position
+ * The state is stored on disk and returned to the mirror.
  */
 #ifndef METASTORE_COMMON_KV_STANDBY_H
 #define METASTORE_COMMON_KV_STANDBY_H
@@ -20,6 +13,7 @@
 #include <stdint.h>
 
 #include "common/base/types.h"
+#include "common/base/wire.h"
 
 #define MS_STANDBY_NOTE_BYTES_MAX     1024
 #define MS_STANDBY_POSITION_BYTES_MAX (72 + MS_STANDBY_NOTE_BYTES_MAX)
@@ -118,8 +112,11 @@ static inline bool ms_standby_is_demoted_primary(const struct ms_standby_positio
     return (position->flags & (MS_STANDBY_DEMOTED | MS_STANDBY_WAS_STANDBY)) == MS_STANDBY_DEMOTED;
 }
 
+/* The format of a position. */
+void ms_standby_position_wire(struct ms_wire *wire, struct ms_standby_position *position);
+
 /*
- * Encodes a position into dst. Returns the encoded length, which is at most
+ * Encodes a position into dst, unless that is NULL. Returns the encoded length, which is at most
  * MS_STANDBY_POSITION_BYTES_MAX.
  */
 size_t ms_standby_position_encode(const struct ms_standby_position *position, uint8_t *dst);

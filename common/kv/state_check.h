@@ -3,11 +3,6 @@
  * index. MS_COMMAND_STATE_CHECK uses this encoding for its body. The state machine also uses it to
  * store the latest check (storaged/state_machine/state_check.h).
  *
- *   offset size (little-endian)
- *        0    8  round: the log index of the command that began the check
- *        8    8  1 if the voters' disagreement is unresolved, else 0; 0 in a command
- *       16    .  members, each: 8 id, 8 hash, 4 flags (enum ms_check_flag bits), 4 CPU milliseconds
- *
  * A command with round 0 begins a check among the listed members. It also raises an alarm for each
  * member that has the MS_CHECK_DIVERGED flag. A command with a nonzero round reports the hashes of
  * the listed members for that round.
@@ -49,7 +44,7 @@ enum ms_check_flag {
 struct ms_check_member {
     node_id id;
     uint64_t hash;
-    uint32_t flags;
+    uint32_t flags; /* a set of enum ms_check_flag */
     /*
      * CPU time that the member needed for its last hash; slower hashing makes state checks less
      * frequent
@@ -58,10 +53,10 @@ struct ms_check_member {
 };
 
 struct ms_check {
-    raft_index round;
+    raft_index round; /* the log index of the command that began the check */
     /*
      * true if the voters reported different hashes, and no majority established which hash is
-     * correct
+     * correct; false in a command
      */
     bool disputed;
     size_t count;

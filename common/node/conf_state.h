@@ -2,23 +2,10 @@
  * Cluster membership (Raft's ConfState) and its encoding. The same encoding is used in the WAL, in
  * snapshots and in IPC messages between raftd and storaged.
  *
- *   offset size (little-endian)
- *        0    4  format, MS_CONF_STATE_FORMAT
- *        4    4  auto_leave, 0 or 1
- *        8    4  number of members
- *       12    4  zero
- *       16    8  cluster id
- *       24    .  members, each: 8 id, 8 data id, 4 flags (enum ms_conf_flag bits), 2 URL length,
- *                2 length of the clients' URLs, URL, clients' URLs
- *
- * From cluster version 2, a member can have a name. Bit 6 of its flags is then set, and the
- * clients' URLs are followed by 1 byte with the length of the name, and the name.
+ * From cluster version 2, a member can have a name. From version 3, it can have a placement.
  *
  * A member that was added and has not started has no name yet. Its name field instead holds the
  * byte 1 and the member's added_index in decimal. Release 0.2.0 ignores this invalid name.
- *
- * From cluster version 3, a member can have a placement (common/node/placement.h). Bit 7 of its
- * flags is then set, and the placement is its last field.
  */
 #ifndef METASTORE_COMMON_NODE_CONF_STATE_H
 #define METASTORE_COMMON_NODE_CONF_STATE_H

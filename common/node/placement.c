@@ -3,8 +3,6 @@
 #include <assert.h>
 #include <string.h>
 
-#define HEADER_BYTES 2u
-
 bool ms_zone_is_valid(const char *zone, size_t len_bytes)
 {
     for (size_t i = 0; i < len_bytes; i++) {
@@ -43,31 +41,38 @@ bool ms_placement_is_default(const struct ms_placement *placement)
            placement->zone[0] == '\0';
 }
 
-size_t ms_placement_encoded_bytes(const struct ms_placement *placement)
+void ms_placement_wire(struct ms_wire *wire, struct ms_placement *placement)
 {
-    return placement->is_set != 0 ? HEADER_BYTES + strlen(placement->zone) : 0;
+    char *zone = placement->zone;
+
+    if (wire->is_reader) {
+        *placement = (struct ms_placement){.is_set = 1};
+    }
+    MS_WIRE_U8(wire, &placement->priority);
+    ms_wire_text(wire, zone, MS_ZONE_BYTES, ms_wire_text_length(wire, zone, MS_ZONE_BYTES, 1));
+    ms_wire_require(wire, placement->priority <= MS_LEADER_PRIORITY_MAX &&
+                              ms_zone_is_valid(zone, strlen(zone)));
 }
 
 size_t ms_placement_encode(const struct ms_placement *placement, uint8_t *dst)
 {
-    const size_t len_bytes = ms_placement_encoded_bytes(placement);
+    struct ms_wire wire = ms_wire_writer(dst, MS_PLACEMENT_BYTES_MAX);
 
-    if (len_bytes > 0) {
-        dst[0] = (uint8_t)placement->priority;
-        dst[1] = (uint8_t)(len_bytes - HEADER_BYTES);
-        memcpy(dst + HEADER_BYTES, placement->zone, len_bytes - HEADER_BYTES);
+    if (placement->is_set != 0) {
+        ms_placement_wire(&wire, (struct ms_placement *)placement);
     }
-    return len_bytes;
+    return wire.used_bytes;
 }
 
 size_t ms_placement_decode(const uint8_t *data, size_t len_bytes, struct ms_placement *out)
 {
-    if (len_bytes < HEADER_BYTES || data[0] > MS_LEADER_PRIORITY_MAX ||
-        data[1] > len_bytes - HEADER_BYTES ||
-        !ms_zone_is_valid((const char *)data + HEADER_BYTES, data[1])) {
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct ms_placement placement;
+
+    ms_placement_wire(&wire, &placement);
+    if (wire.has_failed) {
         return 0;
     }
-    *out = (struct ms_placement){.is_set = 1, .priority = data[0]};
-    memcpy(out->zone, data + HEADER_BYTES, data[1]);
-    return HEADER_BYTES + data[1];
+    *out = placement;
+    return wire.used_bytes;
 }

@@ -1,13 +1,6 @@
 /*
  * A member's placement: its zone (--zone) and its leader priority (--leader-priority). From cluster
  * version 3, the placement is part of the membership.
- *
- * The encoding is the same in the membership, in the log and in health reports:
- *
- *   offset size
- *        0    1  leader priority, 0 to MS_LEADER_PRIORITY_MAX
- *        1    1  length of the zone, 0 if the member has none
- *        2    .  zone
  */
 #ifndef METASTORE_COMMON_NODE_PLACEMENT_H
 #define METASTORE_COMMON_NODE_PLACEMENT_H
@@ -15,6 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "common/base/wire.h"
 
 #define MS_ZONE_BYTES              64 /* buffer size for a zone's name, including the NUL */
 #define MS_LEADER_PRIORITY_DEFAULT 1u
@@ -43,8 +38,8 @@ bool ms_placement_equal(const struct ms_placement *a, const struct ms_placement 
 /* Returns true if the placement has no zone and the default priority. */
 bool ms_placement_is_default(const struct ms_placement *placement);
 
-/* Returns the number of bytes that ms_placement_encode() writes. */
-size_t ms_placement_encoded_bytes(const struct ms_placement *placement);
+/* The format of a placement that is set, in the membership, in the log and in health reports. */
+void ms_placement_wire(struct ms_wire *wire, struct ms_placement *placement);
 
 /* Encodes the placement and returns the encoded length. A placement that is not set has length 0.
  */

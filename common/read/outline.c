@@ -1,6 +1,7 @@
 #include "common/read/outline.h"
 
 #include "common/base/le.h"
+#include "common/base/wire.h"
 
 #define LENGTH_BYTES 4
 #define TOTALS_BYTES 16
@@ -36,19 +37,26 @@ int ms_outline_write_key(struct ms_result_writer *writer, const struct ms_kv *kv
     return ms_result_kv(writer, &entry);
 }
 
+static void wire_totals(struct ms_wire *wire, struct ms_outline *outline)
+{
+    MS_WIRE_U64(wire, &outline->keys);
+    MS_WIRE_U64(wire, &outline->message_bytes);
+}
+
 int ms_outline_write_totals(struct ms_result_writer *writer, const struct ms_outline *outline)
 {
     uint8_t totals[TOTALS_BYTES];
     const struct ms_kv entry = {.key = totals, .value = totals, .value_bytes = sizeof(totals)};
+    struct ms_wire wire = ms_wire_writer(totals, sizeof(totals));
 
-    ms_le_put_u64(totals, outline->keys);
-    ms_le_put_u64(totals + 8, outline->message_bytes);
+    wire_totals(&wire, (struct ms_outline *)outline);
     return ms_result_kv(writer, &entry);
 }
 
 int ms_outline_decode(const struct ms_kv_list *list, struct ms_outline *out)
 {
     struct ms_kv_list rest = *list;
+    struct ms_wire wire;
     struct ms_kv kv;
 
     while (rest.count > 1 && ms_kv_list_next(&rest, &kv)) {
@@ -62,8 +70,8 @@ int ms_outline_decode(const struct ms_kv_list *list, struct ms_outline *out)
     if (!ms_kv_list_next(&rest, &kv) || kv.key_bytes != 0 || kv.value_bytes != TOTALS_BYTES) {
         return MS_ECORRUPT;
     }
-    out->keys = ms_le_get_u64(kv.value);
-    out->message_bytes = ms_le_get_u64(kv.value + 8);
+    wire = ms_wire_reader(kv.value, kv.value_bytes);
+    wire_totals(&wire, out);
     return out->order.count == 0 || out->order.count == out->keys ? MS_OK : MS_ECORRUPT;
 }
 

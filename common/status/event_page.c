@@ -9,16 +9,13 @@
 #include <xxhash.h>
 
 #include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/node/files.h"
 #include "common/os/file.h"
 #include "common/os/shm.h"
 
 #define FORMAT_SEED    UINT64_C(0x31544e455645534d)
 #define CHECKSUM_BYTES 8
-#define CAUSE_AT       80
-#define WORKER_AT      (CAUSE_AT + MS_EVENT_CAUSE_BYTES)
-#define MESSAGE_AT     (WORKER_AT + MS_EVENT_WORKER_BYTES)
-_Static_assert(MESSAGE_AT + MS_EVENT_MESSAGE_BYTES == MS_EVENT_SLOT_BYTES, "slot layout");
 
 /*
  * Maximum number of attempts to read a slot. A slot can appear corrupt while the supervisor is
@@ -53,25 +50,44 @@ static uint64_t checksum_of(const uint8_t *slot)
                                 FORMAT_SEED);
 }
 
+static void wire_padded_text(struct ms_wire *wire, char *text, size_t capacity_bytes)
+{
+    const size_t len_bytes = wire->is_reader ? capacity_bytes : strlen(text);
+
+    ms_wire_array(wire, text, len_bytes);
+    ms_wire_padding(wire, capacity_bytes - len_bytes);
+}
+
+static void wire_slot(struct ms_wire *wire, struct ms_node_event *event)
+{
+    ms_wire_skip(wire, CHECKSUM_BYTES);
+    MS_WIRE_U64(wire, &event->sequence);
+    MS_WIRE_U64(wire, &event->node);
+    MS_WIRE_U64(wire, &event->time_ms);
+    MS_WIRE_U64(wire, &event->last_time_ms);
+    MS_WIRE_U64(wire, &event->member);
+    MS_WIRE_U64(wire, &event->term);
+    MS_WIRE_U64(wire, &event->index);
+    MS_WIRE_U64(wire, &event->duration_ms);
+    MS_WIRE_U32(wire, &event->count);
+    MS_WIRE_U8(wire, &event->kind);
+    MS_WIRE_U8(wire, &event->severity);
+    ms_wire_padding(wire, 2);
+    wire_padded_text(wire, event->cause, sizeof(event->cause));
+    wire_padded_text(wire, event->worker, sizeof(event->worker));
+    wire_padded_text(wire, event->message, sizeof(event->message));
+}
+
 void ms_event_slot_encode(const struct ms_node_event *event,
                           uint8_t slot[static MS_EVENT_SLOT_BYTES])
 {
-    uint8_t bytes[MS_EVENT_SLOT_BYTES] = {0};
+    uint8_t bytes[MS_EVENT_SLOT_BYTES];
+    struct ms_wire wire = ms_wire_writer(bytes, sizeof(bytes));
+    struct ms_node_event stored = *event;
 
-    ms_le_put_u64(bytes + 8, event->sequence);
-    ms_le_put_u64(bytes + 16, event->node);
-    ms_le_put_u64(bytes + 24, event->time_ms);
-    ms_le_put_u64(bytes + 32, event->last_time_ms);
-    ms_le_put_u64(bytes + 40, event->member);
-    ms_le_put_u64(bytes + 48, event->term);
-    ms_le_put_u64(bytes + 56, event->index);
-    ms_le_put_u64(bytes + 64, event->duration_ms);
-    ms_le_put_u32(bytes + 72, event->count < UINT32_MAX ? (uint32_t)event->count : UINT32_MAX);
-    bytes[76] = (uint8_t)event->kind;
-    bytes[77] = (uint8_t)event->severity;
-    memcpy(bytes + CAUSE_AT, event->cause, strlen(event->cause) + 1);
-    memcpy(bytes + WORKER_AT, event->worker, strlen(event->worker) + 1);
-    memcpy(bytes + MESSAGE_AT, event->message, strlen(event->message) + 1);
+    stored.count = event->count < UINT32_MAX ? event->count : UINT32_MAX;
+    wire_slot(&wire, &stored);
+    assert(wire.used_bytes == sizeof(bytes));
     ms_le_put_u64(bytes, checksum_of(bytes));
     memcpy(slot, bytes, sizeof(bytes));
 }
@@ -80,6 +96,7 @@ int ms_event_slot_decode(const uint8_t slot[static MS_EVENT_SLOT_BYTES], struct 
 {
     static const uint8_t unused[MS_EVENT_SLOT_BYTES];
     uint8_t bytes[MS_EVENT_SLOT_BYTES];
+    struct ms_wire wire;
 
     memcpy(bytes, slot, sizeof(bytes));
     if (memcmp(bytes, unused, sizeof(bytes)) == 0) {
@@ -88,22 +105,8 @@ int ms_event_slot_decode(const uint8_t slot[static MS_EVENT_SLOT_BYTES], struct 
     if (ms_le_get_u64(bytes) != checksum_of(bytes)) {
         return MS_ECORRUPT;
     }
-    *out = (struct ms_node_event){
-        .sequence = ms_le_get_u64(bytes + 8),
-        .node = ms_le_get_u64(bytes + 16),
-        .time_ms = ms_le_get_u64(bytes + 24),
-        .last_time_ms = ms_le_get_u64(bytes + 32),
-        .member = ms_le_get_u64(bytes + 40),
-        .term = ms_le_get_u64(bytes + 48),
-        .index = ms_le_get_u64(bytes + 56),
-        .duration_ms = ms_le_get_u64(bytes + 64),
-        .count = ms_le_get_u32(bytes + 72),
-        .kind = bytes[76],
-        .severity = bytes[77],
-    };
-    memcpy(out->cause, bytes + CAUSE_AT, sizeof(out->cause));
-    memcpy(out->worker, bytes + WORKER_AT, sizeof(out->worker));
-    memcpy(out->message, bytes + MESSAGE_AT, sizeof(out->message));
+    wire = ms_wire_reader(bytes, sizeof(bytes));
+    wire_slot(&wire, out);
     return out->sequence != 0 && out->sequence <= INT64_MAX && ms_event_is_valid(out) ? MS_OK
                                                                                       : MS_ECORRUPT;
 }

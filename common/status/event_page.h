@@ -4,27 +4,9 @@
  *
  * The page is an array of slots in no particular order. Each slot has its own checksum, so a torn
  * write or a corrupt sector loses only the events that it touches. An unused slot is all zeros.
- * Numbers are little-endian, and strings are padded with zeros.
+ * The seed of the checksum identifies the format.
  *
  * Memory ordering: none is needed. A reader verifies the checksum of its private copy of a slot.
- *
- *   offset size
- *        0    8  XXH3 of the rest of the slot; the seed identifies the format
- *        8    8  sequence
- *       16    8  node
- *       24    8  time_ms
- *       32    8  last_time_ms
- *       40    8  member
- *       48    8  term
- *       56    8  index
- *       64    8  duration_ms
- *       72    4  count
- *       76    1  kind
- *       77    1  severity
- *       78    2  zero
- *       80   32  cause
- *      112   16  worker
- *      128  384  message
  */
 #ifndef METASTORE_COMMON_STATUS_EVENT_PAGE_H
 #define METASTORE_COMMON_STATUS_EVENT_PAGE_H

@@ -3,7 +3,7 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/os/shm.h"
 
 /* The expiry time takes the low bits of a slot. They last until the year 2248. */
@@ -109,39 +109,50 @@ void ms_token_page_extend(struct ms_token_page *page, uint64_t id, uint64_t expi
     store(page, id % MS_TOKEN_BUCKETS, (id & ~TIME_MASK) | MIN(time, TIME_MASK));
 }
 
+/* A token outside the page. */
+struct record {
+    size_t bucket;
+    uint64_t word;
+};
+
+static MS_WIRE_INLINE void wire_record(struct ms_wire *wire, struct record *record)
+{
+    MS_WIRE_U16(wire, &record->bucket);
+    MS_WIRE_U64(wire, &record->word);
+    ms_wire_require(wire, record->bucket < MS_TOKEN_BUCKETS);
+}
+
 size_t ms_token_page_export(const struct ms_token_page *page, uint64_t now_ms, size_t *cursor,
                             uint8_t *dst, size_t dst_bytes)
 {
     size_t slot = atomic_load(&page->changes) != 0 ? *cursor : MS_TOKEN_SLOTS;
-    size_t at = 0;
+    struct ms_wire wire = ms_wire_writer(dst, dst_bytes);
 
-    for (; slot < MS_TOKEN_SLOTS && at + MS_TOKEN_RECORD_BYTES <= dst_bytes; slot++) {
+    for (; slot < MS_TOKEN_SLOTS && ms_wire_left_bytes(&wire) >= MS_TOKEN_RECORD_BYTES; slot++) {
         const uint64_t word = load(&page->slots[slot]);
 
         if (expiry_ms_of(word) > now_ms) {
-            ms_le_put_u16(dst + at, (uint16_t)(slot / MS_TOKEN_BUCKET_SLOTS));
-            ms_le_put_u64(dst + at + sizeof(uint16_t), word);
-            at += MS_TOKEN_RECORD_BYTES;
+            wire_record(&wire, &(struct record){slot / MS_TOKEN_BUCKET_SLOTS, word});
         } else if (word == 0) {
             slot |= MS_TOKEN_BUCKET_SLOTS - 1; /* A bucket fills from its start. */
         }
     }
     *cursor = slot;
-    return at;
+    return wire.used_bytes;
 }
 
 bool ms_token_page_merge(struct ms_token_page *page, const uint8_t *records, size_t len_bytes)
 {
-    if (len_bytes % MS_TOKEN_RECORD_BYTES != 0) {
-        return false;
+    struct ms_wire check = ms_wire_reader(records, len_bytes);
+    struct ms_wire wire = check;
+    struct record record = {0};
+
+    while (ms_wire_left_bytes(&check) > 0) {
+        wire_record(&check, &record);
     }
-    for (size_t at = 0; at < len_bytes; at += MS_TOKEN_RECORD_BYTES) {
-        if (ms_le_get_u16(records + at) >= MS_TOKEN_BUCKETS) {
-            return false;
-        }
+    while (!check.has_failed && ms_wire_left_bytes(&wire) > 0) {
+        wire_record(&wire, &record);
+        store(page, record.bucket, record.word);
     }
-    for (size_t at = 0; at < len_bytes; at += MS_TOKEN_RECORD_BYTES) {
-        store(page, ms_le_get_u16(records + at), ms_le_get_u64(records + at + sizeof(uint16_t)));
-    }
-    return true;
+    return !check.has_failed;
 }

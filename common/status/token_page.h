@@ -11,9 +11,6 @@
  * slot is one atomic word, which holds the tag above the expiry time. No slot depends on another,
  * so all accesses are relaxed, and no contents can harm a reader. A full bucket drops the token
  * that expires first, which is unlikely with fewer than 50,000 extended tokens.
- *
- * Outside the page, a token is a record of two little-endian numbers: the bucket (2 bytes) and the
- * slot's word (8 bytes).
  */
 #ifndef METASTORE_COMMON_STATUS_TOKEN_PAGE_H
 #define METASTORE_COMMON_STATUS_TOKEN_PAGE_H

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/base/ascii.h"
-#include "common/base/be.h"
 #include "common/v3/proto.h"
 
 /* The trailers are grpc-status, grpc-message and grpc-accept-encoding. */
@@ -39,13 +38,6 @@ static void count_sent(const struct reply *reply, size_t len_bytes)
     }
 }
 
-/* Writes the prefix of a gRPC message. */
-static void write_frame(uint8_t dst[static REPLY_FRAME_BYTES], size_t len_bytes)
-{
-    dst[0] = 0; /* The message is not compressed. */
-    ms_be_put_u32(dst + 1, (uint32_t)len_bytes);
-}
-
 /*
  * Encodes a message with its gRPC prefix or JSON envelope. Returns no bytes if `alloc` fails.
  */
@@ -65,7 +57,7 @@ static struct ms_bytes write_message(const struct reply *reply, const struct env
     len_bytes = reply->codec->encode(type, message, text + prefix_bytes, capacity);
     count_sent(reply, len_bytes);
     if (reply_is_grpc(reply)) {
-        write_frame(text, len_bytes);
+        reply_write_frame(text, len_bytes);
     } else {
         memcpy(text, envelope->prefix, prefix_bytes);
         memcpy(text + prefix_bytes + len_bytes, envelope->suffix, suffix_bytes);
@@ -180,7 +172,7 @@ void reply_send_with_fields(const struct reply *reply, const void *message, stru
 
     assert(reply_is_grpc(reply));
     count_sent(reply, len_bytes);
-    write_frame(chunk, len_bytes);
+    reply_write_frame(chunk, len_bytes);
     (void)v3_proto.encode(type, message, chunk + REPLY_FRAME_BYTES, first_bytes);
     memcpy(chunk + REPLY_FRAME_BYTES + first_bytes, fields.data, fields.len_bytes);
     http_send_chunk(reply->exchange, &headers, chunk, REPLY_FRAME_BYTES + len_bytes);

@@ -18,11 +18,32 @@
 
 #include "apid/http/http.h"
 #include "apid/v3/rpc/error.h"
+#include "common/base/wire.h"
 #include "common/status/metrics.h"
 #include "common/v3/codec.h"
 
 /* Size of the prefix of every gRPC message: a compression flag and the length. */
 #define REPLY_FRAME_BYTES 5
+
+struct reply_frame {
+    bool is_compressed;
+    size_t len_bytes;
+};
+
+/* The format of the prefix, in requests and responses. */
+static MS_WIRE_INLINE void reply_wire_frame(struct ms_wire *wire, struct reply_frame *frame)
+{
+    MS_WIRE_U8(wire, &frame->is_compressed);
+    MS_WIRE_BE32(wire, &frame->len_bytes);
+}
+
+/* Writes the prefix of an uncompressed gRPC message. */
+static inline void reply_write_frame(uint8_t dst[static REPLY_FRAME_BYTES], size_t len_bytes)
+{
+    struct ms_wire wire = ms_wire_writer(dst, REPLY_FRAME_BYTES);
+
+    reply_wire_frame(&wire, &(struct reply_frame){.len_bytes = len_bytes});
+}
 
 struct reply {
     struct http_exchange *exchange;

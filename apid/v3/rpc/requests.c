@@ -6,7 +6,6 @@
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/decompress.h"
 #include "apid/v3/rpc/streams.h"
-#include "common/base/be.h"
 #include "common/v3/proto.h"
 
 /*
@@ -156,6 +155,15 @@ static size_t message_bytes_max(const struct rpc *rpc)
     return rpc->v3->request_max + MESSAGE_SLACK_BYTES;
 }
 
+static struct reply_frame read_frame(const uint8_t data[static REPLY_FRAME_BYTES])
+{
+    struct ms_wire wire = ms_wire_reader(data, REPLY_FRAME_BYTES);
+    struct reply_frame frame = {0};
+
+    reply_wire_frame(&wire, &frame);
+    return frame;
+}
+
 /*
  * Processes the next gRPC message. Returns false if the message is incomplete or must wait to be
  * decompressed.
@@ -166,25 +174,24 @@ static bool process_grpc_message(struct rpc *rpc)
     struct ms_bytes *requests = &rpc->requests;
     enum v3_error error = V3_ERROR_NONE;
     struct ms_bytes message;
-    bool is_compressed;
+    struct reply_frame frame;
 
     if (requests->len_bytes < REPLY_FRAME_BYTES) {
         return false;
     }
-    message = (struct ms_bytes){.data = requests->data + REPLY_FRAME_BYTES,
-                                .len_bytes = ms_be_get_u32(requests->data + 1)};
-    is_compressed = requests->data[0] != 0;
+    frame = read_frame(requests->data);
+    message = ms_bytes_of(requests->data + REPLY_FRAME_BYTES, frame.len_bytes);
     if (message.len_bytes > len_max) {
         rpc_reject(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
         return true;
     }
     if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
-        (is_compressed && !decompress_may_begin(rpc))) {
+        (frame.is_compressed && !decompress_may_begin(rpc))) {
         return false;
     }
     requests->data += REPLY_FRAME_BYTES + message.len_bytes;
     requests->len_bytes -= REPLY_FRAME_BYTES + message.len_bytes;
-    if (is_compressed) {
+    if (frame.is_compressed) {
         error = decompress_message(rpc, len_max, &message);
     }
     if (error != V3_ERROR_NONE) {
@@ -322,7 +329,7 @@ static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body,
     size_t at = 0;
 
     while (len_bytes - at >= REPLY_FRAME_BYTES) {
-        const size_t message_bytes = ms_be_get_u32(body + at + 1);
+        const size_t message_bytes = read_frame(body + at).len_bytes;
 
         if (message_bytes > message_bytes_max(rpc)) {
             return len_bytes;

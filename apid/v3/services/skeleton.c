@@ -10,8 +10,6 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/base/be.h"
-
 /* The largest message that gRPC libraries accept. */
 #define MESSAGE_BYTES_MAX ((uint64_t)INT32_MAX)
 
@@ -202,7 +200,7 @@ enum v3_error skeleton_build(struct rpc *rpc, const struct ms_op_result *outline
                               .buffer = v3_arena_alloc(&rpc->arena, capacity),
                               .at = capacity,
                               .gaps = v3_arena_alloc(&rpc->arena, count * sizeof(*out->gaps))};
-    uint8_t prefix[REPLY_FRAME_BYTES] = {0};
+    uint8_t prefix[REPLY_FRAME_BYTES];
     enum v3_error error;
 
     if (builder.buffer == NULL || builder.gaps == NULL) {
@@ -217,7 +215,7 @@ enum v3_error skeleton_build(struct rpc *rpc, const struct ms_op_result *outline
         if (builder.total_bytes > MESSAGE_BYTES_MAX) {
             return V3_ERROR_GRPC_RESPONSE_TOO_LARGE;
         }
-        ms_be_put_u32(prefix + 1, (uint32_t)builder.total_bytes);
+        reply_write_frame(prefix, builder.total_bytes);
         prepend(&builder, prefix, sizeof(prefix));
     }
     for (size_t i = 0; i < builder.gap_count; i++) {
