@@ -233,4 +233,11 @@ static inline void ms_wire_text(struct ms_wire *wire, char *text, size_t capacit
     }
 }
 
+/* Like ms_wire_text(), for the last field of a format. A reader takes all remaining input. */
+static inline void ms_wire_text_rest(struct ms_wire *wire, char *text, size_t capacity_bytes)
+{
+    ms_wire_text(wire, text, capacity_bytes,
+                 wire->is_reader ? ms_wire_left_bytes(wire) : strlen(text));
+}
+
 #endif

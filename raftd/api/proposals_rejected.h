@@ -2,13 +2,6 @@
  * Codec for the PEERS_CONTROL_PROPOSALS_REJECTED control message, which lists forwarded proposals
  * that a node did not accept.
  *
- *   offset size (little-endian)
- *        0    1  format, PROPOSALS_REJECTED_FORMAT
- *        1    1  enum ms_reject_reason
- *        2    2  number of operations
- *        4    4  zero
- *        8   16  per operation: client id (8 bytes), sequence number (8 bytes)
- *
  * If a retry could succeed, the reason is MS_REJECTED_RETRY_LATER and a PROPOSALS_LOST message
  * follows to trigger the retry.
  */

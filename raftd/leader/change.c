@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 
 static const struct {
     const char *name;
@@ -15,30 +15,36 @@ static const struct {
 #undef ROW
 };
 
+/* Any further bytes are ignored, so that a later release may add fields. */
+static void wire_change(struct ms_wire *wire, struct leader_change *change)
+{
+    MS_WIRE_U64(wire, &change->term);
+    MS_WIRE_U64(wire, &change->previous);
+    MS_WIRE_U64(wire, &change->silent_ms);
+    MS_WIRE_U64(wire, &change->age_ms);
+    MS_WIRE_U8(wire, &change->cause);
+    MS_WIRE_U8(wire, &change->is_elected);
+}
+
 void leader_change_encode(const struct leader_change *change,
                           uint8_t dst[static LEADER_CHANGE_BYTES])
 {
-    ms_le_put_u64(dst, change->term);
-    ms_le_put_u64(dst + 8, change->previous);
-    ms_le_put_u64(dst + 16, change->silent_ms);
-    ms_le_put_u64(dst + 24, change->age_ms);
-    dst[32] = (uint8_t)change->cause;
-    dst[33] = change->is_elected;
+    struct ms_wire wire = ms_wire_writer(dst, LEADER_CHANGE_BYTES);
+
+    wire_change(&wire, (struct leader_change *)change);
 }
 
 int leader_change_decode(const uint8_t *data, size_t len_bytes, struct leader_change *out)
 {
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+
     if (len_bytes < LEADER_CHANGE_BYTES) {
         return MS_EPROTO;
     }
-    *out = (struct leader_change){
-        .term = ms_le_get_u64(data),
-        .previous = ms_le_get_u64(data + 8),
-        .silent_ms = ms_le_get_u64(data + 16),
-        .age_ms = ms_le_get_u64(data + 24),
-        .cause = data[32] < LEADER_CAUSE_COUNT ? (enum leader_cause)data[32] : LEADER_CAUSE_UNKNOWN,
-        .is_elected = data[33] != 0,
-    };
+    wire_change(&wire, out);
+    if (out->cause >= LEADER_CAUSE_COUNT) {
+        out->cause = LEADER_CAUSE_UNKNOWN;
+    }
     return MS_OK;
 }
 

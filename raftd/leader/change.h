@@ -4,15 +4,6 @@
  * Only the old leader knows why it gave up leadership, and only the new leader knows why it
  * campaigned. Each of them tells the other members, so that every member's event history names the
  * cause. The message has no effect on consensus.
- *
- *   offset size
- *        0    8  term
- *        8    8  previous
- *       16    8  silent_ms
- *       24    8  age_ms
- *       32    1  cause
- *       33    1  is_elected
- *       34    .  ignored; a later release may add fields
  */
 #ifndef METASTORE_RAFTD_LEADER_CHANGE_H
 #define METASTORE_RAFTD_LEADER_CHANGE_H

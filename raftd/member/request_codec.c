@@ -1,104 +1,83 @@
 #include "raftd/member/request_codec.h"
 
-#include <assert.h>
-#include <string.h>
-
 #include "common/base/err.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 
-/* Byte offsets of the fields. The fields up to SEQ_AT are common to requests and responses. */
-#define FORMAT_AT         0
-#define NUMBER_AT         1
-#define LENGTH_AT         2
-#define ATTEMPT_AT        4
-#define CLIENT_ID_AT      8
-#define SEQ_AT            16
-#define REQUEST_TERM_AT   24
-#define REQUEST_ID_AT     32
-#define REQUEST_URL_AT    40
-#define RESPONSE_INDEX_AT 24
-#define RESPONSE_TEXT_AT  32
-
-static void put_header(uint8_t *dst, uint8_t number, size_t length, uint32_t attempt,
-                       struct member_request_id id)
+static void wire_request(struct ms_wire *wire, struct member_peer_request *request)
 {
-    dst[FORMAT_AT] = MEMBER_CODEC_FORMAT;
-    dst[NUMBER_AT] = number;
-    ms_le_put_u16(dst + LENGTH_AT, (uint16_t)length);
-    ms_le_put_u32(dst + ATTEMPT_AT, attempt);
-    ms_le_put_u64(dst + CLIENT_ID_AT, id.client_id);
-    ms_le_put_u64(dst + SEQ_AT, id.seq);
+    struct member_goal *goal = &request->goal;
+    size_t url_bytes;
+
+    ms_wire_constant(wire, MEMBER_CODEC_FORMAT, 1);
+    MS_WIRE_U8(wire, &goal->operation);
+    ms_wire_require(wire, goal->operation >= MS_MEMBER_ADD_VOTER &&
+                              goal->operation <= MS_MEMBER_TRANSFER);
+    url_bytes = ms_wire_text_length(wire, goal->peer_url, sizeof(goal->peer_url), 2);
+    MS_WIRE_U32(wire, &request->attempt);
+    MS_WIRE_U64(wire, &request->id.client_id);
+    MS_WIRE_U64(wire, &request->id.seq);
+    MS_WIRE_U64(wire, &request->term);
+    MS_WIRE_U64(wire, &goal->id);
+    ms_wire_text(wire, goal->peer_url, sizeof(goal->peer_url), url_bytes);
+    ms_wire_require(wire, member_context_is_text(goal->peer_url, false));
+}
+
+static void wire_response(struct ms_wire *wire, struct member_peer_response *response)
+{
+    size_t text_bytes;
+
+    ms_wire_constant(wire, MEMBER_CODEC_FORMAT, 1);
+    MS_WIRE_U8(wire, &response->code);
+    ms_wire_require(wire, response->code <= MS_MEMBER_UNKNOWN);
+    text_bytes = ms_wire_text_length(wire, response->text, sizeof(response->text), 2);
+    MS_WIRE_U32(wire, &response->attempt);
+    MS_WIRE_U64(wire, &response->id.client_id);
+    MS_WIRE_U64(wire, &response->id.seq);
+    MS_WIRE_U64(wire, &response->index);
+    ms_wire_text(wire, response->text, sizeof(response->text), text_bytes);
+    ms_wire_require(wire, member_context_is_text(response->text, true));
 }
 
 size_t member_codec_encode_request(const struct member_peer_request *request, uint8_t *dst)
 {
-    size_t url_bytes = strlen(request->goal.peer_url);
+    struct ms_wire wire = ms_wire_writer(dst, MEMBER_CODEC_BYTES_MAX);
 
-    assert(url_bytes < sizeof(request->goal.peer_url));
-    put_header(dst, (uint8_t)request->goal.operation, url_bytes, request->attempt, request->id);
-    ms_le_put_u64(dst + REQUEST_TERM_AT, request->term);
-    ms_le_put_u64(dst + REQUEST_ID_AT, request->goal.id);
-    memcpy(dst + REQUEST_URL_AT, request->goal.peer_url, url_bytes);
-    return REQUEST_URL_AT + url_bytes;
+    wire_request(&wire, (struct member_peer_request *)request);
+    return wire.used_bytes;
 }
 
 size_t member_codec_encode_response(const struct member_peer_response *response, uint8_t *dst)
 {
-    size_t text_bytes = strlen(response->text);
+    struct ms_wire wire = ms_wire_writer(dst, MEMBER_CODEC_BYTES_MAX);
 
-    assert(text_bytes < sizeof(response->text));
-    put_header(dst, (uint8_t)response->code, text_bytes, response->attempt, response->id);
-    ms_le_put_u64(dst + RESPONSE_INDEX_AT, response->index);
-    memcpy(dst + RESPONSE_TEXT_AT, response->text, text_bytes);
-    return RESPONSE_TEXT_AT + text_bytes;
-}
-
-/*
- * Returns true if the message has a known format and its trailing text field is valid. That field
- * starts at offset text_at, and must fit in capacity_bytes together with a terminating NUL.
- */
-static bool is_well_formed(const uint8_t *data, size_t len_bytes, size_t text_at,
-                           size_t capacity_bytes, bool allow_spaces)
-{
-    return len_bytes >= text_at && data[FORMAT_AT] == MEMBER_CODEC_FORMAT &&
-           len_bytes - text_at == ms_le_get_u16(data + LENGTH_AT) &&
-           len_bytes - text_at < capacity_bytes &&
-           member_context_is_text(data + text_at, len_bytes - text_at, allow_spaces);
+    wire_response(&wire, (struct member_peer_response *)response);
+    return wire.used_bytes;
 }
 
 int member_codec_decode_request(const uint8_t *data, size_t len_bytes,
                                 struct member_peer_request *out)
 {
-    if (!is_well_formed(data, len_bytes, REQUEST_URL_AT, sizeof(out->goal.peer_url), false) ||
-        data[NUMBER_AT] < MS_MEMBER_ADD_VOTER || data[NUMBER_AT] > MS_MEMBER_TRANSFER) {
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct member_peer_request request = {0};
+
+    wire_request(&wire, &request);
+    if (!ms_wire_is_complete(&wire)) {
         return MS_EPROTO;
     }
-    *out = (struct member_peer_request){
-        .id = {.client_id = ms_le_get_u64(data + CLIENT_ID_AT),
-               .seq = ms_le_get_u64(data + SEQ_AT)},
-        .attempt = ms_le_get_u32(data + ATTEMPT_AT),
-        .term = ms_le_get_u64(data + REQUEST_TERM_AT),
-        .goal = {.operation = (enum ms_member_operation)data[NUMBER_AT],
-                 .id = ms_le_get_u64(data + REQUEST_ID_AT)},
-    };
-    memcpy(out->goal.peer_url, data + REQUEST_URL_AT, len_bytes - REQUEST_URL_AT);
+    *out = request;
     return MS_OK;
 }
 
 int member_codec_decode_response(const uint8_t *data, size_t len_bytes,
                                  struct member_peer_response *out)
 {
-    if (!is_well_formed(data, len_bytes, RESPONSE_TEXT_AT, sizeof(out->text), true) ||
-        data[NUMBER_AT] > MS_MEMBER_UNKNOWN) {
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct member_peer_response response = {0};
+
+    wire_response(&wire, &response);
+    if (!ms_wire_is_complete(&wire)) {
         return MS_EPROTO;
     }
-    *out = (struct member_peer_response){
-        .id = {.client_id = ms_le_get_u64(data + CLIENT_ID_AT),
-               .seq = ms_le_get_u64(data + SEQ_AT)},
-        .attempt = ms_le_get_u32(data + ATTEMPT_AT),
-        .code = (enum ms_member_code)data[NUMBER_AT],
-        .index = ms_le_get_u64(data + RESPONSE_INDEX_AT),
-    };
-    memcpy(out->text, data + RESPONSE_TEXT_AT, len_bytes - RESPONSE_TEXT_AT);
+    *out = response;
     return MS_OK;
 }

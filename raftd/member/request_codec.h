@@ -1,17 +1,5 @@
 /*
  * Codec for the peer control messages that carry membership requests and their responses.
- *
- *   Request                                     Response
- *   offset size (little-endian)                 offset size (little-endian)
- *        0    1  format, MEMBER_CODEC_FORMAT         0    1  format, MEMBER_CODEC_FORMAT
- *        1    1  enum ms_member_operation            1    1  enum ms_member_code
- *        2    2  length of the URL                   2    2  length of the text
- *        4    4  attempt                             4    4  attempt
- *        8    8  client id                           8    8  client id
- *       16    8  sequence number                    16    8  sequence number
- *       24    8  expected term of the leader        24    8  index that completes the request
- *       32    8  member id                          32    .  text, printable ASCII
- *       40    .  peer URL, printable ASCII
  */
 #ifndef METASTORE_RAFTD_MEMBER_REQUEST_CODEC_H
 #define METASTORE_RAFTD_MEMBER_REQUEST_CODEC_H
@@ -46,7 +34,7 @@ struct member_peer_request {
      * ignored.
      */
     uint32_t attempt;
-    raft_term term;
+    raft_term term; /* The expected term of the leader. */
     struct member_goal goal;
 };
 
@@ -54,7 +42,7 @@ struct member_peer_response {
     struct member_request_id id;
     uint32_t attempt;
     enum ms_member_code code;
-    raft_index index;
+    raft_index index; /* The log index that completes the request. */
     char text[MS_MEMBER_TEXT_BYTES];
 };
 

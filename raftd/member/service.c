@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/base/wire.h"
 #include "common/node/node_id.h"
 #include "raftd/conf/membership.h"
 #include "raftd/member/auto_leader.h"
@@ -230,15 +231,15 @@ void member_service_submit(struct member_service *service, const struct member_r
         .retry_at = now,
         .code = MS_MEMBER_NO_LEADER,
         .text = "no leader is known"};
+    struct ms_wire wire = ms_wire_reader(url, url_bytes);
     char text[MS_MEMBER_TEXT_BYTES];
 
-    if (url_bytes >= sizeof(pending.goal.peer_url) ||
-        !member_context_is_text((const uint8_t *)url, url_bytes, false)) {
+    ms_wire_text_rest(&wire, pending.goal.peer_url, sizeof(pending.goal.peer_url));
+    if (wire.has_failed || !member_context_is_text(pending.goal.peer_url, false)) {
         send_response(service, &pending, MS_MEMBER_INVALID,
                       "the peer URL is too long or contains invalid characters");
         return;
     }
-    memcpy(pending.goal.peer_url, url, url_bytes);
     if (ms_member_is_add(pending.goal.operation) && pending.goal.id == 0) {
         pending.goal.id = ms_node_id_generate(calls->cluster_version(calls->ctx));
     }

@@ -1,31 +1,34 @@
-/*
- * The peer messages about leases consist of five little-endian numbers. The numbers need no
- * validation, because any value is allowed.
- *
- *   offset  size  field of struct ms_lease_time
- *     0      8    request.client_id
- *     8      8    request.seq
- *    16      8    lease
- *    24      8    renewal_index
- *    32      8    remaining_ms in LEASE_TIME, renewal_term in LEASE_RENEW, 0 in LEASE_QUERY
- */
+
 #include "raftd/node/lease_relay.h"
 
 #include <string.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
+
+/* The numbers need no validation, because any value is allowed. */
+static MS_WIRE_INLINE void wire_time(struct ms_wire *wire, enum peers_control kind,
+                                     struct ms_lease_time *time)
+{
+    MS_WIRE_U64(wire, &time->request.client_id);
+    MS_WIRE_U64(wire, &time->request.seq);
+    MS_WIRE_U64(wire, &time->lease);
+    MS_WIRE_U64(wire, &time->renewal_index);
+    if (kind == PEERS_CONTROL_LEASE_TIME) {
+        MS_WIRE_U64(wire, &time->remaining_ms);
+    } else if (kind == PEERS_CONTROL_LEASE_RENEW) {
+        MS_WIRE_U64(wire, &time->renewal_term);
+    } else {
+        ms_wire_padding(wire, 8);
+    }
+}
 
 static void send_to_peer(const struct lease_relay *relay, node_id to, enum peers_control kind,
                          const struct ms_lease_time *time)
 {
     uint8_t data[LEASE_RELAY_BYTES];
+    struct ms_wire wire = ms_wire_writer(data, sizeof(data));
 
-    ms_le_put_u64(data, time->request.client_id);
-    ms_le_put_u64(data + 8, time->request.seq);
-    ms_le_put_u64(data + 16, time->lease);
-    ms_le_put_u64(data + 24, time->renewal_index);
-    ms_le_put_u64(data + 32,
-                  kind == PEERS_CONTROL_LEASE_TIME ? time->remaining_ms : time->renewal_term);
+    wire_time(&wire, kind, (struct ms_lease_time *)time);
     (void)peers_network_send_control(&relay->env->options.network, to, kind, data, sizeof(data));
 }
 
@@ -73,21 +76,16 @@ void lease_relay_handle_ipc(const struct lease_relay *relay, const struct ms_ipc
 int lease_relay_handle_control(const struct lease_relay *relay, node_id from,
                                enum peers_control kind, const uint8_t *data, size_t len_bytes)
 {
-    struct ms_lease_time time;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct ms_lease_time time = {.origin = from};
 
     if (len_bytes != LEASE_RELAY_BYTES) {
         return MS_EPROTO;
     }
-    time = (struct ms_lease_time){
-        .request = {.client_id = ms_le_get_u64(data), .seq = ms_le_get_u64(data + 8)},
-        .origin = from,
-        .lease = ms_le_get_u64(data + 16),
-        .renewal_index = ms_le_get_u64(data + 24)};
+    wire_time(&wire, kind, &time);
     if (kind == PEERS_CONTROL_LEASE_TIME) {
-        time.remaining_ms = ms_le_get_u64(data + 32);
         send_to_apid(relay, &time);
     } else {
-        time.renewal_term = kind == PEERS_CONTROL_LEASE_RENEW ? ms_le_get_u64(data + 32) : 0;
         send_to_storaged(relay, &time);
     }
     return MS_OK;

@@ -2,47 +2,44 @@
 
 #include <string.h>
 
-#include "common/base/le.h"
-
-#define REQUEST_HEADER_BYTES  12u
-#define RESPONSE_HEADER_BYTES 20u
-
-/* Copies len_bytes to dst as a string. Returns false if they do not fit or contain a NUL. */
-static bool get_text(const uint8_t *data, size_t len_bytes, char *dst, size_t dst_bytes)
-{
-    if (len_bytes >= dst_bytes || memchr(data, '\0', len_bytes) != NULL) {
-        return false;
-    }
-    memcpy(dst, data, len_bytes);
-    dst[len_bytes] = '\0';
-    return true;
-}
+#include "common/base/wire.h"
 
 bool auto_codec_next_member(const char **list, char dst[static MS_PEER_URL_BYTES])
 {
     const size_t len_bytes = strcspn(*list, " ");
     char urls[MS_PEER_URL_BYTES];
 
-    if (len_bytes == 0 || !get_text((const uint8_t *)*list, len_bytes, urls, sizeof(urls)) ||
-        ms_peer_urls_normalize(urls, dst) != MS_OK) {
+    if (len_bytes == 0 || len_bytes >= sizeof(urls)) {
+        return false;
+    }
+    memcpy(urls, *list, len_bytes);
+    urls[len_bytes] = '\0';
+    if (ms_peer_urls_normalize(urls, dst) != MS_OK) {
         return false;
     }
     *list += len_bytes + ((*list)[len_bytes] == ' ');
     return true;
 }
 
+static void wire_request(struct ms_wire *wire, struct auto_request *request)
+{
+    size_t target_bytes;
+
+    MS_WIRE_U8(wire, &request->operation);
+    ms_wire_require(wire, request->operation >= AUTO_QUERY && request->operation <= AUTO_CLAIM);
+    ms_wire_constant(wire, 0, 1);
+    target_bytes = ms_wire_text_length(wire, request->target, sizeof(request->target), 2);
+    MS_WIRE_U64(wire, &request->data_id);
+    ms_wire_text(wire, request->target, sizeof(request->target), target_bytes);
+    ms_wire_text_rest(wire, request->urls, sizeof(request->urls));
+}
+
 size_t auto_codec_encode_request(const struct auto_request *request, uint8_t *dst)
 {
-    const size_t target_bytes = strlen(request->target);
-    const size_t urls_bytes = strlen(request->urls);
+    struct ms_wire wire = ms_wire_writer(dst, AUTO_REQUEST_BYTES_MAX);
 
-    dst[0] = (uint8_t)request->operation;
-    dst[1] = 0;
-    ms_le_put_u16(dst + 2, (uint16_t)target_bytes);
-    ms_le_put_u64(dst + 4, request->data_id);
-    memcpy(dst + REQUEST_HEADER_BYTES, request->target, target_bytes);
-    memcpy(dst + REQUEST_HEADER_BYTES + target_bytes, request->urls, urls_bytes);
-    return REQUEST_HEADER_BYTES + target_bytes + urls_bytes;
+    wire_request(&wire, (struct auto_request *)request);
+    return wire.used_bytes;
 }
 
 static bool has_valid_urls(const struct auto_request *request)
@@ -71,58 +68,43 @@ static bool has_valid_urls(const struct auto_request *request)
 
 int auto_codec_decode_request(const uint8_t *data, size_t len_bytes, struct auto_request *out)
 {
-    size_t target_bytes;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
 
-    if (len_bytes < REQUEST_HEADER_BYTES || data[0] < AUTO_QUERY || data[0] > AUTO_CLAIM ||
-        data[1] != 0) {
-        return MS_EPROTO;
-    }
-    out->operation = (enum auto_operation)data[0];
-    target_bytes = ms_le_get_u16(data + 2);
-    out->data_id = ms_le_get_u64(data + 4);
-    data += REQUEST_HEADER_BYTES;
-    len_bytes -= REQUEST_HEADER_BYTES;
-    return target_bytes <= len_bytes &&
-                   get_text(data, target_bytes, out->target, sizeof(out->target)) &&
-                   get_text(data + target_bytes, len_bytes - target_bytes, out->urls,
-                            sizeof(out->urls)) &&
-                   has_valid_urls(out)
-               ? MS_OK
-               : MS_EPROTO;
+    wire_request(&wire, out);
+    return ms_wire_is_complete(&wire) && has_valid_urls(out) ? MS_OK : MS_EPROTO;
+}
+
+/* The membership follows these fields. */
+static void wire_response(struct ms_wire *wire, struct auto_response *response)
+{
+    size_t text_bytes;
+
+    MS_WIRE_U8(wire, &response->state);
+    ms_wire_require(wire, response->state >= AUTO_OTHER_NODE && response->state <= AUTO_LEADER);
+    ms_wire_bool(wire, &response->is_done, 1);
+    text_bytes = ms_wire_text_length(wire, response->text, sizeof(response->text), 2);
+    MS_WIRE_U64(wire, &response->list_hash);
+    MS_WIRE_U64(wire, &response->index);
+    ms_wire_text(wire, response->text, sizeof(response->text), text_bytes);
 }
 
 size_t auto_codec_encode_response(const struct auto_response *response, uint8_t *dst)
 {
-    const size_t text_bytes = strlen(response->text);
+    struct ms_wire wire = ms_wire_writer(dst, AUTO_RESPONSE_BYTES_MAX);
 
-    dst[0] = (uint8_t)response->state;
-    dst[1] = response->is_done ? 1 : 0;
-    ms_le_put_u16(dst + 2, (uint16_t)text_bytes);
-    ms_le_put_u64(dst + 4, response->list_hash);
-    ms_le_put_u64(dst + 12, response->index);
-    memcpy(dst + RESPONSE_HEADER_BYTES, response->text, text_bytes);
-    ms_conf_state_encode(&response->conf, dst + RESPONSE_HEADER_BYTES + text_bytes);
-    return RESPONSE_HEADER_BYTES + text_bytes + ms_conf_state_encoded_bytes(&response->conf);
+    wire_response(&wire, (struct auto_response *)response);
+    ms_conf_state_encode(&response->conf, dst + wire.used_bytes);
+    return wire.used_bytes + ms_conf_state_encoded_bytes(&response->conf);
 }
 
 int auto_codec_decode_response(const uint8_t *data, size_t len_bytes, struct auto_response *out)
 {
-    size_t text_bytes;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
 
-    if (len_bytes < RESPONSE_HEADER_BYTES || data[0] < AUTO_OTHER_NODE || data[0] > AUTO_LEADER ||
-        data[1] > 1) {
+    wire_response(&wire, out);
+    if (wire.has_failed || ms_conf_state_decode(data + wire.used_bytes, ms_wire_left_bytes(&wire),
+                                                &out->conf) != MS_OK) {
         return MS_EPROTO;
     }
-    out->state = (enum auto_state)data[0];
-    out->is_done = data[1] != 0;
-    text_bytes = ms_le_get_u16(data + 2);
-    out->list_hash = ms_le_get_u64(data + 4);
-    out->index = ms_le_get_u64(data + 12);
-    data += RESPONSE_HEADER_BYTES;
-    len_bytes -= RESPONSE_HEADER_BYTES;
-    return text_bytes <= len_bytes && get_text(data, text_bytes, out->text, sizeof(out->text)) &&
-                   ms_conf_state_decode(data + text_bytes, len_bytes - text_bytes, &out->conf) ==
-                       MS_OK
-               ? MS_OK
-               : MS_EPROTO;
+    return MS_OK;
 }

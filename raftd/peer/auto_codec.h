@@ -4,15 +4,6 @@
  * A node that is not a member sends the same request to every node that it knows, again and again.
  * Each node responds with its state, and the leader also takes one step towards the request's goal.
  * Neither side remembers earlier requests, so either may crash at any time.
- *
- *   AUTO_REQUEST (little-endian)             AUTO_RESPONSE
- *        0    1  operation                        0    1  state
- *        1    1  zero                             1    1  is_done, 0 or 1
- *        2    2  length of `target`               2    2  length of `text`
- *        4    8  data id                          4    8  list_hash
- *       12    .  `target`, then `urls`           12    8  index
- *                                                20    .  `text`, then the membership, encoded
- *                                                         as in common/node/conf_state.h
  */
 #ifndef METASTORE_RAFTD_PEER_AUTO_CODEC_H
 #define METASTORE_RAFTD_PEER_AUTO_CODEC_H

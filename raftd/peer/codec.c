@@ -1,96 +1,22 @@
 /*
- * Wire format of Raft messages and snapshot offers. All integers are little-endian.
+ * Wire format of Raft messages and snapshot offers.
  *
- * A message (the payload of a MESSAGE frame):
- *
- *   offset size
- *        0    1  type, as numbered in RAFT_MESSAGE_LIST
- *        1    1  flags: bit 0 reject, bit 1 by_transfer; others 0
- *        2    2  zero
- *        4    4  number of entries
- *        8    8  from (may be another member in MsgTransferLeader and forwarded requests)
- *       16    8  term
- *       24    8  log_term
- *       32    8  index
- *       40    8  commit
- *       48    8  commit_term
- *       56    8  reject_hint or lease_guarantee_ms
- *       64    8  read_round or session
- *       72    8  read_id.client_id
- *       80    8  read_id.seq
- *       88   24  per entry: 8 term, 8 index, 4 data length, 1 type, 1 flags (bit 0: data is
- *                present, possibly empty), 2 zero
- *        .    .  the data of all entries, concatenated
- *
- * A snapshot offer (the payload of an OFFER frame):
- *
- *        0    8  size of the snapshot data that follows in DATA frames
- *        8   88  the MsgSnap in the format above, without entries
- *       96    8  snapshot index
- *      104    8  snapshot term
- *      112    1  auto_leave, 0 or 1
- *      113    1  number of voters
- *      114    1  number of outgoing voters
- *      115    1  number of learners
- *      116    1  number of learners_next
- *      117    3  zero
- *      120    .  8 bytes per id: voters, outgoing voters, learners, learners_next
- *        .    .  optional encoded membership (see raftd/conf/snapshot_conf.h)
+ * The payload of a MESSAGE frame is a header, one fixed-size row for each entry, and then the data
+ * of all entries. The payload of an OFFER frame is a struct offer.
  */
 #include "raftd/peer/codec.h"
 
 #include <assert.h>
-#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "raftd/conf/snapshot_conf.h"
-
-enum message_offset {
-    OFFSET_TYPE = 0,
-    OFFSET_FLAGS = 1,
-    OFFSET_ZERO = 2,
-    OFFSET_ENTRY_COUNT = 4,
-    OFFSET_FROM = 8,
-    OFFSET_TERM = 16,
-    OFFSET_LOG_TERM = 24,
-    OFFSET_INDEX = 32,
-    OFFSET_COMMIT = 40,
-    OFFSET_COMMIT_TERM = 48,
-    OFFSET_REJECT_HINT = 56,
-    OFFSET_READ_ROUND = 64,
-    OFFSET_READ_CLIENT_ID = 72,
-    OFFSET_READ_SEQ = 80,
-};
-
-enum entry_offset {
-    OFFSET_ENTRY_TERM = 0,
-    OFFSET_ENTRY_INDEX = 8,
-    OFFSET_ENTRY_BYTES = 16,
-    OFFSET_ENTRY_TYPE = 20,
-    OFFSET_ENTRY_FLAGS = 21,
-    OFFSET_ENTRY_ZERO = 22,
-};
-
-enum offer_offset {
-    OFFSET_OFFER_SIZE = 0,
-    OFFSET_OFFER_MESSAGE = 8,
-    OFFSET_OFFER_INDEX = 96,
-    OFFSET_OFFER_TERM = 104,
-    OFFSET_OFFER_AUTO_LEAVE = 112,
-    OFFSET_OFFER_COUNTS = 113,
-    OFFSET_OFFER_ZERO = 117,
-    OFFSET_OFFER_IDS = 120,
-};
 
 #define FLAG_REJECT      1u
 #define FLAG_BY_TRANSFER 2u
-#define FLAG_HAS_DATA    1u
 #define ID_LISTS         4
 
-_Static_assert((int)OFFSET_OFFER_IDS == PEER_CODEC_MESSAGE_BYTES + 32,
-               "PEER_CODEC_OFFER_BYTES_MAX must match the offer layout");
 _Static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "a member count must fit in one byte");
 
 bool peer_codec_is_sendable(enum raft_message_type type)
@@ -145,53 +71,67 @@ size_t peer_codec_message_bytes(const struct raft_message *message)
     return total;
 }
 
-static void put_header(const struct raft_message *message, uint8_t *dst)
+static MS_WIRE_INLINE void wire_header(struct ms_wire *wire, struct raft_message *message)
 {
-    assert(message->entries.count <= UINT32_MAX && message->vote == 0);
+    unsigned flags =
+        (message->reject ? FLAG_REJECT : 0) | (message->by_transfer ? FLAG_BY_TRANSFER : 0);
 
-    dst[OFFSET_TYPE] = (uint8_t)message->type;
-    dst[OFFSET_FLAGS] = (uint8_t)((message->reject ? FLAG_REJECT : 0) |
-                                  (message->by_transfer ? FLAG_BY_TRANSFER : 0));
-    ms_le_put_u16(dst + OFFSET_ZERO, 0);
-    ms_le_put_u32(dst + OFFSET_ENTRY_COUNT, (uint32_t)message->entries.count);
-    ms_le_put_u64(dst + OFFSET_FROM, message->from);
-    ms_le_put_u64(dst + OFFSET_TERM, message->term);
-    ms_le_put_u64(dst + OFFSET_LOG_TERM, message->log_term);
-    ms_le_put_u64(dst + OFFSET_INDEX, message->index);
-    ms_le_put_u64(dst + OFFSET_COMMIT, message->commit);
-    ms_le_put_u64(dst + OFFSET_COMMIT_TERM, message->commit_term);
-    ms_le_put_u64(dst + OFFSET_REJECT_HINT, message->reject_hint);
-    ms_le_put_u64(dst + OFFSET_READ_ROUND, message->read_round);
-    ms_le_put_u64(dst + OFFSET_READ_CLIENT_ID, message->read_id.client_id);
-    ms_le_put_u64(dst + OFFSET_READ_SEQ, message->read_id.seq);
+    assert(message->entries.count <= UINT32_MAX && message->vote == 0);
+    MS_WIRE_U8(wire, &message->type);
+    MS_WIRE_U8(wire, &flags);
+    ms_wire_constant(wire, 0, 2);
+    MS_WIRE_U32(wire, &message->entries.count);
+    MS_WIRE_U64(wire, &message->from);
+    MS_WIRE_U64(wire, &message->term);
+    MS_WIRE_U64(wire, &message->log_term);
+    MS_WIRE_U64(wire, &message->index);
+    MS_WIRE_U64(wire, &message->commit);
+    MS_WIRE_U64(wire, &message->commit_term);
+    MS_WIRE_U64(wire, &message->reject_hint);       /* or lease_guarantee_ms */
+    MS_WIRE_U64(wire, &message->read_round);        /* or session */
+    MS_WIRE_U64(wire, &message->read_id.client_id); /* or repair_id */
+    MS_WIRE_U64(wire, &message->read_id.seq);
+    ms_wire_require(wire, (flags & ~(FLAG_REJECT | FLAG_BY_TRANSFER)) == 0);
+    if (wire->is_reader) {
+        message->reject = (flags & FLAG_REJECT) != 0;
+        message->by_transfer = (flags & FLAG_BY_TRANSFER) != 0;
+    }
 }
 
-static void put_entry(const struct raft_entry *entry, uint8_t *dst)
+/* Returns true if the entry has data, which may be empty. */
+static MS_WIRE_INLINE bool wire_row(struct ms_wire *wire, struct raft_entry *entry)
 {
-    assert(entry->len_bytes <= UINT32_MAX);
+    bool has_data;
 
-    ms_le_put_u64(dst + OFFSET_ENTRY_TERM, entry->term);
-    ms_le_put_u64(dst + OFFSET_ENTRY_INDEX, entry->index);
-    ms_le_put_u32(dst + OFFSET_ENTRY_BYTES, (uint32_t)entry->len_bytes);
-    dst[OFFSET_ENTRY_TYPE] = (uint8_t)entry->type;
-    dst[OFFSET_ENTRY_FLAGS] = entry->data != NULL ? FLAG_HAS_DATA : 0;
-    ms_le_put_u16(dst + OFFSET_ENTRY_ZERO, 0);
+    MS_WIRE_U64(wire, &entry->term);
+    MS_WIRE_U64(wire, &entry->index);
+    MS_WIRE_U32(wire, &entry->len_bytes);
+    MS_WIRE_U8(wire, &entry->type);
+    has_data = entry->data != NULL;
+    ms_wire_bool(wire, &has_data, 1);
+    ms_wire_constant(wire, 0, 2);
+    ms_wire_require(wire, entry->type <= RAFT_ENTRY_CONF_CHANGE_V2 &&
+                              (has_data || entry->len_bytes == 0));
+    return has_data;
 }
 
 int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *message)
 {
     const struct raft_slice *entries = &message->entries;
     uint8_t header[PEER_CODEC_MESSAGE_BYTES];
+    struct ms_wire wire = ms_wire_writer(header, sizeof(header));
 
     assert(peer_codec_is_sendable(message->type) && message->snapshot == NULL &&
            message->response_count == 0);
 
-    put_header(message, header);
+    wire_header(&wire, (struct raft_message *)message);
     MS_TRY(peer_queue_copy(queue, header, sizeof(header)));
     for (size_t i = 0; i < entries->count; i++) {
         uint8_t row[PEER_CODEC_ENTRY_BYTES];
 
-        put_entry(&entries->entries[i], row);
+        assert(entries->entries[i].len_bytes <= UINT32_MAX);
+        wire = ms_wire_writer(row, sizeof(row));
+        (void)wire_row(&wire, (struct raft_entry *)&entries->entries[i]);
         MS_TRY(peer_queue_copy(queue, row, sizeof(row)));
     }
     for (size_t i = 0; i < entries->count; i++) {
@@ -202,77 +142,38 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
     return MS_OK;
 }
 
-/* Decodes the fixed header of a message, and stores its entry count in *count. */
-static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raft_message *out,
-                      uint32_t *count)
+/* Returns true if `peer` may send a message with this `from` field. */
+static bool is_valid_sender(const struct raft_message *message, node_id peer)
 {
-    uint8_t type = bytes[OFFSET_TYPE];
-    uint8_t flags = bytes[OFFSET_FLAGS];
-
-    if (type > RAFT_MSG_FORGET_LEADER || (flags & ~(FLAG_REJECT | FLAG_BY_TRANSFER)) != 0 ||
-        ms_le_get_u16(bytes + OFFSET_ZERO) != 0) {
-        return MS_EPROTO;
+    if (!from_may_differ(message->type)) {
+        return message->from == peer;
     }
-    *out = (struct raft_message){
-        .type = (enum raft_message_type)type,
-        .reject = (flags & FLAG_REJECT) != 0,
-        .by_transfer = (flags & FLAG_BY_TRANSFER) != 0,
-        .to = to,
-        .from = ms_le_get_u64(bytes + OFFSET_FROM),
-        .term = ms_le_get_u64(bytes + OFFSET_TERM),
-        .log_term = ms_le_get_u64(bytes + OFFSET_LOG_TERM),
-        .index = ms_le_get_u64(bytes + OFFSET_INDEX),
-        .commit = ms_le_get_u64(bytes + OFFSET_COMMIT),
-        .commit_term = ms_le_get_u64(bytes + OFFSET_COMMIT_TERM),
-        .reject_hint = ms_le_get_u64(bytes + OFFSET_REJECT_HINT),
-        .read_round = ms_le_get_u64(bytes + OFFSET_READ_ROUND),
-        .read_id.client_id = ms_le_get_u64(bytes + OFFSET_READ_CLIENT_ID),
-        .read_id.seq = ms_le_get_u64(bytes + OFFSET_READ_SEQ),
-    };
-    *count = ms_le_get_u32(bytes + OFFSET_ENTRY_COUNT);
-    if (from_may_differ(out->type)) {
-        /*
-         * A peer must not use the pseudo node ids that are reserved for the local log writer and
-         * state machine.
-         */
-        return out->from == RAFT_NONE || out->from == RAFT_APPEND_THREAD ||
-                       out->from == RAFT_APPLY_THREAD
-                   ? MS_EPROTO
-                   : MS_OK;
-    }
-    return out->from == from ? MS_OK : MS_EPROTO;
+    /* The pseudo node ids are reserved for the local log writer and state machine. */
+    return message->from != RAFT_NONE && message->from != RAFT_APPEND_THREAD &&
+           message->from != RAFT_APPLY_THREAD;
 }
 
 /*
- * Decodes the fixed-size fields of one entry from `row`. Advances *data past the entry's data and
- * reduces *left accordingly.
+ * Decodes the fixed-size fields of one entry from `row` into the zeroed *out. Advances *data past
+ * the entry's data and reduces *left accordingly.
  */
 static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
                      struct raft_buffer *owner, struct raft_entry *out)
 {
     /* Empty data needs a non-NULL pointer, because NULL means that there is no data. */
     static const uint8_t empty_data[1];
-    uint32_t len_bytes = ms_le_get_u32(row + OFFSET_ENTRY_BYTES);
-    uint8_t type = row[OFFSET_ENTRY_TYPE];
-    uint8_t flags = row[OFFSET_ENTRY_FLAGS];
+    struct ms_wire wire = ms_wire_reader(row, PEER_CODEC_ENTRY_BYTES);
+    const bool has_data = wire_row(&wire, out);
 
-    if (type > RAFT_ENTRY_CONF_CHANGE_V2 || (flags & ~FLAG_HAS_DATA) != 0 ||
-        ms_le_get_u16(row + OFFSET_ENTRY_ZERO) != 0 || len_bytes > *left ||
-        (len_bytes > 0 && flags == 0)) {
+    if (wire.has_failed || out->len_bytes > *left) {
         return MS_EPROTO;
     }
-    *out = (struct raft_entry){
-        .term = ms_le_get_u64(row + OFFSET_ENTRY_TERM),
-        .index = ms_le_get_u64(row + OFFSET_ENTRY_INDEX),
-        .len_bytes = len_bytes,
-        .type = (enum raft_entry_type)type,
-    };
-    if (len_bytes > 0) {
+    if (out->len_bytes > 0) {
         out->data = *data;
         out->owner = owner;
-        *data += len_bytes;
-        *left -= len_bytes;
-    } else if (flags != 0) {
+        *data += out->len_bytes;
+        *left -= out->len_bytes;
+    } else if (has_data) {
         out->data = empty_data;
     }
     return MS_OK;
@@ -289,7 +190,7 @@ static int get_entries(const struct raft_alloc *alloc, const uint8_t *rows, uint
     struct raft_entry *entries = NULL;
     struct raft_buffer *copy = NULL;
     size_t left = len_bytes;
-    int rc = MS_OK;
+    int rc;
 
     entries = calloc(count, sizeof(*entries));
     if (entries == NULL) {
@@ -319,16 +220,19 @@ int peer_codec_get_message(const struct raft_alloc *alloc, const uint8_t *bytes,
                            struct raft_buffer *owner, node_id from, node_id to,
                            struct raft_message *out)
 {
-    struct raft_message message;
+    struct ms_wire wire = ms_wire_reader(bytes, PEER_CODEC_MESSAGE_BYTES);
+    struct raft_message message = {.to = to};
     uint32_t count;
     size_t rest;
 
     if (len_bytes < PEER_CODEC_MESSAGE_BYTES) {
         return MS_EPROTO;
     }
-    MS_TRY(get_header(bytes, from, to, &message, &count));
+    wire_header(&wire, &message);
+    count = (uint32_t)message.entries.count;
     rest = len_bytes - PEER_CODEC_MESSAGE_BYTES;
-    if (!peer_codec_is_sendable(message.type) || count > rest / PEER_CODEC_ENTRY_BYTES ||
+    if (wire.has_failed || !is_valid_sender(&message, from) ||
+        !peer_codec_is_sendable(message.type) || count > rest / PEER_CODEC_ENTRY_BYTES ||
         (count == 0 && rest > 0)) {
         return MS_EPROTO;
     }
@@ -342,121 +246,88 @@ int peer_codec_get_message(const struct raft_alloc *alloc, const uint8_t *bytes,
 
 /* ---- snapshots ---- */
 
+struct offer {
+    uint64_t size_bytes; /* Size of the snapshot data that follows in DATA frames. */
+    struct raft_message message;
+    raft_index index;
+    raft_term term;
+    struct raft_conf_state conf;
+    struct ms_bytes membership; /* May be empty. See raftd/conf/snapshot_conf.h. */
+};
+
+static void wire_conf(struct ms_wire *wire, struct raft_conf_state *conf)
+{
+    struct raft_ids *lists[ID_LISTS] = {&conf->voters, &conf->voters_outgoing, &conf->learners,
+                                        &conf->learners_next};
+
+    ms_wire_bool(wire, &conf->auto_leave, 1);
+    for (size_t i = 0; i < ID_LISTS; i++) {
+        MS_WIRE_U8(wire, &lists[i]->count);
+        ms_wire_require(wire, lists[i]->count <= RAFT_MEMBERS_MAX);
+    }
+    ms_wire_constant(wire, 0, 3);
+    for (size_t i = 0; i < ID_LISTS && !wire->has_failed; i++) {
+        for (size_t k = 0; k < lists[i]->count; k++) {
+            MS_WIRE_U64(wire, &lists[i]->ids[k]);
+            ms_wire_require(wire, lists[i]->ids[k] != RAFT_NONE);
+        }
+    }
+}
+
+static void wire_offer(struct ms_wire *wire, struct offer *offer)
+{
+    MS_WIRE_U64(wire, &offer->size_bytes);
+    wire_header(wire, &offer->message);
+    ms_wire_require(wire,
+                    offer->message.type == RAFT_MSG_SNAP && offer->message.entries.count == 0);
+    MS_WIRE_U64(wire, &offer->index);
+    MS_WIRE_U64(wire, &offer->term);
+    ms_wire_require(wire, offer->index != 0 && offer->term != 0);
+    wire_conf(wire, &offer->conf);
+    ms_wire_rest(wire, &offer->membership.data, &offer->membership.len_bytes);
+}
+
 size_t peer_codec_put_offer(const struct raft_message *message, uint64_t size_bytes, uint8_t *dst)
 {
     const struct raft_snapshot *snapshot = message->snapshot;
     const struct snapshot_conf *membership = snapshot_conf_of(snapshot);
-    const struct raft_ids *lists[ID_LISTS] = {
-        &snapshot->conf.voters, &snapshot->conf.voters_outgoing, &snapshot->conf.learners,
-        &snapshot->conf.learners_next};
-    uint8_t *at = dst + OFFSET_OFFER_IDS;
+    struct ms_wire wire = ms_wire_writer(dst, PEER_CODEC_OFFER_BYTES_MAX);
+    struct offer offer = {.size_bytes = size_bytes,
+                          .message = *message,
+                          .index = snapshot->index,
+                          .term = snapshot->term,
+                          .conf = snapshot->conf};
 
     assert(message->type == RAFT_MSG_SNAP && message->entries.count == 0);
 
-    ms_le_put_u64(dst + OFFSET_OFFER_SIZE, size_bytes);
-    put_header(message, dst + OFFSET_OFFER_MESSAGE);
-    ms_le_put_u64(dst + OFFSET_OFFER_INDEX, snapshot->index);
-    ms_le_put_u64(dst + OFFSET_OFFER_TERM, snapshot->term);
-    dst[OFFSET_OFFER_AUTO_LEAVE] = snapshot->conf.auto_leave;
-    memset(dst + OFFSET_OFFER_ZERO, 0, OFFSET_OFFER_IDS - OFFSET_OFFER_ZERO);
-    for (size_t i = 0; i < ID_LISTS; i++) {
-        assert(lists[i]->count <= RAFT_MEMBERS_MAX);
-        dst[OFFSET_OFFER_COUNTS + i] = (uint8_t)lists[i]->count;
-        for (size_t k = 0; k < lists[i]->count; k++) {
-            ms_le_put_u64(at, lists[i]->ids[k]);
-            at += sizeof(node_id);
-        }
-    }
     if (membership != NULL) {
-        memcpy(at, membership->bytes, membership->len_bytes);
-        at += membership->len_bytes;
+        offer.membership = ms_bytes_of(membership->bytes, membership->len_bytes);
     }
-    return (size_t)(at - dst);
-}
-
-/*
- * Decodes the configuration in a snapshot offer of at least OFFSET_OFFER_IDS bytes. Stores the
- * offset after the configuration in *end.
- */
-static int get_conf(const uint8_t *bytes, size_t len_bytes, struct raft_conf_state *out,
-                    size_t *end)
-{
-    struct raft_ids *lists[ID_LISTS] = {&out->voters, &out->voters_outgoing, &out->learners,
-                                        &out->learners_next};
-    const uint8_t *at = bytes + OFFSET_OFFER_IDS;
-    size_t total = 0;
-
-    *out = (struct raft_conf_state){.auto_leave = bytes[OFFSET_OFFER_AUTO_LEAVE] == 1};
-    if (bytes[OFFSET_OFFER_AUTO_LEAVE] > 1 ||
-        !sodium_is_zero(bytes + OFFSET_OFFER_ZERO, OFFSET_OFFER_IDS - OFFSET_OFFER_ZERO)) {
-        return MS_EPROTO;
-    }
-    for (size_t i = 0; i < ID_LISTS; i++) {
-        lists[i]->count = bytes[OFFSET_OFFER_COUNTS + i];
-        total += lists[i]->count;
-        if (lists[i]->count > RAFT_MEMBERS_MAX) {
-            return MS_EPROTO;
-        }
-    }
-    if (len_bytes - OFFSET_OFFER_IDS < total * sizeof(node_id)) {
-        return MS_EPROTO;
-    }
-    *end = OFFSET_OFFER_IDS + total * sizeof(node_id);
-    for (size_t i = 0; i < ID_LISTS; i++) {
-        for (size_t k = 0; k < lists[i]->count; k++) {
-            node_id id = ms_le_get_u64(at);
-
-            if (id == RAFT_NONE) {
-                return MS_EPROTO;
-            }
-            lists[i]->ids[k] = id;
-            at += sizeof(node_id);
-        }
-    }
-    return MS_OK;
+    wire_offer(&wire, &offer);
+    return wire.used_bytes;
 }
 
 int peer_codec_get_offer(const struct raft_alloc *alloc, const uint8_t *bytes, size_t len_bytes,
                          node_id from, node_id to, struct raft_message *out, uint64_t *size_bytes)
 {
-    struct raft_conf_state conf;
-    struct raft_message message;
+    struct ms_wire wire = ms_wire_reader(bytes, len_bytes);
+    struct offer offer = {.message = {.to = to}};
     struct raft_buffer *membership = NULL;
-    size_t end = 0;
-    raft_index index;
-    raft_term term;
-    uint32_t count;
     int rc;
 
-    if (len_bytes < OFFSET_OFFER_IDS) {
+    wire_offer(&wire, &offer);
+    if (!ms_wire_is_complete(&wire) || offer.message.from != from) {
         return MS_EPROTO;
     }
-    rc = get_header(bytes + OFFSET_OFFER_MESSAGE, from, to, &message, &count);
-    if (rc == MS_OK && (message.type != RAFT_MSG_SNAP || count > 0)) {
-        rc = MS_EPROTO;
+    if (offer.membership.len_bytes > 0) {
+        MS_TRY_GOTO(out, snapshot_conf_create(alloc, offer.membership.data,
+                                              offer.membership.len_bytes, &membership));
     }
-    if (rc == MS_OK) {
-        rc = get_conf(bytes, len_bytes, &conf, &end);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    index = ms_le_get_u64(bytes + OFFSET_OFFER_INDEX);
-    term = ms_le_get_u64(bytes + OFFSET_OFFER_TERM);
-    if (index == 0 || term == 0) {
-        return MS_EPROTO;
-    }
-    if (len_bytes > end) {
-        rc = snapshot_conf_create(alloc, bytes + end, len_bytes - end, &membership);
-    }
-    if (rc == MS_OK) {
-        rc = raft_snapshot_create(alloc, index, term, &conf, membership, &message.snapshot);
-    }
+    MS_TRY_GOTO(out, raft_snapshot_create(alloc, offer.index, offer.term, &offer.conf, membership,
+                                          &offer.message.snapshot));
+    *out = offer.message;
+    *size_bytes = offer.size_bytes;
+out:
     raft_buffer_release(membership);
-    if (rc != MS_OK) {
-        return rc == MS_ERANGE ? MS_EPROTO : rc;
-    }
-    *out = message;
-    *size_bytes = ms_le_get_u64(bytes + OFFSET_OFFER_SIZE);
-    return MS_OK;
+    return rc == MS_ERANGE ? MS_EPROTO : rc;
 }

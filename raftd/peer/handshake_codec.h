@@ -2,15 +2,7 @@
  * Wire format of the peer handshake.
  *
  * If the nodes use TLS (see tls.h), the TLS handshake comes first, and TLS protects everything that
- * this file describes. Each side first sends a preamble, starting with the dialing side:
- *
- *   offset size (little-endian)
- *        0    4  PEER_HANDSHAKE_MAGIC
- *        4    1  highest protocol version that the sender supports
- *        5    1  lowest protocol version that the sender supports
- *        6    2  flags: bit 1 means that the sender uses TLS; builds that predate TLS between peers
- *                set bit 0 if they have a cluster key
- *        8   32  zero
+ * this file describes. Each side first sends a preamble, starting with the dialing side.
  *
  * The connection uses the highest version that both sides support. Old builds without version
  * negotiation send 2 and 0 in the two version fields. They are rejected because they skip log
@@ -20,23 +12,8 @@
  * the connection. Both sides can then report the mismatch.
  *
  * All further data is framed (see frame.h). The dialing side sends HELLO. The accepting side
- * validates it and responds with WELCOME, which the dialing side validates in turn. The payloads
- * are:
- *
- *   HELLO                          WELCOME                REJECTION
- *        0    1  channel           0   56  as HELLO       0    4  reason
- *        1    1  flags: bit 0           (channel 0)       4    .  text
- *                bootstrapping    56    4  reason
- *        2    6  zero             60    .  text
- *        8    8  cluster id
- *       16    8  from
- *       24    8  to
- *       32    8  data id
- *       40    8  conf_index
- *       48    8  run id
- *
- * The reason is an enum peers_rejection. The text is at most PEER_HANDSHAKE_TEXT_MAX arbitrary
- * bytes.
+ * validates it and responds with WELCOME, which the dialing side validates in turn. The payload of
+ * WELCOME is a hello without a channel, followed by a result. The payload of REJECTION is a result.
  */
 #ifndef METASTORE_RAFTD_PEER_HANDSHAKE_CODEC_H
 #define METASTORE_RAFTD_PEER_HANDSHAKE_CODEC_H

@@ -1,18 +1,12 @@
 /*
- * Each node sends a PEERS_CONTROL_ADDRESS control message on every new connection:
- *
- *   offset size (little-endian)
- *        0    8  conf_index of the sender's membership, or 0 if that has another peer URL
- *        8    .  peer URL, a zero byte, client URLs
+ * Each node sends a PEERS_CONTROL_ADDRESS control message on every new connection. Its conf_index
+ * is that of the sender's membership, or 0 if that membership has another peer URL for the sender.
  *
  * A node that has a name first sends it in a PEERS_CONTROL_NAME message, which holds only the name.
  *
  * If two members both move to new peer URLs, each knows only the other's old URL, so a third node
  * must pass on the new URLs. A node that is connected to a moved member therefore sends a
- * PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once per election timeout:
- *
- *        0    8  id of the moved member
- *        8    .  peer URL of the moved member
+ * PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once per election timeout.
  */
 #include "raftd/reports/address_book.h"
 
@@ -21,11 +15,9 @@
 #include <sys/param.h>
 
 #include "common/base/clock.h"
-#include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/base/wire.h"
 #include "common/config/client_urls.h"
-
-#define ADDRESS_URL_AT 8u
 
 void address_book_init(struct address_book *book, const struct ms_config *config,
                        const struct peers_network *network, const struct admission *admission)
@@ -147,23 +139,45 @@ const char *address_book_name(struct address_book *book, node_id id)
     return address != NULL ? address->name : "";
 }
 
+static void wire_address(struct ms_wire *wire, struct member_address *address)
+{
+    const char *url = address->url;
+
+    MS_WIRE_U64(wire, &address->conf_index);
+    /* The peer URL ends at a zero byte, or at the end of the message. */
+    if (wire->is_reader) {
+        url = (const char *)wire->input + wire->used_bytes;
+    }
+    ms_wire_text(wire, address->url, sizeof(address->url), strnlen(url, ms_wire_left_bytes(wire)));
+    if (ms_wire_left_bytes(wire) > 0) {
+        ms_wire_constant(wire, 0, 1);
+        ms_wire_text_rest(wire, address->client_urls, sizeof(address->client_urls));
+    }
+    ms_wire_require(wire,
+                    address->url[0] != '\0' && member_context_is_text(address->client_urls, false));
+}
+
+static void wire_gossip(struct ms_wire *wire, struct member_address *address)
+{
+    MS_WIRE_U64(wire, &address->id);
+    ms_wire_text_rest(wire, address->url, sizeof(address->url));
+    ms_wire_require(wire, address->url[0] != '\0' && member_context_is_text(address->url, false));
+}
+
 void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index)
 {
     const struct ms_conf_member *self =
         membership_find(&book->admission->conf, book->admission->self);
-    uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
-    char url[MS_PEER_URL_BYTES];
-    size_t urls_bytes = strlen(book->client_urls);
-    size_t url_bytes;
+    uint8_t control[sizeof(conf_index) + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
+    struct ms_wire wire = ms_wire_writer(control, sizeof(control));
+    struct member_address own = {.conf_index = conf_index};
 
-    admission_advertised_url(book->admission, url);
-    url_bytes = strlen(url) + 1;
-    if (self != NULL && !ms_peer_urls_overlap(url, self->peer_url)) {
-        conf_index = 0; /* This may be a copy, which must not pass for a moved member. */
+    admission_advertised_url(book->admission, own.url);
+    memcpy(own.client_urls, book->client_urls, strlen(book->client_urls));
+    if (self != NULL && !ms_peer_urls_overlap(own.url, self->peer_url)) {
+        own.conf_index = 0; /* This may be a copy, which must not pass for a moved member. */
     }
-    ms_le_put_u64(control, conf_index);
-    memcpy(control + ADDRESS_URL_AT, url, url_bytes);
-    memcpy(control + ADDRESS_URL_AT + url_bytes, book->client_urls, urls_bytes);
+    wire_address(&wire, &own);
     /*
      * Ignore a send failure. If the connection's buffer cannot hold this message, it cannot hold
      * Raft messages either, and the connection will be closed.
@@ -173,25 +187,7 @@ void address_book_advertise(const struct address_book *book, node_id peer, raft_
                                          (const uint8_t *)book->name, strlen(book->name));
     }
     (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_ADDRESS, control,
-                                     ADDRESS_URL_AT + url_bytes + urls_bytes);
-}
-
-/* Decodes a PEERS_CONTROL_ADDRESS message. Returns MS_EPROTO if the message is malformed. */
-static int parse_address(const uint8_t *data, size_t len_bytes, struct member_address *out)
-{
-    size_t left = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
-    const uint8_t *url = data + ADDRESS_URL_AT;
-    size_t url_bytes = strnlen((const char *)url, left);
-    size_t urls_bytes = url_bytes < left ? left - url_bytes - 1 : 0;
-
-    if (url_bytes == 0 || url_bytes >= sizeof(out->url) || urls_bytes >= sizeof(out->client_urls) ||
-        !member_context_is_text(url + left - urls_bytes, urls_bytes, false)) {
-        return MS_EPROTO;
-    }
-    out->conf_index = ms_le_get_u64(data);
-    memcpy(out->url, url, url_bytes);
-    memcpy(out->client_urls, url + left - urls_bytes, urls_bytes);
-    return MS_OK;
+                                     wire.used_bytes);
 }
 
 int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
@@ -201,8 +197,10 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
     const bool may_be_copy = !is_confirmed && !admission_is_joining(book->admission);
     struct member_address *address;
     struct member_address advertised = {.id = from};
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
 
-    if (parse_address(data, len_bytes, &advertised) != MS_OK) {
+    wire_address(&wire, &advertised);
+    if (!ms_wire_is_complete(&wire)) {
         return MS_EPROTO;
     }
     if (may_be_copy && member != NULL && member->data_id != 0 &&
@@ -257,20 +255,17 @@ int address_book_handle_name(struct address_book *book, node_id from, const uint
 static void broadcast_address(struct address_book *book, const struct member_address *address)
 {
     const struct ms_conf_state *conf = &book->admission->conf;
-    const size_t url_bytes = strlen(address->url);
-    uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES];
+    uint8_t control[sizeof(address->id) + sizeof(address->url)];
+    struct ms_wire wire = ms_wire_writer(control, sizeof(control));
 
-    ms_le_put_u64(control, address->id);
-    memcpy(control + ADDRESS_URL_AT, address->url, url_bytes);
+    wire_gossip(&wire, (struct member_address *)address);
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const node_id to = conf->members[i].id;
 
         if (to != book->admission->self && to != address->id) {
             /* If sending fails, the address is sent again after the next election timeout. */
             (void)peers_network_send_control(book->network, to, PEERS_CONTROL_ADDRESS_GOSSIP,
-                                             control,
-
-                                             ADDRESS_URL_AT + url_bytes);
+                                             control, wire.used_bytes);
         }
     }
 }
@@ -301,23 +296,21 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
 
 int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes)
 {
-    const size_t url_bytes = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct member_address moved = {0};
     struct member_address *address;
-    node_id id;
 
-    if (url_bytes == 0 || url_bytes >= MS_PEER_URL_BYTES ||
-        !member_context_is_text(data + ADDRESS_URL_AT, url_bytes, false)) {
+    wire_gossip(&wire, &moved);
+    if (!ms_wire_is_complete(&wire)) {
         return MS_EPROTO;
     }
-    id = ms_le_get_u64(data);
-    if (id == book->admission->self || peers_network_is_connected(book->network, id)) {
+    if (moved.id == book->admission->self || peers_network_is_connected(book->network, moved.id)) {
         return MS_EDROPPED;
     }
-    address = address_for(book, id);
+    address = address_for(book, moved.id);
     if (address == NULL) {
         return MS_EDROPPED;
     }
-    memcpy(address->url, data + ADDRESS_URL_AT, url_bytes);
-    address->url[url_bytes] = '\0';
+    memcpy(address->url, moved.url, strlen(moved.url) + 1);
     return MS_OK;
 }

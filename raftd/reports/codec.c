@@ -5,11 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/err.h"
-#include "common/base/le.h"
-
-#define FIELD_HEADER_BYTES 2u
-#define NUMBER_BYTES       8u
-#define ROUND_TRIP_BYTES   16u
+#include "common/base/wire.h"
 
 enum tag {
     TAG_COMMIT = 1,
@@ -28,73 +24,85 @@ enum tag {
     TAG_CHECKPOINT_FORMAT = 14,
 };
 
-static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
+struct field {
+    enum tag tag;
+    struct ms_bytes value;
+};
+
+static void wire_field(struct ms_wire *wire, struct field *field)
 {
-    at[0] = (uint8_t)tag;
-    at[1] = NUMBER_BYTES;
-    ms_le_put_u64(at + FIELD_HEADER_BYTES, value);
-    return at + FIELD_HEADER_BYTES + NUMBER_BYTES;
+    MS_WIRE_U8(wire, &field->tag);
+    MS_WIRE_U8(wire, &field->value.len_bytes);
+    ms_wire_borrow(wire, &field->value.data, &field->value.len_bytes);
 }
 
-_Static_assert(sizeof(struct ms_running_hash) == 104, "another layout needs another tag");
+_Static_assert(sizeof(struct ms_running_hash) == 104 && sizeof(struct ms_round_trip) == 16,
+               "another layout needs another tag");
 
-static uint8_t *put_running_hash(uint8_t *at, const struct ms_running_hash *hash)
+/* A value that is one 64-bit number, or a struct of them. */
+static void wire_numbers(struct ms_wire *wire, uint64_t *numbers, size_t len_bytes)
 {
-    uint64_t words[MS_RUNNING_HASH_WORDS];
-
-    memcpy(words, hash, sizeof(words));
-    *at++ = TAG_RUNNING_HASH;
-    *at++ = sizeof(words);
-    for (size_t i = 0; i < MS_RUNNING_HASH_WORDS; i++, at += NUMBER_BYTES) {
-        ms_le_put_u64(at, words[i]);
+    for (size_t i = 0; i < len_bytes / sizeof(*numbers); i++) {
+        MS_WIRE_U64(wire, &numbers[i]);
     }
-    return at;
+}
+
+static void put_bytes(struct ms_wire *wire, enum tag tag, const void *data, size_t len_bytes)
+{
+    wire_field(wire, &(struct field){tag, ms_bytes_of(data, len_bytes)});
+}
+
+static void put_numbers(struct ms_wire *wire, enum tag tag, const void *numbers, size_t len_bytes)
+{
+    uint8_t value[UINT8_MAX];
+    struct ms_wire value_wire = ms_wire_writer(value, sizeof(value));
+
+    wire_numbers(&value_wire, (uint64_t *)numbers, len_bytes);
+    put_bytes(wire, tag, value, value_wire.used_bytes);
+}
+
+static void put_number(struct ms_wire *wire, enum tag tag, uint64_t number)
+{
+    put_numbers(wire, tag, &number, sizeof(number));
 }
 
 size_t report_codec_encode(const struct ms_member_report *report,
                            uint8_t dst[static REPORT_CODEC_BYTES_MAX])
 {
-    const size_t version_bytes = strnlen(report->version, sizeof(report->version));
-    uint8_t *at = dst;
+    struct ms_wire wire = ms_wire_writer(dst, REPORT_CODEC_BYTES_MAX);
+    uint8_t placement[MS_PLACEMENT_BYTES_MAX];
 
-    at = put_number(at, TAG_COMMIT, report->commit);
-    at = put_number(at, TAG_APPLIED, report->applied);
-    at = put_number(at, TAG_SIZE, report->size_bytes);
-    at = put_number(at, TAG_PROBLEMS, report->problems);
-    at = put_number(at, TAG_IS_LEADER, report->is_leader);
-    at[0] = TAG_VERSION;
-    at[1] = (uint8_t)version_bytes;
-    memcpy(at + FIELD_HEADER_BYTES, report->version, version_bytes);
-    at += FIELD_HEADER_BYTES + version_bytes;
+    put_number(&wire, TAG_COMMIT, report->commit);
+    put_number(&wire, TAG_APPLIED, report->applied);
+    put_number(&wire, TAG_SIZE, report->size_bytes);
+    put_number(&wire, TAG_PROBLEMS, report->problems);
+    put_number(&wire, TAG_IS_LEADER, report->is_leader);
+    put_bytes(&wire, TAG_VERSION, report->version,
+              strnlen(report->version, sizeof(report->version)));
     if (report->placement.is_set != 0) {
-        at[0] = TAG_PLACEMENT;
-        at[1] = (uint8_t)ms_placement_encode(&report->placement, at + FIELD_HEADER_BYTES);
-        at += FIELD_HEADER_BYTES + at[1];
+        put_bytes(&wire, TAG_PLACEMENT, placement,
+                  ms_placement_encode(&report->placement, placement));
     }
     if (report->is_unelectable != 0) {
-        at = put_number(at, TAG_IS_UNELECTABLE, 1);
+        put_number(&wire, TAG_IS_UNELECTABLE, 1);
     }
     if (report->voters_hash != 0) {
-        at = put_number(at, TAG_VOTERS_HASH, report->voters_hash);
-        at = put_number(at, TAG_VOTER_SET, report->voter_set);
+        put_number(&wire, TAG_VOTERS_HASH, report->voters_hash);
+        put_number(&wire, TAG_VOTER_SET, report->voter_set);
     }
     if (report->wall_ms != 0) {
-        at = put_number(at, TAG_WALL_CLOCK, report->wall_ms);
+        put_number(&wire, TAG_WALL_CLOCK, report->wall_ms);
     }
     if (report->checkpoint_format != 0) {
-        at = put_number(at, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
+        put_number(&wire, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
     }
     if (report->running_hash.round != 0) {
-        at = put_running_hash(at, &report->running_hash);
+        put_numbers(&wire, TAG_RUNNING_HASH, &report->running_hash, sizeof(report->running_hash));
     }
     for (uint32_t i = 0; i < report->round_trip_count; i++) {
-        at[0] = TAG_ROUND_TRIP;
-        at[1] = ROUND_TRIP_BYTES;
-        ms_le_put_u64(at + FIELD_HEADER_BYTES, report->round_trips[i].to);
-        ms_le_put_u64(at + FIELD_HEADER_BYTES + NUMBER_BYTES, report->round_trips[i].time_us);
-        at += FIELD_HEADER_BYTES + ROUND_TRIP_BYTES;
+        put_numbers(&wire, TAG_ROUND_TRIP, &report->round_trips[i], sizeof(report->round_trips[i]));
     }
-    return (size_t)(at - dst);
+    return wire.used_bytes;
 }
 
 static uint32_t known_problems(uint64_t problems)
@@ -119,28 +127,21 @@ static bool get_version(const uint8_t *value, size_t len_bytes, struct ms_member
     return true;
 }
 
-static bool get_running_hash(const uint8_t *value, size_t len_bytes, struct ms_running_hash *out)
+static bool get_numbers(struct ms_bytes value, void *numbers, size_t len_bytes)
 {
-    uint64_t words[MS_RUNNING_HASH_WORDS];
+    struct ms_wire wire = ms_wire_reader(value.data, value.len_bytes);
 
-    if (len_bytes != sizeof(words)) {
-        return false;
-    }
-    for (size_t i = 0; i < MS_RUNNING_HASH_WORDS; i++) {
-        words[i] = ms_le_get_u64(value + i * NUMBER_BYTES);
-    }
-    memcpy(out, words, sizeof(words));
-    return out->round != 0;
+    wire_numbers(&wire, numbers, len_bytes);
+    return ms_wire_is_complete(&wire);
 }
 
 /* Stores one field in *report. Returns false if its value is invalid. */
-static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
-                      struct ms_member_report *report)
+static bool get_field(enum tag tag, struct ms_bytes value, struct ms_member_report *report)
 {
-    const bool is_number = len_bytes == NUMBER_BYTES;
-    const uint64_t number = is_number ? ms_le_get_u64(value) : 0;
+    uint64_t number = 0;
+    const bool is_number = get_numbers(value, &number, sizeof(number));
 
-    switch ((enum tag)tag) {
+    switch (tag) {
     case TAG_COMMIT:
         report->commit = number;
         return is_number;
@@ -157,9 +158,9 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
         report->is_leader = number != 0;
         return is_number;
     case TAG_VERSION:
-        return get_version(value, len_bytes, report);
+        return get_version(value.data, value.len_bytes, report);
     case TAG_PLACEMENT:
-        return ms_placement_decode(value, len_bytes, &report->placement) != 0;
+        return ms_placement_decode(value.data, value.len_bytes, &report->placement) != 0;
     case TAG_IS_UNELECTABLE:
         report->is_unelectable = number != 0;
         return is_number;
@@ -176,13 +177,14 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
         report->checkpoint_format = number;
         return is_number;
     case TAG_RUNNING_HASH:
-        return get_running_hash(value, len_bytes, &report->running_hash);
+        return get_numbers(value, &report->running_hash, sizeof(report->running_hash)) &&
+               report->running_hash.round != 0;
     case TAG_ROUND_TRIP:
-        if (len_bytes == ROUND_TRIP_BYTES && report->round_trip_count < MS_ROUND_TRIPS_MAX) {
-            report->round_trips[report->round_trip_count++] = (struct ms_round_trip){
-                .to = ms_le_get_u64(value), .time_us = ms_le_get_u64(value + NUMBER_BYTES)};
+        if (report->round_trip_count == MS_ROUND_TRIPS_MAX) {
+            return value.len_bytes == sizeof(struct ms_round_trip);
         }
-        return len_bytes == ROUND_TRIP_BYTES;
+        return get_numbers(value, &report->round_trips[report->round_trip_count++],
+                           sizeof(struct ms_round_trip));
     }
     return true;
 }
@@ -190,12 +192,12 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
 int report_codec_decode(const uint8_t *data, size_t len_bytes, struct ms_member_report *out)
 {
     struct ms_member_report report = {0};
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct field field = {0};
 
-    for (size_t at = 0; at < len_bytes; at += FIELD_HEADER_BYTES + data[at + 1]) {
-        const size_t left_bytes = len_bytes - at;
-
-        if (left_bytes < FIELD_HEADER_BYTES || left_bytes - FIELD_HEADER_BYTES < data[at + 1] ||
-            !get_field(data[at], data + at + FIELD_HEADER_BYTES, data[at + 1], &report)) {
+    while (ms_wire_left_bytes(&wire) > 0) {
+        wire_field(&wire, &field);
+        if (wire.has_failed || !get_field(field.tag, field.value, &report)) {
             return MS_EPROTO;
         }
     }

@@ -5,13 +5,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <unistd.h>
 
 #include <xxhash.h>
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/base/wire.h"
 #include "common/node/conf_state.h"
 #include "common/node/version.h"
 #include "common/os/file.h"
@@ -24,6 +24,20 @@
 #define HEADER_BYTES   48
 
 /* ---- the summary ---- */
+
+/* The file starts with an XXH3-64 of these fields. Any bytes after them are ignored. */
+static void wire_summary(struct ms_wire *wire, struct engine_snapshot_info *info)
+{
+    MS_WIRE_U64(wire, &info->meta.applied);
+    MS_WIRE_U64(wire, &info->meta.applied_term);
+    MS_WIRE_U64(wire, &info->meta.revision);
+    MS_WIRE_U64(wire, &info->meta.compact_revision);
+    MS_WIRE_U32(wire, &info->cluster_version);
+    MS_WIRE_U32(wire, &info->conf_bytes);
+    if (ms_wire_require(wire, info->conf_bytes <= sizeof(info->conf))) {
+        ms_wire_array(wire, info->conf, info->conf_bytes);
+    }
+}
 
 static int write_summary(const struct ms_config *config, const uint8_t *data, size_t len_bytes,
                          struct ms_err *err)
@@ -45,26 +59,19 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
 void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
 {
     uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
-    struct ms_store_meta meta;
+    struct ms_wire wire = ms_wire_writer(data + CHECKSUM_BYTES, sizeof(data) - CHECKSUM_BYTES);
+    struct engine_snapshot_info info;
     struct ms_err err;
-    size_t conf_bytes;
-    uint32_t version;
 
     /* A new state has no membership yet, and a corrupt one must not spoil the last summary. */
-    if (engine_conf(engine, data + HEADER_BYTES, &conf_bytes, NULL) != MS_OK || conf_bytes == 0 ||
-        version_record_load(engine, &version, NULL) != MS_OK) {
+    if (engine_conf(engine, info.conf, &info.conf_bytes, NULL) != MS_OK || info.conf_bytes == 0 ||
+        version_record_load(engine, &info.cluster_version, NULL) != MS_OK) {
         return;
     }
-    engine_meta(engine, &meta);
-    ms_le_put_u64(data + 8, meta.applied);
-    ms_le_put_u64(data + 16, meta.applied_term);
-    ms_le_put_u64(data + 24, meta.revision);
-    ms_le_put_u64(data + 32, meta.compact_revision);
-    ms_le_put_u32(data + 40, version);
-    ms_le_put_u32(data + 44, (uint32_t)conf_bytes);
-    ms_le_put_u64(data,
-                  XXH3_64bits(data + CHECKSUM_BYTES, HEADER_BYTES - CHECKSUM_BYTES + conf_bytes));
-    if (write_summary(config, data, HEADER_BYTES + conf_bytes, &err) != MS_OK) {
+    engine_meta(engine, &info.meta);
+    wire_summary(&wire, &info);
+    ms_le_put_u64(data, XXH3_64bits(wire.output, wire.used_bytes));
+    if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
     }
 }
@@ -83,25 +90,19 @@ bool placeholder_read_summary(const struct ms_config *config, struct engine_snap
                        ? ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW)
                        : -1;
     const ssize_t got = fd < 0 ? -1 : ms_file_read_at(fd, data, sizeof(data), 0);
-    size_t conf_bytes;
+    struct engine_snapshot_info info = {0};
+    struct ms_wire wire;
 
     ms_file_close(fd);
     if (got < HEADER_BYTES) {
         return false;
     }
-    conf_bytes = ms_le_get_u32(data + 44);
-    if (conf_bytes > (size_t)got - HEADER_BYTES ||
-        ms_le_get_u64(data) !=
-            XXH3_64bits(data + CHECKSUM_BYTES, HEADER_BYTES - CHECKSUM_BYTES + conf_bytes)) {
+    wire = ms_wire_reader(data + CHECKSUM_BYTES, (size_t)got - CHECKSUM_BYTES);
+    wire_summary(&wire, &info);
+    if (wire.has_failed || ms_le_get_u64(data) != XXH3_64bits(wire.input, wire.used_bytes)) {
         return false;
     }
-    *out = (struct engine_snapshot_info){.meta = {.applied = ms_le_get_u64(data + 8),
-                                                  .applied_term = ms_le_get_u64(data + 16),
-                                                  .revision = ms_le_get_u64(data + 24),
-                                                  .compact_revision = ms_le_get_u64(data + 32)},
-                                         .cluster_version = ms_le_get_u32(data + 40),
-                                         .conf_bytes = conf_bytes};
-    memcpy(out->conf, data + HEADER_BYTES, conf_bytes);
+    *out = info;
     return true;
 }
 

@@ -11,17 +11,7 @@
  * therefore has its own directory.
  *
  * A compacted log does not contain the membership. The file MS_NODE_FILE_SUMMARY therefore
- * describes the state at an index that the log has not compacted:
- *
- *   offset size (little-endian)
- *        0    8  XXH3-64 of the rest, up to the end of the membership
- *        8    8  applied index
- *       16    8  term of that index
- *       24    8  revision
- *       32    8  compact revision
- *       40    4  cluster version
- *       44    4  length of the membership
- *       48    .  membership (common/node/conf_state.h)
+ * describes the state at an index that the log has not compacted.
  */
 #ifndef METASTORE_STORAGED_DIVERGENCE_PLACEHOLDER_H
 #define METASTORE_STORAGED_DIVERGENCE_PLACEHOLDER_H

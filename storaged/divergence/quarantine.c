@@ -1,6 +1,6 @@
 /*
  * Reads and writes the quarantine file, and saves a diverged state for the operator. quarantine.h
- * describes the steps and the format.
+ * describes the steps.
  */
 #include "storaged/divergence/quarantine.h"
 
@@ -13,7 +13,7 @@
 
 #include <xxhash.h>
 
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/node/disk_policy.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
@@ -23,13 +23,12 @@
 #include "storaged/engine/state_epochs.h"
 #include "storaged/snapshot/writer.h"
 
-#define CHECKSUM_OFFSET 24
-#define FILE_BYTES      32
+#define FILE_BYTES 32
 
 enum {
     FLAG_STATE_KEPT = 1,
     FLAG_PLACEHOLDER = 2,
-    FLAG_ONLY_UNREADABLE = 8,
+    FLAG_ONLY_UNREADABLE = 8, /* Release 0.3.0 never sets this. */
 };
 
 static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_err *err)
@@ -45,37 +44,52 @@ static int sync_node_dir(const struct ms_config *config, int dir_fd, struct ms_e
 
 /* ---- the quarantine file ---- */
 
+/* `bytes` is the buffer of `wire`. */
+static void wire_file(struct ms_wire *wire, const uint8_t *bytes, struct quarantine *quarantine)
+{
+    uint64_t flags = (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
+                     (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0) |
+                     (quarantine->is_only_unreadable ? FLAG_ONLY_UNREADABLE : 0);
+
+    MS_WIRE_U64(wire, &flags);
+    MS_WIRE_U64(wire, &quarantine->index);
+    MS_WIRE_U64(wire, &quarantine->term);
+    ms_wire_constant(wire, XXH3_64bits(bytes, wire->used_bytes), 8);
+    if (wire->is_reader) {
+        quarantine->is_state_kept = (flags & FLAG_STATE_KEPT) != 0;
+        quarantine->has_placeholder = (flags & FLAG_PLACEHOLDER) != 0;
+        quarantine->is_only_unreadable = (flags & FLAG_ONLY_UNREADABLE) != 0;
+    }
+}
+
+static struct quarantine read_file(int fd)
+{
+    struct quarantine loaded = {.is_active = true};
+    uint8_t bytes[FILE_BYTES];
+    const ssize_t len_bytes = ms_file_read_at(fd, bytes, sizeof(bytes), 0);
+    struct ms_wire wire = ms_wire_reader(bytes, len_bytes > 0 ? (size_t)len_bytes : 0);
+
+    wire_file(&wire, bytes, &loaded);
+    return ms_wire_is_complete(&wire) ? loaded
+                                      : (struct quarantine){.is_active = true, .is_unread = true};
+}
+
 int quarantine_load(const struct ms_config *config, struct quarantine *out, struct ms_err *err)
 {
-    struct quarantine loaded = {.is_active = false};
-    uint8_t bytes[FILE_BYTES];
-    ssize_t len_bytes = 0;
+    bool is_copy;
     int dir_fd;
     int fd;
     int rc = MS_OK;
 
     MS_TRY(open_node_dir(config, &dir_fd, err));
-    loaded.is_copy = faccessat(dir_fd, NODE_FILE_COPIED, F_OK, 0) == 0 || errno != ENOENT;
+    is_copy = faccessat(dir_fd, NODE_FILE_COPIED, F_OK, 0) == 0 || errno != ENOENT;
     fd = ms_file_open(dir_fd, NODE_FILE_QUARANTINE, O_RDONLY);
-    if (fd >= 0) {
-        loaded.is_active = loaded.is_unread = true;
-        len_bytes = ms_file_read_at(fd, bytes, sizeof(bytes), 0);
-    }
     if (fd < 0 && errno != ENOENT) {
         rc = DISK_IO_ERROR(err, "cannot read %s/" NODE_FILE_QUARANTINE, config->node_dir);
-        goto out;
+    } else {
+        *out = fd >= 0 ? read_file(fd) : (struct quarantine){.is_active = false};
+        out->is_copy = is_copy;
     }
-    if (len_bytes == FILE_BYTES &&
-        ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
-        loaded.is_state_kept = (ms_le_get_u64(bytes) & FLAG_STATE_KEPT) != 0;
-        loaded.has_placeholder = (ms_le_get_u64(bytes) & FLAG_PLACEHOLDER) != 0;
-        loaded.is_only_unreadable = (ms_le_get_u64(bytes) & FLAG_ONLY_UNREADABLE) != 0;
-        loaded.is_unread = false;
-        loaded.index = ms_le_get_u64(bytes + 8);
-        loaded.term = ms_le_get_u64(bytes + 16);
-    }
-    *out = loaded;
-out:
     ms_file_close(fd);
     ms_file_close(dir_fd);
     return rc;
@@ -84,7 +98,8 @@ out:
 int quarantine_store(const struct ms_config *config, const struct quarantine *quarantine,
                      struct ms_err *err)
 {
-    uint8_t bytes[FILE_BYTES];
+    uint8_t bytes[FILE_BYTES] = {0};
+    struct ms_wire wire = ms_wire_writer(bytes, sizeof(bytes));
     int dir_fd;
     int rc = MS_OK;
 
@@ -92,12 +107,7 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
         return MS_OK;
     }
     MS_TRY(open_node_dir(config, &dir_fd, err));
-    ms_le_put_u64(bytes, (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
-                             (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0) |
-                             (quarantine->is_only_unreadable ? FLAG_ONLY_UNREADABLE : 0));
-    ms_le_put_u64(bytes + 8, quarantine->index);
-    ms_le_put_u64(bytes + 16, quarantine->term);
-    ms_le_put_u64(bytes + CHECKSUM_OFFSET, XXH3_64bits(bytes, CHECKSUM_OFFSET));
+    wire_file(&wire, bytes, (struct quarantine *)quarantine);
     if (!ms_file_replace(dir_fd, NODE_FILE_QUARANTINE, bytes, sizeof(bytes))) {
         rc = DISK_IO_ERROR(err, "cannot write %s/" NODE_FILE_QUARANTINE, config->node_dir);
     }

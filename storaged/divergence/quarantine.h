@@ -12,14 +12,7 @@
  *
  * No step writes to the log, so the member keeps its entries, its term and its vote. If the state
  * is unreadable, an empty state (a placeholder) stands in for it during the repair, and the
- * member goes straight to step 4 if its files verify later (node/state_reread.h). The file is:
- *
- *   offset size (little-endian)
- *        0    8  flags: 1 once the diverged state has been saved, 2 if a placeholder is in use,
- *                8 if the state had not diverged when it became unreadable; 0.3.0 never sets this
- *        8    8  index of the snapshot to rebuild from, or 0
- *       16    8  term of that snapshot
- *       24    8  XXH3-64 of the preceding bytes
+ * member goes straight to step 4 if its files verify later (node/state_reread.h).
  */
 #ifndef METASTORE_STORAGED_DIVERGENCE_QUARANTINE_H
 #define METASTORE_STORAGED_DIVERGENCE_QUARANTINE_H
