@@ -334,64 +334,56 @@ static bool is_mirror_report(const struct ms_command *command)
                                         !ms_import_grows_store(command->body, command->body_bytes));
 }
 
-/* Returns true for a command that is recorded only if it is denied. */
-static bool is_routine(const struct ms_command *command)
+static void describe_revision(struct line *line, const struct store_result *result)
 {
-    return command->kind == MS_COMMAND_LEASE_RENEW ||
-           (command->kind == MS_COMMAND_IMPORT && is_mirror_report(command)) ||
-           (command->kind == MS_COMMAND_ALARM && command->alarm_action == MS_ALARM_GET);
+    if (is_success(result)) {
+        ms_audit_set_number(&line->record, MS_AUDIT_REVISION, result->revision);
+    }
+}
+
+static void describe_key(struct line *line, const struct ms_command *command,
+                         const struct store_result *result)
+{
+    ms_audit_set_bytes(&line->record, MS_AUDIT_KEY, command->key, command->key_bytes);
+    describe_revision(line, result);
+    if (is_success(result) && command->kind == MS_COMMAND_DELETE) {
+        ms_audit_set_number(&line->record, MS_AUDIT_DELETED, 1);
+    }
+}
+
+/* Adds a command's details to its record. Returns false if the command is not to be recorded. */
+static bool describe_command(struct line *line, const struct ms_command *command,
+                             const struct store_result *result)
+{
+    switch (command->kind) {
+#define NO_DETAILS (void)0
+#define AUDIT(describe) \
+    describe;           \
+    return true
+#define AUDIT_UNLESS(is_routine, describe)    \
+    if ((is_routine) && !is_denial(result)) { \
+        return false;                         \
+    }                                         \
+    AUDIT(describe)
+#define COMMAND(name, number, encoding, version, permission, rejected, raftd, apid, audit, ...) \
+    case number:                                                                                \
+        audit;
+#include "common/kv/commands.def"
+    }
+    return true;
 }
 
 void audit_records_proposal(const struct store_call *call, const struct store_result *result)
 {
     const struct store_proposal *proposal = (const struct store_proposal *)call;
-    const struct ms_command *command = &proposal->command;
     struct line line = {0};
 
-    if (was_not_proposed(result) || (is_routine(command) && !is_denial(result))) {
+    if (was_not_proposed(result) || !describe_command(&line, &proposal->command, result)) {
         return;
     }
-    switch (command->kind) {
-    case MS_COMMAND_OP:
+    if (proposal->command.kind == MS_COMMAND_OP) {
         record_tree(call->origin, proposal->op, result);
         return;
-    case MS_COMMAND_PUT:
-    case MS_COMMAND_DELETE:
-        ms_audit_set_bytes(&line.record, MS_AUDIT_KEY, command->key, command->key_bytes);
-        if (is_success(result)) {
-            ms_audit_set_number(&line.record, MS_AUDIT_REVISION, result->revision);
-        }
-        if (is_success(result) && command->kind == MS_COMMAND_DELETE) {
-            ms_audit_set_number(&line.record, MS_AUDIT_DELETED, 1);
-        }
-        break;
-    case MS_COMMAND_COMPACT:
-        ms_audit_set_number(&line.record, MS_AUDIT_REVISION, command->revision);
-        break;
-    case MS_COMMAND_IMPORT:
-        if (is_success(result)) {
-            ms_audit_set_number(&line.record, MS_AUDIT_REVISION, result->revision);
-        }
-        break;
-    case MS_COMMAND_LEASE_GRANT:
-        describe_grant(&line, command, result);
-        break;
-    case MS_COMMAND_LEASE_REVOKE:
-    case MS_COMMAND_LEASE_RENEW:
-        set_lease(&line, command->lease.lease);
-        break;
-    case MS_COMMAND_ALARM:
-        describe_alarm(&line.record, command);
-        break;
-    case MS_COMMAND_AUTH:
-        describe_auth_change(&line.record, command);
-        break;
-    case MS_COMMAND_LEASE_EXPIRE:
-    case MS_COMMAND_LEASE_CHECKPOINT:
-    case MS_COMMAND_CLUSTER_VERSION:
-    case MS_COMMAND_TIMESTAMP:
-    case MS_COMMAND_STATE_CHECK:
-        break; /* apid does not propose these commands. */
     }
     set_outcome(&line.record, result);
     audit_write(call->origin, &line.record);

@@ -12,13 +12,17 @@
 #include <sys/param.h>
 
 #include "apid/store/private.h"
-#include "common/kv/import.h"
+#include "common/kv/command_rules.h"
 
 /* In the fair queue, an operation on one key costs 1, and so does each COST_BYTES of a command. */
 #define COST_BYTES   256
 #define COMMAND_COST 3
 #define RANGE_COST   32
 #define SMALL_COST   32
+
+/* The bytes that etcd charges for a put, besides its key and value, and for a lease. */
+#define QUOTA_PUT_BYTES   256
+#define QUOTA_LEASE_BYTES 64
 
 static struct store_proposal *proposal_of(struct inflight_op *inflight)
 {
@@ -71,26 +75,6 @@ static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TI
 
 /* ---- admission ------------------------------------------------------------------------------- */
 
-static bool list_has_put(const struct ms_op_list *list, uint32_t flags);
-
-/* Returns true if the operation contains a put that has all of the given flags. */
-static bool has_put(const struct ms_op *op, uint32_t flags)
-{
-    return (op->kind == MS_OP_PUT && (op->flags & flags) == flags) ||
-           (op->kind == MS_OP_TXN &&
-            (list_has_put(&op->txn.success, flags) || list_has_put(&op->txn.failure, flags)));
-}
-
-static bool list_has_put(const struct ms_op_list *list, uint32_t flags)
-{
-    for (size_t i = 0; i < list->count; i++) {
-        if (has_put(&list->ops[i], flags)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool imports_leases(const struct ms_command *command)
 {
     struct ms_import import;
@@ -99,54 +83,61 @@ static bool imports_leases(const struct ms_command *command)
            import.lease_count > 0;
 }
 
-/* Returns true if the proposal could create a lease. */
-static bool grants_lease(const struct store_proposal *proposal)
-{
-    enum ms_command_kind kind = proposal->command.kind;
-
-    return kind == MS_COMMAND_LEASE_GRANT ||
-           (kind == MS_COMMAND_IMPORT && imports_leases(&proposal->command)) ||
-           (kind == MS_COMMAND_OP && has_put(proposal->op, MS_OP_OWN_LEASE));
-}
-
-/*
- * Returns true if the proposal could increase the size of the store. All other proposals are
- * accepted even when the storage engine is full.
- */
-static bool grows_store(const struct store_proposal *proposal)
-{
-    const struct ms_command *command = &proposal->command;
-    enum ms_command_kind kind = command->kind;
-
-    return kind == MS_COMMAND_PUT || kind == MS_COMMAND_LEASE_GRANT ||
-           (kind == MS_COMMAND_IMPORT &&
-            ms_import_grows_store(command->body, command->body_bytes)) ||
-           (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
-}
-
-static size_t cost_of_range(const struct ms_key_range *range)
+static uint32_t cost_of_range(const struct ms_key_range *range)
 {
     return range->end_bytes > 0 ? RANGE_COST : 1;
 }
 
-static size_t cost_of_ops(const struct ms_op *ops, size_t count)
+/* What a list of operations needs at most, whichever branches its transactions take. */
+struct op_totals {
+    uint64_t quota_bytes;
+    uint32_t cost;
+    bool has_own_lease;
+};
+
+static struct op_totals total_ops(const struct ms_op *ops, size_t count)
 {
-    size_t cost = 0;
+    struct op_totals totals = {0};
 
     for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == MS_OP_TXN) {
-            const size_t success = cost_of_ops(ops[i].txn.success.ops, ops[i].txn.success.count);
-            const size_t failure = cost_of_ops(ops[i].txn.failure.ops, ops[i].txn.failure.count);
+        const struct ms_op *op = &ops[i];
 
-            cost += MAX(success, failure);
-            for (size_t j = 0; j < ops[i].txn.compare_count; j++) {
-                cost += cost_of_range(&ops[i].txn.compares[j].range);
+        if (op->kind == MS_OP_TXN) {
+            const struct op_totals success = total_ops(op->txn.success.ops, op->txn.success.count);
+            const struct op_totals failure = total_ops(op->txn.failure.ops, op->txn.failure.count);
+
+            totals.quota_bytes += MAX(success.quota_bytes, failure.quota_bytes);
+            totals.has_own_lease |= success.has_own_lease || failure.has_own_lease;
+            totals.cost += MAX(success.cost, failure.cost);
+            for (size_t j = 0; j < op->txn.compare_count; j++) {
+                totals.cost += cost_of_range(&op->txn.compares[j].range);
             }
         } else {
-            cost += cost_of_range(&ops[i].range);
+            totals.cost += cost_of_range(&op->range);
+        }
+        if (op->kind == MS_OP_PUT) {
+            totals.quota_bytes += QUOTA_PUT_BYTES + op->range.key_bytes + op->put.value_bytes;
+            totals.has_own_lease |= (op->flags & MS_OP_OWN_LEASE) != 0;
         }
     }
-    return cost;
+    return totals;
+}
+
+static void set_admission(struct store_proposal *proposal)
+{
+    const struct ms_command *command = &proposal->command;
+    const struct op_totals totals =
+        command->kind == MS_COMMAND_OP ? total_ops(proposal->op, 1) : (struct op_totals){.cost = 1};
+
+    switch (command->kind) {
+#define APID(gate, urgent, role, lease, quota) gate, urgent, role, lease, quota
+#define COMMAND(name, number, encoding, version, permission, rejected, raftd, apid, ...) \
+    case number:                                                                         \
+        proposal->admission = (struct store_admission){apid};                            \
+        break;
+#include "common/kv/commands.def"
+    }
+    proposal->op_cost = totals.cost;
 }
 
 /*
@@ -156,14 +147,13 @@ static size_t cost_of_ops(const struct ms_op *ops, size_t count)
 static void set_share(const struct store *store, struct store_proposal *proposal)
 {
     const struct ms_command *command = &proposal->command;
-    const size_t cost = COMMAND_COST +
-                        (command->kind == MS_COMMAND_OP ? cost_of_ops(proposal->op, 1) : 1) +
+    const size_t cost = COMMAND_COST + proposal->op_cost +
                         (command->value_bytes + command->body_bytes) / COST_BYTES;
 
     proposal->share = (struct fair_item){
         .flow = proposal->call.flow,
         .cost = (uint32_t)cost,
-        .is_urgent = command->kind == MS_COMMAND_LEASE_RENEW || proposal->on_overdue != NULL ||
+        .is_urgent = proposal->admission.is_urgent || proposal->on_overdue != NULL ||
                      (cost <= SMALL_COST && store->calls_by_flow[proposal->call.flow] == 1)};
 }
 
@@ -179,18 +169,17 @@ static void start(struct store *store, struct store_call *call)
     struct store_proposal *proposal = (struct store_proposal *)call;
     struct ms_command *command = &proposal->command;
 
-    if (!call_passes_gate(store, call,
-                          command->kind == MS_COMMAND_ALARM ? GATE_ALARM : GATE_QUORUM)) {
+    if (!call_passes_gate(store, call, proposal->admission.gate)) {
         return;
     }
-    if (store->is_full && grows_store(proposal)) {
+    if (store->is_full && ms_command_rejection(command, proposal->op).if_full) {
         call->done(call->ctx,
                    &(struct store_result){.status = store->options.storage == MS_STORAGE_MEMORY
                                                         ? STORE_MEMORY_FULL
                                                         : STORE_LOG_FULL});
         return;
     }
-    if (store->leases_full && grants_lease(proposal)) {
+    if (store->leases_full && proposal->admission.grants_lease) {
         call->done(call->ctx, &(struct store_result){.status = STORE_LEASES_FULL});
         return;
     }
@@ -237,8 +226,7 @@ static bool may_be_permitted(struct store *store, const struct store_call *call,
      * fill the log with operations on empty ranges.
      */
     *denial = (struct store_result){.status = STORE_OK, .code = MS_RESULT_PERMISSION_DENIED};
-    return (command->kind != MS_COMMAND_LEASE_REVOKE && command->kind != MS_COMMAND_OP) ||
-           !store_lacks_role(store, command->user);
+    return !proposal->admission.needs_role || !store_lacks_role(store, command->user);
 }
 
 void store_propose(struct store *store, struct store_proposal *proposal)
@@ -247,6 +235,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
         .is_permitted = may_be_permitted, .start = start, .audit = audit_records_proposal};
     struct store_result denial;
 
+    set_admission(proposal);
     proposal->command.user =
         store_current_user(store, proposal->call.client, proposal->command.user);
     if (!store->auth.is_enabled || may_be_permitted(store, &proposal->call, &denial)) {

@@ -5,53 +5,10 @@
  * alarm is sent in its place, with the same operation ID. The client therefore gets its error only
  * after the alarm is active, as in etcd.
  */
-#include <sys/param.h>
-
 #include "apid/store/private.h"
 #include "common/base/log.h"
 
-/* The bytes that etcd charges for a put, besides its key and value, and for a lease. */
-#define PUT_BYTES   256
-#define LEASE_BYTES 64
-
 #define LOG_INTERVAL_MS 10000
-
-static uint64_t op_cost(const struct ms_op *op);
-
-static uint64_t list_cost(const struct ms_op_list *list)
-{
-    uint64_t bytes = 0;
-
-    for (size_t i = 0; i < list->count; i++) {
-        bytes += op_cost(&list->ops[i]);
-    }
-    return bytes;
-}
-
-static uint64_t op_cost(const struct ms_op *op)
-{
-    if (op->kind == MS_OP_TXN) {
-        const uint64_t success_bytes = list_cost(&op->txn.success);
-        const uint64_t failure_bytes = list_cost(&op->txn.failure);
-
-        return MAX(success_bytes, failure_bytes);
-    }
-    return op->kind == MS_OP_PUT ? PUT_BYTES + op->range.key_bytes + op->put.value_bytes : 0;
-}
-
-/* Returns the bytes that a proposal could add to the database, or 0 if it adds nothing. */
-static uint64_t cost(const struct store_proposal *proposal)
-{
-    const struct ms_command *command = &proposal->command;
-
-    if (command->kind == MS_COMMAND_PUT) {
-        return PUT_BYTES + command->key_bytes + command->value_bytes;
-    }
-    if (command->kind == MS_COMMAND_OP) {
-        return op_cost(proposal->op);
-    }
-    return command->kind == MS_COMMAND_LEASE_GRANT ? LEASE_BYTES : 0;
-}
 
 /*
  * Lease permission callback that always grants access. A real check would need the keys that are
@@ -71,7 +28,7 @@ bool quota_is_exceeded(struct store *store, const struct store_proposal *proposa
                                             .op = proposal->op,
                                             .check_lease = permit_lease};
     const uint64_t size_bytes = ms_status_get(&store->options.status_page->storaged.size_bytes);
-    const uint64_t cost_bytes = cost(proposal);
+    const uint64_t cost_bytes = proposal->admission.quota_bytes;
     struct store_result denial;
 
     if (cost_bytes == 0 || size_bytes + cost_bytes < store->options.quota_bytes) {

@@ -141,6 +141,15 @@ struct store_call {
 
 /* ---- proposals --------------------------------------------------------------------------------*/
 
+/* What decides whether and when a command is proposed. apid/store/proposals.c computes it once. */
+struct store_admission {
+    enum gate_call gate;  /* the kind of call, which decides in which outages it is served */
+    bool is_urgent;       /* it never waits in the fair queue */
+    bool needs_role;      /* it is denied to a user who has no role at all */
+    bool grants_lease;    /* it is rejected if the lease table is full */
+    uint64_t quota_bytes; /* what it counts toward --quota-backend-bytes */
+};
+
 /*
  * A command to replicate through the Raft log. Every change to the replicated state is a
  * proposal.
@@ -163,8 +172,10 @@ struct store_proposal {
      */
     void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */
+    struct store_admission admission;
     struct fair_item share;
     struct inflight_op inflight; /* in its table once `share` is admitted */
+    uint32_t op_cost;            /* of its operations, in the fair queue */
     bool exceeds_quota; /* if true, the NOSPACE alarm is proposed in place of the command */
 };
 

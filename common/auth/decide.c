@@ -236,38 +236,23 @@ static int check_op(struct check *check, const struct ms_op *op)
     return MS_EPERM;
 }
 
-static int check_command(struct check *check, const struct ms_command *command)
+/* A condition also needs read permission, because it reveals as much as a compare does. */
+static int check_key(struct check *check, const struct ms_command *command)
 {
     const struct ms_key_range key = {.key = command->key, .key_bytes = command->key_bytes};
 
+    return check_range(
+        check, &key, command->condition != MS_CONDITION_NONE ? MS_AUTH_READ_WRITE : MS_AUTH_WRITE);
+}
+
+static int check_command(struct check *check, const struct ms_command *command)
+{
     switch (command->kind) {
-    case MS_COMMAND_PUT:
-    case MS_COMMAND_DELETE:
-        /*
-         * A conditional write also needs read permission, because its outcome reveals something
-         * about the key, just as a compare does.
-         */
-        return check_range(check, &key,
-                           command->condition != MS_CONDITION_NONE ? MS_AUTH_READ_WRITE
-                                                                   : MS_AUTH_WRITE);
-    case MS_COMMAND_OP:
-        return check_op(check, check->request->op);
-    case MS_COMMAND_LEASE_GRANT:
-        return MS_OK;
-    case MS_COMMAND_LEASE_RENEW:
-    case MS_COMMAND_LEASE_REVOKE:
-        return check_lease(check, command->lease.lease);
-    case MS_COMMAND_ALARM:
-        return command->alarm_action == MS_ALARM_GET ? MS_OK : MS_EPERM;
-    case MS_COMMAND_COMPACT:
-    case MS_COMMAND_LEASE_EXPIRE:
-    case MS_COMMAND_LEASE_CHECKPOINT:
-    case MS_COMMAND_CLUSTER_VERSION:
-    case MS_COMMAND_TIMESTAMP:
-    case MS_COMMAND_STATE_CHECK:
-    case MS_COMMAND_AUTH:
-    case MS_COMMAND_IMPORT:
-        break;
+#define PERMISSION(status) (status)
+#define COMMAND(name, number, encoding, version, permission, ...) \
+    case number:                                                  \
+        return permission;
+#include "common/kv/commands.def"
     }
     return MS_EPERM;
 }

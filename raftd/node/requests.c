@@ -5,7 +5,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/kv/space_policy.h"
+#include "common/kv/command_rules.h"
 #include "common/node/version.h"
 #include "raftd/api/proposals_rejected.h"
 
@@ -67,7 +67,7 @@ void raftd_requests_log_time(struct raftd_requests *requests, const uint8_t *nex
 
     if (env->options.wall_ms == NULL || !raftd_has_core(env) ||
         requests->version->current < MS_CLUSTER_VERSION_3 ||
-        ms_command_is_bookkeeping(next, next_bytes)) {
+        ms_command_outline(next, next_bytes).is_bookkeeping) {
         return;
     }
     now_ms = env->options.wall_ms();

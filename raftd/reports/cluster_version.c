@@ -7,7 +7,7 @@
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
-#include "common/kv/command_version.h"
+#include "common/kv/command_rules.h"
 #include "raftd/conf/membership.h"
 
 #define REPORT_BYTES 4u
@@ -47,7 +47,7 @@ int cluster_version_check_command(struct cluster_version *version, const uint8_t
     uint32_t required;
 
     if (ms_command_decode(data, len_bytes, &command) != MS_OK ||
-        command.kind == MS_COMMAND_CLUSTER_VERSION || command.kind == MS_COMMAND_TIMESTAMP) {
+        ms_command_outline(data, len_bytes).is_raftd_only) {
         return MS_ECORRUPT;
     }
     required = ms_command_required_version(&command, &version->scratch);

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "common/base/log.h"
-#include "common/kv/space_policy.h"
+#include "common/kv/command_rules.h"
 
 /*
  * Maximum total size of the put commands that a follower still accepts after its disk space has

@@ -9,7 +9,7 @@
 #include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/base/wire.h"
-#include "common/kv/command_version.h"
+#include "common/kv/command_rules.h"
 
 #define NAME_BYTES   9
 #define HEADER_BYTES 16

@@ -1,5 +1,5 @@
 /*
- * Alarms, and the commands that they reject.
+ * Alarms. common/kv/commands.def states which commands they reject.
  *
  * As in etcd, NO_SPACE rejects commands that grow the store, and CORRUPT rejects all changes by
  * clients. Lease renewal, lease expiry and automatic history compaction continue under both alarms.
@@ -205,64 +205,6 @@ int apply_alarm_command(struct apply_step *step)
         return deactivate(step);
     }
     return MS_OK; /* unreachable, because the command decoder rejects all other alarm actions */
-}
-
-/* ---- rejecting commands ---- */
-
-static enum ms_result_code rejection_code(const struct apply_step *step)
-{
-    bool is_corrupt = (apply_alarm_kinds(step->apply) & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
-    bool grows_store = false;
-    bool changes = true;
-
-    switch (step->command->kind) {
-    case MS_COMMAND_PUT:
-    case MS_COMMAND_LEASE_GRANT:
-        grows_store = true;
-        break;
-    case MS_COMMAND_IMPORT:
-        grows_store = ms_import_grows_store(step->command->body, step->command->body_bytes);
-        break;
-    case MS_COMMAND_OP:
-        /*
-         * An operation that cannot be decoded is treated as not growing the store. A later step
-         * rejects it as invalid.
-         */
-        grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
-                      ms_op_tree_has_put(&step->apply->tree);
-        break;
-    case MS_COMMAND_DELETE:
-    case MS_COMMAND_LEASE_REVOKE:
-        break;
-    case MS_COMMAND_COMPACT:
-        /*
-         * a CORRUPT alarm blocks compactions that a client requested, but not automatic ones, which
-         * have client id 0
-         */
-        changes = step->command->id.client_id != 0;
-        break;
-    case MS_COMMAND_LEASE_RENEW:
-    case MS_COMMAND_LEASE_EXPIRE:
-    case MS_COMMAND_LEASE_CHECKPOINT:
-    case MS_COMMAND_ALARM:
-    case MS_COMMAND_STATE_CHECK:
-    case MS_COMMAND_CLUSTER_VERSION:
-    case MS_COMMAND_TIMESTAMP:
-    case MS_COMMAND_AUTH: /* an operator must be able to log in to clear the alarm */
-        changes = false;
-        break;
-    }
-    if (is_corrupt) {
-        return changes ? MS_RESULT_CORRUPT : MS_RESULT_OK;
-    }
-    /* the active alarm must be NO_SPACE, because CORRUPT was handled above */
-    return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK;
-}
-
-bool apply_alarms_reject(struct apply_step *step)
-{
-    step->outcome.code = apply_alarm_kinds(step->apply) == 0 ? MS_RESULT_OK : rejection_code(step);
-    return step->outcome.code != MS_RESULT_OK;
 }
 
 uint32_t apply_alarm_kinds(const struct apply *apply)

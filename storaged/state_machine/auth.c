@@ -77,13 +77,14 @@ static struct ms_auth_change change_of(const struct apply_step *step)
     return change;
 }
 
-void apply_auth_estimate(const struct apply_step *step, struct engine_batch_size *batch_size)
+int apply_auth_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
 {
     const struct ms_auth_change change = change_of(step);
 
     *batch_size = (struct engine_batch_size){
         .operations = ms_auth_count_affected(&step->apply->auth, &change),
         .bytes = MS_AUTH_HEADER_BYTES};
+    return MS_OK;
 }
 
 int apply_auth_change(struct apply_step *step, const struct ms_auth_change *change)

@@ -56,6 +56,30 @@ static bool is_single_key_command(const struct apply_entry *entry)
     return entry->len_bytes == 0 || entry->data[0] == MS_COMMAND_FORMAT;
 }
 
+static void estimate_op(struct apply *apply, const struct ms_command *command,
+                        struct apply_estimate *out)
+{
+    if (apply_op_decode(apply, command) == MS_RESULT_OK) {
+        apply_op_estimate(apply, out);
+    }
+}
+
+static void estimate_command(struct apply *apply, const struct ms_command *command,
+                             struct apply_estimate *out)
+{
+    switch (command->kind) {
+#define POINT(execute, operations, bytes) \
+    out->batch_size = ((struct engine_batch_size){operations, bytes})
+#define RANGE(planner, execute, once)            out->is_range = true
+#define POINT_OR_RANGE(estimate, execute, range) estimate(apply, command, out)
+#define COMMAND(name, number, encoding, version, permission, rejected, raftd, apid, audit, how) \
+    case number:                                                                                \
+        how;                                                                                    \
+        break;
+#include "common/kv/commands.def"
+    }
+}
+
 /* Estimates the engine space that the entry needs, and determines if it is a range command. */
 static void estimate_entry(struct apply *apply, const struct apply_entry *entry,
                            struct apply_estimate *out)
@@ -64,19 +88,7 @@ static void estimate_entry(struct apply *apply, const struct apply_entry *entry,
 
     *out = (struct apply_estimate){.batch_size = {.operations = 1}};
     if (!is_single_key_command(entry) && decode(entry, &command)) {
-        if (command.kind == MS_COMMAND_OP && apply_op_decode(apply, &command) == MS_RESULT_OK) {
-            apply_op_estimate(apply, out);
-        } else if (command.kind == MS_COMMAND_LEASE_CHECKPOINT) {
-            out->batch_size.operations = ms_command_checkpoint_count(&command);
-        } else if (command.kind == MS_COMMAND_ALARM) {
-            out->batch_size.bytes =
-                2 * ((size_t)MS_ALARMS_MAX * MS_ALARM_BYTES + MS_CHECK_BYTES_MAX);
-        } else if (command.kind == MS_COMMAND_STATE_CHECK) {
-            out->batch_size.bytes = MS_CHECK_BYTES_MAX;
-        }
-        out->is_range = out->is_range || command.kind == MS_COMMAND_LEASE_REVOKE ||
-                        command.kind == MS_COMMAND_LEASE_EXPIRE ||
-                        command.kind == MS_COMMAND_AUTH || command.kind == MS_COMMAND_IMPORT;
+        estimate_command(apply, &command, out);
     }
     out->batch_size.bytes += entry->len_bytes;
 }

@@ -5,7 +5,7 @@
  * This node never skips an entry that it does not understand. Members that understand the entry
  * would execute it, and the replicas would diverge.
  */
-#include "common/kv/command_version.h"
+#include "common/kv/command_rules.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/state_machine/private.h"
 

@@ -6,11 +6,12 @@
  * that has an operation id is therefore recorded in the client's session (sessions.h). A retry is
  * not executed, and returns the recorded outcome.
  */
+#include "common/kv/command_rules.h"
 #include "storaged/state_machine/private.h"
 
 /* ---- execution ---- */
 
-static void do_compact(struct apply_step *step)
+static int do_compact(struct apply_step *step)
 {
     uint64_t revision = step->command->revision;
 
@@ -22,6 +23,13 @@ static void do_compact(struct apply_step *step)
         step->meta->compact_revision = revision;
         history_size_drop(&step->apply->history_size, revision);
     }
+    return MS_OK;
+}
+
+static int do_timestamp(struct apply_step *step)
+{
+    timeline_advance(&step->apply->timeline, step->index, step->command->time_ms);
+    return timeline_store(&step->apply->timeline, step->apply->engine, step->err);
 }
 
 /* Computes the current operation's changes and result without modifying the store. */
@@ -48,49 +56,56 @@ static int do_op(struct apply_step *step)
     return step->outcome.code == MS_RESULT_OK ? apply_execute_plan(step) : MS_OK;
 }
 
-static int dispatch_command(struct apply_step *step)
+static int plan_range_op(struct apply_step *step, struct engine_batch_size *batch_size)
 {
-    int rc = MS_OK;
-
-    switch (step->command->kind) {
-    case MS_COMMAND_PUT:
-    case MS_COMMAND_DELETE:
-        rc = apply_key_command(step);
-        break;
-    case MS_COMMAND_COMPACT:
-        do_compact(step);
-        break;
-    case MS_COMMAND_OP:
-        rc = do_op(step);
-        break;
-    case MS_COMMAND_LEASE_GRANT:
-    case MS_COMMAND_LEASE_REVOKE:
-    case MS_COMMAND_LEASE_RENEW:
-    case MS_COMMAND_LEASE_EXPIRE:
-    case MS_COMMAND_LEASE_CHECKPOINT:
-        rc = apply_lease_command(step);
-        break;
-    case MS_COMMAND_ALARM:
-        rc = apply_alarm_command(step);
-        break;
-    case MS_COMMAND_STATE_CHECK:
-        rc = apply_state_check_command(step);
-        break;
-    case MS_COMMAND_CLUSTER_VERSION:
-        rc = apply_cluster_version_command(step);
-        break;
-    case MS_COMMAND_TIMESTAMP:
-        timeline_advance(&step->apply->timeline, step->index, step->command->time_ms);
-        rc = timeline_store(&step->apply->timeline, step->apply->engine, step->err);
-        break;
-    case MS_COMMAND_AUTH:
-        rc = apply_auth_command(step);
-        break;
-    case MS_COMMAND_IMPORT: /* always applied by apply_range_command() */
-        step->outcome.code = MS_RESULT_INVALID;
-        break;
+    step->outcome.code = apply_op_decode(step->apply, step->command);
+    if (step->outcome.code == MS_RESULT_OK) {
+        MS_TRY(plan_op(step, false));
     }
-    return rc;
+    *batch_size = step->apply->plan.batch_size;
+    return MS_OK;
+}
+
+/* A handler rejects its command through step->outcome.code. An error stops the state machine. */
+struct handlers {
+    int (*apply_point)(struct apply_step *step);
+    /* Validates a range command and sizes its engine batch, without modifying the store. */
+    int (*plan)(struct apply_step *step, struct engine_batch_size *batch_size);
+    int (*apply_range)(struct apply_step *step);
+    bool touches_keys_once; /* see struct engine_batch_size; if false, the plan decides */
+};
+
+static const struct handlers handlers[] = {
+#define POINT(execute, operations, bytes)        .apply_point = (execute)
+#define RANGE(planner, execute, once)            .plan = (planner), .apply_range = (execute), once
+#define POINT_OR_RANGE(estimate, execute, range) .apply_point = (execute), range
+#define COMMAND(name, number, encoding, version, permission, rejected, raftd, apid, audit, how) \
+    [number] = {how},
+#include "common/kv/commands.def"
+};
+
+/* Returns the code with which an alarm or the standby role rejects the command, or MS_RESULT_OK. */
+static enum ms_result_code rejection_code(struct apply *apply, const struct ms_command *command)
+{
+    const uint32_t alarms = apply_alarm_kinds(apply);
+    const bool is_corrupt = (alarms & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
+    const bool is_standby = apply->standby.role == MS_STANDBY_ACTIVE;
+    struct ms_command_rejection rejection;
+    bool has_op;
+
+    if (alarms == 0 && !is_standby) {
+        return MS_RESULT_OK;
+    }
+    /* A later step rejects an operation that cannot be decoded. */
+    has_op = command->kind == MS_COMMAND_OP && apply_op_decode(apply, command) == MS_RESULT_OK;
+    rejection = ms_command_rejection(command, has_op ? apply->tree.ops : NULL);
+    if (is_corrupt && rejection.if_corrupt) {
+        return MS_RESULT_CORRUPT;
+    }
+    if ((alarms & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0 && rejection.if_full) {
+        return MS_RESULT_NO_SPACE;
+    }
+    return is_standby && rejection.on_standby ? MS_RESULT_STANDBY : MS_RESULT_OK;
 }
 
 /*
@@ -102,9 +117,8 @@ static int check_command(struct apply_step *step, bool is_committed)
     if (step->apply->auth.is_enabled) {
         MS_TRY(apply_authorize(step, is_committed));
     }
-    if (step->outcome.code == MS_RESULT_OK && !apply_alarms_reject(step) &&
-        step->apply->standby.role == MS_STANDBY_ACTIVE && apply_standby_forbids(step)) {
-        step->outcome.code = MS_RESULT_STANDBY;
+    if (step->outcome.code == MS_RESULT_OK) {
+        step->outcome.code = rejection_code(step->apply, step->command);
     }
     return MS_OK;
 }
@@ -118,7 +132,7 @@ static int do_command(struct apply_step *step, bool is_committed)
     step->body_offset = step->apply->bodies.used;
     MS_TRY(check_command(step, is_committed));
     if (step->outcome.code == MS_RESULT_OK) {
-        MS_TRY(dispatch_command(step));
+        MS_TRY(handlers[step->command->kind].apply_point(step));
     }
     step->outcome.revision = step->meta->revision;
     return MS_OK;
@@ -288,47 +302,6 @@ int apply_point_command(struct apply_step *step, bool first, struct apply_result
     return MS_OK;
 }
 
-/*
- * Checks and plans a range command that is not a retry. The command is an operation, an auth
- * change, an import or a lease revocation. Sets the result code in `step`, and sets *batch_size to
- * the size of the engine batch that the command needs.
- */
-static int plan_range_command(struct apply_step *step, struct engine_batch_size *batch_size)
-{
-    MS_TRY(check_command(step, true));
-    if (step->outcome.code != MS_RESULT_OK) {
-        return MS_OK;
-    }
-    if (step->command->kind == MS_COMMAND_AUTH) {
-        apply_auth_estimate(step, batch_size);
-        return MS_OK;
-    }
-    if (step->command->kind == MS_COMMAND_IMPORT) {
-        return apply_import_estimate(step, batch_size);
-    }
-    if (step->command->kind != MS_COMMAND_OP) {
-        return apply_revoke_estimate(step, batch_size);
-    }
-    step->outcome.code = apply_op_decode(step->apply, step->command);
-    if (step->outcome.code == MS_RESULT_OK) {
-        MS_TRY(plan_op(step, false));
-    }
-    *batch_size = step->apply->plan.batch_size;
-    return MS_OK;
-}
-
-/* Executes a command that plan_range_command() has accepted, in the open engine batch. */
-static int execute_range_command(struct apply_step *step)
-{
-    if (step->command->kind == MS_COMMAND_AUTH) {
-        return apply_auth_command(step);
-    }
-    if (step->command->kind == MS_COMMAND_IMPORT) {
-        return apply_import(step);
-    }
-    return step->command->kind == MS_COMMAND_OP ? apply_execute_plan(step) : apply_revoke(step);
-}
-
 /* Plans a range command or loads the result of a retry, and opens a large enough engine batch. */
 static int begin_range_command(struct apply_step *step, const struct dedup *dedup,
                                size_t entry_bytes, struct apply_result *result)
@@ -338,9 +311,12 @@ static int begin_range_command(struct apply_step *step, const struct dedup *dedu
     if (dedup->duplicate) {
         MS_TRY(load_duplicate_result(step, result));
     } else if (!dedup->forgotten) {
-        MS_TRY(plan_range_command(step, &batch_size));
+        MS_TRY(check_command(step, true));
+        if (step->outcome.code == MS_RESULT_OK) {
+            MS_TRY(handlers[step->command->kind].plan(step, &batch_size));
+        }
     }
-    batch_size.touches_keys_once |= step->command->kind != MS_COMMAND_IMPORT;
+    batch_size.touches_keys_once |= handlers[step->command->kind].touches_keys_once;
     batch_size.operations += 2;
     batch_size.bytes += entry_bytes + SESSIONS_BODY_MAX;
     return engine_begin(step->apply->engine, &batch_size, step->err);
@@ -372,7 +348,7 @@ int apply_range_command(struct apply *apply, const struct apply_entry *entry,
     meta.applied_term = entry->term;
     if (!dedup.duplicate && !dedup.forgotten) {
         if (step.outcome.code == MS_RESULT_OK) {
-            MS_TRY(execute_range_command(&step));
+            MS_TRY(handlers[command.kind].apply_range(&step));
         }
         result->code = step.outcome.code;
         step.outcome.revision = meta.revision;

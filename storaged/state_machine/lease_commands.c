@@ -44,7 +44,7 @@ static uint64_t choose_id(const struct apply_step *step)
     }
 }
 
-static int grant(struct apply_step *step)
+int apply_lease_grant(struct apply_step *step)
 {
     const struct ms_lease_command *wanted = &step->command->lease;
     struct lease_table *leases = step->apply->lease_table;
@@ -90,7 +90,7 @@ int apply_release_key_lease(struct apply_step *step, uint64_t id)
                : MS_OK;
 }
 
-static int renew(struct apply_step *step)
+int apply_lease_renew(struct apply_step *step)
 {
     uint64_t id = step->command->lease.lease;
     const struct lease *lease = lease_table_find(step->apply->lease_table, id);
@@ -104,7 +104,7 @@ static int renew(struct apply_step *step)
     return add_result(step, id, lease->ttl_s);
 }
 
-static int checkpoint(struct apply_step *step)
+int apply_lease_checkpoint(struct apply_step *step)
 {
     struct apply *apply = step->apply;
     size_t count = ms_command_checkpoint_count(step->command);
@@ -121,32 +121,5 @@ static int checkpoint(struct apply_step *step)
                                           at.remaining_s, step->err));
         }
     }
-    return MS_OK;
-}
-
-int apply_lease_command(struct apply_step *step)
-{
-    switch (step->command->kind) {
-    case MS_COMMAND_LEASE_GRANT:
-        return grant(step);
-    case MS_COMMAND_LEASE_RENEW:
-        return renew(step);
-    case MS_COMMAND_LEASE_CHECKPOINT:
-        return checkpoint(step);
-    case MS_COMMAND_LEASE_REVOKE:
-    case MS_COMMAND_LEASE_EXPIRE:
-    case MS_COMMAND_PUT:
-    case MS_COMMAND_DELETE:
-    case MS_COMMAND_COMPACT:
-    case MS_COMMAND_OP:
-    case MS_COMMAND_ALARM:
-    case MS_COMMAND_STATE_CHECK:
-    case MS_COMMAND_CLUSTER_VERSION:
-    case MS_COMMAND_TIMESTAMP:
-    case MS_COMMAND_AUTH:
-    case MS_COMMAND_IMPORT:
-        break;
-    }
-    step->outcome.code = MS_RESULT_INVALID;
     return MS_OK;
 }

@@ -341,9 +341,6 @@ int apply_staged_discard(struct apply_step *step);
 /* Loads the standby state from the engine. Returns MS_ECORRUPT or an engine error. */
 int apply_standby_load(struct apply *apply, struct ms_err *err);
 
-/* Returns true if a standby must reject the command. Overwrites apply->tree. */
-bool apply_standby_forbids(const struct apply_step *step);
-
 /*
  * Checks a decoded import batch against the standby state, and sets the result code in `step`. Adds
  * the space that the batch's mirror action (enum ms_mirror_action) needs to *batch_size. Returns
@@ -459,19 +456,13 @@ int apply_alarms_load(struct apply *apply, struct ms_err *err);
 /* Applies MS_COMMAND_ALARM in the open engine batch. */
 int apply_alarm_command(struct apply_step *step);
 
-/*
- * Checks whether an active alarm forbids the command. If so, sets the result code in `step` and
- * returns true. Call this function only for commands that have not been executed before.
- */
-bool apply_alarms_reject(struct apply_step *step);
-
 /* ---- auth.c ---- */
 
 /* Loads the users and roles from the engine. Returns MS_ECORRUPT, MS_ENOMEM or an engine error. */
 int apply_auth_load(struct apply *apply, struct ms_err *err);
 
 /* Sets *batch_size to the size of the engine batch that apply_auth_command() needs. */
-void apply_auth_estimate(const struct apply_step *step, struct engine_batch_size *batch_size);
+int apply_auth_estimate(struct apply_step *step, struct engine_batch_size *batch_size);
 
 /*
  * Applies a change to the users or roles in the open engine batch, and sets the result code in
@@ -526,8 +517,14 @@ int apply_grant_key_lease(struct apply_step *step, uint64_t ttl_s, uint64_t *id)
  */
 int apply_release_key_lease(struct apply_step *step, uint64_t id);
 
-/* Applies a lease grant, renewal or checkpoint in the open engine batch. */
-int apply_lease_command(struct apply_step *step);
+/* Applies MS_COMMAND_LEASE_GRANT in the open engine batch. */
+int apply_lease_grant(struct apply_step *step);
+
+/* Applies MS_COMMAND_LEASE_RENEW in the open engine batch. */
+int apply_lease_renew(struct apply_step *step);
+
+/* Applies MS_COMMAND_LEASE_CHECKPOINT in the open engine batch. */
+int apply_lease_checkpoint(struct apply_step *step);
 
 /* ---- lease_revoke.c ---- */
 

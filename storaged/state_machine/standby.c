@@ -1,7 +1,6 @@
 /*
  * Maintains the state of a standby cluster (common/kv/standby.h). A mirror copies another cluster's
- * data to the standby with MS_COMMAND_IMPORT commands. This file applies those commands and rejects
- * writes by clients.
+ * data to the standby with MS_COMMAND_IMPORT commands. This file applies those commands.
  */
 #include <string.h>
 #include <sys/param.h>
@@ -160,61 +159,6 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
         batch_size->bytes += factor * staged_bytes;
     }
     return mirror->part > 0 ? apply_staged_check_order(step, *import) : MS_OK;
-}
-
-static bool changes_keys(const struct apply_step *step)
-{
-    const struct ms_op_tree *tree = &step->apply->tree;
-
-    /* A later step rejects an operation that cannot be decoded. */
-    if (apply_op_decode(step->apply, step->command) != MS_RESULT_OK) {
-        return false;
-    }
-    for (size_t i = 0; i < tree->op_count; i++) {
-        if (tree->ops[i].kind == MS_OP_PUT || tree->ops[i].kind == MS_OP_DELETE_RANGE) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/*
- * Returns true for an auth command that a standby must reject. Adding a token key and commands from
- * the system user are allowed, because logins and `auth reset-root` need them.
- */
-static bool changes_users(const struct ms_command *command)
-{
-    struct ms_auth_change change;
-
-    return command->user != MS_USER_SYSTEM &&
-           ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK &&
-           change.action != MS_AUTH_ADD_TOKEN_KEY;
-}
-
-bool apply_standby_forbids(const struct apply_step *step)
-{
-    switch (step->command->kind) {
-    case MS_COMMAND_OP:
-        return changes_keys(step);
-    case MS_COMMAND_AUTH:
-        return changes_users(step->command);
-    case MS_COMMAND_PUT:
-    case MS_COMMAND_DELETE:
-    case MS_COMMAND_LEASE_GRANT:
-    case MS_COMMAND_LEASE_REVOKE:
-    case MS_COMMAND_LEASE_RENEW:
-    case MS_COMMAND_LEASE_EXPIRE:
-    case MS_COMMAND_LEASE_CHECKPOINT:
-        return true;
-    case MS_COMMAND_IMPORT: /* check_action() decides. */
-    case MS_COMMAND_COMPACT:
-    case MS_COMMAND_ALARM:
-    case MS_COMMAND_CLUSTER_VERSION:
-    case MS_COMMAND_TIMESTAMP:
-    case MS_COMMAND_STATE_CHECK:
-        break;
-    }
-    return false;
 }
 
 /* ---- actions ---- */

@@ -271,20 +271,15 @@ static inline enum ms_result_code reference_execute(struct reference *reference,
     case MS_COMMAND_ALARM:
         reference_alarm(reference, command);
         return MS_RESULT_OK;
-    case MS_COMMAND_CLUSTER_VERSION:
-    case MS_COMMAND_TIMESTAMP:
-    case MS_COMMAND_AUTH:
-    case MS_COMMAND_STATE_CHECK:
-    case MS_COMMAND_IMPORT:
-        return MS_RESULT_OK;
     case MS_COMMAND_LEASE_GRANT:
     case MS_COMMAND_LEASE_REVOKE:
     case MS_COMMAND_LEASE_RENEW:
     case MS_COMMAND_LEASE_EXPIRE:
     case MS_COMMAND_LEASE_CHECKPOINT:
-        break;
+        return reference_lease_command(reference, command, index);
+    default: /* The model has only keys, leases and alarms. */
+        return MS_RESULT_OK;
     }
-    return reference_lease_command(reference, command, index);
 }
 
 /* The expected result of a command. */

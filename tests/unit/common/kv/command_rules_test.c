@@ -1,7 +1,7 @@
 /*
  * Tests which commands are treated as increasing the store's size.
  */
-#include "common/kv/space_policy.h"
+#include "common/kv/command_rules.h"
 
 #include <criterion/criterion.h>
 
@@ -18,7 +18,7 @@ static bool grows_store(const struct ms_command *command)
     return ms_command_grows_store(data, bytes);
 }
 
-Test(space_policy, puts_and_lease_grants_grow_the_store)
+Test(command_rules, puts_and_lease_grants_grow_the_store)
 {
     const struct ms_command put = {
         .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
@@ -36,7 +36,7 @@ Test(space_policy, puts_and_lease_grants_grow_the_store)
     cr_assert(ms_command_grows_store((const uint8_t *)"no command", 10));
 }
 
-Test(space_policy, transaction_with_a_put_grows_the_store)
+Test(command_rules, transaction_with_a_put_grows_the_store)
 {
     const struct ms_key_range key = {.key = (const uint8_t *)"k", .key_bytes = 1};
     const struct ms_op put = {.kind = MS_OP_PUT, .range = key};
