@@ -2,10 +2,6 @@
 
 #include <xxhash.h>
 
-#ifndef MS_CLUSTER_VERSION_MAX
-#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_3
-#endif
-
 uint32_t ms_version_cluster_max(void)
 {
     return MS_CLUSTER_VERSION_MAX;

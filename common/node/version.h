@@ -19,6 +19,11 @@
 /* Released in 0.3.0. Adds zones, standbys, timestamps and separated RocksDB values. */
 #define MS_CLUSTER_VERSION_3 3u
 
+/* The latest of these versions. Read it only through ms_version_cluster_max(). */
+#ifndef MS_CLUSTER_VERSION_MAX
+#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_3
+#endif
+
 /*
  * Returns the highest cluster version that this build supports. It is a function rather than a
  * constant, so that upgrade tests can simulate an older build by replacing one object file.

@@ -72,24 +72,12 @@ static int check_canceled(const struct hasher *hasher, struct ms_err *err)
                : MS_OK;
 }
 
-/*
- * Returns true if metadata records with this tag are included in the state hash. The excluded
- * records hold only estimates and bookkeeping that clients cannot observe.
- */
-static bool is_hashed(uint8_t tag)
-{
-    return tag == ENGINE_RECORD_LEASE || tag == ENGINE_RECORD_ATTACHED ||
-           tag == ENGINE_RECORD_ALARMS || tag == ENGINE_RECORD_SESSION ||
-           tag == ENGINE_RECORD_BODY || tag == ENGINE_RECORD_AUTH || tag == ENGINE_RECORD_STANDBY ||
-           tag == ENGINE_RECORD_STAGED;
-}
-
 static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
 {
     struct hasher *hasher = ctx;
 
-    if (name_bytes > 0 && is_hashed(name[0])) {
+    if (name_bytes > 0 && engine_record_rules(name[0]).is_hashed) {
         hasher->sum += XXH3_64bits_withSeed(value, value_bytes,
                                             XXH3_64bits_withSeed(name, name_bytes, SEED_RECORD));
     }

@@ -313,27 +313,40 @@ static int write_auth(struct exporter *exporter, struct ms_err *err)
 
 /* ---- the whole snapshot ---- */
 
-static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                     size_t value_bytes, struct ms_err *err)
+static int export_lease(struct exporter *exporter, const uint8_t *name, size_t name_bytes,
+                        const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
-    struct exporter *exporter = ctx;
-    struct ms_wire wire = ms_wire_reader(name, name_bytes);
     struct lease lease;
+
+    MS_TRY(lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err));
+    return put_lease(exporter, &lease, err);
+}
+
+static int collect_auth(struct exporter *exporter, const uint8_t *name, size_t name_bytes,
+                        const uint8_t *value, size_t value_bytes, struct ms_err *err)
+{
+    struct ms_wire wire = ms_wire_reader(name, name_bytes);
     uint32_t id;
     int rc;
 
-    if (name[0] == ENGINE_RECORD_LEASE) {
-        MS_TRY(lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err));
-        return put_lease(exporter, &lease, err);
+    ms_auth_wire_record_name(&wire, &id);
+    rc = ms_wire_is_complete(&wire) ? ms_auth_load_record(&exporter->auth, id, value, value_bytes)
+                                    : MS_ECORRUPT;
+    return rc == MS_OK ? MS_OK : auth_failed(rc, err);
+}
+
+static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    switch (name[0]) {
+#define EXPORTED(convert) convert(ctx, name, name_bytes, value, value_bytes, err)
+#define NOT_EXPORTED      MS_OK
+#define RECORD(id, tag, hashed, restored, exported, ...) \
+    case tag:                                            \
+        return exported;
+#include "common/kv/records.def"
     }
-    if (name[0] == ENGINE_RECORD_AUTH) {
-        ms_auth_wire_record_name(&wire, &id);
-        rc = ms_wire_is_complete(&wire)
-                 ? ms_auth_load_record(&exporter->auth, id, value, value_bytes)
-                 : MS_ECORRUPT;
-        return rc == MS_OK ? MS_OK : auth_failed(rc, err);
-    }
-    return MS_OK; /* etcd has no use for the other records. */
+    return MS_OK;
 }
 
 static int write_meta(struct exporter *exporter, struct ms_err *err)

@@ -15,17 +15,11 @@
 
 static int load_state(struct apply *apply, struct ms_err *err)
 {
-    MS_TRY(apply_cluster_version_load(apply, err));
-    MS_TRY(timeline_load(&apply->timeline, apply->engine, err));
-    MS_TRY(sessions_load(apply->sessions, apply->engine, err));
-    MS_TRY(lease_table_load(apply->lease_table, apply->engine, err));
-    MS_TRY(apply_revision_bump_load(apply, err));
-    MS_TRY(history_size_load(&apply->history_size, apply->engine, err));
-    MS_TRY(live_size_load(&apply->live_size, apply->engine, err));
-    MS_TRY(apply_state_check_load(apply, err));
-    MS_TRY(apply_alarms_load(apply, err));
-    MS_TRY(apply_auth_load(apply, err));
-    return apply_standby_load(apply, err);
+#define LOADED(call) MS_TRY(call);
+#define NOT_LOADED
+#define RECORD(name, tag, hashed, restored, exported, mirrored, loaded) loaded
+#include "common/kv/records.def"
+    return MS_OK;
 }
 
 int apply_create(struct engine *engine, struct apply **out, struct ms_err *err)

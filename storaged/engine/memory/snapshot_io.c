@@ -332,7 +332,8 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
 
     MS_TRY(content_check_record(name, name_bytes, err));
     MS_TRY(install_prepare(engine, name_bytes + value_bytes, err));
-    return engine_record_put(&engine->base, name, name_bytes, value, value_bytes, err);
+    /* A snapshot can contain any tag, but engine_record_put() asserts that it knows the tag. */
+    return engine->base.ops->record_put(&engine->base, name, name_bytes, value, value_bytes, err);
 }
 
 static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,

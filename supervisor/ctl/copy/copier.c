@@ -190,6 +190,16 @@ int copier_read_floor(struct copier *copier, struct client *client, struct ms_er
     return MS_OK;
 }
 
+static int sync_records(struct copier *copier, struct ms_err *err)
+{
+#define MIRRORED_PERIODICALLY(call) MS_TRY(call);
+#define MIRRORED_BEFORE_KEYS(call)
+#define NOT_MIRRORED
+#define RECORD(name, tag, hashed, restored, exported, mirrored, loaded) mirrored
+#include "common/kv/records.def"
+    return MS_OK;
+}
+
 /* Reads what the watch does not report. */
 static int refresh(struct copier *copier, struct ms_err *err)
 {
@@ -198,7 +208,7 @@ static int refresh(struct copier *copier, struct ms_err *err)
     const struct v3_status_response *status = NULL;
     int rc;
 
-    MS_TRY_GOTO(out, copy_leases_sync(&copier->leases, err));
+    MS_TRY_GOTO(out, sync_records(copier, err));
     MS_TRY_GOTO(out, copier_read_floor(copier, copier->source.client, err));
     MS_TRY_GOTO(out, copy_source_status(&copier->source, &status, err));
     position->source_bytes = (uint64_t)status->db_size;
@@ -249,7 +259,7 @@ int copier_catch_up(struct copier *copier, struct ms_err *err)
     const struct ms_standby_position *position = &copier->sink.position;
     int rc = MS_OK;
 
-    MS_TRY(copy_leases_sync(&copier->leases, err));
+    MS_TRY(sync_records(copier, err));
     MS_TRY(copier_read_revision(copier, position->revision, err));
     while (copy_sink_revision(&copier->sink) < position->source_revision) {
         rc = receive(copier, ms_clock_add_ms(ms_clock_now(), BATCH_MS), err);

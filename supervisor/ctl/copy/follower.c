@@ -166,6 +166,16 @@ static int heartbeat(struct follower *follower, struct ms_err *err)
 
 /* ---- users and roles ---- */
 
+static int sync_records(struct follower *follower, struct ms_err *err)
+{
+#define MIRRORED_BEFORE_KEYS(call) MS_TRY(call);
+#define MIRRORED_PERIODICALLY(call)
+#define NOT_MIRRORED
+#define RECORD(name, tag, hashed, restored, exported, mirrored, loaded) mirrored
+#include "common/kv/records.def"
+    return MS_OK;
+}
+
 static int sync_users(struct follower *follower, struct ms_err *err)
 {
     const struct ms_instant began = ms_clock_now();
@@ -173,7 +183,7 @@ static int sync_users(struct follower *follower, struct ms_err *err)
     int rc;
 
     MS_TRY_GOTO(out, copy_source_probe(&follower->copier.source, &before, err));
-    rc = copy_users_sync(&follower->users, err);
+    rc = sync_records(follower, err);
 out:
     follower->check_users_at = after_ms(
         MAX(USERS_CHECK_MS, USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now())));

@@ -429,8 +429,8 @@ static void run_reads_see_the_newest_commit(const struct engine_kind *kind)
     engine_meta(store.engine, &meta);
     MUST(engine_begin(store.engine, &batch_size, err));
     for (size_t i = 0; i < 4; i++) {
-        MUST(engine_record_put(store.engine, (const uint8_t *)names[i], strlen(names[i]),
-                               (const uint8_t *)"v", 1, err));
+        MUST(store.engine->ops->record_put(store.engine, (const uint8_t *)names[i],
+                                           strlen(names[i]), (const uint8_t *)"v", 1, err));
     }
     MUST(engine_find(store.engine, (const uint8_t *)"a", 1, &kv, err));
     MUST(engine_change(store.engine, &change, err));
