@@ -1,4 +1,3 @@
-
 #include "raftd/node/lease_relay.h"
 
 #include <string.h>
