@@ -86,8 +86,8 @@ static size_t move_body(struct http2_stream *stream, uint8_t *buf, size_t capaci
 }
 
 /* Writes the header of a frame (RFC 9113 4.1). */
-static void write_frame_header(uint8_t dst[static FRAME_HEADER_BYTES], size_t len_bytes,
-                               uint8_t type, uint8_t flags, int32_t id)
+static MS_WIRE_INLINE void write_frame_header(uint8_t *dst, size_t len_bytes, uint8_t type,
+                                              uint8_t flags, int32_t id)
 {
     struct ms_wire wire = ms_wire_writer(dst, FRAME_HEADER_BYTES);
 
