@@ -13,7 +13,7 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
-#include "common/base/wire.h"
+#include "common/base/be.h"
 
 /*
  * Maximum number of response fields: :status, server, date, content-length, the headers from
@@ -86,14 +86,12 @@ static size_t move_body(struct http2_stream *stream, uint8_t *buf, size_t capaci
 }
 
 /* Writes the header of a frame (RFC 9113 4.1). */
-static MS_WIRE_INLINE void write_frame_header(uint8_t *dst, size_t len_bytes, uint8_t type,
-                                              uint8_t flags, int32_t id)
+static void write_frame_header(uint8_t *dst, size_t len_bytes, uint8_t type, uint8_t flags,
+                               int32_t id)
 {
-    struct ms_wire wire = ms_wire_writer(dst, FRAME_HEADER_BYTES);
-
-    ms_wire_be(&wire, len_bytes << 8 | type, 4);
-    MS_WIRE_U8(&wire, &flags);
-    MS_WIRE_BE32(&wire, &id);
+    ms_be_put_u32(dst, (uint32_t)len_bytes << 8 | type);
+    dst[4] = flags;
+    ms_be_put_u32(dst + 5, (uint32_t)id);
 }
 
 /* Returns true if send_grpc_end() can send the rest of the response with one DATA frame. */
