@@ -2,12 +2,7 @@
  * Collects items in a buffer. Whenever the buffer is full, its items are sorted and appended to the
  * temporary file as a run. Reading merges all runs in one pass.
  *
- * In the buffer and in the file, an item is stored as a record. Numbers are little-endian.
- *
- *   0  8  XXH3-64 of the rest of the record; set only in the file
- *   8  2  length of the key
- *  10  2  length of the value
- *  12  .  key, value
+ * In the buffer and in the file, an item is stored as a record. See wire_record().
  */
 #include "storaged/disk/sorter.h"
 
@@ -27,6 +22,7 @@
 #include "common/base/be.h"
 #include "common/base/heap.h"
 #include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/kv/op.h"
 #include "common/node/files.h"
 #include "common/os/disk.h"
@@ -82,18 +78,29 @@ struct sorter {
 
 /* ---- records ---- */
 
-static struct sorter_item item_of(const uint8_t *record)
+static MS_WIRE_INLINE void wire_record(struct ms_wire *wire, struct sorter_item *item)
 {
-    const size_t key_bytes = ms_le_get_u16(record + CHECKSUM_BYTES);
+    ms_wire_skip(wire, CHECKSUM_BYTES); /* XXH3-64 of the rest. It is set only in the file. */
+    MS_WIRE_U16(wire, &item->key_bytes);
+    MS_WIRE_U16(wire, &item->value_bytes);
+    ms_wire_borrow(wire, &item->key, &item->key_bytes);
+    ms_wire_borrow(wire, &item->value, &item->value_bytes);
+}
 
-    return (struct sorter_item){record + HEADER_BYTES, key_bytes, record + HEADER_BYTES + key_bytes,
-                                ms_le_get_u16(record + CHECKSUM_BYTES + 2)};
+static MS_WIRE_INLINE struct sorter_item item_of(const uint8_t *record)
+{
+    struct ms_wire wire = ms_wire_reader(record, SIZE_MAX); /* The callers check the bounds. */
+    struct sorter_item item;
+
+    wire_record(&wire, &item);
+    return item;
 }
 
 static size_t size_of(const uint8_t *record)
 {
-    return (size_t)HEADER_BYTES + ms_le_get_u16(record + CHECKSUM_BYTES) +
-           ms_le_get_u16(record + CHECKSUM_BYTES + 2);
+    const struct sorter_item item = item_of(record);
+
+    return HEADER_BYTES + item.key_bytes + item.value_bytes;
 }
 
 static uint64_t checksum_of(const uint8_t *record)
@@ -290,6 +297,7 @@ int sorter_add(struct sorter *sorter, const struct sorter_item *item, struct ms_
     const size_t record_bytes = HEADER_BYTES + item->key_bytes + item->value_bytes;
     /* The entries count twice, because qsort() can allocate a copy of them. */
     const size_t entry_bytes = 2 * sorter->entry_count * sizeof(struct entry);
+    struct ms_wire wire;
     uint8_t *record;
 
     assert(item->key_bytes + item->value_bytes <= SORTER_ITEM_BYTES_MAX);
@@ -302,10 +310,8 @@ int sorter_add(struct sorter *sorter, const struct sorter_item *item, struct ms_
         return out_of_memory(err);
     }
     record = sorter->buffer + sorter->used_bytes;
-    ms_le_put_u16(record + CHECKSUM_BYTES, (uint16_t)item->key_bytes);
-    ms_le_put_u16(record + CHECKSUM_BYTES + 2, (uint16_t)item->value_bytes);
-    memcpy(mempcpy(record + HEADER_BYTES, item->key, item->key_bytes), item->value,
-           item->value_bytes);
+    wire = ms_wire_writer(record, record_bytes);
+    wire_record(&wire, (struct sorter_item *)item);
     sorter->entries[sorter->entry_count++] = (struct entry){prefix_of(record), record};
     sorter->used_bytes += record_bytes;
     sorter->record_bytes_max = MAX(sorter->record_bytes_max, record_bytes);

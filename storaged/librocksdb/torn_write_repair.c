@@ -2,13 +2,8 @@
  * Parses RocksDB's log file format (log_format.h in RocksDB) just enough to distinguish a torn
  * write from corruption.
  *
- * A file consists of blocks of BLOCK_BYTES, each holding a sequence of records:
- *
- *   offset size
- *        0    4  CRC-32C of type and data, masked
- *        4    2  length of the data, little-endian
- *        6    1  type: FULL, or FIRST, MIDDLE ..., LAST for a write that spans several blocks
- *        7    .  data
+ * A file consists of blocks of BLOCK_BYTES, each holding a sequence of records. A record is a
+ * header (see header_at()) followed by data.
  *
  * If the rest of a block is too short for a record header, it is filled with zeros.
  */
@@ -25,7 +20,7 @@
 #include <unistd.h>
 
 #include "common/base/array.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
@@ -40,6 +35,7 @@
 #define KEPT_LOG        "corrupt-log"
 #define KEPT_MANIFEST   "corrupt-MANIFEST"
 
+/* A write is one FULL record, or FIRST, MIDDLE ..., LAST if it spans several blocks. */
 enum record_type {
     RECORD_FULL = 1,
     RECORD_FIRST = 2,
@@ -57,6 +53,24 @@ struct log_bytes {
     uint32_t crc_table[256];
 };
 
+struct record_header {
+    uint32_t crc; /* See masked_crc(). */
+    uint16_t data_bytes;
+    uint8_t type;
+};
+
+/* Decodes the header at offset `at`. The caller must know that all of it is in the file. */
+static MS_WIRE_INLINE struct record_header header_at(const struct log_bytes *log, size_t at)
+{
+    struct ms_wire wire = ms_wire_reader(log->data + at, HEADER_BYTES);
+    struct record_header header;
+
+    MS_WIRE_U32(&wire, &header.crc);
+    MS_WIRE_U16(&wire, &header.data_bytes);
+    MS_WIRE_U8(&wire, &header.type);
+    return header;
+}
+
 static void init_crc(struct log_bytes *log)
 {
     for (uint32_t i = 0; i < 256; i++) {
@@ -69,11 +83,12 @@ static void init_crc(struct log_bytes *log)
     }
 }
 
+/* Returns the checksum of the record in [at, end). It covers the type byte and the data. */
 static uint32_t masked_crc(const struct log_bytes *log, size_t at, size_t end)
 {
     uint32_t crc = UINT32_MAX;
 
-    for (size_t i = at; i < end; i++) {
+    for (size_t i = at + HEADER_BYTES - 1; i < end; i++) {
         crc = (crc >> 8) ^ log->crc_table[(crc ^ log->data[i]) & 0xff];
     }
     crc = ~crc;
@@ -87,7 +102,7 @@ static size_t block_end(size_t at)
 
 static bool has_known_type(const struct log_bytes *log, size_t at)
 {
-    return log->data[at + 6] >= RECORD_FULL && log->data[at + 6] <= RECORD_LAST;
+    return header_at(log, at).type >= RECORD_FULL && header_at(log, at).type <= RECORD_LAST;
 }
 
 /* Returns the end offset of the record at `at`, or 0 if no valid record starts there. */
@@ -98,9 +113,9 @@ static size_t record_end(const struct log_bytes *log, size_t at)
     if (at + HEADER_BYTES > log->len_bytes) {
         return 0;
     }
-    end = at + HEADER_BYTES + ms_le_get_u16(log->data + at + 4);
+    end = at + HEADER_BYTES + header_at(log, at).data_bytes;
     return end <= block_end(at) && end <= log->len_bytes && has_known_type(log, at) &&
-                   ms_le_get_u32(log->data + at) == masked_crc(log, at + 6, end)
+                   header_at(log, at).crc == masked_crc(log, at, end)
                ? end
                : 0;
 }
@@ -114,7 +129,7 @@ static size_t next_record(size_t at)
 /* Returns true if the record at `at` is the first or only record of a write. */
 static bool begins_write(const struct log_bytes *log, size_t at)
 {
-    return log->data[at + 6] == RECORD_FULL || log->data[at + 6] == RECORD_FIRST;
+    return header_at(log, at).type == RECORD_FULL || header_at(log, at).type == RECORD_FIRST;
 }
 
 /*
@@ -157,7 +172,8 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
 
     init_crc(&log);
     while ((end = record_end(&log, torn)) != 0) {
-        if (data[torn + 6] == RECORD_FULL || data[torn + 6] == RECORD_LAST) {
+        if (header_at(&log, torn).type == RECORD_FULL ||
+            header_at(&log, torn).type == RECORD_LAST) {
             complete = next_record(end);
         }
         torn = next_record(end);
@@ -208,10 +224,10 @@ bool rocks_torn_write_has_shape(const uint8_t *data, size_t len_bytes, size_t at
         return true;
     }
     limit = MIN(block_end(at), len_bytes);
-    if (ms_le_get_u32(data + at) == masked_crc(&log, at + 6, limit)) {
+    if (header_at(&log, at).crc == masked_crc(&log, at, limit)) {
         return false; /* The record is complete, and its length field is corrupt. */
     }
-    end = at + HEADER_BYTES + ms_le_get_u16(data + at + 4);
+    end = at + HEADER_BYTES + header_at(&log, at).data_bytes;
     return disk_io_has_zero_sector(data, at, MIN(end, limit)) ||
            (end > len_bytes && end <= block_end(at) && has_known_type(&log, at));
 }
@@ -223,7 +239,7 @@ bool rocks_torn_write_has_shape(const uint8_t *data, size_t len_bytes, size_t at
 static size_t resume_after(const struct log_bytes *log, size_t at)
 {
     if (at + HEADER_BYTES <= log->len_bytes) {
-        const size_t end = at + HEADER_BYTES + ms_le_get_u16(log->data + at + 4);
+        const size_t end = at + HEADER_BYTES + header_at(log, at).data_bytes;
 
         if (end < block_end(at) && record_end(log, end) != 0) {
             return end;
@@ -259,7 +275,8 @@ int rocks_wal_read_writes(const uint8_t *data, size_t len_bytes, rocks_wal_write
         if (is_in_write) {
             memcpy(write + write_bytes, data + at + HEADER_BYTES, end - at - HEADER_BYTES);
             write_bytes += end - at - HEADER_BYTES;
-            is_in_write = data[at + 6] == RECORD_FIRST || data[at + 6] == RECORD_MIDDLE;
+            is_in_write = header_at(&log, at).type == RECORD_FIRST ||
+                          header_at(&log, at).type == RECORD_MIDDLE;
             if (!is_in_write) {
                 MS_TRY_GOTO(out, visit(ctx, write, write_bytes, err));
             }

@@ -6,15 +6,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
-#include <xxhash.h>
 
-#include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/node/files.h"
 #include "common/os/file.h"
+#include "storaged/disk/checksum.h"
 
-#define CHECKSUM_AT 16
-#define HINT_BYTES  24
+#define HINT_BYTES 24
 
 static int open_hint(const char *node_dir, int flags)
 {
@@ -24,13 +22,20 @@ static int open_hint(const char *node_dir, int flags)
     return open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
 }
 
+static MS_WIRE_INLINE void wire_hint(struct ms_wire *wire, uint64_t data_id,
+                                     struct ms_log_position *position)
+{
+    MS_WIRE_U64(wire, &position->term);
+    MS_WIRE_U64(wire, &position->index);
+    disk_wire_checksum(wire, data_id);
+}
+
 static bool write_position(int fd, uint64_t data_id, struct ms_log_position position)
 {
     uint8_t bytes[HINT_BYTES];
+    struct ms_wire wire = ms_wire_writer(bytes, sizeof(bytes));
 
-    ms_le_put_u64(bytes, position.term);
-    ms_le_put_u64(bytes + 8, position.index);
-    ms_le_put_u64(bytes + CHECKSUM_AT, XXH3_64bits_withSeed(bytes, CHECKSUM_AT, data_id));
+    wire_hint(&wire, data_id, &position);
     return ms_file_write_at(fd, bytes, sizeof(bytes), 0);
 }
 
@@ -98,15 +103,15 @@ void commit_hint_close(struct commit_hint *hint)
 struct ms_log_position commit_hint_read(const char *node_dir, uint64_t data_id)
 {
     const int fd = open_hint(node_dir, O_RDONLY);
-    uint8_t bytes[HINT_BYTES];
-    const bool is_valid =
-        fd >= 0 && ms_file_read_at(fd, bytes, sizeof(bytes), 0) == HINT_BYTES &&
-        ms_le_get_u64(bytes + CHECKSUM_AT) == XXH3_64bits_withSeed(bytes, CHECKSUM_AT, data_id);
+    uint8_t bytes[HINT_BYTES] = {0};
+    struct ms_wire wire = ms_wire_reader(bytes, sizeof(bytes));
+    struct ms_log_position position = {0};
 
+    if (fd >= 0 && ms_file_read_at(fd, bytes, sizeof(bytes), 0) == HINT_BYTES) {
+        wire_hint(&wire, data_id, &position);
+    }
     ms_file_close(fd);
-    return is_valid ? (struct ms_log_position){.term = ms_le_get_u64(bytes),
-                                               .index = ms_le_get_u64(bytes + 8)}
-                    : (struct ms_log_position){0};
+    return ms_wire_is_complete(&wire) ? position : (struct ms_log_position){0};
 }
 
 raft_index commit_hint_index(struct ms_log_position hint, struct log_store *log)

@@ -13,62 +13,54 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/node/conf_state.h"
 #include "common/node/files.h"
 #include "common/os/file.h"
+#include "storaged/disk/checksum.h"
 #include "storaged/disk/io.h"
 
-#define NAME        MS_NODE_FILE_LOG_MARK
-#define NEW_NAME    MS_NODE_FILE_LOG_MARK ".new"
-#define LOSS_NAME   MS_NODE_FILE_LOG_LOSS
-#define MAGIC       UINT64_C(0x314b4d474f4c534d)
-#define SLOTS       2
-#define CHECKSUM_AT (LOG_MARK_RECORD_BYTES - 8)
+#define NAME      MS_NODE_FILE_LOG_MARK
+#define NEW_NAME  MS_NODE_FILE_LOG_MARK ".new"
+#define LOSS_NAME MS_NODE_FILE_LOG_LOSS
+#define MAGIC     UINT64_C(0x314b4d474f4c534d) /* "MSLOGMK1" */
+#define SLOTS     2
+
+static MS_WIRE_INLINE void wire_record(struct ms_wire *wire, struct log_mark_record *record)
+{
+    ms_wire_constant(wire, MAGIC, 8);
+    MS_WIRE_U64(wire, &record->writes);
+    MS_WIRE_U64(wire, &record->data_id);
+    MS_WIRE_U64(wire, &record->term);
+    MS_WIRE_U64(wire, &record->vote);
+    MS_WIRE_U64(wire, &record->end.term);
+    MS_WIRE_U64(wire, &record->end.index);
+    MS_WIRE_U64(wire, &record->loss.end.term);
+    MS_WIRE_U64(wire, &record->loss.end.index);
+    MS_WIRE_U64(wire, &record->loss.uncertain_term);
+    MS_WIRE_U64(wire, &record->generation);
+    MS_WIRE_U64(wire, &record->flags);
+    MS_WIRE_U64(wire, &record->boot);
+    disk_wire_checksum(wire, 0);
+}
 
 static void encode(const struct log_mark_record *record, uint8_t dst[LOG_MARK_RECORD_BYTES])
 {
-    const uint64_t numbers[CHECKSUM_AT / 8] = {
-        MAGIC,
-        record->writes,
-        record->data_id,
-        record->term,
-        record->vote,
-        record->end.term,
-        record->end.index,
-        record->loss.end.term,
-        record->loss.end.index,
-        record->loss.uncertain_term,
-        record->generation,
-        record->flags,
-        record->boot,
-    };
+    struct ms_wire wire = ms_wire_writer(dst, LOG_MARK_RECORD_BYTES);
 
-    for (size_t i = 0; i < CHECKSUM_AT / 8; i++) {
-        ms_le_put_u64(dst + 8 * i, numbers[i]);
-    }
-    ms_le_put_u64(dst + CHECKSUM_AT, XXH3_64bits(dst, CHECKSUM_AT));
+    wire_record(&wire, (struct log_mark_record *)record);
 }
 
 bool log_mark_decode(const uint8_t *bytes, struct log_mark_record *out)
 {
-    if (ms_le_get_u64(bytes) != MAGIC ||
-        ms_le_get_u64(bytes + CHECKSUM_AT) != XXH3_64bits(bytes, CHECKSUM_AT)) {
+    struct ms_wire wire = ms_wire_reader(bytes, LOG_MARK_RECORD_BYTES);
+    struct log_mark_record record = {0};
+
+    wire_record(&wire, &record);
+    if (wire.has_failed) {
         return false;
     }
-    *out = (struct log_mark_record){
-        .writes = ms_le_get_u64(bytes + 8),
-        .data_id = ms_le_get_u64(bytes + 16),
-        .term = ms_le_get_u64(bytes + 24),
-        .vote = ms_le_get_u64(bytes + 32),
-        .end = {.term = ms_le_get_u64(bytes + 40), .index = ms_le_get_u64(bytes + 48)},
-        .loss = {.end = {.term = ms_le_get_u64(bytes + 56), .index = ms_le_get_u64(bytes + 64)},
-                 .uncertain_term = ms_le_get_u64(bytes + 72)},
-        .generation = ms_le_get_u64(bytes + 80),
-        .flags = ms_le_get_u64(bytes + 88),
-        .boot = ms_le_get_u64(bytes + 96),
-    };
+    *out = record;
     return true;
 }
 

@@ -11,10 +11,7 @@
  * a power failure the mark may therefore be behind the log, but it is never ahead.
  *
  * The file has two slots of DISK_BLOCK_BYTES. Writes go to the slot that was not synced last, so a
- * torn write leaves the other one intact. A slot holds these 8-byte little-endian numbers:
- *
- *   magic "MSLOGMK1", write count, data id, term, vote, end term, end index, lost term, lost index,
- *   uncertain term, generation, flags, hash of the boot id, XXH3-64 of the preceding numbers
+ * torn write leaves the other one intact. wire_record() in mark.c describes a slot.
  *
  * While entries are lost, a second file holds a copy of one slot.
  *
@@ -50,7 +47,7 @@ struct log_mark_record {
     struct ms_log_loss loss;    /* What the log lacks until a leader has repaired it. */
     uint64_t generation; /* Number of times that files of the log were set aside or put back. */
     uint64_t flags;
-    uint64_t boot;
+    uint64_t boot; /* Hash of the boot id. */
 };
 
 struct log_mark {

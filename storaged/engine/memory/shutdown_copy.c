@@ -1,16 +1,6 @@
 /*
  * File format of the shutdown copy: one header block, followed by an unmodified copy of the
- * engine's file. Numbers are little-endian.
- *
- *   offset  bytes
- *   0       8      "MSIMAGE1"
- *   8       8      length of the file
- *   16      8      XXH3-64 of the file
- *   24      8      id of the data directory
- *   32      8      XXH3-64 of the header before this field
- *   4096           the file
- *
- * The header is written last, so an interrupted write leaves no valid copy.
+ * engine's file. The header is written last, so an interrupted write leaves no valid copy.
  */
 #include "storaged/engine/memory/shutdown_copy.h"
 
@@ -26,15 +16,14 @@
 #include <xxhash.h>
 
 #include "common/base/clock.h"
-#include "common/base/le.h"
 #include "common/memdb/layout.h"
 #include "common/node/disk_policy.h"
 #include "common/os/file.h"
+#include "storaged/disk/checksum.h"
 #include "storaged/disk/io.h"
 
-#define MAGIC        UINT64_C(0x314547414d49534d)
-#define HEADER_WORDS 5
-#define HEADER_BYTES (HEADER_WORDS * sizeof(uint64_t))
+#define MAGIC        "MSIMAGE1"
+#define HEADER_BYTES 40
 #define CONTENT_AT   4096
 #define PART_FILE    "image.part"
 /*
@@ -52,20 +41,17 @@
 
 struct header {
     uint64_t len_bytes;
-    uint64_t checksum;
+    uint64_t checksum; /* XXH3-64 of the engine's file. */
     uint64_t data_id;
 };
 
-static void encode(const struct header *header, uint8_t dst[HEADER_BYTES])
+static void wire_header(struct ms_wire *wire, struct header *header)
 {
-    const uint64_t words[HEADER_WORDS - 1] = {MAGIC, header->len_bytes, header->checksum,
-                                              header->data_id};
-
-    for (size_t i = 0; i < HEADER_WORDS - 1; i++) {
-        ms_le_put_u64(dst + i * sizeof(uint64_t), words[i]);
-    }
-    ms_le_put_u64(dst + HEADER_BYTES - sizeof(uint64_t),
-                  XXH3_64bits(dst, HEADER_BYTES - sizeof(uint64_t)));
+    ms_wire_magic(wire, MAGIC, strlen(MAGIC));
+    MS_WIRE_U64(wire, &header->len_bytes);
+    MS_WIRE_U64(wire, &header->checksum);
+    MS_WIRE_U64(wire, &header->data_id);
+    disk_wire_checksum(wire, 0);
 }
 
 /* ---- copying ------------------------------------------------------------------------------- */
@@ -162,6 +148,7 @@ int shutdown_copy_write(const char *path, const struct shutdown_copy_source *sou
                         .len_bytes = source->len_bytes,
                         .budget_ms = source->budget_ms};
     uint8_t encoded[HEADER_BYTES];
+    struct ms_wire wire = ms_wire_writer(encoded, sizeof(encoded));
     int rc;
 
     (void)unlink(path); /* If unlink() fails, the open() below reports the error. */
@@ -171,7 +158,7 @@ int shutdown_copy_write(const char *path, const struct shutdown_copy_source *sou
     }
     MS_TRY_GOTO(out, check_space(copy.to, source->len_bytes, err));
     MS_TRY_GOTO(out, copy_all(&copy, &header.checksum, err));
-    encode(&header, encoded);
+    wire_header(&wire, &header);
     if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
         rc = DISK_IO_ERROR(err, "cannot write %s", path);
     }
@@ -196,22 +183,17 @@ out:
 static int read_header(int fd, const char *path, struct header *header, struct ms_err *err)
 {
     uint8_t found[HEADER_BYTES];
-    uint8_t expected[HEADER_BYTES];
+    const uint64_t data_id = header->data_id;
+    struct ms_wire wire;
     ssize_t got = ms_file_read_at(fd, found, sizeof(found), 0);
 
     if (got < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
     }
-    if (got == (ssize_t)sizeof(found)) {
-        header->len_bytes = ms_le_get_u64(found + sizeof(uint64_t));
-        header->checksum = ms_le_get_u64(found + 2 * sizeof(uint64_t));
-        if (header->data_id == 0) {
-            header->data_id = ms_le_get_u64(found + 3 * sizeof(uint64_t));
-        }
-        encode(header, expected);
-        if (memcmp(found, expected, sizeof(found)) == 0) {
-            return MS_OK;
-        }
+    wire = ms_wire_reader(found, (size_t)got);
+    wire_header(&wire, header);
+    if (ms_wire_is_complete(&wire) && (data_id == 0 || header->data_id == data_id)) {
+        return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "shutdown checkpoint %s is incomplete or belongs to another data directory",
@@ -243,7 +225,7 @@ static int copy_verified(int from, const struct header *header, int to, struct m
 }
 
 /*
- * Copies the copy's contents to a temporary file, and renames the file once its checksum is
+ * Writes the copy's contents to a temporary file, and renames the file once its checksum is
  * verified. An interrupted copy therefore leaves no file that LMDB could open.
  */
 static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)

@@ -249,9 +249,9 @@ static void stage_entries(struct rocks_log *log, const struct log_entry *entries
         const struct ms_bytes slices[] = {{header, sizeof(header)},
                                           {entries[i].data, entries[i].data_bytes}};
         uint8_t key[ROCKS_LOG_KEY_BYTES];
+        struct ms_wire wire = ms_wire_writer(header, sizeof(header));
 
-        ms_le_put_u64(header, entries[i].term);
-        ms_le_put_u32(header + 8, entries[i].type);
+        rocks_log_wire_entry(&wire, (struct log_entry *)&entries[i]);
         rocks_log_put_key(key, ROCKS_LOG_KEY_ENTRY, entries[i].index);
         rocks_batch_put(log->batch, ROCKS_LOG_CF, key, sizeof(key), slices, 2);
     }

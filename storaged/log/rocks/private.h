@@ -4,27 +4,9 @@
  * All data is in one column family. Indexes in keys are big-endian, so that they sort correctly as
  * bytes. All other numbers are little-endian.
  *
- *   configuration   key    0  1  'c'
- *                          1  8  index
- *                   value  0  .  encoded configuration
- *   entry           key    0  1  'e'
- *                          1  8  index
- *                   value  0  8  term
- *                          8  4  type
- *                         12  .  data
- *   state           key    0  1  's'
- *                   value  0  4  format version (1)
- *                          4  4  0
- *                          8  8  hard state: term
- *                         16  8  hard state: vote
- *                         24  8  hard state: commit
- *                         32  8  first index
- *                         40  8  last index
- *                         48  8  term of the last index
- *                         56  8  term of first index - 1
- *                         64  8  snapshot index
- *                         72  8  snapshot term
- *                         80  8  upper bound on the index of any configuration
+ *   'c', index -> an encoded configuration
+ *   'e', index -> an entry: rocks_log_wire_entry(), followed by the data
+ *   's'        -> the state record: wire_extent() in read.c
  *
  * Every write batch ends with a state record that describes the log after that batch. A reader gets
  * the state and the entries from the same iterator, and ignores any stale records outside the
@@ -40,7 +22,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/base/le.h"
+#include "common/base/wire.h"
 #include "storaged/librocksdb/db.h"
 #include "storaged/log/store.h"
 
@@ -132,10 +114,18 @@ struct rocks_log {
  * Encodes the key of an entry or configuration. `kind` is ROCKS_LOG_KEY_ENTRY or
  * ROCKS_LOG_KEY_CONF.
  */
-void rocks_log_put_key(uint8_t dst[ROCKS_LOG_KEY_BYTES], uint8_t kind, raft_index index);
+void rocks_log_put_key(uint8_t dst[ROCKS_LOG_KEY_BYTES], uint8_t kind, raft_index index)
+    __attribute__((nonnull));
 
 /* Decodes the index from a key of the given kind. Returns false if the key is of another kind. */
 bool rocks_log_get_key(const uint8_t *key, size_t key_bytes, uint8_t kind, raft_index *index);
+
+/* The ROCKS_LOG_ENTRY_HEADER_BYTES bytes that precede an entry's data. */
+static MS_WIRE_INLINE void rocks_log_wire_entry(struct ms_wire *wire, struct log_entry *entry)
+{
+    MS_WIRE_U64(wire, &entry->term);
+    MS_WIRE_U32(wire, &entry->type);
+}
 
 /* Decodes an entry's value, to which *out then refers. Returns false for an invalid size. */
 bool rocks_log_decode_entry(raft_index index, struct ms_bytes value, struct log_entry *out);

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/be.h"
 #include "storaged/log/rocks/private.h"
 
 /*
@@ -23,76 +22,76 @@ struct view {
 
 /* ---- records ------------------------------------------------------------------------------- */
 
+/* A reader leaves *index unchanged if the key is of another kind. */
+static MS_WIRE_INLINE void wire_key(struct ms_wire *wire, uint8_t kind, raft_index *index)
+{
+    ms_wire_constant(wire, kind, 1);
+    if (!wire->has_failed) {
+        MS_WIRE_BE64(wire, index);
+    }
+}
+
 void rocks_log_put_key(uint8_t dst[ROCKS_LOG_KEY_BYTES], uint8_t kind, raft_index index)
 {
-    dst[0] = kind;
-    ms_be_put_u64(dst + 1, index);
+    struct ms_wire wire = ms_wire_writer(dst, ROCKS_LOG_KEY_BYTES);
+
+    wire_key(&wire, kind, &index);
 }
 
 bool rocks_log_get_key(const uint8_t *key, size_t key_bytes, uint8_t kind, raft_index *index)
 {
-    if (key_bytes != ROCKS_LOG_KEY_BYTES || key[0] != kind) {
+    struct ms_wire wire = ms_wire_reader(key, key_bytes);
+
+    if (key_bytes != ROCKS_LOG_KEY_BYTES) {
         return false;
     }
-    *index = ms_be_get_u64(key + 1);
-    return true;
+    wire_key(&wire, kind, index);
+    return !wire.has_failed;
 }
 
 bool rocks_log_decode_entry(raft_index index, struct ms_bytes value, struct log_entry *out)
 {
-    const uint8_t *data = value.data;
+    struct ms_wire wire = ms_wire_reader(value.data, value.len_bytes);
 
-    if (index == 0 || value.len_bytes < ROCKS_LOG_ENTRY_HEADER_BYTES ||
+    if (value.len_bytes < ROCKS_LOG_ENTRY_HEADER_BYTES ||
         value.len_bytes - ROCKS_LOG_ENTRY_HEADER_BYTES > UINT32_MAX) {
         return false;
     }
-    *out = (struct log_entry){
-        .term = ms_le_get_u64(data),
-        .index = index,
-        .type = ms_le_get_u32(data + 8),
-        .data = data + ROCKS_LOG_ENTRY_HEADER_BYTES,
-        .data_bytes = (uint32_t)(value.len_bytes - ROCKS_LOG_ENTRY_HEADER_BYTES),
-    };
-    return true;
+    rocks_log_wire_entry(&wire, out);
+    out->index = index;
+    out->data = value.data + wire.used_bytes;
+    out->data_bytes = (uint32_t)ms_wire_left_bytes(&wire);
+    return index != 0;
+}
+
+static MS_WIRE_INLINE void wire_extent(struct ms_wire *wire, struct rocks_log_extent *extent)
+{
+    struct log_state *state = &extent->state;
+
+    ms_wire_constant(wire, ROCKS_LOG_STATE_FORMAT, 4);
+    ms_wire_padding(wire, 4);
+    log_wire_state(wire, state);
+    MS_WIRE_U64(wire, &extent->highest_conf);
+    ms_wire_require(wire, state->first_index != 0 && state->first_index <= state->last_index + 1);
 }
 
 void rocks_log_encode(const struct rocks_log_extent *extent, uint8_t dst[ROCKS_LOG_STATE_BYTES])
 {
-    const struct log_state *state = &extent->state;
-    const uint64_t numbers[] = {
-        state->hard_state.term, state->hard_state.vote, state->hard_state.commit,
-        state->first_index,     state->last_index,      state->last_term,
-        state->compacted_term,  state->snapshot_index,  state->snapshot_term,
-        extent->highest_conf,
-    };
+    struct ms_wire wire = ms_wire_writer(dst, ROCKS_LOG_STATE_BYTES);
 
-    ms_le_put_u32(dst, ROCKS_LOG_STATE_FORMAT);
-    ms_le_put_u32(dst + 4, 0);
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
-        ms_le_put_u64(dst + 8 + 8 * i, numbers[i]);
-    }
+    wire_extent(&wire, (struct rocks_log_extent *)extent);
 }
 
 int rocks_log_decode(const uint8_t *src, size_t bytes, struct rocks_log_extent *out)
 {
-    struct log_state *state = &out->state;
+    struct ms_wire wire = ms_wire_reader(src, bytes);
 
-    if (bytes != ROCKS_LOG_STATE_BYTES || ms_le_get_u32(src) != ROCKS_LOG_STATE_FORMAT) {
+    if (bytes != ROCKS_LOG_STATE_BYTES) {
         return MS_ECORRUPT;
     }
-    *out = (struct rocks_log_extent){0};
-    state->hard_state.term = ms_le_get_u64(src + 8);
-    state->hard_state.vote = ms_le_get_u64(src + 16);
-    state->hard_state.commit = ms_le_get_u64(src + 24);
-    state->first_index = ms_le_get_u64(src + 32);
-    state->last_index = ms_le_get_u64(src + 40);
-    state->last_term = ms_le_get_u64(src + 48);
-    state->compacted_term = ms_le_get_u64(src + 56);
-    state->snapshot_index = ms_le_get_u64(src + 64);
-    state->snapshot_term = ms_le_get_u64(src + 72);
-    out->highest_conf = ms_le_get_u64(src + 80);
-    return state->first_index == 0 || state->last_index + 1 < state->first_index ? MS_ECORRUPT
-                                                                                 : MS_OK;
+    out->state.truncations = 0;
+    wire_extent(&wire, out);
+    return wire.has_failed ? MS_ECORRUPT : MS_OK;
 }
 
 /* ---- reading ------------------------------------------------------------------------------- */

@@ -3,14 +3,8 @@
  *
  * RocksDB reads the SST files. This module parses the write-ahead log files itself, because RocksDB
  * either stops at the first corrupt record, or skips it without saying where. A write in those
- * files is a write batch (db/write_batch.cc in RocksDB):
- *
- *   offset size
- *        0    8  sequence number of the first change
- *        8    4  number of changes
- *       12    .  changes: 1 byte type, varint column family, key, and for some types a value
- *
- * Keys and values are preceded by their length, as a varint.
+ * files is a write batch (db/write_batch.cc in RocksDB): the sequence number of its first change,
+ * the number of changes, and the changes.
  */
 #include <errno.h>
 #include <sys/param.h>
@@ -20,8 +14,6 @@
 #include "storaged/librocksdb/torn_write_repair.h"
 #include "storaged/log/rocks/log.h"
 #include "storaged/log/rocks/private.h"
-
-#define BATCH_HEADER_BYTES 12
 
 /* The kinds of change that the log store writes. */
 enum change_type {
@@ -79,46 +71,45 @@ static int pass_record(struct salvage_reader *reader, struct ms_bytes key, struc
 
 /* ---- the write-ahead log ---- */
 
-static bool take_varint(struct ms_bytes *input, uint32_t *out)
+static uint32_t read_varint(struct ms_wire *wire)
 {
-    const uint8_t *bytes = input->data;
+    uint32_t number = 0;
 
-    *out = 0;
-    for (size_t i = 0; i < input->len_bytes && i < 5; i++) {
-        *out |= (uint32_t)(bytes[i] & 0x7f) << (7 * i);
-        if ((bytes[i] & 0x80) == 0) {
-            *input = ms_bytes_of(bytes + i + 1, input->len_bytes - i - 1);
-            return true;
+    for (unsigned shift = 0; shift < 32; shift += 7) {
+        const uint64_t byte = ms_wire_le(wire, 0, 1);
+
+        number |= (uint32_t)(byte & 0x7f) << shift;
+        if ((byte & 0x80) == 0) {
+            return number;
         }
     }
-    return false;
+    ms_wire_require(wire, false);
+    return 0;
 }
 
-static bool take_string(struct ms_bytes *input, struct ms_bytes *out)
+static struct ms_bytes read_string(struct ms_wire *wire)
 {
-    uint32_t bytes;
+    struct ms_bytes string = {.len_bytes = read_varint(wire)};
 
-    if (!take_varint(input, &bytes) || bytes > input->len_bytes) {
-        return false;
-    }
-    *out = ms_bytes_of(input->data, bytes);
-    *input = ms_bytes_of((const uint8_t *)input->data + bytes, input->len_bytes - bytes);
-    return true;
+    ms_wire_borrow(wire, &string.data, &string.len_bytes);
+    return string;
 }
 
 /* Passes on the puts of a write batch. Each deletion is implied by the puts that follow it. */
-static int pass_changes(struct salvage_reader *reader, struct ms_bytes input, struct ms_err *err)
+static int pass_changes(struct salvage_reader *reader, struct ms_wire *wire, struct ms_err *err)
 {
-    while (input.len_bytes > 0) {
+    while (ms_wire_left_bytes(wire) > 0) {
+        const uint32_t type = read_varint(wire);
         struct ms_bytes value = {0};
         struct ms_bytes key;
-        uint32_t type;
-        uint32_t cf;
 
-        if (!take_varint(&input, &type) ||
-            (type != CHANGE_PUT && type != CHANGE_DELETE && type != CHANGE_DELETE_RANGE) ||
-            !take_varint(&input, &cf) || !take_string(&input, &key) ||
-            (type != CHANGE_DELETE && !take_string(&input, &value))) {
+        (void)read_varint(wire); /* The column family. */
+        key = read_string(wire);
+        if (type != CHANGE_DELETE) {
+            value = read_string(wire);
+        }
+        if (wire->has_failed ||
+            (type != CHANGE_PUT && type != CHANGE_DELETE && type != CHANGE_DELETE_RANGE)) {
             return MS_ECORRUPT;
         }
         if (type == CHANGE_PUT) {
@@ -131,23 +122,25 @@ static int pass_changes(struct salvage_reader *reader, struct ms_bytes input, st
 static int on_write(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
 {
     struct salvage_reader *reader = ctx;
-    uint64_t sequence;
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    uint64_t sequence = 0;
+    uint32_t count = 0;
     int rc;
 
-    if (len_bytes < BATCH_HEADER_BYTES) {
+    MS_WIRE_U64(&wire, &sequence);
+    MS_WIRE_U32(&wire, &count);
+    if (wire.has_failed) {
         report_gap(reader, "corrupt or incomplete record");
         return MS_OK;
     }
-    sequence = ms_le_get_u64(data);
     if (sequence < reader->next_sequence) {
         return MS_OK; /* The SST files already hold this batch. */
     }
     if (reader->next_sequence != 0 && sequence > reader->next_sequence) {
         report_gap(reader, "earlier records are missing");
     }
-    reader->next_sequence = sequence + ms_le_get_u32(data + 8);
-    rc = pass_changes(reader,
-                      ms_bytes_of(data + BATCH_HEADER_BYTES, len_bytes - BATCH_HEADER_BYTES), err);
+    reader->next_sequence = sequence + count;
+    rc = pass_changes(reader, &wire, err);
     if (rc == MS_ECORRUPT) {
         report_gap(reader, "malformed write batch");
         return MS_OK;

@@ -2,31 +2,13 @@
  * On-disk format of a WAL segment, with its encoders and decoders. This module does no I/O.
  *
  * A segment is a file of fixed size. The first block holds the segment header. Batches follow, each
- * starting at a block boundary. All numbers are little-endian.
- *
- *   segment header (first block)                    batch (starts at a block boundary)
- *   offset size                                     offset size
- *        0    8  "MSWALSEG"                              0    8  checksum of rest of the batch
- *        8    4  format, WAL_FORMAT                      8    4  "MSWB"
- *       12    4  1 if the file was recycled             12    4  payload length
- *       16    8  sequence number of the segment         16    8  sequence number of the segment
- *       24    8  salt, random                           24    8  number of the batch in the log
- *       32    8  size of the file                       32    .  payload: records
- *       40    8  checksum of the 40 bytes above          .    .  zeros up to the next block
- *       48    .  zeros
+ * starting at a block boundary. A batch consists of a header, a payload of records, and zeros up to
+ * the next block. A record consists of a header, a body, and zeros up to a multiple of 8 bytes. The
+ * wire_*() functions in format.c list the fields.
  *
  * Checksums are XXH3-64. Batch checksums are seeded with the segment's salt, so stale data in a
  * recycled file is never mistaken for a valid batch. Each batch is written with one write and one
  * sync. The zero padding after the payload is not checked.
- *
- *   record                                          body by type
- *   offset size                                     SUMMARY    104 struct wal_segment_summary
- *        0    4  type, enum wal_record_type         ENTRY      24  term, index, type, zero, data
- *        4    4  length of the body                 HARD_STATE 24  term, vote, commit
- *        8    .  body                               CONF        8  index; encoded configuration
- *        .    .  zeros up to a multiple of 8        SNAPSHOT   16  index, term
- *                                                   COMPACT    16  index, term
- *                                                   RESET      16  index, term
  *
  * The first batch of a segment contains only a SUMMARY record. That record summarizes all
  * earlier segments, so startup has to read only the last segment in full.
@@ -74,7 +56,7 @@ enum wal_record_type {
     WAL_RECORD_RESET = 7,
 };
 
-/* Body of a SUMMARY record. The fields are stored in this order, as 8-byte numbers. */
+/* Body of a SUMMARY record. */
 struct wal_segment_summary {
     /* Sequence number of the previous segment, or 0 if there is none. */
     uint64_t previous_sequence;
@@ -90,7 +72,17 @@ struct wal_segment_summary {
      */
     struct log_state state;
 };
-#define WAL_SUMMARY_BYTES 104u
+
+struct wal_conf {
+    raft_index index;
+    const uint8_t *data;
+    size_t data_bytes;
+};
+
+struct wal_position {
+    raft_index index;
+    raft_term term;
+};
 
 /* A decoded WAL record. Its pointers refer to the payload of the batch that contains the record. */
 struct wal_record {
@@ -99,15 +91,8 @@ struct wal_record {
         struct wal_segment_summary summary;
         struct log_entry entry;
         struct ms_hard_state hard_state;
-        struct {
-            raft_index index;
-            const uint8_t *data;
-            size_t data_bytes;
-        } conf;
-        struct {
-            raft_index index;
-            raft_term term;
-        } position; /* Body of SNAPSHOT, COMPACT and RESET records. */
+        struct wal_conf conf;
+        struct wal_position position; /* Body of SNAPSHOT, COMPACT and RESET records. */
     };
 };
 
@@ -143,10 +128,11 @@ uint64_t wal_header_salt(const uint8_t *block);
 size_t wal_put_summary(uint8_t *dst, const struct wal_segment_summary *summary);
 
 /* Encodes an ENTRY record at `dst` and returns its size. */
-size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry);
+size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry) __attribute__((nonnull));
 
 /* Encodes a HARD_STATE record at `dst` and returns its size. */
-size_t wal_put_hard_state(uint8_t *dst, const struct ms_hard_state *hard_state);
+size_t wal_put_hard_state(uint8_t *dst, const struct ms_hard_state *hard_state)
+    __attribute__((nonnull));
 
 /* Encodes a CONF record at `dst` and returns its size. */
 size_t wal_put_conf(uint8_t *dst, raft_index index, const uint8_t *conf, size_t conf_bytes);
@@ -160,7 +146,7 @@ size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index inde
  * be at least that long.
  */
 size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
-                        uint64_t number);
+                        uint64_t number) __attribute__((nonnull));
 
 /*
  * Returns true if the WAL_BATCH_HEADER_BYTES bytes at `start` look like a batch header of this
