@@ -21,6 +21,8 @@ RULES = [
     (r"^ +(?:int )?rc =\s[^;]*;\s+if \(rc != MS_OK\) \{\s+goto ", "use MS_TRY_GOTO()"),
     (r"\bms_[lb]e_(?:get|put)_u\d+\((?:[^(),]|\([^()]*\))*\+\s+(?:\d+|[A-Z_0-9]*(?:OFFSET\w*|_AT))\b(?! \*)", OFFSET),
 ]
+# These run for every key or response, and take more instructions with a cursor.
+MAY_USE_OFFSETS = ("apid/http/http2_response.c", "common/memdb/layout.c", "storaged/engine/rocks/layout.c")
 FUNCTION = re.compile(r"^\{\n.*?^\}", re.MULTILINE | re.DOTALL)
 
 
@@ -43,6 +45,8 @@ def main():
         for path in sorted(top.rglob("*.[ch]")) if top.is_dir() else [top]:
             text = path.read_text(encoding="utf-8")
             for offset, message in sorted(check(text)):
+                if message == OFFSET and str(path) in MAY_USE_OFFSETS:
+                    continue
                 line = text.count("\n", 0, offset) + 1
                 print(f"{path}:{line}: {message}")
                 status = 1
