@@ -172,6 +172,7 @@ int fetch_send(struct fetch *http, const struct fetch_request *request, struct m
         code = library.curl_easy_perform(http->curl);
     }
     (void)SET(ERRORBUFFER, NULL);
+    (void)SET(NOPROGRESS, 1L); /* The handle outlives `request`. */
     library.curl_slist_free_all(headers);
     http->body[http->body_bytes] = '\0';
     text = detail[0] != '\0' ? detail : library.curl_easy_strerror(code);
