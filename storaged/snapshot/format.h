@@ -99,7 +99,7 @@ static MS_WIRE_INLINE void snapshot_wire_named(struct ms_wire *wire, size_t *nam
     MS_WIRE_U32(wire, value_bytes);
 }
 
-/* A key. The key and `count` revisions follow. A key with more revisions takes several items. */
+/* A key. The key and `count` revisions follow. More than ENGINE_REVS_MAX take several items. */
 static MS_WIRE_INLINE void snapshot_wire_key(struct ms_wire *wire, size_t *key_bytes, size_t *count)
 {
     MS_WIRE_U16(wire, key_bytes);

@@ -16,7 +16,7 @@ static char *join(const char *start, const char *text, const char *notices)
         return NULL;
     }
     ms_ascii_sanitize(response);
-    memset(response + strlen(response) - 2, '\n', 2); /* The terminator was replaced too. */
+    memset(response + strlen(response) - 2, '\n', 2); /* Restore the two final newlines. */
     return response;
 }
 

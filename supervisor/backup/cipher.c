@@ -72,8 +72,7 @@ static void derive(const uint8_t *key, enum subkey id, uint8_t dst[static MS_CLU
     (void)crypto_kdf_derive_from_key(dst, MS_CLUSTER_KEY_BYTES, id, "msbackup", key);
 }
 
-/* A BLAKE2b of the preceding bytes, with an optional key. Returns false if a reader finds another.
- */
+/* A BLAKE2b of the preceding bytes, with an optional key. Returns false on a mismatch. */
 static bool wire_hash(struct ms_wire *wire, const uint8_t *key, size_t key_bytes)
 {
     uint8_t computed[HASH_BYTES];

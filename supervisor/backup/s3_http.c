@@ -139,7 +139,8 @@ static int attempt(struct s3_http *http, const struct s3_http_request *request, 
         return ms_err_set(err, MS_EIO, 0, "%s; check AWS_CA_BUNDLE", cause.text);
     }
     *err = cause;
-    return err->status = rc == MS_EBUSY && request->is_link_local ? MS_EIO : rc;
+    err->status = rc == MS_EBUSY && request->is_link_local ? MS_EIO : rc;
+    return err->status;
 }
 
 int s3_http_send(struct s3_http *http, const struct s3_http_request *request, struct ms_err *err)

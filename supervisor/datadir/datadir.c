@@ -209,7 +209,7 @@ static int make_identity(struct datadir *datadir, const struct ms_config *config
 
 /*
  * Fails if a shutdown copy is all that is left of a directory without an identity. storaged
- * would take the directory for a new one, and delete the checkpoint.
+ * would take the directory for a new one, and delete the copy.
  */
 static int check_no_orphaned_shutdown_copy(int dir_fd, const char *node_dir, struct ms_err *err)
 {
