@@ -132,10 +132,10 @@ int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)
 int ctl_auth_status(struct command_context *ctx, struct ms_err *err)
 {
     struct v3_auth_status_response status;
-    const int rc = client_auth_status(&ctx->client, &status, err);
-    const char *state = status.enabled ? "true" : "false";
+    const char *state;
 
-    MS_TRY(rc);
+    MS_TRY(client_auth_status(&ctx->client, &status, err));
+    state = status.enabled ? "true" : "false";
     switch (ctx->output.format) {
     case OUTPUT_JSON:
         output_json(&ctx->output, json_pack("{sb so}", "enabled", status.enabled, "auth_revision",

@@ -115,10 +115,10 @@ static json_t *permissions_to_json(const struct v3_auth_role_get_response *role)
 int auth_show_role(struct command_context *ctx, const char *role, struct ms_err *err)
 {
     const struct v3_auth_role_get_request request = {.role = ms_bytes_of_text(role)};
-    const int rc = client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET, &request, err);
-    const struct v3_auth_role_get_response *response = ctx->client.response.fields;
+    const struct v3_auth_role_get_response *response;
 
-    MS_TRY(rc);
+    MS_TRY(client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET, &request, err));
+    response = ctx->client.response.fields;
     for (size_t i = 0; i < response->perm.count; i++) {
         if ((uint32_t)response->perm.items[i].perm_type >= TYPE_END) {
             return ms_err_set(err, MS_EPROTO, 0,

@@ -55,10 +55,9 @@ static int plan_next_page(struct scan *scan, struct ms_err *err)
      * possible key.
      */
     const struct ms_bytes after_last = {last.data, last.len_bytes + 1};
-    const int rc = record_copy_bytes(&scan->next_key, after_last, err);
     uint64_t page_bytes = 1;
 
-    MS_TRY(rc);
+    MS_TRY(record_copy_bytes(&scan->next_key, after_last, err));
     for (size_t i = 0; i < records->count; i++) {
         page_bytes += records->at[i].key.len_bytes + records->at[i].value.len_bytes;
     }

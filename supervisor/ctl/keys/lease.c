@@ -56,12 +56,12 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
 static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, struct ms_err *err)
 {
     const struct v3_lease_time_to_live_request request = {.id = (int64_t)id, .keys = with_keys};
-    const int rc =
-        client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, &request, err);
-    const struct v3_lease_time_to_live_response *response = ctx->client.response.fields;
+    const struct v3_lease_time_to_live_response *response;
     struct client_lease lease = {.id = id};
 
-    MS_TRY(rc);
+    MS_TRY(
+        client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, &request, err));
+    response = ctx->client.response.fields;
     lease.ttl_s = (uint64_t)response->granted_ttl;
     if (lease.ttl_s == 0) {
         return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " not found", id);
