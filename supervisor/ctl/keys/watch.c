@@ -138,9 +138,10 @@ static int show_since_oldest(struct history *history, struct ms_err *err)
                         history->oldest);
     watcher.request_progress = true;
     do {
-        rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
+        MS_TRY_GOTO(out, client_watcher_next(&watcher, CLIENT_NEVER, err));
         show(history, &watcher.changes);
     } while (watcher.changes.count > 0);
+out:
     if (rc == MS_ECOMPACTED && watcher.compact_revision > history->oldest) {
         history->oldest = watcher.compact_revision;
         rc = MS_EAGAIN;
