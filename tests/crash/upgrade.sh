@@ -7,7 +7,7 @@
 # the script builds that release from the Git history, in BUILD_DIR/previous-release.
 set -euo pipefail
 
-commit=188c9ac7 # release 0.2.0
+commit=909f7f6a # release 0.3.0
 build=$1 rocksdb=$2 old=${3:-}
 
 if [ -z "$old" ]; then
