@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/wire.h"
 #include "raftd/core/raft.h"
 #include "raftd/peer/tls.h"
@@ -179,10 +180,6 @@ int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes,
         return MS_EPROTO;
     }
     *out = (struct peer_handshake_result){.reason = (enum peers_rejection)reason};
-    for (size_t i = 0; i < text.len_bytes; i++) {
-        uint8_t c = text.data[i];
-
-        out->text[i] = c >= ' ' && c <= '~' ? (char)c : '.';
-    }
+    (void)ms_ascii_copy(out->text, sizeof(out->text), text, '.');
     return MS_OK;
 }
