@@ -119,8 +119,7 @@ struct ms_log_snapshot {
 /* How much free space remains on the disk that holds the Raft log. */
 enum ms_log_space_level {
     MS_LOG_SPACE_OK = 0,
-    MS_LOG_SPACE_LOW =
-        1, /* commands that grow the store are rejected (common/kv/command_rules.h) */
+    MS_LOG_SPACE_LOW = 1, /* commands that grow the store are rejected (common/kv/commands.def) */
     MS_LOG_SPACE_FULL = 2,
 };
 

@@ -2,11 +2,10 @@
  * The calls of metastore's own Admin service that show the cluster's status and change its members.
  */
 #include "apid/v3/services/services.h"
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/config/options.h"
 #include "common/status/cluster_status.h"
-
-#include "common/base/ascii.h"
 
 _Static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
                    (int)V3_OPERATION_TRANSFER_LEADERSHIP == (int)MS_MEMBER_TRANSFER,
@@ -89,7 +88,7 @@ static enum v3_code code_of(uint32_t code)
 
 static void on_changed(struct rpc *rpc, const struct store_result *result)
 {
-    char text[MS_MEMBER_TEXT_BYTES] = "";
+    char text[MS_MEMBER_TEXT_BYTES];
 
     (void)ms_ascii_copy(text, sizeof(text), ms_bytes_of(result->body, result->body_bytes), '?');
     if (result->code == MS_MEMBER_OK) {
