@@ -37,19 +37,19 @@ struct ms_wire {
 #define MS_WIRE_INLINE inline __attribute__((always_inline))
 
 /* Returns a cursor that decodes the borrowed bytes at `input`. */
-static inline struct ms_wire ms_wire_reader(const void *input, size_t len_bytes)
+static MS_WIRE_INLINE struct ms_wire ms_wire_reader(const void *input, size_t len_bytes)
 {
     return (struct ms_wire){.input = input, .len_bytes = len_bytes, .is_reader = true};
 }
 
 /* Returns a cursor that encodes into the borrowed buffer at `output`. */
-static inline struct ms_wire ms_wire_writer(void *output, size_t capacity_bytes)
+static MS_WIRE_INLINE struct ms_wire ms_wire_writer(void *output, size_t capacity_bytes)
 {
     return (struct ms_wire){.output = output, .len_bytes = capacity_bytes};
 }
 
 /* Returns a cursor that only adds up the encoded size, in used_bytes. */
-static inline struct ms_wire ms_wire_sizer(void)
+static MS_WIRE_INLINE struct ms_wire ms_wire_sizer(void)
 {
     return ms_wire_writer(NULL, SIZE_MAX);
 }
