@@ -99,6 +99,7 @@ int apply_commit(struct apply *apply, const struct ms_store_meta *meta, struct m
         apply_publish_standby(apply, apply->status, meta->applied);
     }
     MS_TRY_GOTO(out, engine_commit(apply->engine, meta, err));
+    apply->is_batch_open = false;
     apply_conf_drop(apply, meta->applied);
     if (apply->check_began && apply->on_check != NULL) {
         apply->on_check(apply->on_check_ctx);

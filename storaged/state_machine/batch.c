@@ -143,7 +143,7 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
     int rc;
 
     engine_meta(apply->engine, &meta);
-    MS_TRY(engine_begin(apply->engine, batch_size, work->err));
+    MS_TRY(apply_begin(apply, batch_size, work->err));
     for (; taken < max && apply->bodies.used < APPLY_BODIES_BYTES && !apply->check_began; taken++) {
         const struct apply_entry *entry = &work->entries[work->done + taken];
         struct apply_result *result = &work->results[*work->result_count + written];
@@ -215,10 +215,11 @@ static int apply_some(struct apply *apply, struct work *work)
         batch_size.operations += estimate.batch_size.operations;
         batch_size.bytes += estimate.batch_size.bytes;
     }
-    if (count == 0) {
-        return apply_alone(apply, work);
+    rc = count == 0 ? apply_alone(apply, work) : apply_batch(apply, work, count, &batch_size);
+    if (rc == MS_ENOSPC && apply->is_batch_open) {
+        /* The state in memory is ahead of the engine, so a retry would skip these entries. */
+        return ms_err_set(work->err, MS_EIO, 0, "a batch needs more space than it has reserved");
     }
-    rc = apply_batch(apply, work, count, &batch_size);
     if (rc == MS_ENOSPC && count > 1) {
         /*
          * Retry with half as many entries. Pages that a batch frees can be reused only by later

@@ -319,7 +319,7 @@ static int begin_range_command(struct apply_step *step, const struct dedup *dedu
     batch_size.touches_keys_once |= handlers[step->command->kind].touches_keys_once;
     batch_size.operations += 2;
     batch_size.bytes += entry_bytes + SESSIONS_BODY_MAX;
-    return engine_begin(step->apply->engine, &batch_size, step->err);
+    return apply_begin(step->apply, &batch_size, step->err);
 }
 
 int apply_range_command(struct apply *apply, const struct apply_entry *entry,

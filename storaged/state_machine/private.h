@@ -126,6 +126,7 @@ struct apply {
      * hashes
      */
     bool check_began;
+    bool is_batch_open; /* true from apply_begin() until apply_commit() has succeeded */
     /*
      * called when an entry starts a comparison of the members' state hashes (see
      * apply_observe_checks()); may be NULL
@@ -191,6 +192,15 @@ struct apply_estimate {
 };
 
 /* ---- apply.c ---- */
+
+/* Opens an engine batch. Returns the errors of engine_begin(). */
+static inline int apply_begin(struct apply *apply, const struct engine_batch_size *size,
+                              struct ms_err *err)
+{
+    MS_TRY(engine_begin(apply->engine, size, err));
+    apply->is_batch_open = true;
+    return MS_OK;
+}
 
 /*
  * Writes the pending metadata records and commits the open engine batch. meta->applied is the index

@@ -360,7 +360,7 @@ int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
     if (apply->bump.confirmed_index != 0) {
         MS_TRY_GOTO(out, plan_rewrite(apply->engine, meta, &rewrite, err));
     }
-    MS_TRY_GOTO(out, engine_begin(apply->engine, &rewrite.batch_size, err));
+    MS_TRY_GOTO(out, apply_begin(apply, &rewrite.batch_size, err));
     meta->revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
     MS_TRY_GOTO(out, write_again(&step, &rewrite));
     MS_TRY_GOTO(out, advance(apply, &pending, old_revision, err));

@@ -540,3 +540,34 @@ Test(memory, aborted_compaction_step_is_repeated)
     engine_close(engine);
     fixture_remove_dir(dir);
 }
+
+/* MS_ENOSPC would make the caller retry, although the state machine has already changed. */
+Test(memory, running_out_of_space_within_a_batch_is_not_retried)
+{
+    const struct ms_command put = {
+        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
+    struct apply_entry entry = fixture_entry(1, &put);
+    size_t spare_pages = 0;
+    int rc;
+
+    /* Fails the allocation of each page in turn, including those of the commit. */
+    do {
+        struct store store = {0};
+        struct apply_result result;
+        MDB_envinfo map;
+        MDB_env *env;
+        size_t count;
+
+        store_init(&store, &memory_kind, "running_out_of_space_within_a_batch");
+        env = ((struct memory_engine *)store.engine)->env;
+        cr_assert_eq(mdb_env_info(env, &map), MDB_SUCCESS);
+        spare_pages++;
+        cr_assert_eq(mdb_env_set_mapsize(env, (map.me_last_pgno + spare_pages) * getpagesize()),
+                     MDB_SUCCESS);
+        rc = apply_entries(store.apply, &entry, 1, &result, &count, NULL);
+        store_fini(&store);
+    } while (rc == MS_EIO && spare_pages < 100);
+    cr_assert_eq(rc, MS_OK);
+    cr_assert_gt(spare_pages, 1);
+    fixture_free_entry(&entry);
+}
