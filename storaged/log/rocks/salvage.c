@@ -89,7 +89,7 @@ static uint32_t read_varint(struct ms_wire *wire)
 
 static struct ms_bytes read_string(struct ms_wire *wire)
 {
-    struct ms_bytes string = {.len_bytes = read_varint(wire)};
+    struct ms_bytes string = ms_bytes_of("", read_varint(wire));
 
     ms_wire_borrow(wire, &string.data, &string.len_bytes);
     return string;
@@ -216,7 +216,10 @@ static int read_extent(struct rocks *db, struct rocks_log_extent *out, struct ms
     MS_TRY(rocks_get(db, NULL, &key, &value, err));
     rc = rocks_log_decode(value.data, value.bytes, out);
     rocks_value_release(db, &value);
-    return rc;
+    if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "%s: the log's state record is invalid", rocks_directory(db));
+    }
+    return MS_OK;
 }
 
 /* Passes on the log as of the last flush. */
