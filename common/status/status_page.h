@@ -211,9 +211,10 @@ struct ms_storaged_status {
     struct ms_status_value revision;
     struct ms_status_value compact_revision;
     struct ms_status_value is_auth_enabled;
-    struct ms_status_value is_full;     /* 1 if the storage engine has no space for writes */
-    struct ms_status_value alarms;      /* the MS_ALARM_BIT() of each kind of active alarm */
-    struct ms_status_value is_promoted; /* 1 if the standby role is MS_STANDBY_PROMOTED */
+    struct ms_status_value is_full;      /* 1 if the storage engine has no space for writes */
+    struct ms_status_value cannot_apply; /* 1 if it has none even for committed entries */
+    struct ms_status_value alarms;       /* the MS_ALARM_BIT() of each kind of active alarm */
+    struct ms_status_value is_promoted;  /* 1 if the standby role is MS_STANDBY_PROMOTED */
     struct ms_status_value is_standby;
     struct ms_status_value is_standby_inconsistent;
     struct ms_status_value has_standby_diverged;

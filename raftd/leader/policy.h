@@ -95,6 +95,9 @@ void leader_policy_transfer_started(struct leader_policy *policy, node_id target
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress);
 
+/* Returns true if voter `id` was healthy at the last tick. */
+bool leader_policy_is_healthy(const struct leader_policy *policy, node_id id);
+
 /* Returns true if voter `id` reaches fewer members than voter `other`. */
 bool leader_policy_reaches_fewer(const struct leader_policy *policy, node_id id, node_id other);
 

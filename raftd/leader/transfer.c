@@ -43,6 +43,17 @@ static bool is_better(const struct leader_transfer *transfer,
                                         : member->recent_active && !best->recent_active;
 }
 
+/* Returns true if voter `id` could do more than this leader, whose log or engine lacks space. */
+static bool can_relieve_full_disk(const struct leader_transfer *transfer, node_id id)
+{
+    const uint64_t log_level = transfer->disk->log->space_level;
+    const bool can_store = log_level == MS_LOG_SPACE_OK;
+
+    return (can_store ? leader_policy_is_healthy(transfer->policy, id)
+                      : disk_pressure_peer_level(transfer->disk, id) < log_level) &&
+           leader_policy_can_relieve(transfer->policy, id, can_store);
+}
+
 /*
  * Returns the best connected voter, or 0 if there is none. The voter given in last_choice is
  * returned only if no other voter qualifies and reaches as many members.
@@ -62,10 +73,8 @@ static node_id find_transferee(const struct leader_transfer *transfer,
             continue;
         }
         if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
-            (disk_pressure_peer_level(transfer->disk, member->id) >=
-                 transfer->disk->log->space_level ||
-             !leader_policy_can_relieve(transfer->policy, member->id, false))) {
-            continue; /* This member could accept no more writes than the leader. */
+            !can_relieve_full_disk(transfer, member->id)) {
+            continue;
         }
         if (best == NULL || best->id == last_choice ||
             (member->id != last_choice && is_better(transfer, member, best))) {
@@ -217,22 +226,27 @@ void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raf
     advance_transfer(transfer, raft, now);
 }
 
-bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now)
+static bool has_just_tried(const struct leader_transfer *transfer, struct ms_instant now)
 {
     const uint64_t pause_ms = FULL_PAUSE_TIMEOUTS * transfer->config->election_timeout_ms;
 
-    return transfer->disk->log->space_level && transfer->reason != LEADER_TRANSFER_DISK_FULL &&
-           transfer->full_since.ns != 0 &&
+    return transfer->reason != LEADER_TRANSFER_DISK_FULL && transfer->full_since.ns != 0 &&
            ms_clock_elapsed_ms(transfer->full_since, now) < pause_ms;
 }
 
+bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now)
+{
+    return transfer->disk->log->space_level && has_just_tried(transfer, now);
+}
+
 /*
- * Returns true if the leader should transfer leadership because its full disk blocks all writes.
+ * Returns true if the leader should transfer leadership because it cannot store or apply entries.
  * Attempts are rate limited, so that leadership does not rotate constantly when every disk is full.
  */
 static bool should_transfer_for_full_disk(struct leader_transfer *transfer, struct ms_instant now)
 {
-    if (!transfer->disk->log->space_level || leader_transfer_stays_full(transfer, now)) {
+    if ((!transfer->disk->log->space_level && !transfer->cannot_apply) ||
+        has_just_tried(transfer, now)) {
         return false;
     }
     if (transfer->reason != LEADER_TRANSFER_DISK_FULL) {

@@ -54,6 +54,8 @@ struct leader_transfer {
     bool is_quarantined;
     size_t diverged_count;
     node_id diverged[MS_STATUS_MEMBERS_MAX];
+    /* The engine has no space for committed entries, so this node cannot expire leases. */
+    bool cannot_apply;
 
     enum leader_transfer_reason reason;
     struct ms_instant since; /* Start time of the current leadership transfer. */

@@ -175,6 +175,8 @@ static void handle_tick(struct raftd_node *node)
     if (raftd_check(&node->env, rc, "raft core failed to handle a tick") != MS_OK) {
         return;
     }
+    node->transfer.cannot_apply =
+        ms_status_get(&node->env.options.page->storaged.cannot_apply) != 0;
     leader_transfer_tick(&node->transfer, node->env.raft, stalled, node->env.now);
     raftd_members_check_removal(&node->members);
     publish_progress(node);

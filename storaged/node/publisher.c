@@ -46,6 +46,7 @@ void publisher_publish_store(const struct publisher *publisher)
     publish_standby(status, apply_standby(apply));
     ms_status_set(&status->is_auth_enabled, apply_auth(apply)->is_enabled);
     ms_status_set(&status->is_full, publisher->options.api->memory_full);
+    ms_status_set(&status->cannot_apply, applier_is_out_of_space(publisher->options.applier));
     ms_status_set(&status->alarms, publisher->options.api->alarms);
     ms_status_set(&status->compact_revision, meta->compact_revision);
     ms_status_set(&status->revision, meta->revision);

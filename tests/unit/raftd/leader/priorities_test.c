@@ -203,3 +203,28 @@ Test(leader_priorities, leader_with_low_space_keeps_followers_that_only_it_reach
     ms_link_flush(&cluster->worlds[1]->store.log);
     expect_transfer_only_after_healing();
 }
+
+static void fill_engine(node_id id, bool is_full)
+{
+    ms_status_set(&cluster->worlds[id]->page->storaged.is_full, is_full);
+    ms_status_set(&cluster->worlds[id]->page->storaged.cannot_apply, is_full);
+}
+
+Test(leader_priorities, leader_that_cannot_apply_gives_way_only_to_a_member_that_can)
+{
+    raft_term term;
+
+    start("abc", (const uint64_t[]){100, 2, 1});
+    term = cluster_status(cluster, 1).term;
+    fill_engine(2, true);
+    fill_engine(3, true);
+    pass(TIMEOUT);
+    fill_engine(1, true);
+    pass(15 * TIMEOUT);
+    cr_assert_eq(cluster_status(cluster, 1).term, term);
+
+    fill_engine(3, false);
+    pass(15 * TIMEOUT);
+    cr_assert_eq(cluster_leader(cluster), 3);
+    cr_assert_eq(cluster_status(cluster, 3).term, term + 1);
+}
