@@ -80,14 +80,15 @@ int snapshot_files_load(const struct snapshot_files *files, const struct snapsho
     return read_snapshot(files, file, engine, cancel, out, err);
 }
 
-int snapshot_files_remove_checkpoints(struct snapshot_files *files, struct ms_err *err)
+int snapshot_files_remove_unneeded(struct snapshot_files *files, struct ms_err *err)
 {
     struct engine_snapshot_info info;
     struct snapshot_file file;
     int rc = MS_OK;
 
     for (size_t age = 0; snapshot_files_get(files, age, &file) == MS_OK;) {
-        if (snapshot_files_info(files, &file, &info, NULL) == MS_OK && info.is_checkpoint) {
+        if (age >= SNAPSHOT_FILES_MAX ||
+            (snapshot_files_info(files, &file, &info, NULL) == MS_OK && info.is_checkpoint)) {
             snapshot_files_unlist(files, age);
             rc = snapshot_files_unlink(files, &file, err) != MS_OK ? MS_EIO : rc;
         } else {

@@ -476,8 +476,8 @@ int recovery_open(const struct recovery_options *options, struct recovered *out,
         MS_TRY_GOTO(fail, finish_repair(options, &recovered, err));
     }
     if (!recovered.quarantine.is_active &&
-        snapshot_files_remove_checkpoints(recovered.files, &cause) != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "cannot remove an installed checkpoint", &cause);
+        snapshot_files_remove_unneeded(recovered.files, &cause) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot remove an old snapshot", &cause);
     }
     if (result.corruption.status != MS_OK) {
         ms_log_err(MS_LOG_WARN, "skipped a corrupt state or snapshot and recovered from older data",

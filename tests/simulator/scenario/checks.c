@@ -12,11 +12,6 @@
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 
-enum {
-    /* The recovery of a log saves one more, and only the next snapshot deletes older ones. */
-    SNAPSHOTS_MAX = SNAPSHOT_FILES_KEPT + 1
-};
-
 static bool has_expired(struct client *client, uint64_t lease)
 {
     struct ms_err err;
@@ -207,7 +202,7 @@ void checks_at_rest(void)
     FOR_EACH_HOST(host, voters) {
         TASK_AWAIT(host == first || have_same_state(host, first), CONFIG_RECOVERY_MS,
                    "the states do not converge: hosts %d and %d", host, first);
-        TASK_AWAIT(disk_files_count(host, "*/node/snap/*.@(snap|tmp|part)") <= SNAPSHOTS_MAX,
+        TASK_AWAIT(disk_files_count(host, "*/node/snap/*.@(snap|tmp|part)") <= SNAPSHOT_FILES_MAX,
                    CONFIG_RECOVERY_MS, "old snapshots are not deleted: host %d", host);
         TASK_AWAIT(disk_files_count(host, "*/@(memory?/*/data.mdb|node/state-*/CURRENT)") == 1,
                    CONFIG_RECOVERY_MS, "old states are not deleted: host %d", host);

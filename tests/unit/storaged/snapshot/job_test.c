@@ -190,6 +190,30 @@ Test(snapshot, files_are_kept_and_removed)
     world_fini(&world);
 }
 
+Test(snapshot, files_that_return_after_a_power_failure_are_removed)
+{
+    struct snapshot_file newest;
+    struct snapshot_file found;
+    struct world world;
+
+    world_init(&world, "files_that_return_after_a_power_failure_are_removed");
+    for (int i = 0; i < SNAPSHOT_FILES_MAX + 2; i++) {
+        struct engine_snapshot *snapshot;
+
+        write_some(&world, 5);
+        MUST(engine_snapshot_begin(world.engine, &snapshot, err));
+        MUST(snapshot_files_write(world.files, world.engine, snapshot, NULL, &newest, err));
+        engine_snapshot_end(world.engine, snapshot);
+    }
+    snapshot_files_close(world.files);
+    MUST(snapshot_files_open(world.snap, &world.files, err));
+    MUST(snapshot_files_remove_unneeded(world.files, err));
+    cr_assert_eq(count_files(world.snap, "snap"), SNAPSHOT_FILES_MAX);
+    MUST(snapshot_files_get(world.files, 0, &found));
+    cr_assert_eq(found.index, newest.index);
+    world_fini(&world);
+}
+
 Test(snapshot, files_not_contiguous_with_the_log_are_trimmed)
 {
     struct snapshot_file first;

@@ -103,7 +103,7 @@ static int send_checkpoint(void)
     snapshot_job_destroy(job);
     cr_assert_neq(access(checkpoint_dir, F_OK), 0, "the hard links are removed");
     if (outcome.status == MS_OK) {
-        MUST(snapshot_files_remove_checkpoints(files, err));
+        MUST(snapshot_files_remove_unneeded(files, err));
         MUST(snapshot_files_put(files, &outcome.file, NULL, copy_fd, &outcome.backup_fd, err));
         MUST(snapshot_files_add(files, &outcome.file, err));
         ms_file_close(outcome.backup_fd);
@@ -155,7 +155,7 @@ Test(rocks_checkpoint, the_receiver_continues_from_the_flushed_state)
     for (size_t key = 0; key < KEYS; key++) {
         model_check_key(&store.model, store.engine, key, random_revision(&store));
     }
-    MUST(snapshot_files_remove_checkpoints(files, err));
+    MUST(snapshot_files_remove_unneeded(files, err));
     cr_assert_eq(snapshot_files_get(files, 0, &file), MS_ENOENT);
     finish();
 }
