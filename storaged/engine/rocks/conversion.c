@@ -218,12 +218,8 @@ int rocks_engine_convert_step(struct rocks_engine *engine, size_t budget, struct
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
     for (valid = rocks_iter_seek(iter, conversion->next, conversion->next_bytes);
-         valid && examined_bytes < step_bytes;) {
-        rc = convert_row(engine, iter, &examined_bytes, err);
-        valid = rocks_iter_next(iter);
-        if (rc != MS_OK) {
-            goto out;
-        }
+         valid && examined_bytes < step_bytes; valid = rocks_iter_next(iter)) {
+        MS_TRY_GOTO(out, convert_row(engine, iter, &examined_bytes, err));
     }
     rc = valid ? set_next(engine, iter, err) : rocks_iter_status(iter, err);
 out:

@@ -272,12 +272,9 @@ int rocks_engine_history(struct engine *base, const struct ms_history_pos *from,
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
     rocks_layout_history_key(from->revision, from->sub, position);
-    for (bool valid = rocks_iter_seek(iter, position, sizeof(position)); valid && keep_going;) {
-        rc = visit_change(engine, iter, visit, ctx, &keep_going, err);
-        valid = rocks_iter_next(iter);
-        if (rc != MS_OK) {
-            goto out;
-        }
+    for (bool valid = rocks_iter_seek(iter, position, sizeof(position)); valid && keep_going;
+         valid = rocks_iter_next(iter)) {
+        MS_TRY_GOTO(out, visit_change(engine, iter, visit, ctx, &keep_going, err));
     }
     rc = rocks_iter_status(iter, err);
 out:
@@ -367,17 +364,14 @@ int rocks_engine_walk_records(struct rocks *db, const struct rocks_view *view,
     if (iter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    for (bool valid = rocks_iter_seek(iter, from, range->from_bytes); valid;) {
+    for (bool valid = rocks_iter_seek(iter, from, range->from_bytes); valid;
+         valid = rocks_iter_next(iter)) {
         size_t name_bytes = 0;
         size_t bytes = 0;
         const uint8_t *name = rocks_iter_key(iter, &name_bytes);
         const uint8_t *value = rocks_iter_value(iter, &bytes);
 
-        rc = visit(ctx, name, name_bytes, value, bytes, err);
-        valid = rocks_iter_next(iter);
-        if (rc != MS_OK) {
-            goto out;
-        }
+        MS_TRY_GOTO(out, visit(ctx, name, name_bytes, value, bytes, err));
     }
     rc = rocks_iter_status(iter, err);
 out:

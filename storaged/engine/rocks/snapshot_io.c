@@ -347,7 +347,8 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
         rocks_iter_destroy(values);
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
-    for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid;) {
+    for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid;
+         valid = rocks_iter_next(iter)) {
         struct ms_change change = {0};
         struct rocks_layout_prev prev;
         size_t bytes = 0;
@@ -364,11 +365,7 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
             rc = rocks_engine_corrupt(snapshot->engine, "a change in the history", err);
             goto out;
         }
-        rc = export_change(snapshot, &name, values, &change, sink, err);
-        valid = rocks_iter_next(iter);
-        if (rc != MS_OK) {
-            goto out;
-        }
+        MS_TRY_GOTO(out, export_change(snapshot, &name, values, &change, sink, err));
     }
     rc = rocks_iter_status(iter, err);
 out:

@@ -119,12 +119,9 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
     if (parts == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    for (bool valid = rocks_iter_seek(parts, first, sizeof(first)); valid;) {
-        rc = resolve_part(engine, parts, &has_parts, err);
-        valid = rocks_iter_next(parts);
-        if (rc != MS_OK) {
-            goto out;
-        }
+    for (bool valid = rocks_iter_seek(parts, first, sizeof(first)); valid;
+         valid = rocks_iter_next(parts)) {
+        MS_TRY_GOTO(out, resolve_part(engine, parts, &has_parts, err));
     }
     rc = rocks_iter_status(parts, err);
 out:

@@ -175,11 +175,11 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
         uint8_t first[ROCKS_LOG_KEY_BYTES];
 
         rocks_log_put_key(first, kind, low);
-        for (bool valid = rocks_iter_seek(iter, first, sizeof(first)); valid;) {
+        for (bool valid = rocks_iter_seek(iter, first, sizeof(first)); valid;
+             valid = rocks_iter_next(iter)) {
             struct ms_bytes value;
             struct ms_bytes key;
             int lookup;
-            int rc = MS_OK;
 
             key.data = rocks_iter_key(iter, &key.len_bytes);
             value.data = rocks_iter_value(iter, &value.len_bytes);
@@ -189,12 +189,10 @@ static int pass_range(struct salvage_reader *reader, struct rocks_iter *iter, ui
             /* Unlike an entry, a truncated configuration is not always overwritten. */
             lookup = kind == ROCKS_LOG_KEY_CONF ? rocks_iter_check_exists(iter, &cause) : MS_OK;
             if (lookup == MS_OK) {
-                rc = pass_record(reader, key, value, err);
+                MS_TRY(pass_record(reader, key, value, err));
             } else if (lookup != MS_ENOENT) {
                 log_salvage_gap(reader->salvage, &cause);
             }
-            valid = rocks_iter_next(iter);
-            MS_TRY(rc);
         }
         if (rocks_iter_status(iter, &cause) == MS_OK) {
             break;
