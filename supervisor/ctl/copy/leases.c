@@ -157,10 +157,12 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
     const struct copy_source target = {.client = leases->sink->client};
     uint64_t *ids = NULL;
     size_t count = 0;
-    int rc;
+    int rc = copy_source_list_leases(&target, &ids, &count, err);
 
     copy_leases_fini(leases);
-    MS_TRY_GOTO(out, copy_source_list_leases(&target, &ids, &count, err));
+    if (rc != MS_OK) {
+        goto out;
+    }
     for (size_t i = 0; i < count; i++) {
         MS_TRY_GOTO(out,
                     remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, false, err));
