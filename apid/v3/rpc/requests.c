@@ -62,7 +62,7 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
  * Returns true if the client requires a leader and there is none. Some calls first allow time for
  * an election. An etcd member takes about as long to notice that its leader is gone.
  */
-static bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_status *raft)
+static inline bool lacks_required_leader(const struct rpc *rpc, const struct ms_raft_status *raft)
 {
     const struct ms_instant since = {.ns = raft->leaderless_since_ns};
 
