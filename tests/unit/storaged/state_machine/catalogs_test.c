@@ -10,6 +10,7 @@
 #include "storaged/snapshot/files.h"
 #include "storaged/state_machine/live_size.h"
 #include "storaged/state_machine/loadable.h"
+#include "storaged/state_machine/private.h"
 #include "tests/unit/storaged/op_fixture.h"
 
 #define LEASE_ID 7
@@ -141,7 +142,7 @@ Test(catalogs, every_field_of_every_command_is_encoded)
         cr_assert_eq(ms_command_decode(entry.data, entry.len_bytes, &out), MS_OK);
         cr_assert(ms_bytes_equal(ms_bytes_of(in.body, in.body_bytes),
                                  ms_bytes_of(out.body, out.body_bytes)));
-        in.key = in.value = in.body = NULL;
+        in.key = in.value = in.body = NULL; /* Clear every pointer, because decoding moves it. */
         /* Comparing the bytes that are set covers fields that this test does not know. */
         for (size_t at = 0; at < sizeof(in); at++) {
             const uint8_t byte = ((const uint8_t *)&in)[at];
@@ -236,6 +237,49 @@ Test(catalogs, the_effect_of_every_command_survives_a_snapshot)
     }
 }
 
+static const struct engine_ops *real_ops;
+static struct engine_batch_size reserved;
+
+static int note_reserved(struct engine *engine, const struct engine_batch_size *size,
+                         struct ms_err *err)
+{
+    reserved = *size;
+    return real_ops->begin(engine, size, err);
+}
+
+static int put_reserved(struct engine *engine, const uint8_t *name, size_t name_bytes,
+                        const uint8_t *value, size_t value_bytes, struct ms_err *err)
+{
+    /* The rows do not count the records of sessions and sizes. */
+    static const char uncounted[] = {ENGINE_RECORD_SESSION, ENGINE_RECORD_BODY,
+                                     ENGINE_RECORD_HISTORY_SIZE, ENGINE_RECORD_LIVE_SIZE, 0};
+
+    if (strchr(uncounted, name[0]) == NULL) {
+        cr_assert(reserved.operations > 0 && reserved.bytes >= name_bytes + value_bytes,
+                  "record %c exceeds the batch estimate", name[0]);
+        reserved.operations--;
+        reserved.bytes -= name_bytes + value_bytes;
+    }
+    return real_ops->record_put(engine, name, name_bytes, value, value_bytes, err);
+}
+
+Test(catalogs, every_command_reserves_space_for_its_records)
+{
+    for (int kind = 1; kind <= MS_COMMAND_KIND_MAX; kind++) {
+        struct engine_ops ops;
+        struct machine m;
+
+        prepare(&m, &memory_kind);
+        real_ops = m.engine->ops;
+        ops = *real_ops;
+        ops.begin = note_reserved;
+        ops.record_put = put_reserved;
+        m.engine->ops = &ops;
+        cr_assert_eq(apply_example(&m, kind), MS_RESULT_OK, "command %d", kind);
+        machine_fini(&m);
+    }
+}
+
 /* ---- records ---- */
 
 static const struct {
@@ -278,6 +322,45 @@ Test(catalogs, some_example_writes_every_record)
     }
     for (int tag = 0; tag <= UINT8_MAX; tag++) {
         cr_assert_eq(is_written[tag], engine_record_rules((uint8_t)tag).has_row, "record %c", tag);
+    }
+}
+
+Test(catalogs, every_record_is_loaded_into_memory)
+{
+    static const char exempt[] = {
+        /* These are not loaded. */
+        ENGINE_RECORD_BODY, ENGINE_RECORD_ATTACHED, ENGINE_RECORD_STAGED, ENGINE_RECORD_LOG_SUFFIX,
+        /* These are kept behind pointers, and no command writes the last. */
+        ENGINE_RECORD_SESSION, ENGINE_RECORD_LEASE, ENGINE_RECORD_RESTORED, 0};
+    static struct apply before;
+    bool is_kept[UINT8_MAX + 1] = {0};
+
+    for (int kind = 1; kind <= MS_COMMAND_KIND_MAX; kind++) {
+        struct machine empty;
+        struct machine m;
+        struct apply *apply;
+
+        prepare(&m, &memory_kind);
+        (void)apply_example(&m, kind);
+        machine_init(&empty, &memory_kind);
+        apply = empty.apply;
+        apply->engine = m.engine;
+#undef LOADED
+#undef NOT_LOADED
+#define LOADED(call) MUST(call)
+#define NOT_LOADED
+#define RECORD(name, tag, hashed, restored, exported, mirrored, loaded) \
+    memcpy(&before, apply, sizeof(before));                             \
+    loaded;                                                             \
+    is_kept[tag] |= memcmp(&before, apply, sizeof(before)) != 0;
+#include "common/kv/records.def"
+        machine_fini(&empty);
+        machine_fini(&m);
+    }
+    for (size_t i = 0; i < sizeof(records) / sizeof(records[0]); i++) {
+        const uint8_t tag = records[i].tag;
+
+        cr_assert(is_kept[tag] || strchr(exempt, tag) != NULL, "record %c is not loaded", tag);
     }
 }
 
