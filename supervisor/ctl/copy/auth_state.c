@@ -25,10 +25,10 @@ static int list_role(struct client *client, struct ms_bytes name, struct ms_auth
                      struct ms_err *err)
 {
     struct ms_auth_change change = {MS_AUTH_ADD_ROLE, .name = name};
+    const struct v3_auth_role_get_request request = {.role = name};
     const struct v3_auth_role_get_response *role;
 
-    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
-                         &(struct v3_auth_role_get_request){.role = name}, err));
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET, &request, err));
     role = client->response.fields;
     MS_TRY(add(out, change, err));
     change.action = MS_AUTH_GRANT_PERMISSION;
