@@ -206,7 +206,6 @@ Test(leader_priorities, leader_with_low_space_keeps_followers_that_only_it_reach
 
 static void fill_engine(node_id id, bool is_full)
 {
-    ms_status_set(&cluster->worlds[id]->page->storaged.is_full, is_full);
     ms_status_set(&cluster->worlds[id]->page->storaged.cannot_apply, is_full);
 }
 
