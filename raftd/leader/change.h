@@ -40,7 +40,8 @@
     X(DISK_STALLED,    "transfer_disk_stalled", false, "gave up leadership because its disk writes had stalled") \
     X(DISK_FULL,       "transfer_disk_full",    false, "gave up leadership because its disk was full") \
     X(DIVERGED,        "transfer_diverged",     false, "gave up leadership because its state had diverged") \
-    X(PRIORITY,        "transfer_priority",     true,  "transferred leadership to a member with a higher leader priority")
+    X(PRIORITY,        "transfer_priority",     true,  "transferred leadership to a member with a higher leader priority") \
+    X(DISK_FAILED,     "transfer_disk_failed",  false, "gave up leadership because it could not read its snapshots")
 /* clang-format on */
 
 enum leader_cause {

@@ -228,6 +228,8 @@ static enum leader_cause cause_of(enum leader_transfer_reason reason, enum leade
         return LEADER_CAUSE_DISK_STALLED;
     case LEADER_TRANSFER_DISK_FULL:
         return LEADER_CAUSE_DISK_FULL;
+    case LEADER_TRANSFER_DISK_FAILED:
+        return LEADER_CAUSE_DISK_FAILED;
     case LEADER_TRANSFER_DIVERGED:
         return LEADER_CAUSE_DIVERGED;
     }

@@ -13,11 +13,8 @@
  */
 #define TRANSFEREE_ATTEMPTS_MAX 2u
 
-/*
- * Minimum pause between two leadership transfers that are caused by a full disk, measured in
- * election timeouts.
- */
-#define FULL_PAUSE_TIMEOUTS 10u
+/* Election timeouts between optional transfers, so that leadership does not rotate constantly. */
+#define OPTIONAL_PAUSE_TIMEOUTS 10u
 
 bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id)
 {
@@ -43,8 +40,15 @@ static bool is_better(const struct leader_transfer *transfer,
                                         : member->recent_active && !best->recent_active;
 }
 
-/* Returns true if voter `id` could do more than this leader, whose log or engine lacks space. */
-static bool can_relieve_full_disk(const struct leader_transfer *transfer, node_id id)
+/* Returns true if the leader stays when the transfer fails, because it can still serve in part. */
+static bool is_optional(const struct leader_transfer *transfer)
+{
+    return transfer->reason == LEADER_TRANSFER_DISK_FULL ||
+           transfer->reason == LEADER_TRANSFER_DISK_FAILED;
+}
+
+/* Returns true if voter `id` could do more than this leader, whose disk is full or failing. */
+static bool can_do_more(const struct leader_transfer *transfer, node_id id)
 {
     const uint64_t log_level = transfer->disk->log->space_level;
     const bool can_store = log_level == MS_LOG_SPACE_OK;
@@ -72,8 +76,7 @@ static node_id find_transferee(const struct leader_transfer *transfer,
             leader_policy_reaches_fewer(transfer->policy, member->id, last_choice)) {
             continue;
         }
-        if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
-            !can_relieve_full_disk(transfer, member->id)) {
+        if (is_optional(transfer) && !can_do_more(transfer, member->id)) {
             continue;
         }
         if (best == NULL || best->id == last_choice ||
@@ -97,6 +100,8 @@ static const char *reason_text(enum leader_transfer_reason reason)
         return "a log write has been pending for an election timeout";
     case LEADER_TRANSFER_DISK_FULL:
         return "this node is out of disk space";
+    case LEADER_TRANSFER_DISK_FAILED:
+        return "this node cannot read its snapshots";
     case LEADER_TRANSFER_DIVERGED:
         return "the state of this node has diverged";
     }
@@ -185,11 +190,7 @@ static void advance_transfer(struct leader_transfer *transfer, struct raft *raft
         return;
     }
     if (ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
-        if (transfer->reason == LEADER_TRANSFER_DISK_FULL) {
-            /*
-             * Give up the transfer but remain the leader, because a leader with a full disk can
-             * still serve reads.
-             */
+        if (is_optional(transfer)) {
             end_transfer(transfer);
             return;
         }
@@ -228,10 +229,10 @@ void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raf
 
 static bool has_just_tried(const struct leader_transfer *transfer, struct ms_instant now)
 {
-    const uint64_t pause_ms = FULL_PAUSE_TIMEOUTS * transfer->config->election_timeout_ms;
+    const uint64_t pause_ms = OPTIONAL_PAUSE_TIMEOUTS * transfer->config->election_timeout_ms;
 
-    return transfer->reason != LEADER_TRANSFER_DISK_FULL && transfer->full_since.ns != 0 &&
-           ms_clock_elapsed_ms(transfer->full_since, now) < pause_ms;
+    return !is_optional(transfer) && transfer->tried_at.ns != 0 &&
+           ms_clock_elapsed_ms(transfer->tried_at, now) < pause_ms;
 }
 
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now)
@@ -239,26 +240,11 @@ bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct m
     return transfer->disk->log->space_level && has_just_tried(transfer, now);
 }
 
-/*
- * Returns true if the leader should transfer leadership because it cannot store or apply entries.
- * Attempts are rate limited, so that leadership does not rotate constantly when every disk is full.
- */
-static bool should_transfer_for_full_disk(struct leader_transfer *transfer, struct ms_instant now)
-{
-    if ((!transfer->disk->log->space_level && !transfer->cannot_apply) ||
-        has_just_tried(transfer, now)) {
-        return false;
-    }
-    if (transfer->reason != LEADER_TRANSFER_DISK_FULL) {
-        transfer->full_since = now;
-    }
-    return true;
-}
-
 void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, bool disk_stalled,
                           struct ms_instant now)
 {
     const bool leads = transfer->basic->state == RAFT_STATE_LEADER;
+    const bool is_full = transfer->disk->log->space_level || transfer->cannot_apply;
 
     if (leads && !transfer->basic->is_voter) {
         begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
@@ -271,8 +257,13 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
          * node can win an election.
          */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
-    } else if (leads && should_transfer_for_full_disk(transfer, now)) {
-        begin_transfer(transfer, LEADER_TRANSFER_DISK_FULL, now);
+    } else if (leads && (is_full || transfer->cannot_read_snapshots) &&
+               !has_just_tried(transfer, now)) {
+        if (!is_optional(transfer)) {
+            transfer->tried_at = now;
+        }
+        begin_transfer(transfer, is_full ? LEADER_TRANSFER_DISK_FULL : LEADER_TRANSFER_DISK_FAILED,
+                       now);
     } else if (transfer->reason != LEADER_TRANSFER_SHUTTING_DOWN) {
         end_transfer(transfer);
     }

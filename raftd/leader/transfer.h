@@ -11,7 +11,7 @@
  * and then tries other voters.
  *
  * If the transfer has not finished after half an election timeout, the leader steps down. The
- * exception is a leader with a full disk, which remains leader so that it can serve reads.
+ * exception is a leader with a full or failing disk, which remains leader to serve what it can.
  */
 #ifndef METASTORE_RAFTD_LEADER_TRANSFER_H
 #define METASTORE_RAFTD_LEADER_TRANSFER_H
@@ -28,6 +28,7 @@ enum leader_transfer_reason {
                                     */
     /* The local disk is full, and another member might have more space. */
     LEADER_TRANSFER_DISK_FULL,
+    LEADER_TRANSFER_DISK_FAILED, /* A follower needs a snapshot, but none can be read. */
     /*
      * The local state has diverged. The repair needs a snapshot from the leader, so another member
      * must become the leader.
@@ -56,15 +57,12 @@ struct leader_transfer {
     node_id diverged[MS_STATUS_MEMBERS_MAX];
     /* The engine has no space for committed entries, so this node cannot expire leases. */
     bool cannot_apply;
+    bool cannot_read_snapshots;
 
     enum leader_transfer_reason reason;
-    struct ms_instant since; /* Start time of the current leadership transfer. */
-    /*
-     * Time at which a leadership transfer was last started because of a full disk, or 0 if none
-     * was.
-     */
-    struct ms_instant full_since;
-    node_id transferee; /* Member chosen to become leader, or 0 if none is chosen yet. */
+    struct ms_instant since;    /* Start time of the current leadership transfer. */
+    struct ms_instant tried_at; /* Start of the last transfer for a full or failing disk, or 0. */
+    node_id transferee;         /* Member chosen to become leader, or 0 if none is chosen yet. */
     struct ms_instant requested_at; /* Time of the last request to the transferee. */
     /* Number of consecutive requests to the same member to take over leadership. */
     uint32_t attempts;

@@ -177,6 +177,8 @@ static void handle_tick(struct raftd_node *node)
     }
     node->transfer.cannot_apply =
         ms_status_get(&node->env.options.page->storaged.cannot_apply) != 0;
+    node->transfer.cannot_read_snapshots = snapshot_exchange_cannot_read(
+        node->snapshots.exchange, node->env.config.election_timeout_ms);
     leader_transfer_tick(&node->transfer, node->env.raft, stalled, node->env.now);
     raftd_members_check_removal(&node->members);
     publish_progress(node);

@@ -294,7 +294,9 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
     }
     if (rc != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "cannot open a snapshot for a follower", &err);
-        reject(session, MS_ENOENT);
+        reject(session, MS_EIO);
+        /* If the file stays unreadable, its verification fails, and it is replaced. */
+        snapshot_outgoing_scrub(out);
         return;
     }
     take_file(session, fd, &newest, &out->info);

@@ -227,3 +227,37 @@ Test(leader_priorities, leader_that_cannot_apply_gives_way_only_to_a_member_that
     cr_assert_eq(cluster_leader(cluster), 3);
     cr_assert_eq(cluster_status(cluster, 3).term, term + 1);
 }
+
+/* Returns the leader after member 3 has caught up, for which member 1 has to send a snapshot. */
+static node_id catch_up_despite(unsigned unreadable_snapshots)
+{
+    struct fake_store *store;
+
+    start("abc", (const uint64_t[]){100, 2, 1});
+    store = &cluster->worlds[1]->store;
+    cluster_isolate(cluster, 3, true);
+    (void)cluster_propose(cluster, 1);
+    pass(1);
+    store_make_snapshot(store, 0);
+    cluster_kill_raftd(cluster, 1); /* Clears its cache of entries. */
+    cluster_restart_raftd(cluster, 1);
+    pass(3 * STABLE);
+    cr_assert_eq(cluster_leader(cluster), 1);
+
+    store->unreadable_snapshots = unreadable_snapshots;
+    cluster_isolate(cluster, 3, false);
+    pass(2 * TIMEOUT);
+    cr_assert_lt(store->unreadable_snapshots, unreadable_snapshots);
+    cr_assert_eq(cluster->worlds[3]->store.applied, store->applied);
+    return cluster_leader(cluster);
+}
+
+Test(leader_priorities, leader_that_cannot_read_its_snapshots_gives_way)
+{
+    cr_assert_eq(catch_up_despite(UINT32_MAX), 2);
+}
+
+Test(leader_priorities, one_unreadable_snapshot_causes_no_transfer)
+{
+    cr_assert_eq(catch_up_despite(1), 1);
+}

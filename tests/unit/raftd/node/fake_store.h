@@ -86,8 +86,9 @@ struct fake_store {
      * raftd.
      */
     uint64_t received_seq;
-    uint64_t appends; /* Number of LOG_APPEND messages received. */
-    unsigned opened;  /* Number of SNAP_OPEN messages received. */
+    uint64_t appends;              /* Number of LOG_APPEND messages received. */
+    unsigned opened;               /* Number of SNAP_OPEN messages received. */
+    unsigned unreadable_snapshots; /* The number of further SNAP_OPEN requests that fail. */
 };
 
 /* Returns the term of the entry at index. */
@@ -424,6 +425,12 @@ static inline void store_handle_snap_request(struct fake_store *store,
 
         memcpy(&open, message->body, sizeof(open));
         store->opened++;
+        if (store->unreadable_snapshots > 0) {
+            store->unreadable_snapshots--;
+            body = (struct ms_snap_opened){.session = open.session, .status = MS_EIO};
+            store_send(&store->apply, MS_IPC_SNAP_OPENED, &body, sizeof(body), "", 0);
+            return;
+        }
         if (store->snapshot.index == 0 || store->snapshot.index < open.min_index) {
             store_make_snapshot(store, UINT64_MAX);
         }

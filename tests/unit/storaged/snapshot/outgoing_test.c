@@ -3,6 +3,8 @@
  */
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 
 #include "common/base/log.h"
 #include "storaged/snapshot/outgoing.h"
@@ -349,5 +351,41 @@ Test(snapshot_out, log_is_kept_for_a_session_up_to_a_bound)
     cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), file.index);
     log_bytes++;
     cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), 0);
+    world_fini(&world);
+}
+
+static struct stat unreadable;
+
+/* Replaces the function of libc, to make one file unreadable. */
+ssize_t read(int fd, void *buffer, size_t len_bytes)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) == 0 && st.st_dev == unreadable.st_dev && st.st_ino == unreadable.st_ino) {
+        errno = EIO;
+        return -1;
+    }
+    return syscall(SYS_read, fd, buffer, len_bytes);
+}
+
+Test(snapshot_out, snapshot_with_an_unreadable_header_is_replaced)
+{
+    struct world world;
+    char path[sizeof(world.snap) + SNAPSHOT_NAME_BYTES];
+    char name[SNAPSHOT_NAME_BYTES];
+    struct snapshot_file file;
+
+    world_init(&world);
+    file = make_snapshot(&world);
+    snapshot_files_name(&file, name);
+    (void)snprintf(path, sizeof(path), "%s/%s", world.snap, name);
+    cr_assert_eq(stat(path, &unreadable), 0);
+    cr_assert_eq(open_session(&world, 1, 0), MS_OK);
+    cr_assert_eq(expect_opened(&world, 1).status, MS_EIO);
+    cr_assert_eq(poll(&(struct pollfd){.fd = snapshot_outgoing_fd(world.out), .events = POLLIN}, 1,
+                      TEST_TIMEOUT_MS),
+                 1);
+    snapshot_outgoing_collect(world.out);
+    cr_assert(snapshot_outgoing_needs_replacement(world.out));
     world_fini(&world);
 }
