@@ -197,12 +197,14 @@ static void examine(int host, const char *message)
     }
 }
 
-/* A node may report corruption only at its next start, which another fault can postpone. */
+/* Another fault can postpone the report of a corruption, and the restart that ends its repair. */
 static void extend_grace(void)
 {
     for (int host = 1; host < HOSTS; host++) {
         if (outages[host] > 0 && monitor_is_allowed(host, SYMPTOM_CORRUPTION)) {
             count_fault(HOST_BIT(host), SYMPTOM_CORRUPTION, 0);
+            allowance_of(host, SYMPTOM_DEATH)->until_ms =
+                allowance_of(host, SYMPTOM_CORRUPTION)->until_ms;
         }
     }
 }
