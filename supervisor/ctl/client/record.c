@@ -207,11 +207,10 @@ int record_parse(struct ms_bytes line, struct record_line *out, struct ms_err *e
                                 .ttl_s = (uint64_t)ttl,
                                 .starts_export = starts_export,
                                 .export_keys = starts_export ? (uint64_t)export_keys : 0};
+    record = (struct record){0}; /* *out owns it now. */
 out:
     json_decref(object);
-    if (rc != MS_OK) {
-        record_fini(&record);
-    }
+    record_fini(&record);
     return rc;
 }
 
