@@ -52,17 +52,14 @@ static inline bool free_port_claim(uint16_t port)
 }
 
 /*
- * Returns true if the port can be bound now. The check uses SO_REUSEADDR as the nodes do, so old
- * connections that linger on the port do not count.
+ * Returns true if the port can be bound now on every address, even without SO_REUSEADDR. The
+ * connections of an earlier test linger after its reservation has ended, and fail such a bind.
  */
 static inline bool free_port_is_unused(uint16_t port)
 {
-    struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    int on = 1;
-    bool unused = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-                  bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
+    bool unused = fd >= 0 && bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
 
     if (fd >= 0) {
         (void)close(fd);
@@ -81,7 +78,8 @@ static inline uint16_t free_port(void)
             break;
         }
         port = (uint16_t)(FREE_PORT_FIRST + random % (FREE_PORT_END - FREE_PORT_FIRST));
-        if (free_port_is_unused(port) && free_port_claim(port)) {
+        /* Claim first, because the check would get in the way of another test's bind. */
+        if (free_port_claim(port) && free_port_is_unused(port)) {
             return port;
         }
     }
