@@ -247,11 +247,11 @@ static bool reaches_quorum(const struct leader_policy *policy,
     return record->voter.voter_reach + (with_leader ? 1 : 0) > policy->count / 2;
 }
 
-bool leader_policy_is_healthy(const struct leader_policy *policy, node_id id)
+struct leader_policy_voter leader_policy_voter_of(const struct leader_policy *policy, node_id id)
 {
     const struct leader_policy_record *record = find(policy, id);
 
-    return record != NULL && record->voter.is_healthy;
+    return record != NULL ? record->voter : (struct leader_policy_voter){.id = 0};
 }
 
 bool leader_policy_can_relieve(const struct leader_policy *policy, node_id id,

@@ -32,6 +32,7 @@ struct leader_policy_voter {
     node_id id;
     uint32_t priority;
     bool is_healthy; /* True if the voter is reachable and could serve as the leader. */
+    bool can_apply;  /* The same, except that it may be short of space. */
     uint32_t reach;  /* Other members, including learners, that it reaches in both directions. */
     uint32_t voter_reach; /* The voters among them. */
 };
@@ -95,8 +96,8 @@ void leader_policy_transfer_started(struct leader_policy *policy, node_id target
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress);
 
-/* Returns true if voter `id` was healthy at the last tick. */
-bool leader_policy_is_healthy(const struct leader_policy *policy, node_id id);
+/* Returns what was known about voter `id` at the last tick, or all zeros. */
+struct leader_policy_voter leader_policy_voter_of(const struct leader_policy *policy, node_id id);
 
 /* Returns true if voter `id` reaches fewer members than voter `other`. */
 bool leader_policy_reaches_fewer(const struct leader_policy *policy, node_id id, node_id other);

@@ -26,11 +26,13 @@ static uint32_t priority_of(const struct leader_priorities *priorities, node_id 
     return member != NULL ? ms_placement_priority(&member->placement) : MS_LEADER_PRIORITY_DEFAULT;
 }
 
-static bool can_lead(const struct leader_priorities *priorities, node_id id, struct ms_instant now)
+/* Returns true if member `id` could lead, apart from the problems in `ignored`. */
+static bool can_lead(const struct leader_priorities *priorities, node_id id, uint32_t ignored,
+                     struct ms_instant now)
 {
     const struct ms_member_report *report = member_reports_of(priorities->reports, id, now);
 
-    if (report == NULL || report->problems != 0 || report->is_unelectable != 0 ||
+    if (report == NULL || (report->problems & ~ignored) != 0 || report->is_unelectable != 0 ||
         leader_transfer_has_diverged(priorities->transfer, id)) {
         return false;
     }
@@ -85,7 +87,8 @@ static void observe(struct leader_priorities *priorities, const struct raft_stat
 
             voter->id = member->id;
             voter->priority = ms_placement_priority(&member->placement);
-            voter->is_healthy = can_lead(priorities, member->id, now);
+            voter->is_healthy = can_lead(priorities, member->id, 0, now);
+            voter->can_apply = can_lead(priorities, member->id, MS_PROBLEM_OUT_OF_SPACE, now);
             voter->reach =
                 member_reports_reach(priorities->reports, member->id, now, &voter->voter_reach);
         }

@@ -47,15 +47,39 @@ static bool is_optional(const struct leader_transfer *transfer)
            transfer->reason == LEADER_TRANSFER_DISK_FAILED;
 }
 
-/* Returns true if voter `id` could do more than this leader, whose disk is full or failing. */
+/* What the cluster can still do under a leader, from best to worst. */
+enum impairment {
+    IMPAIRMENT_NONE,
+    IMPAIRMENT_NO_GROWTH, /* Deletes work, and leases expire. */
+    IMPAIRMENT_NO_APPLY,  /* The followers serve their clients, but no lease expires. */
+    IMPAIRMENT_NO_LOG,    /* Nothing is written. */
+};
+
+static enum impairment impairment_of(uint64_t log_level, bool can_apply)
+{
+    if (log_level == MS_LOG_SPACE_FULL) {
+        return IMPAIRMENT_NO_LOG;
+    }
+    if (!can_apply) {
+        return IMPAIRMENT_NO_APPLY;
+    }
+    return log_level == MS_LOG_SPACE_OK ? IMPAIRMENT_NONE : IMPAIRMENT_NO_GROWTH;
+}
+
+/*
+ * Returns true if voter `id` could do more than this leader, whose disk is full or failing. All
+ * members use the same order, so the next leader does not hand leadership back.
+ */
 static bool can_do_more(const struct leader_transfer *transfer, node_id id)
 {
+    const struct leader_policy_voter voter = leader_policy_voter_of(transfer->policy, id);
     const uint64_t log_level = transfer->disk->log->space_level;
-    const bool can_store = log_level == MS_LOG_SPACE_OK;
+    const enum impairment own = impairment_of(log_level, !transfer->cannot_apply);
+    const enum impairment other =
+        impairment_of(disk_pressure_peer_level(transfer->disk, id), voter.can_apply);
 
-    return (can_store ? leader_policy_is_healthy(transfer->policy, id)
-                      : disk_pressure_peer_level(transfer->disk, id) < log_level) &&
-           leader_policy_can_relieve(transfer->policy, id, can_store);
+    return (own == IMPAIRMENT_NONE ? voter.is_healthy : other < own) &&
+           leader_policy_can_relieve(transfer->policy, id, log_level == MS_LOG_SPACE_OK);
 }
 
 /*

@@ -36,7 +36,8 @@ static void sample_status_page(struct raftd_publisher *publisher)
     ms_status_page_get_running_hash(page, &publisher->sampled_running_hash);
     publisher->sampled_problems =
         problem_if(ms_status_get(&page->storaged.is_full) != 0, MS_PROBLEM_OUT_OF_SPACE) |
-        problem_if(ms_status_get(&page->storaged.cannot_apply) != 0, MS_PROBLEM_OUT_OF_SPACE) |
+        problem_if(ms_status_get(&page->storaged.cannot_apply) != 0,
+                   MS_PROBLEM_OUT_OF_SPACE | MS_PROBLEM_LAGGING) |
         problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_STORAGED]) != 0,
                    MS_PROBLEM_HUNG | MS_PROBLEM_STORAGE_DOWN) |
         problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_APID]) != 0, MS_PROBLEM_HUNG) |

@@ -228,6 +228,51 @@ Test(leader_priorities, leader_that_cannot_apply_gives_way_only_to_a_member_that
     cr_assert_eq(cluster_status(cluster, 3).term, term + 1);
 }
 
+/* Leaves a member the space for 0: everything, 1: deletes, 2: its log alone. */
+static void impair(node_id id, unsigned level)
+{
+    const struct ms_log_space space = {.level = level == 1 ? MS_LOG_SPACE_LOW : MS_LOG_SPACE_OK};
+
+    cr_assert_eq(ms_link_send(&cluster->worlds[id]->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
+    ms_link_flush(&cluster->worlds[id]->store.log);
+    fill_engine(id, level == 2);
+}
+
+static void expect_least_impaired_leader(node_id members)
+{
+    for (unsigned code = 0; code < (members == 3 ? 27U : 9U); code++) {
+        const unsigned levels[] = {0, code % 3, code / 3 % 3, code / 9};
+        raft_term term;
+        node_id leader;
+
+        for (node_id id = 1; id <= members; id++) {
+            impair(id, levels[id]);
+        }
+        pass(25 * TIMEOUT);
+        leader = cluster_leader(cluster);
+        cr_assert_neq(leader, 0, "case %u", code);
+        for (node_id id = 1; id <= members; id++) {
+            cr_assert_leq(levels[leader], levels[id], "case %u", code);
+        }
+        term = cluster_status(cluster, leader).term;
+        pass(12 * TIMEOUT);
+        cr_assert_eq(cluster_status(cluster, leader).term, term, "case %u", code);
+    }
+}
+
+Test(leader_priorities, leadership_settles_on_the_member_with_the_most_space)
+{
+    start("abc", (const uint64_t[]){1, 1, 1});
+    expect_least_impaired_leader(3);
+}
+
+Test(leader_priorities, leadership_settles_on_the_member_with_the_most_space_without_a_voter)
+{
+    start("abc", (const uint64_t[]){2, 2, 1});
+    cluster_isolate(cluster, 3, true);
+    expect_least_impaired_leader(2);
+}
+
 /* Returns the leader after member 3 has caught up, for which member 1 has to send a snapshot. */
 static node_id catch_up_despite(unsigned unreadable_snapshots)
 {
