@@ -4,6 +4,7 @@
  */
 #include "common/read/count_cache.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,6 +24,9 @@
 #define INDEXED_REVISIONS_MAX 128
 
 #define HASH_BYTES sizeof(((struct ms_range_count *)NULL)->end_hash)
+
+/* Protects all caches. A read takes it only a few times for each page. */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 
 static void hash_end(const struct ms_key_range *range, uint8_t hash[HASH_BYTES])
 {
@@ -85,20 +89,39 @@ static struct neighbors find_neighbors(const struct ms_count_cache *cache,
     return found;
 }
 
-const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache *cache,
-                                                    const struct ms_key_range *range,
-                                                    uint64_t revision)
+static bool copy_entry(const struct ms_range_count *entry, struct ms_range_count *out)
 {
-    const struct neighbors found = find_neighbors(cache, range, revision, revision);
+    uint8_t *key = out->key;
 
-    return found.before != NULL ? found.before : found.after;
+    if (entry != NULL) {
+        *out = *entry;
+        out->key = memcpy(key, entry->key, entry->key_bytes);
+    }
+    return entry != NULL;
 }
 
-const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
-                                                       const struct ms_key_range *range,
-                                                       uint64_t revision)
+bool ms_count_cache_find_at(const struct ms_count_cache *cache, const struct ms_key_range *range,
+                            uint64_t revision, struct ms_range_count *out)
 {
-    return find_neighbors(cache, range, 0, revision).before;
+    struct neighbors found;
+    bool exists;
+
+    (void)pthread_mutex_lock(&mutex);
+    found = find_neighbors(cache, range, revision, revision);
+    exists = copy_entry(found.before != NULL ? found.before : found.after, out);
+    (void)pthread_mutex_unlock(&mutex);
+    return exists;
+}
+
+bool ms_count_cache_find_up_to(const struct ms_count_cache *cache, const struct ms_key_range *range,
+                               uint64_t revision, struct ms_range_count *out)
+{
+    bool exists;
+
+    (void)pthread_mutex_lock(&mutex);
+    exists = copy_entry(find_neighbors(cache, range, 0, revision).before, out);
+    (void)pthread_mutex_unlock(&mutex);
+    return exists;
 }
 
 static void drop(struct ms_range_count *entry)
@@ -116,6 +139,7 @@ void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_key_range 
     if (key == NULL) {
         return;
     }
+    (void)pthread_mutex_lock(&mutex);
     /* An unused entry has the serial number 0, so it counts as the oldest. */
     for (size_t i = 1; i < cache->used; i++) {
         entry = cache->entries[i].serial < entry->serial ? &cache->entries[i] : entry;
@@ -130,22 +154,27 @@ void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_key_range 
                                      .keys = keys,
                                      .serial = ++cache->last_serial};
     hash_end(range, entry->end_hash);
+    (void)pthread_mutex_unlock(&mutex);
 }
 
 void ms_count_cache_remove(struct ms_count_cache *cache, uint64_t serial)
 {
+    (void)pthread_mutex_lock(&mutex);
     for (size_t i = 0; i < cache->used; i++) {
         if (cache->entries[i].serial == serial) {
             drop(&cache->entries[i]);
         }
     }
+    (void)pthread_mutex_unlock(&mutex);
 }
 
 void ms_count_cache_clear(struct ms_count_cache *cache)
 {
+    (void)pthread_mutex_lock(&mutex);
     while (cache->used > 0) {
         drop(&cache->entries[--cache->used]);
     }
+    (void)pthread_mutex_unlock(&mutex);
 }
 
 /* State for bringing a cached key count up to date by replaying later changes from history. */

@@ -31,7 +31,7 @@ struct ms_range_count {
     uint64_t serial; /* position in the order in which the entries were added, starting at 1 */
 };
 
-/* A zeroed struct is an empty cache. */
+/* A zeroed struct is an empty cache. Several threads may use it at once. */
 struct ms_count_cache {
     struct ms_range_count entries[MS_COUNT_CACHE_ENTRIES];
     size_t used; /* entries at this array index and above have never been used */
@@ -42,21 +42,20 @@ struct ms_count_cache {
 void ms_count_cache_clear(struct ms_count_cache *cache);
 
 /*
- * Finds a cached count at exactly `revision` whose range has the same end as `range`. Returns the
- * nearest such count that starts at or before `range`. Failing that, returns the nearest one that
- * starts later, or NULL. The result is valid until the cache changes.
+ * Finds a cached count at exactly `revision` whose range has the same end as `range`. Prefers the
+ * nearest such count that starts at or before `range`, and then the nearest one that starts later.
+ * Copies it to *out, whose `key` must point to MS_RANGE_END_BYTES_MAX bytes. Returns false if there
+ * is none.
  */
-const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache *cache,
-                                                    const struct ms_key_range *range,
-                                                    uint64_t revision);
+bool ms_count_cache_find_at(const struct ms_count_cache *cache, const struct ms_key_range *range,
+                            uint64_t revision, struct ms_range_count *out);
 
 /*
  * Like ms_count_cache_find_at(), but also accepts a count from an earlier revision. The count must
  * start no later than the next possible key after the start of `range`.
  */
-const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
-                                                       const struct ms_key_range *range,
-                                                       uint64_t revision);
+bool ms_count_cache_find_up_to(const struct ms_count_cache *cache, const struct ms_key_range *range,
+                               uint64_t revision, struct ms_range_count *out);
 
 /*
  * Records that `range` held `keys` keys at `revision`. The start of the range must have between 1

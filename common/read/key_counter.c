@@ -81,7 +81,7 @@ static void add_indirect(struct ms_key_counter *counter, const uint8_t *key, siz
 /*
  * Sets up a count that reuses the earlier result `cached`. Only the keys between the start of the
  * cached range and the start of the requested range must then be counted. Does nothing if `cached`
- * is NULL or too old for `revision`.
+ * is too old for `revision`.
  */
 static int use_cached(struct ms_key_counter *counter, const struct ms_kv_reader *reader,
                       const struct ms_range_count *cached, uint64_t revision)
@@ -90,10 +90,7 @@ static int use_cached(struct ms_key_counter *counter, const struct ms_kv_reader 
     struct ms_key_range rest = *range;
     int rc;
 
-    if (cached == NULL || counter->has_known) {
-        return MS_OK;
-    }
-    rest.key = memcpy(counter->cached_key, cached->key, cached->key_bytes);
+    rest.key = cached->key;
     rest.key_bytes = cached->key_bytes;
     rc = ms_range_count_at(reader, &rest, cached, revision, &counter->known);
     if (rc != MS_OK) {
@@ -131,6 +128,7 @@ static int begin(struct ms_key_counter *counter, const struct ms_kv_reader *read
 {
     const struct ms_count_cache *cache = counter->options.cache;
     const struct ms_op *op = counter->options.op;
+    struct ms_range_count cached = {.key = counter->cached_key};
     struct ms_store_meta meta;
     uint64_t revision;
 
@@ -140,12 +138,13 @@ static int begin(struct ms_key_counter *counter, const struct ms_kv_reader *read
      * Also accept a count that was cached at an older revision. A paginated read without a fixed
      * revision probably cached its count on the previous page, when the store's revision was lower.
      */
-    if (op->get.revision == 0 && (op->flags & MS_OP_COUNT_ONLY) == 0) {
-        MS_TRY(use_cached(counter, reader, ms_count_cache_find_up_to(cache, &op->range, revision),
-                          revision));
+    if (op->get.revision == 0 && (op->flags & MS_OP_COUNT_ONLY) == 0 &&
+        ms_count_cache_find_up_to(cache, &op->range, revision, &cached)) {
+        MS_TRY(use_cached(counter, reader, &cached, revision));
     }
-    MS_TRY(
-        use_cached(counter, reader, ms_count_cache_find_at(cache, &op->range, revision), revision));
+    if (!counter->has_known && ms_count_cache_find_at(cache, &op->range, revision, &cached)) {
+        MS_TRY(use_cached(counter, reader, &cached, revision));
+    }
     if (!counter->has_known && revision == meta.revision) {
         use_total(counter, meta.keys);
     }

@@ -2,6 +2,9 @@
 
 #define STEP_BYTES ((size_t)512 << 10)
 
+/* A step on another thread delays no writes, and covers a whole page of a large response. */
+#define THREAD_STEP_BYTES ((size_t)1 << 20)
+
 /*
  * A read is first tried in a single step, and is queued if it scans more than TRY_BYTES.
  *
@@ -52,11 +55,19 @@ void ms_read_scheduler_clear(struct ms_read_scheduler *scheduler)
     ms_count_cache_clear(&scheduler->counts);
 }
 
+/* A large page at a fixed revision continues a long list, so a thread should read all of it. */
+static bool is_page_for_thread(const struct ms_read_scheduler *scheduler, const struct ms_op *op)
+{
+    return scheduler->has_threads && op->kind == MS_OP_RANGE && op->get.page_bytes > TRY_BYTES &&
+           op->get.page_bytes <= STEP_BYTES && op->get.revision != 0;
+}
+
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                           const struct ms_op *op, struct ms_result_writer *writer,
                           enum ms_result_code *code, size_t *cost_bytes)
 {
     const bool is_busy = scheduler->count >= BUSY_QUEUE_LENGTH;
+    const size_t try_bytes = is_page_for_thread(scheduler, op) ? 0 : TRY_BYTES;
     struct ms_incremental_scan *scan = &scheduler->tried_scan;
     struct ms_kv_reader step_reader;
     int rc;
@@ -64,7 +75,7 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
     drop_tried(scheduler);
     begin_op(scheduler, &scheduler->tried_reader, op, writer);
     ms_incremental_scan_init(scan);
-    MS_TRY_GOTO(out, ms_incremental_scan_begin(scan, reader, is_busy ? BUSY_TRY_BYTES : TRY_BYTES,
+    MS_TRY_GOTO(out, ms_incremental_scan_begin(scan, reader, is_busy ? BUSY_TRY_BYTES : try_bytes,
                                                &step_reader));
     rc = ms_op_reader_run(&scheduler->tried_reader, &step_reader, code);
 
@@ -76,7 +87,7 @@ out:
     return rc == MS_EAGAIN && scheduler->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
 }
 
-static void update_held_bytes(struct ms_read_scheduler *scheduler, struct ms_long_read *read)
+void ms_read_scheduler_measure(struct ms_read_scheduler *scheduler, struct ms_long_read *read)
 {
     scheduler->held_bytes -= read->held_bytes;
     read->held_bytes = read->result.capacity + ms_range_reader_bytes(read->op_reader.range);
@@ -102,7 +113,7 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
         ms_op_reader_move(&read->op_reader, &scheduler->tried_reader, &read->result);
         read->scan = scheduler->tried_scan;
         drop_tried(scheduler);
-        update_held_bytes(scheduler, read);
+        ms_read_scheduler_measure(scheduler, read);
     } else {
         restart_read(scheduler, read, op);
     }
@@ -123,40 +134,47 @@ void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_lon
 struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
 {
     struct ms_long_read *oldest;
-    struct ms_queue_node *node;
 
     if (scheduler->count == 0) {
         return NULL;
     }
     oldest = MS_CONTAINER_OF(ms_queue_first(&scheduler->by_age), struct ms_long_read, age_node);
     scheduler->is_for_oldest = !scheduler->is_for_oldest;
-    if (scheduler->is_for_oldest ||
+    if ((scheduler->is_for_oldest && !oldest->is_claimed) ||
         scheduler->held_bytes - oldest->held_bytes >= result_bytes_max(scheduler) / HELD_SHARE) {
-        return oldest;
+        return oldest->is_claimed ? NULL : oldest;
     }
-    node = ms_queue_first(&scheduler->round_robin);
-    ms_queue_remove(node);
-    ms_queue_append(&scheduler->round_robin, node);
-    return MS_CONTAINER_OF(node, struct ms_long_read, round_robin_node);
+    MS_QUEUE_FOR_EACH(read, &scheduler->round_robin, struct ms_long_read, round_robin_node) {
+        if (!read->is_claimed) {
+            ms_queue_remove(&read->round_robin_node);
+            ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
+            return read;
+        }
+    }
+    return NULL;
 }
 
-int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                           const struct ms_kv_reader *reader)
+int ms_read_scheduler_run(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                          const struct ms_kv_reader *reader)
 {
     struct ms_kv_reader step_reader;
-    int rc = ms_incremental_scan_begin(&read->scan, reader, STEP_BYTES, &step_reader);
+    int rc = ms_incremental_scan_begin(
+        &read->scan, reader, scheduler->has_threads ? THREAD_STEP_BYTES : STEP_BYTES, &step_reader);
 
     if (rc == MS_ECOMPACTED) {
         ms_op_reader_fini(&read->op_reader);
         restart_read(scheduler, read, read->op_reader.op);
         rc = MS_EAGAIN;
     }
-    if (rc != MS_OK) {
-        goto out;
-    }
-    rc = ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
+    MS_TRY(rc);
+    return ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
+}
 
-out:
-    update_held_bytes(scheduler, read);
+int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                           const struct ms_kv_reader *reader)
+{
+    const int rc = ms_read_scheduler_run(scheduler, read, reader);
+
+    ms_read_scheduler_measure(scheduler, read);
     return rc;
 }

@@ -32,6 +32,7 @@ struct ms_long_read {
     /* the read's result code, valid once the read is done; see ms_op_read() */
     enum ms_result_code code;
     struct ms_queue_node age_node; /* node in the scheduler's by_age queue, which lists all reads */
+    bool is_claimed; /* set by the caller to make ms_read_scheduler_next() pass over this read */
     /* The remaining fields are private to the scheduler. */
     struct ms_queue_node round_robin_node;
     size_t held_bytes;
@@ -42,6 +43,7 @@ struct ms_long_read {
 /* The queue of long reads. A zeroed struct is an empty scheduler. */
 struct ms_read_scheduler {
     size_t result_bytes_max; /* limit on the result of one read; 0 means MS_READ_BODY_MAX */
+    bool has_threads;        /* true if the steps run on other threads than the first tries */
     size_t count;
     size_t held_bytes;
     /*
@@ -84,7 +86,7 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
 /* Removes a read from the queue, whether or not it has finished, and frees its buffers. */
 void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read);
 
-/* Returns the read that should run the next step, or NULL if the queue is empty. */
+/* Returns the read that should run the next step, or NULL if no unclaimed read may run. */
 struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler);
 
 /*
@@ -96,5 +98,15 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
  */
 int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                            const struct ms_kv_reader *reader);
+
+/*
+ * Like ms_read_scheduler_step(), but may run on any thread while the read is claimed. The
+ * scheduler's own thread must call ms_read_scheduler_measure() afterwards.
+ */
+int ms_read_scheduler_run(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                          const struct ms_kv_reader *reader);
+
+/* Updates the scheduler's record of the memory that a read holds. */
+void ms_read_scheduler_measure(struct ms_read_scheduler *scheduler, struct ms_long_read *read);
 
 #endif

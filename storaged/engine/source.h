@@ -16,7 +16,7 @@ struct engine_source {
 
 /*
  * Returns a reader that sees the engine's last commit. Use the reader only on the thread that owns
- * the engine.
+ * the engine, unless the engine is a view.
  */
 struct ms_kv_reader engine_source(struct engine_source *source);
 

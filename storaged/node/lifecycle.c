@@ -151,6 +151,10 @@ static int create_parts(struct store_node *node, struct ms_err *err)
     MS_TRY(reclaimer_create(&reclaimer, &node->reclaimer, err));
     MS_TRY(
         node_events_watch(node->epoll_fd, reclaimer_fd(node->reclaimer), NODE_EVENT_SNAPSHOT, err));
+    if (node->api.reads.serves_keys) {
+        MS_TRY(read_threads_init(&node->api.reads.threads, node->options.config->cores,
+                                 node->options.config->cgroup_limit_bytes, node->epoll_fd, err));
+    }
     return create_archiver(node, err);
 }
 

@@ -489,6 +489,7 @@ int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err
     more = backup_router_take_wakeup(&node->backups) || more ||
            (!were_initialized && api_links_all_initialized(&node->api));
     flush(node);
+    api_links_start_reads(&node->api);
     /*
      * Physical compaction, which removes compacted history from the engine, runs last so that it
      * does not delay responses.

@@ -39,7 +39,9 @@ int rocks_engine_reset_counts(struct rocks_engine *engine, struct ms_err *err)
 
 void rocks_engine_tick_counts(struct rocks_engine *engine)
 {
+    (void)pthread_mutex_lock(&engine->counts_mutex);
     rocks_count_index_merge(&engine->counts);
+    (void)pthread_mutex_unlock(&engine->counts_mutex);
     engine->split_at = 0;
     engine->splits_allowed = TICK_SPLITS;
     find_large_bucket(engine);
@@ -60,8 +62,10 @@ static bool on_key(void *ctx, const struct ms_kv *kv)
     struct rocks_engine *engine = split->engine;
 
     if (split->visited == ROCKS_COUNT_BUCKET_KEYS || split->bytes >= SPLIT_BYTES) {
+        (void)pthread_mutex_lock(&engine->counts_mutex);
         split->rc = rocks_count_index_split(&engine->counts, engine->split_at, kv->key,
                                             kv->key_bytes, split->keys);
+        (void)pthread_mutex_unlock(&engine->counts_mutex);
         return false;
     }
     split->visited++;

@@ -51,7 +51,7 @@ static void rocks_engine_close(struct engine *base)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
 
-    assert(engine->snapshots == 0);
+    assert(engine->snapshots == 0 && engine->views == 0);
     rocks_manual_compaction_cancel(engine->db);
     rocks_read_ahead_fini(&engine->read_ahead);
     ms_work_thread_fini(&engine->flusher);
@@ -124,6 +124,8 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the RocksDB engine");
     }
     engine->base.ops = &rocks_engine_ops;
+    engine->owner = engine;
+    engine->counts_mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     engine->disk.reserve_bytes = options->reserve_bytes;
     engine->checkpoint_dir = options->checkpoint_dir;
     engine->batch_bytes_max = options->batch_bytes_max;
@@ -525,6 +527,9 @@ static int rocks_engine_commit(struct engine *base, const struct ms_store_meta *
         engine->meta.meta = committed;
         return rc;
     }
+    if (meta->compact_revision != committed.compact_revision) {
+        engine->old_views = engine->views;
+    }
     rocks_key_cache_take_all(&engine->key_cache, &engine->batch_index);
     engine->found.key_bytes = 0;
     set_last(engine);
@@ -654,6 +659,7 @@ static const struct engine_ops rocks_engine_ops = {
     .needs_ipc_reads = true,
     .records = rocks_engine_records,
     .history = rocks_engine_history,
+    .view_open = rocks_engine_view_open,
     .compact_step = rocks_engine_compact_step,
     .stats = rocks_engine_stats,
     .tick = rocks_engine_tick,

@@ -2,7 +2,8 @@
  * Internal definitions shared by the RocksDB engine's source files: engine.c (opening, batches,
  * housekeeping), batch.c (writing and measuring), staging.c (large batches), read.c, range.c,
  * write.c (changes, physical compaction), values.c (separated values), conversion.c, count.c (the
- * count index) and snapshot_io.c (snapshot export and installation).
+ * count index), view.c (reads on other threads) and snapshot_io.c (snapshot export and
+ * installation).
  *
  * In identifiers, "vacuum" means physical compaction: deleting the revisions that history
  * compaction has made unreadable.
@@ -70,6 +71,13 @@ struct rocks_conversion {
  */
 struct rocks_engine {
     struct engine base;
+    /*
+     * The engine itself, unless this struct is a view. A view uses only `db`, its copy of `meta`,
+     * its own iterators and buffers, and its owner's `counts` and `read_ahead`.
+     */
+    struct rocks_engine *owner;
+    size_t views;     /* Number of open views. */
+    size_t old_views; /* Number of open views with an earlier compact revision. */
     struct rocks *db;
     struct rocks_batch *batch;
     /* The changes in `batch`, and a tombstone with revision 0 for each key that was not found. */
@@ -102,8 +110,9 @@ struct rocks_engine {
     struct rocks_conversion conversion;
     /* Key counts. They include the changes in the current batch. */
     struct rocks_count_index counts;
-    size_t splits_allowed; /* Number of buckets of `counts` to split before the next tick. */
-    size_t split_at;       /* Position of the next bucket to split, if splits_allowed is not 0. */
+    pthread_mutex_t counts_mutex; /* Held to change `counts`, and by scans to read it. */
+    size_t splits_allowed;        /* Number of buckets of `counts` to split before the next tick. */
+    size_t split_at; /* Position of the next bucket to split, if splits_allowed is not 0. */
     uint64_t commits;
     /*
      * State of the current pass of physical compaction, which deletes compacted versions. The pass
@@ -418,6 +427,11 @@ int rocks_engine_load_change(const struct rocks_engine *engine, const struct roc
  */
 int rocks_engine_decode_change(const struct rocks_engine *engine, struct ms_bytes row,
                                struct ms_change *out, struct ms_err *err);
+
+/* ---- view.c ---- */
+
+/* Implements engine_view_open(). */
+struct engine *rocks_engine_view_open(struct engine *base);
 
 /* ---- write.c ---- */
 

@@ -3,6 +3,7 @@
  */
 #include <string.h>
 
+#include "common/kv/op.h"
 #include "storaged/engine/rocks/private.h"
 
 /*
@@ -152,41 +153,66 @@ struct walk {
     bool (*visit)(void *ctx, const struct ms_kv *kv);
     void *ctx;
     size_t key_bytes; /* Length of the current key, which is in engine->found_key. */
-    /*
-     * True once the scan may skip whole buckets of the count index instead of visiting their keys.
-     * `bucket` is then the position of the scan's current bucket.
+    /* True once the scan may skip whole buckets of the count index instead of visiting their keys.
      */
     bool may_skip;
-    size_t bucket;
+    /*
+     * A copy of the key at which the next bucket starts, because the owner's thread may split and
+     * merge buckets during the scan. boundary_bytes is 0 if there is no bucket to skip.
+     */
+    uint8_t *boundary;
+    size_t boundary_bytes;
 };
 
-/*
- * If the scan has just entered a new bucket of the count index, skips as many whole buckets as
- * possible and adds their key counts to *skipped_keys. A bucket can be skipped if it lies within
- * the range and its count is valid at the scan's revision. Returns the first bucket that must be
- * scanned, or NULL if no bucket was skipped.
- */
-static const struct rocks_count_bucket *skip_buckets(struct walk *walk)
+/* Sets the boundary to the end of the bucket at position `at`. */
+static void set_boundary(struct walk *walk, const struct rocks_count_index *counts, size_t at)
 {
-    const struct rocks_engine *engine = walk->engine;
-    const struct rocks_count_index *counts = &engine->counts;
+    walk->boundary_bytes = 0;
+    if (at + 1 < counts->count) {
+        walk->boundary_bytes = counts->buckets[at + 1]->start_bytes;
+        memcpy(walk->boundary, counts->buckets[at + 1]->start, walk->boundary_bytes);
+    }
+}
+
+static bool reaches_boundary(const struct walk *walk, const uint8_t *key, size_t key_bytes)
+{
+    return walk->boundary_bytes > 0 &&
+           ms_key_compare(key, key_bytes, walk->boundary, walk->boundary_bytes) >= 0;
+}
+
+/*
+ * Skips as many whole buckets of the count index as possible, adds their key counts to
+ * *skipped_keys, and sets the next boundary. A bucket can be skipped if none of its keys has been
+ * visited, it lies within the range, and its count is valid at the scan's revision. Returns true if
+ * any was skipped. The scan must then continue at engine->seek_key.
+ */
+static bool skip_buckets(struct walk *walk)
+{
+    struct rocks_engine *engine = walk->engine;
+    const struct rocks_count_index *counts = &engine->owner->counts;
     const struct ms_scan *range = walk->range;
     const uint64_t revision = range->revision != 0 ? range->revision : engine->meta.meta.revision;
+    bool is_unvisited;
     size_t first;
+    size_t at;
 
-    if (!walk->may_skip ||
-        !rocks_count_index_is_past(counts, walk->bucket, engine->found_key, walk->key_bytes)) {
-        return NULL;
-    }
+    (void)pthread_mutex_lock(&engine->owner->counts_mutex);
     first = rocks_count_index_find(counts, engine->found_key, walk->key_bytes);
-    for (walk->bucket = first;
-         walk->bucket + 1 < counts->count && counts->buckets[walk->bucket]->since <= revision &&
-         (range->to == NULL ||
-          rocks_count_index_is_past(counts, walk->bucket, range->to, range->to_bytes));
-         walk->bucket++) {
-        *range->skipped_keys += counts->buckets[walk->bucket]->keys;
+    is_unvisited =
+        reaches_boundary(walk, counts->buckets[first]->start, counts->buckets[first]->start_bytes);
+    for (at = first;
+         is_unvisited && at + 1 < counts->count && counts->buckets[at]->since <= revision &&
+         (range->to == NULL || rocks_count_index_is_past(counts, at, range->to, range->to_bytes));
+         at++) {
+        *range->skipped_keys += counts->buckets[at]->keys;
     }
-    return walk->bucket > first ? counts->buckets[walk->bucket] : NULL;
+    if (at > first) {
+        rocks_layout_set_key(&engine->seek_key, counts->buckets[at]->start,
+                             counts->buckets[at]->start_bytes);
+    }
+    set_boundary(walk, counts, at);
+    (void)pthread_mutex_unlock(&engine->owner->counts_mutex);
+    return at > first;
 }
 
 /*
@@ -210,12 +236,12 @@ static int visit_key(struct walk *walk, struct ms_kv *kv, struct ms_err *err)
     } else if (!range->without_values) {
         MS_TRY(rocks_engine_load_value(engine, kv, true, err));
     } else if (range->read_ahead && rocks_layout_is_separated(kv)) {
-        rocks_read_ahead_add(&engine->read_ahead,
+        rocks_read_ahead_add(&engine->owner->read_ahead,
                              (struct engine_rev){.revision = kv->mod_revision, .sub = kv->sub});
     }
     if (!walk->may_skip && range->skipped_keys != NULL && range->prefix == NULL) {
         walk->may_skip = true;
-        walk->bucket = rocks_count_index_find(&engine->counts, kv->key, kv->key_bytes);
+        (void)skip_buckets(walk); /* Only sets the first boundary. */
     }
     return walk->visit(walk->ctx, kv) ? MS_OK : MS_EAGAIN;
 }
@@ -234,7 +260,6 @@ static int walk_range(struct walk *walk, struct ms_err *err)
     rocks_layout_escape_key(&prefix, range->prefix,
                             range->prefix == NULL ? 0 : range->prefix_bytes);
     for (valid = walk_start(engine, iter, range, &prefix); valid;) {
-        const struct rocks_count_bucket *resume;
         bool has_version;
         int rc;
 
@@ -247,9 +272,7 @@ static int walk_range(struct walk *walk, struct ms_err *err)
         }
         has_version = rc == MS_OK;
         MS_TRY(split_key(engine, &walk->key_bytes, err));
-        resume = skip_buckets(walk);
-        if (resume != NULL) {
-            rocks_layout_set_key(&engine->seek_key, resume->start, resume->start_bytes);
+        if (reaches_boundary(walk, engine->found_key, walk->key_bytes) && skip_buckets(walk)) {
             valid = rocks_iter_seek(iter, engine->seek_key.data, engine->seek_key.prefix_bytes);
             continue;
         }
@@ -268,7 +291,9 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
     struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_VERSIONS};
-    struct walk walk = {.engine = engine, .range = range, .visit = visit, .ctx = ctx};
+    uint8_t boundary[MS_KEY_BYTES_MAX];
+    struct walk walk = {
+        .engine = engine, .range = range, .visit = visit, .ctx = ctx, .boundary = boundary};
     int rc;
 
     MS_TRY(check_range(engine, range, err));
@@ -283,6 +308,8 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
     rc = walk_range(&walk, err);
-    rocks_read_ahead_start(&engine->read_ahead);
+    if (range->read_ahead) {
+        rocks_read_ahead_start(&engine->owner->read_ahead);
+    }
     return rc;
 }

@@ -133,7 +133,9 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
         return ms_err_set(err, MS_EINVAL, 0, "invalid key length (%zu bytes)", key_bytes);
     }
     MS_TRY(rocks_engine_check_revision(engine, revision, err));
-    if (rocks_key_cache_find(&engine->key_cache, key, key_bytes, &cached)) {
+    /* A view has no key cache, and never passes revision 0. */
+    if (engine->owner == engine &&
+        rocks_key_cache_find(&engine->key_cache, key, key_bytes, &cached)) {
         if (revision != 0 && cached.kv.mod_revision > revision) {
             if (get_replaced(engine, &cached.kv, revision, out)) {
                 return rocks_engine_load_value(engine, out, false, err);

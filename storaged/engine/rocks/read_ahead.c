@@ -24,8 +24,8 @@ void rocks_read_ahead_add(struct rocks_read_ahead *ahead, struct engine_rev rev)
         ahead->queue[(ahead->first + ahead->count++) % ROCKS_READ_AHEAD_QUEUE_MAX] = rev;
         ahead->hits = 0;
     }
-    (void)pthread_mutex_unlock(&ahead->mutex);
     ahead->has_added = true;
+    (void)pthread_mutex_unlock(&ahead->mutex);
 }
 
 static void read_queue(void *ctx)
@@ -50,7 +50,9 @@ static void read_queue(void *ctx)
 
 void rocks_read_ahead_start(struct rocks_read_ahead *ahead)
 {
+    (void)pthread_mutex_lock(&ahead->mutex);
     if (!ahead->has_added) {
+        (void)pthread_mutex_unlock(&ahead->mutex);
         return;
     }
     ahead->has_added = false;
@@ -63,4 +65,5 @@ void rocks_read_ahead_start(struct rocks_read_ahead *ahead)
     for (size_t i = 0; i < ahead->thread_count; i++) {
         ms_work_thread_start(&ahead->threads[i]);
     }
+    (void)pthread_mutex_unlock(&ahead->mutex);
 }

@@ -28,18 +28,18 @@ typedef bool rocks_read_ahead_reader(void *ctx, const struct engine_rev *rev);
 struct rocks_read_ahead {
     rocks_read_ahead_reader *read;
     void *ctx;
+
+    pthread_mutex_t mutex;                                   /* Protects the remaining fields. */
     struct ms_work_thread threads[ROCKS_READ_AHEAD_THREADS]; /* Created when first needed. */
     size_t thread_count;
     bool has_added; /* True if values were added since the threads were last started. */
-
-    pthread_mutex_t mutex; /* Protects the remaining fields. */
     size_t hits;
     size_t first;
     size_t count;
     struct engine_rev queue[ROCKS_READ_AHEAD_QUEUE_MAX];
 };
 
-/* Initializes an empty queue. Only one thread at a time may call the functions in this file. */
+/* Initializes an empty queue. Any thread may then add values and start reading them. */
 void rocks_read_ahead_init(struct rocks_read_ahead *ahead, rocks_read_ahead_reader *read,
                            void *ctx);
 

@@ -190,7 +190,9 @@ int rocks_engine_change(struct engine *base, const struct engine_change *change,
     kv = &change->kv;
     rocks_engine_put_change(engine, change, &prev);
     if (existed == change->tombstone) {
+        (void)pthread_mutex_lock(&engine->counts_mutex);
         rocks_count_index_change(&engine->counts, kv, !existed);
+        (void)pthread_mutex_unlock(&engine->counts_mutex);
     }
     engine->last = (struct engine_rev){.revision = kv->mod_revision, .sub = change->sub};
     return engine->is_staged ? rocks_engine_stage(engine, err) : MS_OK;
@@ -418,7 +420,7 @@ int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, st
 
     assert(!engine->in_batch && budget > 0);
     *more = false;
-    if (engine->snapshots == 0 && !rocks_engine_is_vacuumed(engine)) {
+    if (engine->snapshots == 0 && engine->old_views == 0 && !rocks_engine_is_vacuumed(engine)) {
         MS_TRY(vacuum_step(engine, budget, err));
         *more = !engine->vacuum_done;
         return MS_OK;

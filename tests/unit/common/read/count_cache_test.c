@@ -7,6 +7,8 @@
 #include "tests/unit/common/read/fake_kv_reader.h"
 
 static struct ms_count_cache cache;
+static uint8_t found_key[16];
+static struct ms_range_count found = {.key = found_key};
 
 static void add(const char *key, const char *end, uint64_t revision, uint64_t keys)
 {
@@ -19,18 +21,16 @@ static void add(const char *key, const char *end, uint64_t revision, uint64_t ke
 static uint64_t find(const char *key, const char *end, uint64_t revision)
 {
     const struct ms_key_range range = fake_range(key, end);
-    const struct ms_range_count *count = ms_count_cache_find_up_to(&cache, &range, revision);
 
-    return count != NULL ? count->keys : 0;
+    return ms_count_cache_find_up_to(&cache, &range, revision, &found) ? found.keys : 0;
 }
 
 /* Returns the cached number of keys at exactly one revision, or 0 if there is none. */
 static uint64_t find_at(const char *key, const char *end, uint64_t revision)
 {
     const struct ms_key_range range = fake_range(key, end);
-    const struct ms_range_count *count = ms_count_cache_find_at(&cache, &range, revision);
 
-    return count != NULL ? count->keys : 0;
+    return ms_count_cache_find_at(&cache, &range, revision, &found) ? found.keys : 0;
 }
 
 Test(count_cache, returns_the_newest_count_that_is_not_in_the_future)

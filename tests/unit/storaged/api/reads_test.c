@@ -4,6 +4,8 @@
  */
 #include "storaged/api/reads.h"
 
+#include <sys/epoll.h>
+
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/engine_kinds.h"
 #include "tests/unit/storaged/link_fixture.h"
@@ -83,6 +85,7 @@ struct world {
     struct ms_link local;
     struct ms_link remote;
     uint64_t seq;
+    int epoll_fd;
     size_t work;
 };
 
@@ -94,12 +97,16 @@ static void world_init(struct world *world)
     MUST(apply_create(world->engine, &world->apply, err));
     world->reads.engine = world->engine;
     world->reads.serves_keys = true;
+    world->epoll_fd = epoll_create1(0);
+    MUST(read_threads_init(&world->reads.threads, 2, 0, world->epoll_fd, err));
     link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &world->local, &world->remote);
 }
 
 static void world_fini(struct world *world)
 {
     api_reads_deferred_fini(&world->deferred);
+    read_threads_fini(&world->reads.threads);
+    (void)close(world->epoll_fd);
     apply_destroy(world->apply);
     engine_close(world->engine);
     ms_link_fini(&world->local);
@@ -350,6 +357,14 @@ static bool take_parts(struct world *world, uint64_t request, struct ms_result_w
     return true;
 }
 
+static void step(struct world *world)
+{
+    (void)api_reads_start_step(&world->reads, &world->deferred);
+    api_reads_collect(&world->reads, &world->deferred, true);
+    (void)api_reads_send_finished(&world->deferred, &world->local);
+    (void)api_reads_run_deferred(&world->reads, &world->deferred, &world->local, 100, &world->work);
+}
+
 static struct ms_op all_keys(void)
 {
     return (struct ms_op){.kind = MS_OP_RANGE,
@@ -428,7 +443,7 @@ Test(api_reads, a_long_result_comes_in_parts)
     }
     cr_assert_eq(request_op(&world, 1, 0, &op), MS_OK);
     while (world.deferred.long_reads.count > 0) {
-        cr_assert_eq(api_reads_step(&world.reads, &world.deferred, &world.local), MS_OK);
+        step(&world);
     }
     cr_assert_eq(request_get(&world, 2, 0, "/none"), MS_EAGAIN);
     while (!take_parts(&world, 1, &body)) {
@@ -447,7 +462,7 @@ struct listing {
     char text[65536]; /* the keys, each followed by a space */
     size_t pages;
     size_t count;
-    size_t steps; /* calls of api_reads_step() */
+    size_t steps; /* calls of step() */
 };
 
 /* Reads a range page by page, and validates each page. */
@@ -463,7 +478,7 @@ static void list_all(struct world *world, struct ms_op op, struct listing *out)
 
         cr_assert_eq(request_op(world, ++world->seq, 0, &op), MS_OK);
         while (!take_parts(world, world->seq, &body)) {
-            (void)api_reads_step(&world->reads, &world->deferred, &world->local);
+            step(world);
             cr_assert_lt(++out->steps, 1000);
         }
         cr_assert_eq(ms_op_result_decode(body.data, body.used, &page), MS_OK);
@@ -547,7 +562,22 @@ Test(api_reads, a_step_examines_a_limited_number_of_keys)
     put(&world, "/n/999999", "");
     list_all(&world, page_of("/n/", "/n0", 0, 10), &listing);
     cr_assert_str_eq(listing.text, "/n/999999 ");
-    cr_assert_eq(listing.steps, 3);
+    cr_assert_eq(listing.steps, 2);
+    world_fini(&world);
+}
+
+Test(api_reads, a_page_of_a_large_response_goes_straight_to_a_thread)
+{
+    static struct listing listing;
+    struct ms_op op = page_of("/", "0", 2, 9);
+    struct world world;
+
+    world_init(&world);
+    put(&world, "/a", "");
+    op.get.page_bytes = 400000;
+    list_all(&world, op, &listing);
+    cr_assert_str_eq(listing.text, "/a ");
+    cr_assert_eq(listing.steps, 1);
     world_fini(&world);
 }
 

@@ -184,6 +184,32 @@ Test(rocks_count, a_count_scans_only_the_ends_of_its_range)
     cr_assert_leq(visited, 4 * ROCKS_COUNT_BUCKET_KEYS);
 }
 
+/* Changes the engine in the middle of a view's scan, as the main thread can. */
+static bool count_amid_changes(void *ctx, const struct ms_kv *kv)
+{
+    if (*(uint64_t *)ctx % 2000 == 0) {
+        change_keys(fixture_below(&numbers, KEY_COUNT), 1500, fixture_below(&numbers, 2) == 0);
+        maintain(8);
+    }
+    return count_key(ctx, kv);
+}
+
+Test(rocks_count, a_view_counts_exactly_while_buckets_are_split_and_merged)
+{
+    for (int round = 0; round < 10; round++) {
+        struct engine *view = engine_view_open(engine);
+        uint64_t visited = 0;
+        uint64_t skipped = 0;
+        const struct ms_scan scan = {.keys_only = true, .skipped_keys = &skipped};
+        struct ms_store_meta meta;
+
+        engine_meta(engine, &meta);
+        MUST(engine_range(view, &scan, count_amid_changes, &visited, err));
+        cr_assert_eq(visited + skipped, meta.keys);
+        engine_close(view);
+    }
+}
+
 Test(rocks_count, the_index_shrinks_when_keys_are_deleted)
 {
     maintain(SIZE_MAX);
