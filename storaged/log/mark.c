@@ -298,10 +298,15 @@ int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, str
 int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
 {
     const bool has_new_vote = follow(&mark->record, log);
-    struct stat st;
+    struct statx st;
 
-    /* If the node's files were deleted or replaced, the next start would not find this write. */
-    if (mark->is_started && fstat(mark->fd, &st) == 0 && st.st_nlink == 0) {
+    /*
+     * If the node's files were deleted or replaced, the next start would not find this write.
+     * fstat() would also read the timestamps. Linux then updates them at the next write, which can
+     * cost each sync of the log another disk request.
+     */
+    if (mark->is_started && statx(mark->fd, "", AT_EMPTY_PATH, STATX_NLINK, &st) == 0 &&
+        (st.stx_mask & STATX_NLINK) != 0 && st.stx_nlink == 0) {
         return ms_err_set(err, MS_EIO, 0, "%s/" NAME " was deleted or replaced", mark->node_dir);
     }
     return write_running(mark, has_new_vote || mark->record.flags != mark->synced_flags, err);
