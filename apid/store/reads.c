@@ -427,8 +427,16 @@ static bool port_wait_applied(void *ctx, uint64_t request, raft_index index)
 {
     struct store *store = ctx;
     const struct ms_wait_applied body = {.request = request, .index = index};
+    struct ms_link *link = &store->storaged.link;
+    const uint64_t from = link->out.position;
 
-    return ms_link_send(&store->storaged.link, MS_IPC_WAIT_APPLIED, &body) == MS_OK;
+    if (ms_link_send(link, MS_IPC_WAIT_APPLIED, &body) != MS_OK) {
+        return false;
+    }
+    /* If the entry is not applied yet, storaged finds the request when it wakes up to apply it. */
+    ms_ring_skip_wakeup(&link->out, from, &store->options.status_page->storaged.applied.word,
+                        index);
+    return true;
 }
 
 static bool port_has_budget(void *ctx)

@@ -137,3 +137,35 @@ Test(stale_floor, rocksdb_needs_no_leader_after_the_jump)
     cr_assert_eq(next_get_index(), 0);
     (void)close(fd);
 }
+
+/* Sends WAIT_APPLIED for two indexes to a sleeping storaged. Returns true if that wakes it. */
+static bool waits_wake_storaged(raft_index first, raft_index second)
+{
+    struct store *store = fixture.apid.store;
+    struct ms_ipc_message message;
+    uint64_t count;
+
+    while (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
+        ms_link_release(&fixture.storaged);
+    }
+    ms_link_clear_doorbell(&fixture.storaged);
+    cr_assert(ms_link_prepare_sleep(&fixture.storaged));
+    cr_assert(store->barrier.port.wait_applied(store, 1, first));
+    cr_assert(store->barrier.port.wait_applied(store, 2, second));
+    ms_link_flush(&store->storaged.link);
+    return read(fixture.storaged.doorbell_fd, &count, sizeof(count)) > 0;
+}
+
+TestSuite(wait_applied, .init = create_database, .fini = memory_remove);
+
+Test(wait_applied, storaged_is_woken_only_if_it_can_respond)
+{
+    const int fd = start(MS_STORAGE_MEMORY);
+
+    open_store(0);
+    publish_applied(7);
+    cr_assert_not(waits_wake_storaged(8, 9));
+    cr_assert(waits_wake_storaged(7, 8));
+    cr_assert(waits_wake_storaged(8, 7));
+    (void)close(fd);
+}
