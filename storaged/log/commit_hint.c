@@ -73,8 +73,11 @@ static void *run_writer(void *arg)
     return NULL;
 }
 
-void commit_hint_write(struct commit_hint *hint, struct ms_log_position position)
+void commit_hint_flush(struct commit_hint *hint)
 {
+    if (hint->pending.index == 0) {
+        return;
+    }
     if (!hint->is_started) {
         hint->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
         hint->changed = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
@@ -82,13 +85,40 @@ void commit_hint_write(struct commit_hint *hint, struct ms_log_position position
         hint->is_started = pthread_create(&hint->thread, NULL, run_writer, hint) == 0;
     }
     (void)pthread_mutex_lock(&hint->lock);
-    hint->position = position;
+    hint->position = hint->pending;
     (void)pthread_mutex_unlock(&hint->lock);
     (void)pthread_cond_signal(&hint->changed);
+    if (hint->is_started) {
+        hint->pending.index = 0;
+    }
+}
+
+void commit_hint_write(struct commit_hint *hint, struct ms_log_position position)
+{
+    hint->pending = position;
+    if (++hint->batches <= COMMIT_HINT_BATCHES_PER_TICK && !hint->was_busy) {
+        commit_hint_flush(hint);
+    }
+}
+
+void commit_hint_resume(struct commit_hint *hint, struct ms_log_position applied)
+{
+    /* After a loss of entries, the file knows more than the state. */
+    if (applied.index > commit_hint_read(hint->node_dir, hint->data_id).index) {
+        hint->pending = applied;
+    }
+}
+
+void commit_hint_tick(struct commit_hint *hint)
+{
+    hint->was_busy = hint->batches > COMMIT_HINT_BATCHES_PER_TICK;
+    hint->batches = 0;
+    commit_hint_flush(hint);
 }
 
 void commit_hint_close(struct commit_hint *hint)
 {
+    commit_hint_flush(hint);
     if (!hint->is_started) {
         return;
     }

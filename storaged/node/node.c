@@ -472,6 +472,7 @@ int store_node_run(struct store_node *node, struct ms_instant now, struct ms_err
     if (rc != MS_OK) {
         return node_fail(node, MS_EXIT_INTERNAL, rc);
     }
+    /* WAIT_APPLIED may come without a wakeup, so this must precede api_links_prepare_sleep(). */
     publisher_publish_store(&node->publisher);
     reclaimer_run(node->reclaimer, now);
     archiver_run(&node->archiver, node->api.halt != MS_OUTAGE_NONE, now);
@@ -526,6 +527,7 @@ int store_node_tick(struct store_node *node, struct ms_instant now, struct ms_er
     if (rc != MS_OK) {
         return node_fail(node, MS_EXIT_INTERNAL, rc); /* makes the apids close the placeholder */
     }
+    applier_tick(node->applier);
     publisher_publish_periodic(&node->publisher);
     backup_router_tick(&node->backups, is_disk_full(node));
     rc = store_node_run(node, now, err);

@@ -6,7 +6,9 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
+#include "common/auth/state.h"
 #include "common/base/clock.h"
 #include "common/kv/standby.h"
 #include "storaged/raft_link/private.h"
@@ -69,6 +71,11 @@ int applier_create(const struct applier_options *options, struct applier **out, 
     ms_link_init_closed(&applier->link);
     record_events(applier);
     refresh_state(applier);
+    if (applier->needs_hint) {
+        commit_hint_resume(&applier->hint,
+                           (struct ms_log_position){.term = applier->meta.applied_term,
+                                                    .index = applier->meta.applied});
+    }
     *out = applier;
     return MS_OK;
 }
@@ -298,12 +305,13 @@ static void record_batch_metrics(struct applier *applier, uint64_t duration_ns)
 static int apply_batch(struct applier *applier, struct ms_err *err)
 {
     struct api_links *api = applier->options.api;
-    struct ms_instant begin = ms_clock_now();
+    struct ms_instant begin;
     int rc;
 
     if (applier->batch_count == 0) {
         return MS_OK;
     }
+    begin = ms_clock_now();
     ms_status_set(&applier->options.status->commit_started_ns, begin.ns);
     if (applier->needs_hint) {
         const struct apply_entry *last = &applier->batch[applier->batch_count - 1];
@@ -313,6 +321,11 @@ static int apply_batch(struct applier *applier, struct ms_err *err)
     }
     rc = apply_entries(applier->options.apply, applier->batch, applier->batch_count,
                        applier->results, &applier->result_count, err);
+    /* A restart must not bring back an old membership or old permissions. */
+    if (MAX(applier->conf_index, apply_auth(applier->options.apply)->index) >=
+        applier->batch[0].index) {
+        commit_hint_flush(&applier->hint);
+    }
     api->apply_began_at = begin;
     api->reads.apply_ended_at = ms_clock_now();
     applier->result_next = 0;
@@ -506,6 +519,11 @@ void applier_flush(struct applier *applier)
     applier->needs_wakeup = false;
     applier->entries_since_wakeup = 0;
     applier->bytes_since_wakeup = 0;
+}
+
+void applier_tick(struct applier *applier)
+{
+    commit_hint_tick(&applier->hint);
 }
 
 bool applier_prepare_sleep(struct applier *applier)

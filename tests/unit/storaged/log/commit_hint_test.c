@@ -80,3 +80,32 @@ Test(commit_hint, failed_writes_are_logged_once)
     cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 0);
     (void)close(reader);
 }
+
+Test(commit_hint, frequent_batches_wait_for_a_tick_or_the_exit)
+{
+    for (raft_index index = 1; index <= 100; index++) {
+        write_index(index);
+    }
+    cr_assert_eq(hint.position.index, COMMIT_HINT_BATCHES_PER_TICK);
+    commit_hint_tick(&hint);
+    write_index(101);
+    cr_assert_eq(hint.position.index, 100);
+    commit_hint_tick(&hint);
+    write_index(102);
+    cr_assert_eq(hint.position.index, 102, "batches have become rare");
+    for (raft_index index = 103; index <= 200; index++) {
+        write_index(index);
+    }
+    commit_hint_close(&hint);
+    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 200);
+}
+
+Test(commit_hint, a_restart_only_raises_the_hint)
+{
+    for (raft_index applied = 9; applied >= 8; applied--) {
+        hint = (struct commit_hint){.node_dir = dir, .data_id = DATA_ID};
+        commit_hint_resume(&hint, (struct ms_log_position){.term = 1, .index = applied});
+        commit_hint_close(&hint);
+        cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 9);
+    }
+}
