@@ -370,7 +370,7 @@ void raftd_links_clear_doorbells(struct raftd_links *links)
      * Consume the edge-triggered events without examining them. Each main loop iteration checks all
      * IPC links anyway.
      */
-    /* If epoll_wait fails with EINTR, the caller calls raftd_node_run() again. */
+    /* If epoll_wait fails with EINTR, the descriptor stays readable. */
     (void)epoll_wait(links->epoll_fd, events, DOORBELL_COUNT, 0);
 }
 

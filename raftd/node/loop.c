@@ -89,13 +89,17 @@ static bool run_iteration(struct raftd_node *node)
            (raftd_has_core(&node->env) && raft_has_ready(node->env.raft));
 }
 
+void raftd_node_clear_fd(struct raftd_node *node)
+{
+    raftd_links_clear_doorbells(&node->links);
+}
+
 int raftd_node_run(struct raftd_node *node, struct ms_instant now, struct ms_err *err)
 {
     bool more = true;
 
     node->env.now = now;
     node->has_events = false;
-    raftd_links_clear_doorbells(&node->links);
     for (uint32_t i = 0; i < ITERATIONS_MAX && more && node->env.failure.status == MS_OK; i++) {
         more = run_iteration(node) || !raftd_links_prepare_sleep(&node->links);
     }

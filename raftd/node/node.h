@@ -115,6 +115,9 @@ void raftd_node_set_listening(struct raftd_node *node);
  */
 int raftd_node_fd(const struct raftd_node *node);
 
+/* Resets that descriptor. Call this function when it is readable, and then raftd_node_run(). */
+void raftd_node_clear_fd(struct raftd_node *node);
+
 /*
  * Attaches a new IPC link that the supervisor provided. Any messages left on the replaced link are
  * handled first. The node takes ownership of the new link, even on failure. Returns MS_EPROTO if
