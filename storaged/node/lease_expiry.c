@@ -348,7 +348,7 @@ static void advance_horizon(struct lease_expiry *expiry, struct ms_instant now)
 
 int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct ms_err *err)
 {
-    struct checkpoints checkpoints = {.count = 0};
+    struct checkpoints checkpoints; /* Too large to zero on every wakeup. */
     size_t expired = 0;
 
     sync_promotion(expiry);
@@ -362,6 +362,7 @@ int lease_expiry_run(struct lease_expiry *expiry, struct ms_instant now, struct 
     if (is_standby(expiry)) {
         return MS_OK;
     }
+    checkpoints.count = 0;
     /*
      * Limit the number of lease expirations per check. Lease checkpoints do not count toward the
      * limit: a new leader has many leases to checkpoint, and counting them would delay expirations.

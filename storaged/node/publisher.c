@@ -7,6 +7,9 @@
 #include "storaged/disk/node_dirs.h"
 #include "storaged/state_machine/lease_table.h"
 
+/* Only metrics use these measurements of the disk space, so they can be rare. */
+#define SPACE_EVERY_TICKS 10u
+
 static void publish_standby(struct ms_storaged_status *status, const struct ms_standby *standby)
 {
     static const struct ms_standby_position none;
@@ -101,6 +104,9 @@ void publisher_publish_periodic(struct publisher *publisher)
     if (config->storage == MS_STORAGE_ROCKSDB) {
         rocks_setup_update_metrics(applier_engine(publisher->options.applier),
                                    &publisher->rocks_published, metrics);
+    }
+    if (publisher->ticks++ % SPACE_EVERY_TICKS != 0) {
+        return;
     }
     publish_space(metrics, config->node_dir, MS_METRIC_DATA_FREE_BYTES, MS_METRIC_DATA_SIZE_BYTES);
     /* With --wal-dir, the log directory is a symbolic link to another file system. */

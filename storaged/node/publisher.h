@@ -23,6 +23,7 @@ struct publisher_options {
 struct publisher {
     struct publisher_options options;
     struct rocks_setup_counters rocks_published;
+    uint64_t ticks;
 };
 
 /* Publishes the status of the state machine and the engine. Call it after entries were applied. */

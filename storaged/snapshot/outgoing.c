@@ -54,6 +54,7 @@ struct snapshot_outgoing {
     bool needs_replacement;
     /* True while snapshots must not be sent to followers. See snapshot_outgoing_forbid(). */
     bool is_forbidden;
+    size_t sessions_used; /* The later sessions have never been used, and need no scan. */
     struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
     /*
      * Closing a deleted file frees its space, which can take seconds, so a thread does it. Each
@@ -142,6 +143,7 @@ static struct session *find_free(struct snapshot_outgoing *out)
 {
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         if (out->sessions[i].state == SESSION_FREE) {
+            out->sessions_used += i == out->sessions_used;
             return &out->sessions[i];
         }
     }
@@ -341,7 +343,7 @@ bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_
     bool any_waiting = false;
 
     *min_index = 0;
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+    for (size_t i = 0; i < out->sessions_used; i++) {
         const struct session *session = &out->sessions[i];
 
         if (session->state == SESSION_WAITING) {
@@ -363,7 +365,7 @@ void snapshot_outgoing_on_created(struct snapshot_outgoing *out)
 
 bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out)
 {
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+    for (size_t i = 0; i < out->sessions_used; i++) {
         if (out->sessions[i].state == SESSION_WAITING_FOR_CHECKPOINT) {
             return true;
         }
@@ -444,7 +446,7 @@ raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
 {
     raft_index lowest = 0;
 
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+    for (size_t i = 0; i < out->sessions_used; i++) {
         const struct session *session = &out->sessions[i];
 
         if (retains_log(session, store) && (lowest == 0 || session->file.index < lowest)) {
@@ -463,7 +465,7 @@ static bool session_is_due(const struct session *session)
 
 bool snapshot_outgoing_is_due(const struct snapshot_outgoing *out)
 {
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+    for (size_t i = 0; i < out->sessions_used; i++) {
         if (session_is_due(&out->sessions[i])) {
             return true;
         }

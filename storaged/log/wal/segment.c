@@ -21,7 +21,13 @@
 
 void wal_segment_name(uint64_t sequence, char name[WAL_NAME_BYTES])
 {
-    (void)snprintf(name, WAL_NAME_BYTES, "%016" PRIx64 WAL_SUFFIX, sequence);
+    const size_t digits = 2 * sizeof(sequence);
+
+    /* Every write of a batch needs the name, and snprintf() is slow when the caches are cold. */
+    for (size_t i = digits; i-- > 0; sequence /= 16) {
+        name[i] = "0123456789abcdef"[sequence % 16];
+    }
+    memcpy(name + digits, WAL_SUFFIX, sizeof(WAL_SUFFIX));
 }
 
 int wal_segment_error(struct ms_err *err, int status, uint64_t sequence, uint64_t offset,
