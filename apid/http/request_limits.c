@@ -13,6 +13,7 @@
  */
 #include "apid/http/request_limits.h"
 
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "apid/http/connection.h"
@@ -24,9 +25,10 @@
 #define SLOW_AFTER_MS  1000 /* A request that has been arriving for this long counts as slow. */
 /*
  * Interval between checks of the request limits when the server has no activity. The checks are
- * still needed to enforce timeouts.
+ * still needed to enforce timeouts. An idle apid wakes up this often anyway. If no check were due
+ * then, that would count as activity, and cause a second wakeup.
  */
-#define CHECK_EVERY_MS 500
+#define CHECK_EVERY_MS 100u
 
 /*
  * Checking the request limits takes time proportional to the number of connections. To limit CPU
@@ -126,7 +128,8 @@ void http_request_limits_enforce(struct http_server *server, struct ms_instant n
 
     if (server->check_at.ns <= now.ns) {
         server->is_quiet = check_all(server, now);
-        server->check_at = server->is_quiet ? ms_clock_add_ms(now, CHECK_EVERY_MS) : soon;
+        server->check_at =
+            server->is_quiet ? ms_clock_add_ms(now, MAX(soon_ms, CHECK_EVERY_MS)) : soon;
     } else if (server->is_quiet) {
         server->is_quiet = false;
         server->check_at = soon.ns < server->check_at.ns ? soon : server->check_at;
