@@ -96,6 +96,8 @@ static void store(struct ms_token_page *page, size_t bucket, uint64_t word)
         if (expiry_ms_of(old) >= expiry_ms_of(word)) {
             return;
         }
+        atomic_fetch_or_explicit(&page->used[bucket / 64], UINT64_C(1) << bucket % 64,
+                                 memory_order_relaxed);
     } while (!atomic_compare_exchange_strong_explicit(&slots[chosen], &old, word,
                                                       memory_order_relaxed, memory_order_relaxed));
     /* Whoever sees the new count must also see the slot. */
@@ -129,10 +131,14 @@ size_t ms_token_page_export(const struct ms_token_page *page, uint64_t now_ms, s
     struct ms_wire wire = ms_wire_writer(dst, dst_bytes);
 
     for (; slot < MS_TOKEN_SLOTS && ms_wire_left_bytes(&wire) >= MS_TOKEN_RECORD_BYTES; slot++) {
-        const uint64_t word = load(&page->slots[slot]);
+        const size_t bucket = slot / MS_TOKEN_BUCKET_SLOTS;
+        const uint64_t used = load(&page->used[bucket / 64]) >> bucket % 64;
+        const uint64_t word = (used & 1) != 0 ? load(&page->slots[slot]) : 0;
 
         if (expiry_ms_of(word) > now_ms) {
-            wire_record(&wire, &(struct record){slot / MS_TOKEN_BUCKET_SLOTS, word});
+            wire_record(&wire, &(struct record){bucket, word});
+        } else if (used == 0) {
+            slot |= 64 * MS_TOKEN_BUCKET_SLOTS - 1;
         } else if (word == 0) {
             slot |= MS_TOKEN_BUCKET_SLOTS - 1; /* A bucket fills from its start. */
         }

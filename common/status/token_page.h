@@ -33,6 +33,8 @@
 struct ms_token_page {
     /* The number of changes. While it is 0, nobody reads the slots, so they take no memory. */
     _Atomic uint64_t changes;
+    /* One bit for each bucket, set before its first slot. An export reads only these buckets. */
+    _Atomic uint64_t used[MS_TOKEN_BUCKETS / 64];
     _Atomic uint64_t slots[MS_TOKEN_SLOTS];
 };
 

@@ -89,3 +89,15 @@ Test(token_page, malformed_records_change_nothing)
     cr_assert_not(ms_token_page_merge(&page, records, sizeof(records)));
     cr_assert_eq(page.changes, 0);
 }
+
+Test(token_page, an_export_reads_only_the_used_buckets)
+{
+    const uint64_t buckets[] = {1, 63, 64, 1000, MS_TOKEN_BUCKETS - 1};
+    const size_t count = sizeof(buckets) / sizeof(buckets[0]);
+
+    for (size_t i = 0; i < count; i++) {
+        ms_token_page_extend(&page, buckets[i], after(1));
+    }
+    page.slots[0] = UINT64_MAX;
+    cr_assert_eq(copy_at(NOW_MS), count);
+}
