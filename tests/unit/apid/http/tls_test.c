@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 
 #include "common/tls/context.h"
+#include "tests/support/pki.h"
+#include "tests/support/tls_bundle.h"
 #include "tests/unit/apid/api_fixture.h"
 
 static char directory[256];
@@ -479,4 +481,36 @@ Test(tls, request_before_close_notify_is_served_and_the_connection_closes)
     fixture_expect_start(text, "HTTP/1.1 504");
     client_destroy(&client);
     directory_remove();
+}
+
+/* Returns the number of certificates that a server sends whose CA file holds its issuer. */
+static int count_sent_certificates(const struct pki_identity *issuer)
+{
+    const struct pki_identity own = pki_issue(issuer, "server", "IP:127.0.0.1");
+    const struct test_credentials credentials = {
+        .files = {[MS_TLS_CERT] = own.cert, [MS_TLS_KEY] = own.key, [MS_TLS_CA] = issuer->cert}};
+    struct client client;
+    int count;
+
+    fixture_start_tls(FIXTURE_TIMEOUT_MS, test_bundle_create(&credentials));
+    client_create(&client);
+    cr_assert(handshake(&client));
+    count = sk_X509_num(SSL_get_peer_cert_chain(client.ssl));
+    client_destroy(&client);
+    return count;
+}
+
+Test(tls, a_root_in_the_ca_file_is_not_sent)
+{
+    const struct pki_identity root = pki_issue(NULL, "root", NULL);
+
+    cr_assert_eq(count_sent_certificates(&root), 1);
+}
+
+Test(tls, an_intermediate_in_the_ca_file_is_sent)
+{
+    const struct pki_identity root = pki_issue(NULL, "root", NULL);
+    const struct pki_identity intermediate = pki_issue(&root, "intermediate", "DNS:ca");
+
+    cr_assert_eq(count_sent_certificates(&intermediate), 2);
 }
