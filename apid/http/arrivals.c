@@ -20,6 +20,16 @@ static bool has_small_input(const struct http_connection *connection)
            SMALL_INPUT_BYTES;
 }
 
+bool arrivals_may_accept(const struct http_listener *listener)
+{
+    const struct http_server *server = listener->server;
+
+    if (server->untrusted.is_enforced) {
+        return server->arrival_count <= 2 * server->options.untrusted_connections_max;
+    }
+    return listener->security == MS_LISTENER_PLAIN || !server->handshakes.is_in_round;
+}
+
 void arrivals_add(struct http_connection *connection)
 {
     struct http_server *server = connection->server;
@@ -37,7 +47,10 @@ void arrivals_pump(struct http_server *server)
     const struct http_untrusted *untrusted = &server->untrusted;
     const size_t count_max = server->options.untrusted_connections_max;
 
-    if (server->arrival_count > 0 && untrusted->is_enforced && untrusted->count >= count_max) {
+    if (server->arrival_count == 0 || server->handshakes.is_in_round) {
+        return;
+    }
+    if (untrusted->is_enforced && untrusted->count >= count_max) {
         untrusted_evict_for_new(server);
     }
     for (unsigned i = 0; i < 2 * START_BATCH && server->arrival_count > 0 &&

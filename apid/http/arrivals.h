@@ -14,6 +14,9 @@
 /* Maximum connections accepted per wakeup while they are only queued. */
 #define ARRIVALS_ACCEPT_BATCH 512
 
+/* Returns false if the connections of a listener must stay in its backlog for now. */
+bool arrivals_may_accept(const struct http_listener *listener);
+
 /* Starts serving an accepted connection, now or in a later call of arrivals_pump(). */
 void arrivals_add(struct http_connection *connection);
 

@@ -81,7 +81,8 @@ struct http_address http_connection_address(const struct http_connection *connec
 
 enum http_phase http_connection_phase(const struct http_connection *connection)
 {
-    if (connection->is_negotiating && connection->tls != NULL) {
+    if (connection->is_negotiating &&
+        (connection->tls != NULL || connection->socket->input->size > 0)) {
         return HTTP_ARRIVING;
     }
     if (!h2o_socket_is_reading(connection->socket)) {

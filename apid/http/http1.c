@@ -174,6 +174,8 @@ static void abort_connection(struct http_connection *connection)
     http_connection_abort(connection);
     if (exchange != NULL && !exchange->client_disconnected) {
         http1_on_client_read(socket, h2o_socket_error_closed);
+    } else if (ms_queue_is_linked(&connection->handshake_node)) {
+        h2o_socket_close(socket);
     } else if (exchange == NULL && h2o_socket_is_reading(socket) &&
                !h2o_socket_is_writing(socket)) {
         socket->_cb.read(socket, h2o_socket_error_closed);

@@ -15,6 +15,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "apid/http/handshakes.h"
 #include "apid/http/http1.h"
 #include "apid/http/http2.h"
 #include "apid/http/tls.h"
@@ -111,5 +112,8 @@ void http_negotiate(struct http_connection *connection)
         h2o_socket_read_start(connection->socket, on_first_bytes);
     } else {
         start_tls(connection);
+    }
+    if (connection->may_use_tls) {
+        handshakes_add(connection);
     }
 }
