@@ -426,7 +426,7 @@ $(REFERENCE_DIR):
 	@tests/support/fetch-etcd.sh --unstable $@
 
 # If this program cannot be built, the parts that need it are skipped.
-GO_PARTS := all production storm threads go
+GO_PARTS := all light plain production storm threads go
 $(BUILD)/tests/bench/go_load: $(wildcard tests/bench/go_load/*.go)
 	-@tests/bench/go_load/build.sh $@
 

@@ -24,6 +24,7 @@ SNAPSHOT_ENTRIES = 10000  # The default of metastore, of etcd 3.6 and of kubeadm
 MAINTENANCE_DEADLINE_S = 120
 PRODUCTION_DATA = {"keys": 2000, "value_bytes": 2000}
 PRODUCTION_RATE = 1000
+LIGHT_CPU_GOALS = {100: 2.3, PRODUCTION_RATE: 1.8}  # by requests per second
 STORM_CLIENTS = 5000
 
 
@@ -36,14 +37,16 @@ class Workload:
     """
     title: str
     figures: dict
+    # If the median request waits for a sync, the delay that is added to each sync. It gives the floor.
+    sync_ms: int | None = None
 
 
 def busy(title, throughput=None, cpu=None):
     return Workload(title, {"per_second": throughput, "server_cpu_us": cpu, "client_cpu_us": None})
 
 
-def alone(title, latency=None):
-    return Workload(title, {"p50_us": latency, "p99_us": None, "server_cpu_us": None, "client_cpu_us": None})
+def alone(title, latency=None, sync_ms=None):
+    return Workload(title, {"p50_us": latency, "p99_us": None, "server_cpu_us": None, "client_cpu_us": None}, sync_ms)
 
 
 def listing(title, time_taken=None):
@@ -55,24 +58,33 @@ def paced(title):
                             "client_cpu_us": None})
 
 
-def steady(title):
-    return Workload(title, dict.fromkeys(["p50_us", "p99_us", "server_cpu_us", "written_kb", "memory_mb"]))
+def steady(title, sync_ms, cpu=None):
+    return Workload(title, {"server_cpu_us": cpu, **dict.fromkeys(["p50_us", "p99_us", "written_kb", "memory_mb"])},
+                    sync_ms)
 
+
+LIGHT_WORKLOADS = {
+    **{f"light-{rate}": steady(f"Production, 2 ms syncs, {rate:,} requests/s", 2, goal)
+       for rate, goal in LIGHT_CPU_GOALS.items()},
+    **{f"plain-{rate}": steady(f"Three nodes, no TLS, fast disk, {rate:,} requests/s", 0, goal)
+       for rate, goal in LIGHT_CPU_GOALS.items()},
+    "lone3": alone("Put, one client, three nodes", 1.5, sync_ms=0),
+    "put1": alone("Put, one client", 2, sync_ms=0),
+}
 
 # In a title, {keys} is the value of --keys, and {sampled} is a note about --sample-pages.
 WORKLOADS = {
+    **LIGHT_WORKLOADS,
     "production2": busy("Production, 2 ms syncs, 256 in flight", 5),
-    "production2-steady": steady(f"Production, 2 ms syncs, {PRODUCTION_RATE:,} requests/s"),
     "production10": busy("Production, 10 ms syncs, 256 in flight"),
-    "production10-steady": steady(f"Production, 10 ms syncs, {PRODUCTION_RATE:,} requests/s"),
+    "production10-steady": steady(f"Production, 10 ms syncs, {PRODUCTION_RATE:,} requests/s", 10),
     "storm": Workload(f"Production, {STORM_CLIENTS:,} clients connect and watch",
                       dict.fromkeys(["seconds", "server_cpu_us", "client_cpu_us", "memory_mb"])),
-    "storm-others": Workload("Production, other requests meanwhile", dict.fromkeys(["p50_us", "p99_us"])),
+    "storm-others": Workload("Production, other requests meanwhile", {"p50_us": None, "p99_us": 5}, sync_ms=2),
     "put": busy("Put, 64 in flight", 4, 5),
     "put3": busy("Put, 64 in flight, three nodes", 4, 5),
     "kubernetes": busy("Kubernetes' write, 64 in flight", 3, 4),
     "range": busy("Range of one key, 640 in flight", (6, 4), (10, 6)),
-    "put1": alone("Put, one client", 2),
     "list": listing("List of {keys:,} keys, pages of 500{sampled}", 20),
     "watchers": busy("Events for 1,000 watchers of one key", 5),
     "maintenance": paced("Put during maintenance, half of each server's maximum"),
@@ -189,12 +201,17 @@ def go_client(results, directory, args):
 
 @contextlib.contextmanager
 def in_production(directory, args, sync_ms):
-    """Yields running clusters that hold PRODUCTION_DATA. The attribute `client` has the load generator's options."""
+    """Yields running clusters that hold PRODUCTION_DATA. The attribute `client` has the load generator's options.
+
+    If sync_ms is 0, the clusters have neither slow syncs nor TLS.
+    """
     certificates = production.Certificates(directory)
     with created(directory, args, clustered=True) as clusters:
         for cluster in clusters:
             cluster.client = {"client": GO_CLIENT, **PRODUCTION_DATA,
-                              **production.configure(cluster, certificates, args.build, sync_ms)}
+                              "port": ",".join(str(node.port) for node in cluster.nodes)}
+            if sync_ms:
+                cluster.client |= production.configure(cluster, certificates, args.build, sync_ms)
             cluster.start()
             measure(cluster, args, "fill", **cluster.client)
         yield clusters
@@ -204,10 +221,10 @@ def memory_of_a_node(cluster):
     return {"memory_mb": sum(node.pss_mb() for node in cluster.nodes) / len(cluster.nodes)}
 
 
-def steady_mix(cluster, args):
+def steady_mix(cluster, args, rate):
     os.sync()
     before = written_bytes_of(args.build)
-    with Run(cluster, args, "mix", rate=PRODUCTION_RATE, **cluster.client) as run:
+    with Run(cluster, args, "mix", rate=rate, **cluster.client) as run:
         time.sleep(2 * args.seconds)
         run.signal()
         result = run.result() | memory_of_a_node(cluster)
@@ -217,13 +234,25 @@ def steady_mix(cluster, args):
     return result
 
 
+def light_load(name, sync_ms):
+    @needs_go
+    def part(results, directory, args):
+        with in_production(directory, args, sync_ms) as clusters:
+            for rate in LIGHT_CPU_GOALS:
+                for cluster in interleaved(clusters, args.rounds):
+                    record(results, f"{name}-{rate}", cluster, steady_mix(cluster, args, rate))
+
+    return part
+
+
 @needs_go
 def production_mix(results, directory, args):
     for sync_ms in (2, 10):
         with in_production(directory, args, sync_ms) as clusters:
             # The steady load comes first, so that all servers hold the same history when their memory is measured.
-            for cluster in interleaved(clusters, args.rounds):
-                record(results, f"production{sync_ms}-steady", cluster, steady_mix(cluster, args))
+            if (name := f"production{sync_ms}-steady") in WORKLOADS:
+                for cluster in interleaved(clusters, args.rounds):
+                    record(results, name, cluster, steady_mix(cluster, args, PRODUCTION_RATE))
             for cluster in interleaved(clusters, args.rounds):
                 record(results, f"production{sync_ms}", cluster,
                        measure(cluster, args, "mix", calls=256, seconds=args.seconds, **cluster.client))
@@ -387,6 +416,10 @@ def maintenance(results, directory, args):
 
 
 PARTS = {
+    "light": light_load("light", 2),
+    "plain": light_load("plain", 0),
+    "lone3": closed_loops({"lone3": load("put")}, clustered=True),
+    "put1": closed_loops({"put1": load("put")}),
     "production": production_mix,
     "storm": storm,
     "threads": thread_times,
@@ -394,7 +427,6 @@ PARTS = {
     "put3": closed_loops({"put3": load("put", 8, 64)}, clustered=True),
     "kubernetes": closed_loops({"kubernetes": load("kubernetes", 8, 64)}, value_bytes=2000),
     "range": closed_loops({"range": load("range", 64, 640)}),
-    "put1": closed_loops({"put1": load("put")}),
     "watchers": closed_loops({"watchers": load("fanout", 11, watches=1000)}),
     "maintenance": maintenance,
     "list": many_keys,

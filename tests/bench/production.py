@@ -36,8 +36,8 @@ class Certificates:
 
 
 def configure(cluster, certificates, build, sync_ms):
-    """Configures a cluster that has not been started. Returns the options with which the Go client reaches it."""
+    """Configures a cluster that has not been started. Returns the options that the Go client then needs."""
     for node in cluster.nodes:
         certificates.require(node)
         node.launcher = [os.path.join(build, "tests/bench/slow_sync"), str(sync_ms)]
-    return {"tls": certificates.dir, "port": ",".join(str(node.port) for node in cluster.nodes)}
+    return {"tls": certificates.dir}

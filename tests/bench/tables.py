@@ -36,6 +36,7 @@ class Row:
     figure: str
     title: str
     results: Results
+    sync_us: float
 
     @property
     def metric(self):
@@ -67,6 +68,13 @@ class Row:
         if unit == "µs" and value >= 10000:
             value, unit = value / 1000, "ms"
         return number(value) + (unit if unit == "/s" else " " + unit)
+
+    def floor_text(self):
+        """Returns the time of one sync, if the figure is the latency of a request that must wait for one."""
+        delay_ms = WORKLOADS[self.workload].sync_ms
+        if delay_ms is None or self.figure not in ("p50_us", "p99_us"):
+            return ""
+        return f"{number(delay_ms * 1000 + self.sync_us)} µs"
 
     def spread_text(self, server):
         spread = self.results.spread(self.metric, server)
@@ -101,7 +109,8 @@ def rows_of(parts):
             results = Results()
             results.samples = part["samples"]
             sampled = f" (etcd: estimated from one page in {part['sample_pages']})" if part.get("sample_pages", 1) > 1 else ""
-            rows += [Row(name, figure, workload.title.format(keys=part["keys"], sampled=sampled), results)
+            rows += [Row(name, figure, workload.title.format(keys=part["keys"], sampled=sampled), results,
+                         part["sync_us"])
                      for figure in workload.figures if f"{name}: {figure}" in results.samples]
     return rows
 
@@ -109,10 +118,11 @@ def rows_of(parts):
 def cells_of(rows, etcd_version):
     """Returns the header and one list of cells for each row."""
     lines = [["Workload", "Figure", f"etcd {etcd_version or '(absent)'}", "Memory engine", "Factor", "RocksDB",
-              "Factor", "Goal"]]
+              "Factor", "Goal", "Floor"]]
     for previous, row in zip([None, *rows], rows):
         line = [*row.labels(previous), row.value_text(ETCD) + row.spread_text(ETCD)]
         for engine in ENGINES:
             line += [row.value_text(engine) + row.spread_text(engine), row.factor_text(engine)]
-        lines.append(line + [row.goal_text()])
-    return lines if any(line[-1] for line in lines[1:]) else [line[:-1] for line in lines]
+        lines.append(line + [row.goal_text(), row.floor_text()])
+    columns = [column for column in zip(*lines) if column[0] not in ("Goal", "Floor") or any(column[1:])]
+    return [list(line) for line in zip(*columns)]
