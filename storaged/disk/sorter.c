@@ -28,6 +28,7 @@
 #include "common/os/disk.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
+#include "storaged/disk/trash.h"
 
 #define CHECKSUM_BYTES 8
 #define HEADER_BYTES   12
@@ -179,6 +180,7 @@ void sorter_destroy(struct sorter *sorter)
 {
     if (sorter != NULL) {
         ms_heap_fini(&sorter->heap);
+        trash_shrink(sorter->fd);
         ms_file_close(sorter->fd);
         free(sorter->runs);
         free(sorter->entries);
