@@ -65,13 +65,14 @@
  * full disk can abort RocksDB. Errors are still reported through return values.
  *
  * RocksDB's automatic flush on shutdown is disabled, because the disk may be too full for it.
+ * A background thread deletes obsolete files, not the thread that was the last to read them.
  */
 #define DATABASE_OPTIONS                                                        \
     "create_missing_column_families=1;paranoid_checks=1;"                       \
     "wal_recovery_mode=kTolerateCorruptedTailRecords;bytes_per_sync=1048576;"   \
     "info_log_level=FATAL_LEVEL;max_log_file_size=1048576;keep_log_file_num=2;" \
     "stats_dump_period_sec=0;stats_persist_period_sec=0;"                       \
-    "avoid_flush_during_shutdown=1;"
+    "avoid_flush_during_shutdown=1;avoid_unnecessary_blocking_io=1;"
 
 #define CF_OPTIONS "max_write_buffer_number=4;level_compaction_dynamic_level_bytes=1;"
 

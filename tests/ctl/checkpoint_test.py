@@ -50,6 +50,10 @@ class CheckpointCase(ApiCase):
 
 
 class Checkpoints(CheckpointCase):
+    def test_readers_do_not_delete_obsolete_files(self):
+        options = max(glob.glob(f"{self.dir}/**/epoch-*/OPTIONS-*", recursive=True))
+        self.assertIn("avoid_unnecessary_blocking_io=true", self.execute("cat", options))
+
     def test_each_engine_gets_what_it_can_install(self):
         rocks = self.add("rocksdb")
         self.assert_caught_up(rocks)
