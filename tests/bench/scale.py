@@ -176,8 +176,7 @@ class Series:
     def backup(self):
         path = f"{self.args.scratch}/backup"
         try:
-            self.server.backup(path)
-            return {"file_mb": os.path.getsize(path) / 1e6}
+            return self.with_writes(lambda: self.server.backup(path)) | {"file_mb": os.path.getsize(path) / 1e6}
         finally:
             with contextlib.suppress(FileNotFoundError):
                 os.remove(path)
@@ -207,7 +206,7 @@ class Series:
         has_second = ("catchup" in parts or "hash" in parts) and \
             self.measure("catch-up", lambda: self.with_writes(self.add_member))
         if "backup" in parts:
-            self.measure("backup", lambda: self.with_writes(self.backup))
+            self.measure("backup", self.backup)
         if "hash" in parts and has_second:
             self.measure("hash check", lambda: self.with_writes(lambda: self.server.check_hash(self.second)))
         if self.second is not None and not self.measure("member removal", self.remove_member):
