@@ -38,7 +38,7 @@ struct session {
     bool corrupt; /* True if the snapshot that this transfer is reading was found to be corrupt. */
     int fd;       /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
-    bool is_checkpoint; /* True if `fd` is an unlinked file with a checkpoint. */
+    struct unpacked *checkpoint; /* If not NULL, it is read instead of `fd`. */
     size_t conf_bytes;
     uint8_t conf[MS_CONF_STATE_BYTES_MAX];
 };
@@ -62,6 +62,8 @@ struct snapshot_outgoing {
      */
     struct ms_work_thread closer;
     atomic_int closing_fds[SNAPSHOT_OUTGOING_SESSIONS_MAX];
+    /* The same for checkpoints. The last element is for one that no transfer has taken. */
+    struct unpacked *_Atomic closing_checkpoints[SNAPSHOT_OUTGOING_SESSIONS_MAX + 1];
     /* Scratch space for a snapshot header, which is too large for the stack. */
     struct engine_snapshot_info info;
 };
@@ -73,6 +75,15 @@ static void close_files(void *ctx)
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         ms_file_close(atomic_exchange(&out->closing_fds[i], -1));
     }
+    for (size_t i = 0; i <= SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        unpacked_close(atomic_exchange(&out->closing_checkpoints[i], NULL), true);
+    }
+}
+
+static void start_closing(struct snapshot_outgoing *out, size_t i, struct unpacked *checkpoint)
+{
+    unpacked_close(atomic_exchange(&out->closing_checkpoints[i], checkpoint), true);
+    ms_work_thread_start(&out->closer);
 }
 
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
@@ -101,7 +112,7 @@ static void free_session(struct snapshot_outgoing *out, struct session *session)
 {
     if (session->state == SESSION_OPEN) {
         ms_file_close(atomic_exchange(&out->closing_fds[session - out->sessions], session->fd));
-        ms_work_thread_start(&out->closer);
+        start_closing(out, (size_t)(session - out->sessions), session->checkpoint);
     }
     session->state = SESSION_FREE;
 }
@@ -179,7 +190,7 @@ static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snap
 /* Verifies a transfer's snapshot. A checkpoint is quicker to replace, so its transfers fail. */
 static void suspect(struct snapshot_outgoing *out, struct session *session)
 {
-    if (session->is_checkpoint) {
+    if (session->checkpoint != NULL) {
         session->corrupt = true;
     } else {
         snapshot_reverify_start(out->reverify, &session->file, session->fd);
@@ -263,7 +274,7 @@ static void take_file(struct session *session, int fd, const struct snapshot_fil
     session->state = SESSION_OPEN;
     session->fd = fd;
     session->file = *file;
-    session->is_checkpoint = info->is_checkpoint;
+    session->checkpoint = NULL;
     session->conf_bytes = info->conf_bytes;
     memcpy(session->conf, info->conf, info->conf_bytes);
     session->due = true;
@@ -373,23 +384,20 @@ bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out)
     return false;
 }
 
-void snapshot_outgoing_on_checkpoint(struct snapshot_outgoing *out, int fd,
-                                     const struct snapshot_file *file,
-                                     const struct engine_snapshot_info *info)
+void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out, struct unpacked *checkpoint,
+                                       const struct snapshot_file *file,
+                                       const struct engine_snapshot_info *info)
 {
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         struct session *session = &out->sessions[i];
 
         if (session->state == SESSION_WAITING_FOR_CHECKPOINT && file->index >= session->min_index) {
-            const int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-
-            if (copy < 0) {
-                reject(session, MS_EIO);
-            } else {
-                take_file(session, copy, file, info);
-            }
+            take_file(session, -1, file, info);
+            session->checkpoint = checkpoint;
+            return;
         }
     }
+    start_closing(out, SNAPSHOT_OUTGOING_SESSIONS_MAX, checkpoint);
 }
 
 void snapshot_outgoing_forgo_checkpoint(struct snapshot_outgoing *out)
@@ -528,12 +536,16 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
     }
     MS_TRY(ms_link_begin(link, MS_IPC_SNAP_DATA, len_bytes, &body, &payload));
     if (len_bytes > 0) {
-        if (ms_file_read_at(session->fd, payload, len_bytes, (off_t)message->offset) !=
-            (ssize_t)len_bytes) {
+        const ssize_t got =
+            session->checkpoint != NULL
+                ? unpacked_read(session->checkpoint, payload, len_bytes, message->offset)
+                : ms_file_read_at(session->fd, payload, len_bytes, (off_t)message->offset);
+
+        if (got != (ssize_t)len_bytes) {
             data.status = MS_EIO;
             suspect(out, session);
             MS_TRY(ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload));
-        } else {
+        } else if (session->fd >= 0) {
             (void)posix_fadvise(session->fd, (off_t)(message->offset + len_bytes), READ_AHEAD_BYTES,
                                 /* posix_fadvise() is only a hint, so its errors are ignored. */
                                 POSIX_FADV_WILLNEED);

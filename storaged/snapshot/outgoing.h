@@ -18,6 +18,7 @@
 #include "common/ipc/link.h"
 #include "storaged/log/store.h"
 #include "storaged/snapshot/files.h"
+#include "storaged/snapshot/unpacked.h"
 
 struct snapshot_outgoing;
 
@@ -104,13 +105,10 @@ void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
  */
 bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out);
 
-/*
- * Gives a checkpoint to the transfers that wait for one, unless they require a higher index. `fd`
- * is the unlinked file that holds it, and is borrowed.
- */
-void snapshot_outgoing_on_checkpoint(struct snapshot_outgoing *out, int fd,
-                                     const struct snapshot_file *file,
-                                     const struct engine_snapshot_info *info);
+/* Gives a checkpoint to one transfer that waits for it. It is deleted when no longer needed. */
+void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out, struct unpacked *checkpoint,
+                                       const struct snapshot_file *file,
+                                       const struct engine_snapshot_info *info);
 
 /* Makes the transfers that wait for a checkpoint use a regular snapshot instead. */
 void snapshot_outgoing_forgo_checkpoint(struct snapshot_outgoing *out);

@@ -4,7 +4,6 @@
 #include <sys/param.h>
 
 #include "common/base/log.h"
-#include "common/os/file.h"
 #include "storaged/divergence/placeholder.h"
 #include "storaged/space/disk_budget.h"
 #include "storaged/space/history_compactor.h"
@@ -438,7 +437,7 @@ static void collect_checkpoint(struct reclaimer *reclaimer, struct snapshot_outc
     }
     reclaimer->checkpoint_index = 0;
     if (outcome->status != MS_OK) {
-        ms_file_close(outcome->backup_fd);
+        unpacked_close(outcome->checkpoint, true);
         ms_log_err(MS_LOG_WARN, "cannot send a checkpoint; sending a snapshot instead",
                    &outcome->err);
         snapshot_outgoing_forgo_checkpoint(reclaimer->options.out);
@@ -450,9 +449,8 @@ static void collect_checkpoint(struct reclaimer *reclaimer, struct snapshot_outc
     if (metrics != NULL) {
         ms_metrics_add(metrics, MS_METRIC_CHECKPOINTS, 1);
     }
-    snapshot_outgoing_on_checkpoint(reclaimer->options.out, outcome->backup_fd, &outcome->file,
-                                    &outcome->info);
-    ms_file_close(outcome->backup_fd);
+    snapshot_outgoing_take_checkpoint(reclaimer->options.out, outcome->checkpoint, &outcome->file,
+                                      &outcome->info);
 }
 
 void reclaimer_collect(struct reclaimer *reclaimer, struct ms_instant now)

@@ -10,7 +10,6 @@
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
-#include "storaged/engine/content_check.h"
 
 /* Without this marker, a database that lacks some of its files would look corrupt. */
 #define INCOMPLETE_MARKER "INCOMPLETE"
@@ -39,67 +38,6 @@ int rocks_checkpoint_remove(const char *directory, struct ms_err *err)
     MS_TRY(ms_dir_remove(AT_FDCWD, directory, err));
     (void)snprintf(unfinished, sizeof(unfinished), "%s" UNFINISHED_SUFFIX, directory);
     return ms_dir_remove(AT_FDCWD, unfinished, err);
-}
-
-static int read_file(const char *directory, const char *name, uint8_t *buffer,
-                     const struct engine_sink *sink, struct ms_err *err)
-{
-    char path[PATH_MAX + NAME_MAX + 1];
-    ssize_t got = -1;
-    int rc = MS_OK;
-    int fd;
-
-    (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
-    fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
-    if (fd >= 0) {
-        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL); /* only a hint */
-    }
-    while (fd >= 0 && (got = ms_file_read(fd, buffer, ENGINE_FILE_PART_MAX)) > 0) {
-        MS_TRY_GOTO(out, sink->file(sink->ctx, name, buffer, (size_t)got, err));
-    }
-    if (got < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
-    }
-out:
-    ms_file_close(fd);
-    return rc;
-}
-
-static int is_database_file(const struct dirent *entry)
-{
-    return content_check_is_database_file(entry->d_name);
-}
-
-static int compare_names(const struct dirent **left, const struct dirent **right)
-{
-    return strcmp((*left)->d_name, (*right)->d_name);
-}
-
-int rocks_checkpoint_read(const char *directory, const struct engine_sink *sink, struct ms_err *err)
-{
-    struct dirent **entries = NULL;
-    const int count = scandir(directory, &entries, is_database_file, compare_names);
-    uint8_t *buffer;
-    int rc = MS_OK;
-
-    if (count < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot list %s", directory);
-    }
-    buffer = malloc(ENGINE_FILE_PART_MAX);
-    if (buffer == NULL) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while reading a checkpoint");
-        goto out;
-    }
-    for (int i = 0; i < count; i++) {
-        MS_TRY_GOTO(out, read_file(directory, entries[i]->d_name, buffer, sink, err));
-    }
-out:
-    for (int i = 0; i < count; i++) {
-        free(entries[i]);
-    }
-    free(entries);
-    free(buffer);
-    return rc;
 }
 
 /* ---- installing ---- */

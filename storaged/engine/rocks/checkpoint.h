@@ -1,5 +1,5 @@
 /*
- * Reads and writes the files of a RocksDB checkpoint, which is a copy of a database that consists
+ * Installs the files of a RocksDB checkpoint, which is a copy of a database that consists
  * of hard links. A member that installs these files neither parses nor sorts the data.
  */
 #ifndef METASTORE_STORAGED_ENGINE_ROCKS_CHECKPOINT_H
@@ -7,15 +7,11 @@
 
 #include "storaged/engine/engine.h"
 
-/* Name of the checkpoint that is being sent, in the directory that holds the databases. */
+/* Name of the checkpoint that is being created, in the directory that holds the databases. */
 #define ROCKS_CHECKPOINT_DIR "checkpoint"
 
 /* Removes a checkpoint, even an unfinished one. A missing one is not an error. Returns MS_EIO. */
 int rocks_checkpoint_remove(const char *directory, struct ms_err *err);
-
-/* Passes the files in `directory` to sink->file. Also fails with MS_EIO or MS_ENOMEM. */
-int rocks_checkpoint_read(const char *directory, const struct engine_sink *sink,
-                          struct ms_err *err);
 
 /* Replaces the files of a closed database. */
 struct rocks_checkpoint_writer;

@@ -11,6 +11,7 @@
 
 #include "storaged/disk/dir.h"
 #include "storaged/engine/rocks/private.h"
+#include "storaged/engine/state_epochs.h"
 #include "storaged/librocksdb/torn_write_repair.h"
 
 /* The key cache gets 1/KEY_CACHE_SHARE of the configured cache size. */
@@ -65,10 +66,6 @@ static void rocks_engine_close(struct engine *base)
     rocks_key_cache_fini(&engine->key_cache);
     rocks_batch_destroy(engine->batch);
     rocks_close(engine->db);
-    if (engine->is_checkpoint) {
-        /* If this fails, the next checkpoint or the next startup tries again. */
-        (void)rocks_checkpoint_remove(engine->checkpoint_dir, NULL);
-    }
     rocks_checkpoint_writer_destroy(engine->installed_files);
     free(engine->install);
     free(engine);
@@ -334,36 +331,32 @@ bool rocks_engine_is_converting(const struct engine *base)
 
 /* ---- checkpoints ---- */
 
-static int checkpoint_open(const struct engine *base, struct engine **out, struct ms_err *err)
+static int checkpoint_open(const struct engine *base, char *directory, struct engine **out,
+                           struct ms_err *err)
 {
     const struct rocks_engine *engine = (const struct rocks_engine *)base;
     struct rocks_engine_options options;
     int rc;
 
-    rocks_engine_defaults(engine->checkpoint_dir, &options);
-    options.checkpoint_dir = engine->checkpoint_dir;
+    rocks_engine_defaults(directory, &options);
     options.read_only = true;
     options.tuning.cache_bytes = CHECKPOINT_CACHE_BYTES;
     options.tuning.bloom_bits = 0; /* A scan needs no filters in memory. */
-    MS_TRY_GOTO(fail, rocks_checkpoint_remove(options.directory, err));
-    MS_TRY_GOTO(fail, rocks_checkpoint(engine->db, options.directory, err));
-    MS_TRY_GOTO(fail, rocks_engine_open(&options, out, err));
-    ((struct rocks_engine *)*out)->is_checkpoint = true;
-    return MS_OK;
+    MS_TRY_GOTO(fail, rocks_checkpoint_remove(engine->checkpoint_dir, err));
+    MS_TRY_GOTO(fail, rocks_checkpoint(engine->db, engine->checkpoint_dir, err));
+    MS_TRY_GOTO(fail, state_epochs_make_temporary(engine->checkpoint_dir, directory, err));
+    return rocks_engine_open(&options, out, err);
 
 fail:
-    (void)rocks_checkpoint_remove(options.directory, NULL); /* as in rocks_engine_close() */
+    (void)rocks_checkpoint_remove(engine->checkpoint_dir, NULL); /* The next one tries again. */
     return rc;
 }
 
-/* Verifying last also finds corruption that occurs while the files are being read. */
-static int checkpoint_export(const struct engine *base, const struct engine_sink *sink,
-                             const atomic_bool *cancel, struct ms_err *err)
+static int checkpoint_verify(const struct engine *base, const atomic_bool *cancel,
+                             struct ms_err *err)
 {
     const struct rocks_engine *engine = (const struct rocks_engine *)base;
 
-    assert(engine->is_checkpoint);
-    MS_TRY(rocks_checkpoint_read(engine->checkpoint_dir, sink, err));
     return rocks_verify(engine->db, cancel, err);
 }
 
@@ -671,7 +664,7 @@ static const struct engine_ops rocks_engine_ops = {
     .snapshot_export = rocks_engine_snapshot_export,
     .snapshot_end = rocks_engine_snapshot_end,
     .checkpoint_open = checkpoint_open,
-    .checkpoint_export = checkpoint_export,
+    .checkpoint_verify = checkpoint_verify,
     .install_begin = install_begin,
     .install_finish = install_finish,
 };

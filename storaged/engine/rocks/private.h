@@ -134,7 +134,6 @@ struct rocks_engine {
     struct rocks_checkpoint_writer *installed_files;
     struct rocks_tuning opened_tuning; /* The tuning with which `db` was opened. */
     const char *checkpoint_dir;        /* See struct rocks_engine_options. */
-    bool is_checkpoint; /* True if this engine reads the checkpoint in checkpoint_dir. */
 
     /*
      * Background thread that runs flushes, so that the thread that owns the engine does not wait

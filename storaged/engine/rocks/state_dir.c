@@ -137,6 +137,7 @@ int rocks_state_dir_open(const char *directory, const struct rocks_engine_option
     dir->engine.checkpoint_dir = dir->checkpoint_dir;
     /* A leftover checkpoint only wastes space, and cannot be removed from a read-only disk. */
     (void)rocks_checkpoint_remove(dir->checkpoint_dir, NULL);
+    (void)state_epochs_scan(dir->base.dir_fd, true, STATE_EPOCHS_KEEP_ALL, &(uint64_t){0}, NULL);
     *out = &dir->base;
     dir = NULL;
 

@@ -78,13 +78,14 @@ static uint64_t hash_of(struct engine *engine)
     return hash;
 }
 
-static int copy_fd(void *ctx, const struct snapshot_output *output, uint64_t *content_bytes,
-                   struct ms_err *err)
+static int copy_out(void *ctx, const struct snapshot_output *output, uint64_t *content_bytes,
+                    struct ms_err *err)
 {
     static uint8_t part[65536];
+    uint64_t at = 0;
     ssize_t got;
 
-    while ((got = ms_file_read(*(const int *)ctx, part, sizeof(part))) > 0) {
+    for (; (got = unpacked_read(ctx, part, sizeof(part), at)) > 0; at += (uint64_t)got) {
         cr_assert_eq(output->write(output->ctx, part, (size_t)got, err), MS_OK);
     }
     *content_bytes = 0;
@@ -95,19 +96,21 @@ static int copy_fd(void *ctx, const struct snapshot_output *output, uint64_t *co
 static int send_checkpoint(void)
 {
     struct snapshot_job *job;
+    char pattern[300];
 
     MUST(snapshot_job_create(files, store.engine, &job, err));
     snapshot_job_start_checkpoint(job);
     cr_assert_eq(poll(&(struct pollfd){.fd = snapshot_job_fd(job), .events = POLLIN}, 1, -1), 1);
     cr_assert_eq(snapshot_job_collect(job, &outcome), MS_OK);
     snapshot_job_destroy(job);
-    cr_assert_neq(access(checkpoint_dir, F_OK), 0, "the hard links are removed");
     if (outcome.status == MS_OK) {
         MUST(snapshot_files_remove_unneeded(files, err));
-        MUST(snapshot_files_put(files, &outcome.file, NULL, copy_fd, &outcome.backup_fd, err));
+        MUST(snapshot_files_put(files, &outcome.file, NULL, copy_out, outcome.checkpoint, err));
         MUST(snapshot_files_add(files, &outcome.file, err));
-        ms_file_close(outcome.backup_fd);
+        unpacked_close(outcome.checkpoint, true);
     }
+    (void)snprintf(pattern, sizeof(pattern), "%s/{checkpoint,gone}*", scratch);
+    cr_assert_eq(glob(pattern, GLOB_BRACE, NULL, &(glob_t){0}), GLOB_NOMATCH, "links remain");
     return outcome.status;
 }
 
