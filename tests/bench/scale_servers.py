@@ -97,7 +97,12 @@ class Process:
     def kill(self):
         """Kills all processes of the group and waits for them, so that their ports are free."""
         if self.process is not None and self.process.poll() is None:
-            watched = [os.pidfd_open(pid) for pid in self.stats()]
+            watched = []
+            for pid in self.stats():
+                try:
+                    watched.append(os.pidfd_open(pid))
+                except ProcessLookupError:
+                    pass  # the process has just exited
             os.killpg(self.process.pid, signal.SIGKILL)
             for fd in watched:
                 select.select([fd], [], [])
