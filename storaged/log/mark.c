@@ -295,18 +295,29 @@ int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, str
     return write_running(mark, true, err);
 }
 
+/*
+ * Prefers statx(), because fstat() also reads the timestamps. Linux then updates them at the next
+ * write, which can cost each sync of the log another disk request.
+ */
+static bool is_deleted(int fd)
+{
+    struct statx brief;
+    struct stat full;
+
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_NLINK, &brief) == 0 &&
+        (brief.stx_mask & STATX_NLINK) != 0) {
+        return brief.stx_nlink == 0;
+    }
+    /* The seccomp profile of a container may forbid statx(). */
+    return fstat(fd, &full) == 0 && full.st_nlink == 0;
+}
+
 int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
 {
     const bool has_new_vote = follow(&mark->record, log);
-    struct statx st;
 
-    /*
-     * If the node's files were deleted or replaced, the next start would not find this write.
-     * fstat() would also read the timestamps. Linux then updates them at the next write, which can
-     * cost each sync of the log another disk request.
-     */
-    if (mark->is_started && statx(mark->fd, "", AT_EMPTY_PATH, STATX_NLINK, &st) == 0 &&
-        (st.stx_mask & STATX_NLINK) != 0 && st.stx_nlink == 0) {
+    /* If the node's files were deleted or replaced, the next start would not find this write. */
+    if (mark->is_started && is_deleted(mark->fd)) {
         return ms_err_set(err, MS_EIO, 0, "%s/" NAME " was deleted or replaced", mark->node_dir);
     }
     return write_running(mark, has_new_vote || mark->record.flags != mark->synced_flags, err);

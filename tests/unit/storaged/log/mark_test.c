@@ -2,6 +2,9 @@
  * Tests the file of the log mark.
  */
 #include <criterion/criterion.h>
+#include <errno.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 
 #include "common/node/files.h"
 #include "storaged/disk/io.h"
@@ -139,4 +142,30 @@ Test(log_mark, a_corrupt_copy_does_not_change_the_loss)
     }
     cr_assert_eq(unlink(copy), 0);
     expect_loss_and_new_copy(copy);
+}
+
+static bool is_statx_forbidden;
+
+/* Replaces the function of the C library. */
+int statx(int dir_fd, const char *name, int flags, unsigned mask, struct statx *out)
+{
+    if (is_statx_forbidden) {
+        errno = EPERM;
+        return -1;
+    }
+    return (int)syscall(SYS_statx, dir_fd, name, flags, mask, out);
+}
+
+Test(log_mark, a_deleted_mark_is_noticed_with_and_without_statx)
+{
+    const struct log_state log = log_at(4, 11);
+    char name[FIXTURE_PATH_BYTES + 16];
+
+    (void)snprintf(name, sizeof(name), "%s/" MS_NODE_FILE_LOG_MARK, path);
+    is_statx_forbidden = true;
+    cr_assert_eq(log_mark_advance(&running, &log, NULL), MS_OK);
+    cr_assert_eq(unlink(name), 0);
+    cr_assert_eq(log_mark_advance(&running, &log, NULL), MS_EIO);
+    is_statx_forbidden = false;
+    cr_assert_eq(log_mark_advance(&running, &log, NULL), MS_EIO);
 }
