@@ -13,7 +13,6 @@
  */
 #include "apid/http/request_limits.h"
 
-#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "apid/http/connection.h"
@@ -28,7 +27,7 @@
  * still needed to enforce timeouts. An idle apid wakes up this often anyway. If no check were due
  * then, that would count as activity, and cause a second wakeup.
  */
-#define CHECK_EVERY_MS 100u
+#define CHECK_EVERY_MS 100
 
 /*
  * Checking the request limits takes time proportional to the number of connections. To limit CPU
@@ -123,13 +122,13 @@ static bool check_all(struct http_server *server, struct ms_instant now)
 
 void http_request_limits_enforce(struct http_server *server, struct ms_instant now)
 {
-    const uint64_t soon_ms = CHECK_AFTER_MS + server->connection_count / CONNECTIONS_PER_MS;
-    const struct ms_instant soon = ms_clock_add_ms(now, soon_ms);
+    const uint64_t extra_ms = server->connection_count / CONNECTIONS_PER_MS;
+    const struct ms_instant soon = ms_clock_add_ms(now, CHECK_AFTER_MS + extra_ms);
 
     if (server->check_at.ns <= now.ns) {
         server->is_quiet = check_all(server, now);
         server->check_at =
-            server->is_quiet ? ms_clock_add_ms(now, MAX(soon_ms, CHECK_EVERY_MS)) : soon;
+            server->is_quiet ? ms_clock_add_ms(now, CHECK_EVERY_MS + extra_ms) : soon;
     } else if (server->is_quiet) {
         server->is_quiet = false;
         server->check_at = soon.ns < server->check_at.ns ? soon : server->check_at;
