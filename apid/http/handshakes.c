@@ -33,8 +33,15 @@ static void run_step(h2o_socket_t *socket, const char *error)
     if (h2o_socket_is_writing(socket)) {
         connection->handshake_step = socket->_cb.write;
         socket->_cb.write = on_written;
-    } else {
+    } else if (connection->awaits_handshake_reply) {
         handshakes_add(connection);
+    } else {
+        /*
+         * The rest of this flight needs no turn. Otherwise, clients that send single bytes could
+         * fill every round, and keep new connections out.
+         */
+        connection->handshake_step = socket->_cb.read;
+        socket->_cb.read = run_step;
     }
 }
 
@@ -58,10 +65,7 @@ static void on_readable(h2o_socket_t *socket, const char *error)
         return;
     }
     h2o_socket_read_stop(socket);
-    /*
-     * Finish handshakes before beginning others, or all could time out half done. A client goes
-     * first only once for each write of the server, so it gains nothing by sending single bytes.
-     */
+    /* Finish handshakes before beginning others, or all could time out half done. */
     if (connection->awaits_handshake_reply) {
         connection->awaits_handshake_reply = false;
         ms_queue_prepend(&handshakes->round, &connection->handshake_node);

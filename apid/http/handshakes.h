@@ -4,6 +4,7 @@
  * A step of a handshake costs as much as hundreds of requests, and libh2o would run the steps of
  * all readable sockets in one event loop iteration. Instead, a connection whose input has arrived
  * waits for its turn, while that input stays in the kernel. A silent connection holds no turn.
+ * A connection waits once for each flight, that is, for what it sends between the server's writes.
  *
  * Turns are given in rounds, and new connections start only between rounds. The server thus starts
  * no more handshakes than it can finish before they time out or are evicted.

@@ -55,6 +55,15 @@ static void start(void)
     }
 }
 
+static void wait_for_input(void)
+{
+    MS_QUEUE_FOR_EACH(at, &server->connections, struct http_connection, node) {
+        struct pollfd input = {.fd = h2o_socket_get_fd(at->socket), .events = POLLIN};
+
+        cr_assert_eq(poll(&input, 1, FIXTURE_TIMEOUT_MS), 1);
+    }
+}
+
 /* Sends the next flight of every client, and waits until the server's kernel has them all. */
 static void send_flights(void)
 {
@@ -64,11 +73,7 @@ static void send_flights(void)
         cr_assert(SSL_in_before(clients[i]) || poll(&input, 1, FIXTURE_TIMEOUT_MS) == 1);
         (void)SSL_connect(clients[i]);
     }
-    MS_QUEUE_FOR_EACH(at, &server->connections, struct http_connection, node) {
-        struct pollfd input = {.fd = h2o_socket_get_fd(at->socket), .events = POLLIN};
-
-        cr_assert_eq(poll(&input, 1, FIXTURE_TIMEOUT_MS), 1);
-    }
+    wait_for_input();
 }
 
 /* Returns the number of flights that the server has processed. A handshake has two. */
@@ -127,6 +132,23 @@ Test(handshakes, silent_and_slow_clients_do_not_block_a_new_one)
         fixture_run_once();
     }
     cr_assert_eq(http_connections(server), CLIENTS + 1);
+}
+
+Test(handshakes, the_rest_of_a_flight_starts_no_round)
+{
+    start();
+    for (size_t part = 0; part < 2; part++) {
+        for (size_t i = 0; i < CLIENTS; i++) {
+            fixture_send(SSL_get_fd(clients[i]), part == 0 ? "\x16\x03\x01\x3f\xff" : "x");
+        }
+        wait_for_input();
+        fixture_run_once();
+        cr_assert_eq(server->handshakes.is_in_round, part == 0);
+        while (server->has_responded) {
+            fixture_run_once();
+        }
+    }
+    cr_assert_eq(http_connections(server), CLIENTS);
 }
 
 Test(handshakes, an_evicted_connection_does_not_wait_for_its_turn)
