@@ -427,6 +427,32 @@ Test(api_reads, a_large_read_can_be_canceled)
     world_fini(&world);
 }
 
+Test(api_reads, only_an_unsent_long_result_pauses_long_reads)
+{
+    static uint8_t value[LINK_FIXTURE_RING * 3 / 2];
+    struct ms_result_writer body = {.limit = MS_RESULT_BODY_MAX};
+    const struct ms_op small = {.kind = MS_OP_RANGE, .range = {(const uint8_t *)"/a", 2}};
+    const struct ms_op list = all_keys();
+    struct world world;
+
+    world_init(&world);
+    change(&world, MS_COMMAND_PUT, "/a", value, sizeof(value));
+    change(&world, MS_COMMAND_PUT, "/b", value, sizeof(value));
+    cr_assert_eq(request_op(&world, 1, 0, &list), MS_OK);
+    cr_assert_eq(request_op(&world, 2, 0, &list), MS_OK);
+    cr_assert_eq(request_op(&world, 3, 0, &small), MS_OK);
+    cr_assert_eq(world.deferred.unsent.request, 3);
+    cr_assert(api_reads_start_step(&world.reads, &world.deferred));
+    api_reads_collect(&world.reads, &world.deferred, true);
+    while (!take_parts(&world, 3, &body)) {
+        step(&world);
+    }
+    cr_assert_eq(world.deferred.unsent.request, 1);
+    cr_assert_not(api_reads_start_step(&world.reads, &world.deferred));
+    ms_result_writer_fini(&body);
+    world_fini(&world);
+}
+
 /* A result larger than the ring is sent in parts, with no other response in between. */
 Test(api_reads, a_long_result_comes_in_parts)
 {
