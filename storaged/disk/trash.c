@@ -67,7 +67,8 @@ int trash_unlink(int dir_fd, const char *name)
         return unlinkat(dir_fd, name, 0);
     }
     fds[0] = ms_file_open(dir_fd, name, O_WRONLY | O_NOFOLLOW);
-    fds[1] = fcntl(dir_fd, F_DUPFD_CLOEXEC, 0);
+    /* A sync of a duplicate could consume an error that the caller's own sync must see. */
+    fds[1] = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     result = unlinkat(dir_fd, name, 0);
     cause = errno;
     threads++;
