@@ -2,7 +2,8 @@
 # Installs missing Debian packages without prompting.
 # Usage: install-deps.sh [--print | --libraries] [SET | PACKAGE]...
 #
-# A SET names the packages for one task: build (the default), test, deb, image, dist, bench, fuzz or lint.
+# A SET names the packages for one task: build (the default), test, deb, image, dist, bench, budget,
+# fuzz or lint.
 # --libraries only lists the libraries of the build, whether or not they are installed.
 # --print lists the missing packages without installing them. ROCKSDB=0 in the environment omits
 # RocksDB. H2O=static adds the tools that deploy/fetch-libh2o.sh needs.
@@ -62,6 +63,7 @@ python3-cryptography python3-etcd3gw tzdata dpkg-dev" ;;
     image) packages="$build python3 binutils ca-certificates" ;;
     dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;
     bench) packages="$build python3 wrk" ;;
+    budget) packages="$build python3 valgrind" ;;
     fuzz) packages="$build clang libclang-rt-dev libcriterion-dev" ;;
     lint) packages="$build clang-format clang-tidy cppcheck" ;;
     *) packages=$argument ;;

@@ -443,6 +443,15 @@ bench-scale:
 	@python3 -B tests/bench/scale.py --build $(BUILD) $(if $(SIZES),--sizes $(SIZES)) \
 	    $(if $(PARTS),--parts $(PARTS)) $(SCALE_ARGS)
 
+.PHONY: budget budget-record
+budget budget-record:
+	$(if $(SAN)$(DEBUG)$(CROSS),$(error the budget applies to the default build; omit SAN, DEBUG and ARCH))
+	@deploy/install-deps.sh budget
+	@$(MAKE) $(BUILDING) $(if $(PROGRAM),,all) $(BUILD)/tests/budget/preload.so
+	@tests/budget/budget.py $(or $(PROGRAM),$(BUILD)/metastore) --preload $(BUILD)/tests/budget/preload.so \
+	    --profiles $(BUILD)/budget $(if $(filter 0,$(ROCKSDB)),--engine memory) \
+	    $(if $(filter budget-record,$@),--write) $(ARGS)
+
 # ---- fuzzing ---------------------------------------------------------------------------------
 
 FUZZ_BUILD := $(BUILD)-fuzz
