@@ -54,6 +54,24 @@ int ms_memdb_status(int mdb_code)
     }
 }
 
+/*
+ * Gives LMDB's default order, so files remain compatible. The leading revision nearly always
+ * decides, which saves a call of memcmp() at each step of a search.
+ */
+static int compare_revs(const MDB_val *a, const MDB_val *b)
+{
+    if (a->mv_size >= sizeof(uint64_t) && b->mv_size >= sizeof(uint64_t)) {
+        const uint64_t first = ms_be_get_u64(a->mv_data);
+        const uint64_t second = ms_be_get_u64(b->mv_data);
+
+        if (first != second) {
+            return first < second ? -1 : 1;
+        }
+    }
+    return ms_bytes_compare(ms_bytes_of(a->mv_data, a->mv_size),
+                            ms_bytes_of(b->mv_data, b->mv_size));
+}
+
 int ms_memdb_open_dbs(struct ms_memdb *db, MDB_txn *txn, bool create, struct ms_err *err)
 {
     const struct {
@@ -79,6 +97,9 @@ int ms_memdb_open_dbs(struct ms_memdb *db, MDB_txn *txn, bool create, struct ms_
                               table[i].name == NULL ? "main" : table[i].name, mdb_strerror(code));
         }
     }
+    /* These calls fail only for an invalid handle. */
+    (void)mdb_set_compare(txn, db->history, compare_revs);
+    (void)mdb_set_dupsort(txn, db->index, compare_revs);
     return MS_OK;
 }
 
