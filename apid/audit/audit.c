@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 
 #include "common/base/clock.h"
+#include "common/base/decimal.h"
 #include "common/base/log.h"
 
 #define BUFFER_BYTES ((size_t)4 << 20)
@@ -80,8 +81,12 @@ void audit_format_address(const struct audit_origin *origin, char dst[static AUD
         (void)snprintf(dst, AUDIT_ADDRESS_BYTES, "[%s]:%u", host, port);
     } else if (is_v6 || origin->address.any.sa_family == AF_INET) {
         v4 = is_v6 ? &v6->s6_addr[12] : v4;
-        (void)snprintf(dst, AUDIT_ADDRESS_BYTES, "%u.%u.%u.%u:%u", v4[0], v4[1], v4[2], v4[3],
-                       port);
+        /* Each sampled request comes here, and snprintf() would add a tenth to its cost. */
+        for (size_t i = 0; i < 4; i++) {
+            dst += ms_decimal_format(v4[i], dst);
+            *dst++ = i < 3 ? '.' : ':';
+        }
+        dst[ms_decimal_format(port, dst)] = '\0';
     } else {
         dst[0] = '\0';
     }

@@ -1,6 +1,5 @@
 #include "apid/slow/activity.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <xxhash.h>
@@ -67,6 +66,16 @@ static uint64_t checksum_of(const struct sample *sample)
                        sizeof(*sample) - offsetof(struct sample, key_bytes));
 }
 
+/* Appends as much of `text` as fits. */
+static void append(char dst[static CLIENT_BYTES], struct ms_bytes text)
+{
+    const size_t at = strlen(dst);
+    const size_t len_bytes = MIN(text.len_bytes, CLIENT_BYTES - 1 - at);
+
+    memcpy(dst + at, text.data, len_bytes);
+    dst[at + len_bytes] = '\0';
+}
+
 /* Writes "NAME@HOST", where NAME is the user or the certificate's name, or else only the host. */
 static void name_client(const struct activity *activity, const struct activity_item *item,
                         char dst[static CLIENT_BYTES])
@@ -84,8 +93,12 @@ static void name_client(const struct activity *activity, const struct activity_i
     http_client_socket_address(item->client, &origin.address.any);
     audit_format_address(&origin, host);
     end = strrchr(host, origin.is_unix ? ',' : ':');
-    (void)snprintf(dst, CLIENT_BYTES, "%.*s%s%.*s", (int)name.len_bytes, ms_bytes_chars(name),
-                   name.len_bytes > 0 ? "@" : "", end != NULL ? (int)(end - host) : 0, host);
+    dst[0] = '\0';
+    if (name.len_bytes > 0) {
+        append(dst, name);
+        append(dst, MS_BYTES_LITERAL("@"));
+    }
+    append(dst, ms_bytes_of(host, end != NULL ? (size_t)(end - host) : 0));
 }
 
 /* Doubles the threshold, and samples the reservoir's content again. */
