@@ -126,8 +126,8 @@ struct http2_stream {
 
     bool response_started; /* The response headers have been submitted. */
     bool response_ended;
-    nghttp2_nv trailers[RESPONSE_TRAILERS_MAX];
     size_t trailer_count;
+    nghttp2_nv trailers[RESPONSE_TRAILERS_MAX]; /* Must be last, because it is not cleared. */
 };
 
 /* Schedules all submitted frames to be sent at the end of this event loop iteration. */

@@ -137,7 +137,8 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
     stream = h2o_mem_alloc(sizeof(*stream));
-    memset(stream, 0, sizeof(*stream));
+    /* Clearing all of it would compile to calloc(), which bypasses malloc's per-thread cache. */
+    memset(stream, 0, offsetof(struct http2_stream, trailers));
     stream->base.connection = connection->base;
     stream->base.pool = &stream->pool;
     stream->base.headers = &stream->headers;
@@ -459,7 +460,6 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
 {
     struct http2_stream *stream = stream_of(ctx, id);
 
-    (void)flags;
     /*
      * Replenish the connection window immediately, so that one blocked stream does not block the
      * others.
@@ -492,7 +492,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     if (stream->input.is_partial) {
         deliver_body(stream);
     }
-    return open_window(stream, len_bytes);
+    return (flags & NGHTTP2_FLAG_END_STREAM) != 0 ? 0 : open_window(stream, len_bytes);
 }
 
 /*
