@@ -5,8 +5,12 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "storaged/librocksdb/library.h"
+
+/* Up to this size, copying a value costs less than the allocations of writebatch_putv_cf(). */
+#define JOINED_BYTES_MAX 2048
 
 int rocks_batch_create(struct rocks *db, struct rocks_batch **out, struct ms_err *err)
 {
@@ -66,11 +70,22 @@ void rocks_batch_put(struct rocks_batch *batch, size_t cf, const uint8_t *key, s
     const char *keys[1] = {(const char *)key};
     const char *values[ROCKS_SLICES_MAX];
     size_t sizes[ROCKS_SLICES_MAX];
+    char joined[JOINED_BYTES_MAX];
+    size_t total_bytes = 0;
 
     assert(cf < batch->db->cf_count && slices <= ROCKS_SLICES_MAX);
     for (size_t i = 0; i < slices; i++) {
         values[i] = value[i].len_bytes > 0 ? (const char *)value[i].data : "";
         sizes[i] = value[i].len_bytes;
+        if (total_bytes + sizes[i] <= sizeof(joined)) {
+            memcpy(joined + total_bytes, values[i], sizes[i]);
+        }
+        total_bytes += sizes[i];
+    }
+    if (total_bytes > 0 && total_bytes <= sizeof(joined)) {
+        batch->db->lib.writebatch_put_cf(batch->batch, batch->db->cfs[cf], keys[0], key_bytes,
+                                         joined, total_bytes);
+        return;
     }
     batch->db->lib.writebatch_putv_cf(batch->batch, batch->db->cfs[cf], 1, keys, &key_bytes,
                                       (int)slices, values, sizes);

@@ -35,7 +35,7 @@
     X(readoptions_set_total_order_seek) X(release_snapshot) X(set_options_cf)                     \
     X(set_perf_level) X(slicetransform_create) X(write) X(writebatch_clear) X(writebatch_count)                     \
     X(writebatch_create) X(writebatch_data) X(writebatch_delete_cf)                               \
-    X(writebatch_delete_range_cf) X(writebatch_destroy) X(writebatch_putv_cf)                     \
+    X(writebatch_delete_range_cf) X(writebatch_destroy) X(writebatch_put_cf) X(writebatch_putv_cf) \
     X(writeoptions_create) X(writeoptions_destroy) X(writeoptions_disable_WAL)                    \
     X(writeoptions_set_sync) X(disable_manual_compaction) X(enable_manual_compaction)              \
     X(delete_file_in_range_cf) X(writebatch_create_from) X(property_value_cf)                     \

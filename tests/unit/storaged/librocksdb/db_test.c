@@ -99,6 +99,24 @@ Test(rocks, batches_views_and_flushes)
     fixture_remove_dir(dir);
 }
 
+Test(rocks, slices_are_joined_at_every_size)
+{
+    char value[4100] = "";
+    struct rocks *db;
+    char dir[256];
+
+    fixture_make_dir(dir);
+    MUST(open_db(dir, ROCKS_ATOMIC_FLUSHES, &db, err));
+    for (size_t i = 0; i + 1 < sizeof(value); i++) {
+        put(db, DATA, "a1", value);
+        value[i] = '!';
+        cr_assert(has(db, NULL, DATA, "a1", value), "%zu bytes", i + 1);
+        value[i] = (char)('a' + i % 26);
+    }
+    rocks_close(db);
+    fixture_remove_dir(dir);
+}
+
 Test(rocks, prefix_iterators_stay_within_the_prefix)
 {
     const struct rocks_iter_options all = {.cf = DATA};
