@@ -5,6 +5,7 @@ The counts cover all threads of the three workers of a single node, without TLS.
 periodic work of the event loops, but neither snapshots nor compactions.
 
 To compare two builds, run the first with --write --record FILE, and the second with --record FILE.
+An old build that has busy polling needs --option=--busy-poll=off.
 """
 import argparse
 import contextlib
@@ -57,7 +58,7 @@ def save_profiles(directory, profiles, counters, operations):
 
 def measure(engine, args):
     """Yields the name of each workload, and its counts for one operation."""
-    with running(args.program, args.preload, ENGINES[engine]) as node:
+    with running(args.program, args.preload, ENGINES[engine] + args.option) as node:
         for _ in range(30):  # the node starts and elects itself
             node.run(WINDOW_MS)
         client = Client(node)
@@ -90,6 +91,7 @@ def main():
     parser.add_argument("--write", action="store_true", help="replace the record")
     parser.add_argument("--engine", choices=ENGINES, help="measure only this engine")
     parser.add_argument("--profiles", type=Path, help="directory for the counts of each function")
+    parser.add_argument("--option", action="append", default=[], help="an option for the node")
     args = parser.parse_args()
     for path in (args.program, args.preload, *([] if args.write else [args.record])):
         if not os.path.exists(path):
