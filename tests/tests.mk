@@ -115,7 +115,8 @@ $(BUILD)/sim: $(SIM_OBJ) $(filter $(BUILD)/obj/raftd/core/%,$(OBJ_raftd)) $(LIBO
 # tests/faults/ injects power failures, kills, and failing system calls and allocations into the
 # storage code. It does so by intercepting libc's allocation and file functions.
 FAULTS_OBJ := $(call obj_of,$(sort $(wildcard tests/faults/*.c)))
-FAULTS_WRAP := $(patsubst %,-Wl$(comma)--wrap=%,malloc calloc realloc reallocarray posix_memalign strdup free rocks_close)
+FAULTS_WRAP := $(patsubst %,-Wl$(comma)--wrap=%,malloc calloc realloc reallocarray posix_memalign strdup free \
+                 rocks_close wal_segment_bytes_for)
 
 # The interceptors must not be instrumented: the sanitizers call libc before they are initialized.
 $(call obj_of,$(wildcard tests/faults/layer*.c) tests/faults/heap.c): CFLAGS += $(if $(SAN),-fno-sanitize=all)
