@@ -49,8 +49,7 @@ static int view_range(struct engine *base, const struct ms_scan *range,
     return rocks_engine_range(base, &pinned, visit, ctx, err);
 }
 
-/* A range read wants the history only to update a cached count, and uses the count index instead.
- */
+/* A range read needs the history only to update a cached count, and can do without. */
 static int view_history(struct engine *base, const struct ms_history_pos *from,
                         bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
                         struct ms_err *err)
