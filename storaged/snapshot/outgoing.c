@@ -38,7 +38,7 @@ struct session {
     bool corrupt; /* True if the snapshot that this transfer is reading was found to be corrupt. */
     int fd;       /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
-    struct unpacked *checkpoint; /* If not NULL, it is read instead of `fd`. */
+    struct checkpoint_stream *checkpoint; /* If not NULL, it is read instead of `fd`. */
     size_t conf_bytes;
     uint8_t conf[MS_CONF_STATE_BYTES_MAX];
 };
@@ -63,7 +63,7 @@ struct snapshot_outgoing {
     struct ms_work_thread closer;
     atomic_int closing_fds[SNAPSHOT_OUTGOING_SESSIONS_MAX];
     /* The same for checkpoints. The last element is for one that no transfer has taken. */
-    struct unpacked *_Atomic closing_checkpoints[SNAPSHOT_OUTGOING_SESSIONS_MAX + 1];
+    struct checkpoint_stream *_Atomic closing_checkpoints[SNAPSHOT_OUTGOING_SESSIONS_MAX + 1];
     /* Scratch space for a snapshot header, which is too large for the stack. */
     struct engine_snapshot_info info;
 };
@@ -76,13 +76,14 @@ static void close_files(void *ctx)
         ms_file_close(atomic_exchange(&out->closing_fds[i], -1));
     }
     for (size_t i = 0; i <= SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
-        unpacked_close(atomic_exchange(&out->closing_checkpoints[i], NULL), true);
+        checkpoint_stream_destroy(atomic_exchange(&out->closing_checkpoints[i], NULL));
     }
 }
 
-static void start_closing(struct snapshot_outgoing *out, size_t i, struct unpacked *checkpoint)
+static void start_closing(struct snapshot_outgoing *out, size_t i,
+                          struct checkpoint_stream *checkpoint)
 {
-    unpacked_close(atomic_exchange(&out->closing_checkpoints[i], checkpoint), true);
+    checkpoint_stream_destroy(atomic_exchange(&out->closing_checkpoints[i], checkpoint));
     ms_work_thread_start(&out->closer);
 }
 
@@ -384,7 +385,8 @@ bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out)
     return false;
 }
 
-void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out, struct unpacked *checkpoint,
+void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out,
+                                       struct checkpoint_stream *checkpoint,
                                        const struct snapshot_file *file,
                                        const struct engine_snapshot_info *info)
 {
@@ -538,7 +540,7 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
     if (len_bytes > 0) {
         const ssize_t got =
             session->checkpoint != NULL
-                ? unpacked_read(session->checkpoint, payload, len_bytes, message->offset)
+                ? checkpoint_stream_read(session->checkpoint, payload, len_bytes, message->offset)
                 : ms_file_read_at(session->fd, payload, len_bytes, (off_t)message->offset);
 
         if (got != (ssize_t)len_bytes) {

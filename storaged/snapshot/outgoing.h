@@ -17,8 +17,8 @@
 #include "common/ipc/catalog.h"
 #include "common/ipc/link.h"
 #include "storaged/log/store.h"
+#include "storaged/snapshot/checkpoint_stream.h"
 #include "storaged/snapshot/files.h"
-#include "storaged/snapshot/unpacked.h"
 
 struct snapshot_outgoing;
 
@@ -106,7 +106,8 @@ void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 bool snapshot_outgoing_needs_checkpoint(const struct snapshot_outgoing *out);
 
 /* Gives a checkpoint to one transfer that waits for it. It is deleted when no longer needed. */
-void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out, struct unpacked *checkpoint,
+void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out,
+                                       struct checkpoint_stream *checkpoint,
                                        const struct snapshot_file *file,
                                        const struct engine_snapshot_info *info);
 

@@ -437,7 +437,7 @@ static void collect_checkpoint(struct reclaimer *reclaimer, struct snapshot_outc
     }
     reclaimer->checkpoint_index = 0;
     if (outcome->status != MS_OK) {
-        unpacked_close(outcome->checkpoint, true);
+        checkpoint_stream_destroy(outcome->checkpoint);
         ms_log_err(MS_LOG_WARN, "cannot send a checkpoint; sending a snapshot instead",
                    &outcome->err);
         snapshot_outgoing_forgo_checkpoint(reclaimer->options.out);

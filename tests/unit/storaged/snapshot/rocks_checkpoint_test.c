@@ -85,7 +85,7 @@ static int copy_out(void *ctx, const struct snapshot_output *output, uint64_t *c
     uint64_t at = 0;
     ssize_t got;
 
-    for (; (got = unpacked_read(ctx, part, sizeof(part), at)) > 0; at += (uint64_t)got) {
+    for (; (got = checkpoint_stream_read(ctx, part, sizeof(part), at)) > 0; at += (uint64_t)got) {
         cr_assert_eq(output->write(output->ctx, part, (size_t)got, err), MS_OK);
     }
     *content_bytes = 0;
@@ -107,7 +107,7 @@ static int send_checkpoint(void)
         MUST(snapshot_files_remove_unneeded(files, err));
         MUST(snapshot_files_put(files, &outcome.file, NULL, copy_out, outcome.checkpoint, err));
         MUST(snapshot_files_add(files, &outcome.file, err));
-        unpacked_close(outcome.checkpoint, true);
+        checkpoint_stream_destroy(outcome.checkpoint);
     }
     (void)snprintf(pattern, sizeof(pattern), "%s/{checkpoint,gone}*", scratch);
     cr_assert_eq(glob(pattern, GLOB_BRACE, NULL, &(glob_t){0}), GLOB_NOMATCH, "links remain");

@@ -1,7 +1,7 @@
 /*
- * Tests that an unpacked snapshot yields exactly the bytes that the snapshot writer produces.
+ * Tests that a checkpoint stream yields exactly the bytes that the snapshot writer produces.
  */
-#include "storaged/snapshot/unpacked.h"
+#include "storaged/snapshot/checkpoint_stream.h"
 
 #include <fcntl.h>
 #include <sys/param.h>
@@ -20,7 +20,6 @@ static char scratch[256];
 
 static void begin(void)
 {
-    fixture_make_dir(scratch);
     for (size_t i = 0; i < sizeof(content); i++) {
         content[i] = (uint8_t)(i % 251);
     }
@@ -66,23 +65,37 @@ static void make_files(size_t table_bytes)
     ms_file_close(dir_fd);
 }
 
-Test(unpacked, a_chunk_may_end_at_any_byte_of_the_last_items, .init = begin, .fini = finish)
+Test(checkpoint_stream, a_chunk_may_end_at_any_byte_of_the_last_items, .init = begin,
+     .fini = finish)
 {
+    const size_t two_chunks_bytes = 2 * (SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_CHUNK_BYTES);
+    size_t split_end_items = 0;
+
     for (size_t less = 150; less < 220; less++) {
         const size_t step_bytes = less * 41;
-        struct unpacked *dir;
+        struct checkpoint_stream *stream;
         uint64_t size_bytes;
 
+        fixture_make_dir(scratch);
         make_files(2 * SNAPSHOT_CHUNK_BYTES - ENGINE_FILE_PART_MAX - less);
-        MUST(unpacked_open(scratch, O_RDWR | O_CREAT, &dir, err));
-        MUST(unpacked_record_files(dir, &info, &(atomic_bool){false}, err));
-        MUST(unpacked_finish(dir, &size_bytes, err));
+        MUST(checkpoint_stream_create(scratch, &info, &(atomic_bool){false}, &stream, &size_bytes,
+                                      err));
         cr_assert_eq(size_bytes, expected_bytes);
         memset(found, 0, sizeof(found));
         for (size_t i = howmany(size_bytes, step_bytes); i-- > 0;) {
-            (void)unpacked_read(dir, found + i * step_bytes, step_bytes, i * step_bytes);
+            (void)checkpoint_stream_read(stream, found + i * step_bytes, step_bytes,
+                                         i * step_bytes);
         }
         cr_assert_eq(memcmp(found, expected, expected_bytes), 0);
-        unpacked_close(dir, false);
+        for (size_t at = size_bytes - 100; at < size_bytes; at++) {
+            cr_assert_eq(checkpoint_stream_read(stream, found, 1, at), 1);
+            cr_assert_eq(found[0], expected[at]);
+        }
+        if (size_bytes > two_chunks_bytes &&
+            size_bytes <= two_chunks_bytes + SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_END_BYTES) {
+            split_end_items++;
+        }
+        checkpoint_stream_destroy(stream);
     }
+    cr_assert_eq(split_end_items, SNAPSHOT_END_BYTES, "the sizes miss a split of the end item");
 }
