@@ -1,3 +1,8 @@
+/*
+ * A large file loses its name at once, but an open descriptor keeps its blocks. A detached thread
+ * waits until the readers have released their shared locks, and then truncates the file in steps.
+ * If anything fails or the process ends, closing the last descriptor frees the rest.
+ */
 #include "storaged/disk/trash.h"
 
 #include <errno.h>
@@ -16,13 +21,19 @@
 #define STEP_BYTES  (8 << 20)
 #define THREADS_MAX 16
 
+struct unlinked_file {
+    int fd;
+    int dir_fd;
+};
+
 static atomic_uint threads;
 
 void trash_shrink(int fd)
 {
     struct stat st;
+    const bool is_unlinked = fd >= 0 && fstat(fd, &st) == 0 && st.st_nlink == 0;
 
-    if (fd >= 0 && fstat(fd, &st) == 0 && st.st_nlink == 0 && st.st_size >= TRASH_FILE_BYTES_MIN) {
+    if (is_unlinked && st.st_size >= TRASH_FILE_BYTES_MIN) {
         /* Without the sync, a file system with a journal would combine the steps. */
         do {
             st.st_size -= MIN(st.st_size, STEP_BYTES);
@@ -30,56 +41,76 @@ void trash_shrink(int fd)
     }
 }
 
-static void release(int *fds)
+static void release(struct unlinked_file *file)
 {
-    ms_file_close(fds[0]);
-    ms_file_close(fds[1]);
-    free(fds);
+    ms_file_close(file->fd);
+    ms_file_close(file->dir_fd);
+    free(file);
     threads--;
 }
 
 static void *free_file(void *ctx)
 {
-    int *fds = ctx;
+    struct unlinked_file *file = ctx;
 
     /* The sync keeps a power failure from bringing back the name of a truncated file. */
-    if (fsync(fds[1]) == 0 && flock(fds[0], LOCK_EX) == 0) {
-        trash_shrink(fds[0]);
+    if (fsync(file->dir_fd) == 0 && flock(file->fd, LOCK_EX) == 0) {
+        trash_shrink(file->fd);
     }
-    release(fds);
+    release(file);
     return NULL;
+}
+
+static bool should_free_in_steps(int dir_fd, const char *name)
+{
+    struct stat st;
+    const bool is_large = fstatat(dir_fd, name, &st, 0) == 0 && st.st_size >= TRASH_FILE_BYTES_MIN;
+
+    /* If space is short, it is needed at once. */
+    return is_large &&
+           (uint64_t)st.st_size <= disk_dir_free_bytes(dir_fd) / MS_DISK_TEMPORARY_SHARE;
+}
+
+/* Hands the file to a thread that receives no signals. Returns false if none could be started. */
+static bool start_thread(struct unlinked_file *file)
+{
+    sigset_t mask;
+    sigset_t before;
+    pthread_t thread;
+    bool is_started;
+
+    (void)sigfillset(&mask);
+    (void)pthread_sigmask(SIG_BLOCK, &mask, &before);
+    is_started = pthread_create(&thread, NULL, free_file, file) == 0;
+    if (is_started) {
+        (void)pthread_detach(thread); /* A shutdown must not wait for a reader. */
+    }
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return is_started;
 }
 
 int trash_unlink(int dir_fd, const char *name)
 {
-    int *fds = NULL; /* the file and its directory */
-    sigset_t mask;
-    sigset_t before;
-    pthread_t thread;
-    struct stat st;
+    const bool has_spare_thread = threads < THREADS_MAX;
+    struct unlinked_file *file = NULL;
     int result;
     int cause;
 
-    if (threads >= THREADS_MAX || fstatat(dir_fd, name, &st, 0) != 0 ||
-        st.st_size < TRASH_FILE_BYTES_MIN ||
-        (uint64_t)st.st_size > disk_dir_free_bytes(dir_fd) / MS_DISK_TEMPORARY_SHARE ||
-        (fds = malloc(2 * sizeof(*fds))) == NULL) {
+    if (has_spare_thread && should_free_in_steps(dir_fd, name)) {
+        file = malloc(sizeof(*file));
+    }
+    if (file == NULL) {
         return unlinkat(dir_fd, name, 0);
     }
-    fds[0] = ms_file_open(dir_fd, name, O_WRONLY | O_NOFOLLOW);
+    file->fd = ms_file_open(dir_fd, name, O_WRONLY | O_NOFOLLOW);
     /* A sync of a duplicate could consume an error that the caller's own sync must see. */
-    fds[1] = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    file->dir_fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     result = unlinkat(dir_fd, name, 0);
     cause = errno;
     threads++;
-    (void)sigfillset(&mask);
-    (void)pthread_sigmask(SIG_BLOCK, &mask, &before);
-    if (result == 0 && pthread_create(&thread, NULL, free_file, fds) == 0) {
-        (void)pthread_detach(thread); /* A shutdown must not wait for a reader. */
-    } else {
-        release(fds);
+    if (result != 0 || !start_thread(file)) {
+        release(file);
     }
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     errno = cause;
     return result;
 }
