@@ -1,5 +1,5 @@
 /*
- * The RocksDB engine's operations for opening, batches, flushing and statistics.
+ * The RocksDB engine's operations for opening, checkpoints and batches.
  */
 #include "storaged/engine/rocks/engine.h"
 
@@ -32,20 +32,11 @@ static const struct rocks_cf cfs[ROCKS_LAYOUT_CF_COUNT] = {
 
 /* ---- opening ------------------------------------------------------------------------------- */
 
-/*
- * Returns true if there is enough disk space for a flush. A flush that runs out of space makes
- * RocksDB reject all writes until the database is reopened. Skipping a flush is safe, because the
- * data is still in the Raft log.
- */
-static bool has_space_to_flush(const struct rocks_engine *engine)
-{
-    return ms_disk_allows(MS_DISK_ENGINE_WRITE, 0, engine->disk);
-}
-
 static bool may_flush_on_close(struct rocks_engine *engine)
 {
     return rocks_free_bytes(engine->db, &engine->disk.free_bytes, NULL) == MS_OK &&
-           has_space_to_flush(engine) && !disk_dir_is_read_only(rocks_directory(engine->db));
+           rocks_engine_has_space_to_flush(engine) &&
+           !disk_dir_is_read_only(rocks_directory(engine->db));
 }
 
 static void rocks_engine_close(struct engine *base)
@@ -545,93 +536,6 @@ static int rocks_engine_records(struct engine *base, const struct engine_record_
 {
     return rocks_engine_walk_records(((struct rocks_engine *)base)->db, NULL, range, visit, ctx,
                                      err);
-}
-
-/* ---- housekeeping -------------------------------------------------------------------------- */
-
-static void rocks_engine_stats(const struct engine *base, struct engine_stats *out)
-{
-    const struct rocks_engine *engine = (const struct rocks_engine *)base;
-
-    *out = (struct engine_stats){
-        .used_bytes = engine->disk.used_bytes,
-        .file_bytes = engine->disk.used_bytes,
-        .limit_bytes = engine->disk.used_bytes + ms_disk_growth_bytes(engine->disk),
-        .reserve_bytes = engine->disk.reserve_bytes,
-        .scratch_bytes = engine->disk.claimed_bytes,
-        .commits = engine->commits,
-        .compacted_to = rocks_engine_is_vacuumed(engine) ? engine->meta.meta.compact_revision
-                                                         : engine->meta.compacted_to,
-        .durable_applied = engine->durable_applied,
-        .manual_compaction_running = engine->compacting,
-        .has_failed = engine->has_failed,
-        .has_maintenance = rocks_engine_has_maintenance(engine),
-        .can_checkpoint = engine->checkpoint_dir != NULL && !engine->has_failed &&
-                          ms_disk_allows(MS_DISK_CHECKPOINT_SEND, 0, engine->disk),
-        .memory_full = rocks_engine_is_full(engine),
-    };
-}
-
-static int rocks_engine_flush(struct engine *base, struct ms_err *err)
-{
-    struct rocks_engine *engine = (struct rocks_engine *)base;
-
-    (void)err;
-    if (has_space_to_flush(engine)) {
-        rocks_engine_start_flush(engine);
-    }
-    return MS_OK;
-}
-
-static bool rocks_engine_manual_compaction(struct engine *base, uint64_t dead_bytes)
-{
-    struct rocks_engine *engine = (struct rocks_engine *)base;
-    uint64_t live_bytes =
-        engine->disk.used_bytes > dead_bytes ? engine->disk.used_bytes - dead_bytes : 0;
-
-    if (engine->compacting ||
-        !ms_disk_allows(MS_DISK_ENGINE_WRITE, rocks_engine_rewritten_bytes(live_bytes),
-                        engine->disk)) {
-        return false;
-    }
-    return rocks_engine_start_compaction(engine, NULL);
-}
-
-/*
- * Starts a flush if too many applied log entries are unflushed, or if they have been unflushed for
- * too long.
- */
-static int consider_flush(struct rocks_engine *engine, struct ms_err *err)
-{
-    struct ms_instant now = ms_clock_now();
-    raft_index applied = engine->meta.meta.applied;
-
-    if (applied <= engine->durable_applied) {
-        engine->dirty_since = (struct ms_instant){0};
-        return MS_OK;
-    }
-    if (engine->dirty_since.ns == 0) {
-        engine->dirty_since = now;
-    }
-    if (applied - engine->durable_applied >= engine->flush_entries ||
-        ms_clock_elapsed_ns(engine->dirty_since, now) >= engine->flush_ns) {
-        engine->dirty_since = now;
-        return rocks_engine_flush(&engine->base, err);
-    }
-    return MS_OK;
-}
-
-static int rocks_engine_tick(struct engine *base, struct ms_err *err)
-{
-    struct rocks_engine *engine = (struct rocks_engine *)base;
-
-    assert(!engine->in_batch);
-    /* Destroy the cached iterators, because they may keep RocksDB from deleting obsolete files. */
-    rocks_engine_drop_iterators(engine);
-    MS_TRY(rocks_engine_measure(engine, err));
-    MS_TRY(consider_flush(engine, err));
-    rocks_engine_tick_counts(engine);
-    return rocks_engine_tick_conversion(engine, err);
 }
 
 static const struct engine_ops rocks_engine_ops = {

@@ -1,9 +1,9 @@
 /*
- * Internal definitions shared by the RocksDB engine's source files: engine.c (opening, batches,
- * housekeeping), batch.c (writing and measuring), staging.c (large batches), read.c, range.c,
- * write.c (changes, physical compaction), values.c (separated values), conversion.c, count.c (the
- * count index), view.c (reads on other threads) and snapshot_io.c (snapshot export and
- * installation).
+ * Internal definitions shared by the RocksDB engine's source files: engine.c (opening, batches),
+ * housekeeping.c (ticks, statistics), batch.c (writing and measuring), staging.c (large batches),
+ * read.c, range.c, write.c (changes, physical compaction), values.c (separated values),
+ * conversion.c, count.c (the count index), view.c (reads on other threads) and snapshot_io.c
+ * (snapshot export and installation).
  *
  * In identifiers, "vacuum" means physical compaction: deleting the revisions that history
  * compaction has made unreadable.
@@ -460,6 +460,27 @@ int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, st
  * compact revision has been removed.
  */
 bool rocks_engine_is_vacuumed(const struct rocks_engine *engine);
+
+/* ---- housekeeping.c ---- */
+
+/*
+ * Returns true if there is enough disk space for a flush. A flush that runs out of space makes
+ * RocksDB reject all writes until the database is reopened. Skipping a flush is safe, because the
+ * data is still in the Raft log.
+ */
+bool rocks_engine_has_space_to_flush(const struct rocks_engine *engine);
+
+/* Implements engine_ops.stats. */
+void rocks_engine_stats(const struct engine *base, struct engine_stats *out);
+
+/* Implements engine_ops.flush. */
+int rocks_engine_flush(struct engine *base, struct ms_err *err);
+
+/* Implements engine_ops.manual_compact. */
+bool rocks_engine_manual_compaction(struct engine *base, uint64_t dead_bytes);
+
+/* Implements engine_ops.tick. */
+int rocks_engine_tick(struct engine *base, struct ms_err *err);
 
 /* ---- snapshot_io.c ---- */
 

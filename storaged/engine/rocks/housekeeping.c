@@ -1,0 +1,96 @@
+/*
+ * The RocksDB engine's statistics, its tick, and its decisions to flush or compact.
+ */
+#include <assert.h>
+
+#include "storaged/engine/rocks/private.h"
+
+bool rocks_engine_has_space_to_flush(const struct rocks_engine *engine)
+{
+    return ms_disk_allows(MS_DISK_ENGINE_WRITE, 0, engine->disk);
+}
+
+void rocks_engine_stats(const struct engine *base, struct engine_stats *out)
+{
+    const struct rocks_engine *engine = (const struct rocks_engine *)base;
+
+    *out = (struct engine_stats){
+        .used_bytes = engine->disk.used_bytes,
+        .file_bytes = engine->disk.used_bytes,
+        .limit_bytes = engine->disk.used_bytes + ms_disk_growth_bytes(engine->disk),
+        .reserve_bytes = engine->disk.reserve_bytes,
+        .scratch_bytes = engine->disk.claimed_bytes,
+        .commits = engine->commits,
+        .compacted_to = rocks_engine_is_vacuumed(engine) ? engine->meta.meta.compact_revision
+                                                         : engine->meta.compacted_to,
+        .durable_applied = engine->durable_applied,
+        .manual_compaction_running = engine->compacting,
+        .has_failed = engine->has_failed,
+        .has_maintenance = rocks_engine_has_maintenance(engine),
+        .can_checkpoint = engine->checkpoint_dir != NULL && !engine->has_failed &&
+                          ms_disk_allows(MS_DISK_CHECKPOINT_SEND, 0, engine->disk),
+        .memory_full = rocks_engine_is_full(engine),
+    };
+}
+
+int rocks_engine_flush(struct engine *base, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    (void)err;
+    if (rocks_engine_has_space_to_flush(engine)) {
+        rocks_engine_start_flush(engine);
+    }
+    return MS_OK;
+}
+
+bool rocks_engine_manual_compaction(struct engine *base, uint64_t dead_bytes)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    uint64_t live_bytes =
+        engine->disk.used_bytes > dead_bytes ? engine->disk.used_bytes - dead_bytes : 0;
+
+    if (engine->compacting ||
+        !ms_disk_allows(MS_DISK_ENGINE_WRITE, rocks_engine_rewritten_bytes(live_bytes),
+                        engine->disk)) {
+        return false;
+    }
+    return rocks_engine_start_compaction(engine, NULL);
+}
+
+/*
+ * Starts a flush if too many applied log entries are unflushed, or if they have been unflushed for
+ * too long.
+ */
+static int consider_flush(struct rocks_engine *engine, struct ms_err *err)
+{
+    struct ms_instant now = ms_clock_now();
+    raft_index applied = engine->meta.meta.applied;
+
+    if (applied <= engine->durable_applied) {
+        engine->dirty_since = (struct ms_instant){0};
+        return MS_OK;
+    }
+    if (engine->dirty_since.ns == 0) {
+        engine->dirty_since = now;
+    }
+    if (applied - engine->durable_applied >= engine->flush_entries ||
+        ms_clock_elapsed_ns(engine->dirty_since, now) >= engine->flush_ns) {
+        engine->dirty_since = now;
+        return rocks_engine_flush(&engine->base, err);
+    }
+    return MS_OK;
+}
+
+int rocks_engine_tick(struct engine *base, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    assert(!engine->in_batch);
+    /* Destroy the cached iterators, because they may keep RocksDB from deleting obsolete files. */
+    rocks_engine_drop_iterators(engine);
+    MS_TRY(rocks_engine_measure(engine, err));
+    MS_TRY(consider_flush(engine, err));
+    rocks_engine_tick_counts(engine);
+    return rocks_engine_tick_conversion(engine, err);
+}
