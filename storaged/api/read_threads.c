@@ -1,3 +1,7 @@
+/*
+ * Only run_step() runs on a read thread. It owns the read and the view until it posts `done`. The
+ * main thread opens and closes the views, so the engine can count them without a lock.
+ */
 #include "storaged/api/read_threads.h"
 
 #include <sys/epoll.h>
