@@ -22,8 +22,8 @@ static void run_step(h2o_socket_t *socket, const char *error)
 
     handshakes->running = connection;
     if (h2o_socket_is_reading(socket)) {
-        socket->_cb.read =
-            connection->handshake_step; /* The step may leave its callback as it is. */
+        /* The step may leave its callback as it is. */
+        socket->_cb.read = connection->handshake_step;
     }
     connection->handshake_step(socket, error);
     handshakes->spent_ns += ms_clock_elapsed_ns(began, ms_clock_now());
