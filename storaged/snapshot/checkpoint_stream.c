@@ -94,16 +94,17 @@ static int list_files(struct checkpoint_stream *stream, struct ms_err *err)
     struct stat st;
     int rc = MS_OK;
 
-    while (rc == MS_OK && ms_dir_next(&list)) {
+    while (ms_dir_next(&list)) {
         if (fstatat(list.fd, list.name, &st, 0) != 0) {
             list.error = errno;
         } else if (st.st_size > 0 && content_check_is_database_file(list.name)) {
-            rc = add_file(stream, list.name, (uint64_t)st.st_size, err);
+            MS_TRY_GOTO(out, add_file(stream, list.name, (uint64_t)st.st_size, err));
         }
     }
     if (stream->count > 0) {
         qsort(stream->files, stream->count, sizeof(*stream->files), compare_names);
     }
+out:
     return ms_dir_close(&list, rc, stream->path, err);
 }
 
