@@ -184,12 +184,14 @@ class Trust(TakeoverCase):
     def test_a_download_ends_before_it_fills_the_quota(self):
         def write(data):
             """Makes the source write faster than it sends. Compactions would free the space."""
-            if len(data) > 16_000 and mirror.poll() is None:
+            # The mirror's limit is 48 MB. Further writes would race with its next check of the size.
+            if len(data) > 16_000 and self.source_metric("\netcd_mvcc_db_total_size_in_bytes") < 50_000_000:
                 self.post(self.source, "kv/compaction", revision=self.at_source("put", "/hot", stdin="v" * 200_000))
 
         self.start_beside_etcd(source=["--unsafe-no-fsync", "--quota-backend-bytes=64000000"])
         for number in range(40):
             self.at_source("put", f"/{number}", stdin="v" * 1_000_000)
+        self.post(self.source, "maintenance/defragment")  # The free pages depend on how etcd batched the writes.
         with Relay(0, self.source.url, write) as relay:
             mirror = self.start_mirror(source=relay.url)
             self.expect(mirror, "could reach its quota")
