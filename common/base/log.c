@@ -318,7 +318,10 @@ static bool write_line(enum ms_log_level level, const char *msg, const struct ms
     line.format = log_state.format;
     put_line_prefix(&line, level, msg);
     for (size_t i = 0; i < field_count; i++) {
-        put_field(&line, &fields[i]);
+        /* An optional field that is absent has no name. */
+        if (fields[i].name != NULL) {
+            put_field(&line, &fields[i]);
+        }
     }
     put_line_suffix(&line);
     if (!send_line(STDERR_FILENO, &line)) {

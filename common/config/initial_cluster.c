@@ -151,6 +151,21 @@ static int parse(const struct ms_config *config, struct entries *out, struct ms_
     return MS_OK;
 }
 
+struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const char *peer_urls)
+{
+    struct entries entries = {.count = 0};
+    struct ms_err ignored;
+
+    /* The list is validated only at the first start, so use the pairs that precede an error. */
+    (void)parse(config, &entries, &ignored);
+    for (size_t i = 0; i < entries.count; i++) {
+        if (ms_peer_urls_overlap(entries.at[i].peer_urls, peer_urls)) {
+            return (struct ms_bytes){(const uint8_t *)entries.at[i].name, entries.at[i].name_bytes};
+        }
+    }
+    return ms_bytes_of_text("");
+}
+
 /* Makes this node the only member. */
 static int list_self(const struct ms_config *config, struct entries *out, struct ms_err *err)
 {

@@ -10,6 +10,7 @@
 
 #include <stdbool.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/config/config.h"
 
@@ -42,5 +43,8 @@ int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err);
  * block to resolve host names.
  */
 bool ms_initial_cluster_same_address(const char *a, const char *b);
+
+/* Returns the name that --initial-cluster lists for one of `peer_urls`, or an empty string. */
+struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const char *peer_urls);
 
 #endif

@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/base/wire.h"
 #include "common/config/client_urls.h"
+#include "common/status/member_names.h"
 
 void address_book_init(struct address_book *book, const struct ms_config *config,
                        const struct peers_network *network, const struct admission *admission)
@@ -86,6 +87,20 @@ static size_t merge_address(const struct member_address *address, bool is_newer,
     return count;
 }
 
+static void update_names(struct address_book *book)
+{
+    const struct ms_conf_state *conf = &book->admission->conf;
+
+    ms_member_names_begin();
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct ms_conf_member *member = &conf->members[i];
+        const char *name =
+            member->name[0] != '\0' ? member->name : address_book_name(book, member->id);
+
+        ms_member_names_add(member->id, ms_bytes_of_text(name), member->peer_url);
+    }
+}
+
 void address_book_update(struct address_book *book, raft_index conf_index,
                          struct status_writer *status_writer)
 {
@@ -114,6 +129,7 @@ void address_book_update(struct address_book *book, raft_index conf_index,
     }
     status_writer_set_fallbacks(status_writer, book->admission->self, book->client_urls,
                                 book->name);
+    update_names(book);
     if (network->set_members(network->peers, contacts, count, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot set up the connection to a member", &err);
     }

@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/os/file.h"
 #include "common/os/shm.h"
+#include "common/status/member_names.h"
 #include "supervisor/datadir/outdated.h"
 #include "supervisor/etcd/command.h"
 #include "supervisor/etcd/data_files.h"
@@ -166,6 +167,7 @@ out:
 static int make_pages(struct supervisor *s, struct ms_err *err)
 {
     MS_TRY(ms_status_page_create(MS_ROLE_SUPERVISOR, s->status_fds, &s->status_page, err));
+    ms_member_names_attach(&s->config, s->status_page);
     MS_TRY(ms_metrics_page_create(s->metrics_fds, &s->metrics_page, err));
     s->metrics = ms_metrics_slot(s->metrics_page, MS_ROLE_SUPERVISOR, 0);
     return make_activity_page(s, err);
@@ -371,6 +373,7 @@ static void tear_down(struct supervisor *s)
         ms_role_page_close(s->metrics_fds);
     }
     if (s->status_page != NULL) {
+        ms_member_names_attach(NULL, NULL);
         ms_status_page_unmap(s->status_page);
         ms_role_page_close(s->status_fds);
     }
