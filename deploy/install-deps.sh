@@ -58,7 +58,7 @@ for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
-python3-cryptography python3-etcd3gw tzdata dpkg-dev" ;;
+python3-cryptography python3-etcd3gw tzdata dpkg-dev git gpg gpg-agent" ;;
     deb) packages="$build dpkg-dev" ;;
     image) packages="$build python3 binutils ca-certificates" ;;
     dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;

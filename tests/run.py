@@ -288,6 +288,7 @@ def plan(quick):
     scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path, env=sample)
                for path in sources("tests/ctl/*_test.py")]
     scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0, env=sample))
+    scripts += [Unittest(f"release/{name}", f"tests/release/{name}_test.py") for name in ("run", "publish")]
     scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/lint/check_text_test.py"),
                 Unittest("check_code", "tests/lint/check_code_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}") for path in sources("tests/stress/*.c")]

@@ -382,13 +382,20 @@ include tests/simulator/scenario.mk
 soak: $(BUILD)/sim
 	@tests/sim/run.sh $(BUILD)/sim --seconds $(SOAK_SECONDS)
 
-.PHONY: faults
-faults: $(BUILD)/faults all $(BUILD)/tests/ctl/unreadable.so
-	@$(BUILD)/faults --effort 0
-	@MS_LONG=1 tests/run.py --only 'interruptions certificate_table $(if $(filter 1,$(ROCKSDB)),differential)'
-	@python3 -B tests/ctl/corruption_matrix.py
+# The parts run one after another, because each uses all cores.
+.PHONY: faults test-disk-faults test-interruptions
+faults:
+	@$(MAKE) --no-print-directory test-disk-faults
+	@$(MAKE) --no-print-directory test-interruptions
+	@$(MAKE) --no-print-directory test-corruption
 
-# Runs only the corruption matrix. T is a regular expression that selects cases by name.
+test-disk-faults: $(BUILD)/faults
+	@$(BUILD)/faults --effort 0
+
+test-interruptions:
+	@MS_LONG=1 tests/run.py --only 'interruptions certificate_table $(if $(filter 1,$(ROCKSDB)),differential)'
+
+# Runs the corruption matrix. T is a regular expression that selects cases by name.
 .PHONY: test-corruption
 test-corruption: all $(BUILD)/tests/ctl/unreadable.so
 	@python3 -B tests/ctl/corruption_matrix.py '$(T)'

@@ -106,8 +106,12 @@ def write_all(release, options):
 
 def write_index(version, directory):
     """Writes the files that cover all architectures."""
+    epoch = int(os.environ["SOURCE_DATE_EPOCH"])
     images = sorted(directory.glob(f"metastore-{version}-*.oci.tar"))
-    write(directory / f"metastore-{version}.oci.tar", image.combine(images, int(os.environ["SOURCE_DATE_EPOCH"])))
+    write(directory / f"metastore-{version}.oci.tar", image.combine(images, epoch))
+    chart = Tree(epoch)
+    chart.add_copy("metastore", SOURCE / "deploy/helm/metastore")
+    write(directory / f"metastore-{version}.tgz", compress(chart.tar()))
     sums = (f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in sorted(directory.iterdir()))
     write(directory / "SHA256SUMS", "".join(sums).encode())
 

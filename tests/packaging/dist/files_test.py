@@ -25,7 +25,7 @@ class FilesTest(unittest.TestCase):
     def test_checksums_cover_every_file(self):
         checked = re.findall(r"(.*): OK", run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=DIST, env={"LC_ALL": "C"}))
         self.assertCountEqual([*checked, "SHA256SUMS"], [path.name for path in DIST.iterdir()])
-        self.assertEqual(len(checked), 2 + 4 * len(ARCHITECTURES))
+        self.assertEqual(len(checked), 3 + 4 * len(ARCHITECTURES))
 
     def test_image_is_under_60_mb_even_when_unpacked(self):
         self.assertLess(sum(member.size for member in image_layer()), 60e6)

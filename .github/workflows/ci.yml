@@ -1,0 +1,83 @@
+# Every command here is a make target, so each job can be repeated on any Debian 12 machine.
+name: CI
+
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+env:
+  # The checkout belongs to the runner's user, and the containers run as root.
+  GIT_CONFIG_COUNT: 1
+  GIT_CONFIG_KEY_0: safe.directory
+  GIT_CONFIG_VALUE_0: "*"
+
+jobs:
+  test:
+    if: github.event_name == 'pull_request' || (github.event_name == 'push' && github.ref_type == 'branch')
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test, lint]
+    runs-on: ubuntu-24.04
+    container: &privileged
+      image: buildpack-deps:bookworm
+      # The tests create namespaces and mounts, and the memory engine lives in /dev/shm. Nested
+      # containers and disk tests need a /tmp that is not on overlayfs.
+      options: --privileged --init --shm-size 8g --volume /tmp
+    steps:
+      - uses: actions/checkout@v5
+      - run: make ${{ matrix.target }}
+
+  list-checks:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || startsWith(github.ref, 'refs/tags/v')
+    runs-on: ubuntu-24.04
+    outputs:
+      checks: ${{ steps.list.outputs.checks }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: make release-list >>"$GITHUB_OUTPUT"
+
+  release-check:
+    needs: list-checks
+    strategy:
+      fail-fast: false
+      matrix:
+        check: ${{ fromJSON(needs.list-checks.outputs.checks) }}
+    runs-on: ubuntu-24.04
+    container: *privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # The previous release is built from the history.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: make release-check T=${{ matrix.check }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.check }}
+          path: build/release
+
+  publish:
+    if: startsWith(github.ref, 'refs/tags/v')
+    needs: release-check
+    runs-on: ubuntu-24.04
+    container: buildpack-deps:bookworm
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v5
+      - run: make publish
+        env:
+          GH_TOKEN: ${{ github.token }}
+          SIGNING_KEY: ${{ secrets.SIGNING_KEY }}

@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Tests the runner of the release checks in a scratch repository, and that no suite is missing from them."""
+import os
+import re
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+COMMIT = "git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -q --allow-empty -m test"
+
+
+class Runner(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.shell(f"git init -q && mkdir build && echo /build >.gitignore && git add . && {COMMIT}")
+
+    def shell(self, command):
+        subprocess.run(command, shell=True, check=True, cwd=self.directory)
+
+    def define(self, **checks):
+        lines = [f"{name} = {command.replace('$', '$$')}" for name, command in checks.items()]
+        (self.directory / "build/checks.ini").write_text(
+            "\n".join(["[checks]", *lines, "[expected skips]", "expected = sanitiz"]))
+
+    def check(self, *names, status, runs):
+        """Returns the output, in which single spaces separate the columns."""
+        process = subprocess.run([HERE / "run.py", "--checks=build/checks.ini", *names], cwd=self.directory, text=True,
+                                 env=os.environ | {"T": "x"}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.assertEqual((process.returncode, re.findall(r"^\[.*?\] (\w+):", process.stdout, re.MULTILINE)),
+                         (status, runs.split()), process.stdout)
+        self.assertNotIn("Traceback", process.stdout)
+        return re.sub(" +", " ", process.stdout)
+
+    def test_resumes_after_an_interruption(self):
+        for name, status in ("INT", 1), ("TERM", 1), ("KILL", -9):
+            self.shell(COMMIT)
+            self.define(a="true", b=f"kill -{name} $PPID", c="true")
+            self.check(status=status, runs="a b")
+            self.define(a="true", b="true", c="true")
+            self.assertIn("3 of 3 checks have passed", self.check(status=0, runs="b c"))
+
+    def test_a_failure_is_neither_retried_nor_forgotten(self):
+        self.define(a="test -e build/lucky", b="true")
+        self.assertIn("a FAILED", self.check(status=1, runs="a b"))
+        self.shell("touch build/lucky")
+        self.check(status=1, runs="")
+        self.assertRegex(self.check("a", status=0, runs="a"), r"a passed \S+ failed in \S+/a.1.log")
+
+    def test_a_skip_is_not_a_pass(self):
+        for line in "SKIP: {}", "skipped 2: {} (job)", "test_x ... skipped '{}'":
+            self.shell(COMMIT)
+            command = f'echo "{line.format("no Sanitizer")}"'
+            self.define(expected=command, other=command)
+            self.assertRegex(self.check(status=1, runs="expected other"),
+                             r"expected passed \S+\nother incomplete \S+ skipped: no Sanitizer\n")
+
+    def test_a_result_belongs_to_one_commit(self):
+        for command in COMMIT, "touch stray":
+            self.define(a=command)
+            self.assertIn("a not run", self.check(status=1, runs="a"))
+        self.assertIn("?? stray", self.check(status=1, runs=""))
+
+    def test_a_check_inherits_no_selection(self):
+        self.define(a='test -z "$T"')
+        self.check(status=0, runs="a")
+
+    def test_rejects_a_second_run_and_an_unknown_name(self):
+        self.define(a=f"'{HERE}/run.py' --checks=build/checks.ini b 2>&1 | grep 'another run'", b="true")
+        self.check("a", status=0, runs="a")
+        self.assertIn("unknown check c", self.check("b", "c", status=2, runs=""))
+
+
+class Checks(unittest.TestCase):
+    def test_every_suite_is_a_check(self):
+        targets = set(re.search(r"^RUNNERS := (.*)", (ROOT / "Makefile").read_text(), re.MULTILINE)[1].split())
+        checked = set(re.findall(r"[=&] make (?:\S+=\S+ )*([\w-]+)\s", (HERE / "checks.ini").read_text()))
+        covered_by_others = {"faults", "fuzz-run", "test-one", "test-quick", "unit-mutations"}
+        not_tests = {"bench", "bench-scale", "budget-record", "release-check", "run", "simulate-coverage"}
+        self.assertEqual(checked, targets - covered_by_others - not_tests)
+
+
+if __name__ == "__main__":
+    unittest.main()
