@@ -1,6 +1,5 @@
 #include "common/status/cluster_health.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,6 +7,7 @@
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/kv/alarm.h"
+#include "common/status/member_names.h"
 
 /*
  * Maximum number of reasons that the health summary spells out. Further reasons are only counted.
@@ -248,21 +248,22 @@ static void explain_member(const struct ms_status_member *member, const struct t
 
     if (health->reachability == MS_UNREACHABLE && heard.ns != 0) {
         ms_clock_format_duration(ms_clock_elapsed_ms(heard, now), age);
-        add_reason(out, MS_CLUSTER_DEGRADED,
-                   "member %" PRIu64 " is unreachable (last heard from %s ago)", member->id, age);
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %s is unreachable (last heard from %s ago)",
+                   MS_MEMBER(member->id), age);
     } else if (health->reachability == MS_UNREACHABLE) {
-        add_reason(out, MS_CLUSTER_DEGRADED, "member %" PRIu64 " is unreachable", member->id);
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %s is unreachable", MS_MEMBER(member->id));
     } else if (health->reachability == MS_REACHABLE_ONE_WAY) {
-        add_reason(out, MS_CLUSTER_DEGRADED,
-                   "member %" PRIu64 " is reachable in only one direction", member->id);
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %s is reachable in only one direction",
+                   MS_MEMBER(member->id));
     } else if (health->reachability == MS_REACHABLE_UNCONFIRMED) {
-        add_reason(out, MS_CLUSTER_DEGRADED, "member %" PRIu64 " %s", member->id,
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %s %s", MS_MEMBER(member->id),
                    health->has_report != 0 ? "is not confirmed by the leader"
                                            : "sends no health reports");
     } else if (health->reachability != MS_REACHABLE) {
-        add_reason(out, MS_CLUSTER_UNKNOWN, "member %" PRIu64 " has not responded yet", member->id);
+        add_reason(out, MS_CLUSTER_UNKNOWN, "member %s has not responded yet",
+                   MS_MEMBER(member->id));
     } else if (problems != 0) {
-        add_reason(out, MS_CLUSTER_DEGRADED, "member %" PRIu64 " %s", member->id,
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %s %s", MS_MEMBER(member->id),
                    describe_problem(problems));
     }
 }

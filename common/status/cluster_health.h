@@ -62,7 +62,7 @@ enum ms_cluster_state {
     MS_CLUSTER_UNAVAILABLE, /* the cluster does not accept writes */
 };
 
-#define MS_HEALTH_REASON_BYTES  128
+#define MS_HEALTH_REASON_BYTES  192
 #define MS_HEALTH_REASONS_MAX   (MS_STATUS_MEMBERS_MAX + 8)
 #define MS_HEALTH_SUMMARY_BYTES 768
 

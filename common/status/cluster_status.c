@@ -1,12 +1,12 @@
 #include "common/status/cluster_status.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/node/version.h"
+#include "common/status/member_names.h"
 
 /*
  * The functions below accept enum values that are out of range, because a faulty raftd can write
@@ -139,12 +139,29 @@ static bool build_placement(const struct ms_raft_status *raft,
     return copy_text(arena, placement->zone, sizeof(placement->zone), &out->placement->zone);
 }
 
+/* Unlike copy_text(), keeps all of a UTF-8 name, because a part could be another member's name. */
+static bool build_name(const struct ms_status_member *member, struct v3_arena *arena,
+                       struct v3_member_status *out)
+{
+    char *name = v3_arena_alloc(arena, MS_MEMBER_NAME_BYTES);
+
+    if (name == NULL) {
+        return false;
+    }
+    ms_status_member_name(member, name);
+    out->name = ms_bytes_of_text(name);
+    if (name[0] == '\0') {
+        (void)snprintf(name, MS_MEMBER_NAME_BYTES, "%s", ms_member_name(member->id));
+        out->listed_name = ms_bytes_of_text(name);
+    }
+    return true;
+}
+
 static bool build_member(const struct ms_node_status *node, const struct ms_status_member *member,
                          bool is_current, struct v3_arena *arena, struct v3_member_status *out)
 {
     const struct ms_member_health *health = &member->health;
     const struct ms_instant heard = {.ns = health->heard_ns};
-    char name[MS_MEMBER_NAME_BYTES];
 
     out->id = member->id;
     out->is_learner = member->role == MS_MEMBER_LEARNER;
@@ -164,9 +181,7 @@ static bool build_member(const struct ms_node_status *node, const struct ms_stat
     } else {
         out->is_leader = is_current && member->id == node->raft.leader;
     }
-    ms_status_member_name(member, name);
-    return build_placement(&node->raft, member, arena, out) &&
-           copy_text(arena, name, sizeof(name), &out->name) &&
+    return build_placement(&node->raft, member, arena, out) && build_name(member, arena, out) &&
            copy_text(arena, member->peer_url, sizeof(member->peer_url), &out->peer_url);
 }
 
@@ -224,16 +239,15 @@ static bool describe_placement(const struct ms_status_member *member, bool has_z
                                char dst[static MS_HEALTH_REASON_BYTES])
 {
     if (member->leader_backoff_s > 0) {
-        (void)snprintf(
-            dst, MS_HEALTH_REASON_BYTES,
-            "member %" PRIu64
-            " failed repeatedly as the leader, and must stay healthy for %u s more to lead again",
-            member->id, member->leader_backoff_s);
+        (void)snprintf(dst, MS_HEALTH_REASON_BYTES,
+                       "member %s failed repeatedly as the leader, and must stay "
+                       "healthy for %u s more to lead again",
+                       MS_MEMBER(member->id), member->leader_backoff_s);
         return true;
     }
     (void)snprintf(dst, MS_HEALTH_REASON_BYTES,
-                   "member %" PRIu64 " has no zone, and is assumed to survive the loss of any zone",
-                   member->id);
+                   "member %s has no zone, and is assumed to survive the loss of any zone",
+                   MS_MEMBER(member->id));
     return has_zones && member->role != MS_MEMBER_LEARNER && member->placement.zone[0] == '\0';
 }
 

@@ -41,13 +41,13 @@ void ms_member_names_begin(void)
     names.list++;
 }
 
-/* Returns the member's entry, or else the entry that has been out of use the longest. */
+/* Returns the member's entry, or else the first free one, or else that of the oldest list. */
 static struct entry *entry_for(node_id id)
 {
     struct entry *oldest = names.entries;
 
     for (struct entry *entry = names.entries; entry < names.entries + ENTRIES_MAX; entry++) {
-        if (entry->id == id) {
+        if (entry->id == id || entry->id == 0) {
             return entry;
         }
         oldest = entry->list < oldest->list ? entry : oldest;
@@ -59,7 +59,8 @@ void ms_member_names_add(node_id id, struct ms_bytes name, const char *peer_urls
 {
     struct entry *entry = entry_for(id);
 
-    if (name.len_bytes == 0 && names.config != NULL) {
+    /* DNS discovery makes up the names of the other members. */
+    if (name.len_bytes == 0 && names.config != NULL && names.config->discovery_srv[0] == '\0') {
         name = ms_initial_cluster_name(names.config, peer_urls);
     }
     *entry = (struct entry){.id = id, .list = names.list};
@@ -72,7 +73,10 @@ void ms_member_names_load(const struct v3_cluster_status_response *status)
 {
     ms_member_names_begin();
     for (size_t i = 0; i < status->members.count; i++) {
-        ms_member_names_add(status->members.items[i].id, status->members.items[i].name, "");
+        const struct v3_member_status *member = &status->members.items[i];
+
+        ms_member_names_add(member->id,
+                            member->name.len_bytes > 0 ? member->name : member->listed_name, "");
     }
 }
 
@@ -166,7 +170,7 @@ static bool is_configured(node_id id, const char *name)
 
 const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES])
 {
-    const int room_bytes = MS_MEMBER_LABEL_BYTES - sizeof(" (id 18446744073709551615)");
+    const int kept_bytes = MS_MEMBER_LABEL_BYTES - sizeof(" (id 18446744073709551615)");
     const char *name = ms_member_name(id);
     node_id found[2];
 
@@ -176,8 +180,9 @@ const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES
     }
     (void)snprintf(dst, MS_MEMBER_LABEL_BYTES, "%.*s", MS_MEMBER_LABEL_BYTES - 1, name);
     ms_ascii_sanitize(dst);
-    if (match(dst, found) != 1 || found[0] != id) {
-        (void)snprintf(dst, MS_MEMBER_LABEL_BYTES, "%.*s (id %" PRIu64 ")", room_bytes, name, id);
+    /* A command would split a name at a space, or take it for an option. */
+    if (match(dst, found) != 1 || found[0] != id || strchr(dst, ' ') != NULL || dst[0] == '-') {
+        (void)snprintf(dst, MS_MEMBER_LABEL_BYTES, "%.*s (id %" PRIu64 ")", kept_bytes, name, id);
         ms_ascii_sanitize(dst);
     }
     return dst;

@@ -56,7 +56,7 @@ const char *ms_member_name(node_id id);
  * Writes what follows the word "member" in a message, in printable ASCII, and returns dst:
  *
  *   db-1          a name that ms_member_resolve() turns into this id
- *   db-1 (id 7)   a former member, or a name that is ambiguous, shortened or not ASCII
+ *   db-1 (id 7)   a former member, or a name that is ambiguous, shortened or not one ASCII word
  *   7             a member whose name is unknown or was not configured
  */
 const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES]);

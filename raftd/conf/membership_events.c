@@ -1,10 +1,10 @@
 #include "raftd/conf/membership_events.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/node/event.h"
+#include "common/status/member_names.h"
 
 static bool is_learner(const struct ms_conf_member *member)
 {
@@ -18,7 +18,7 @@ static void record(const struct ms_conf_member *member, raft_index index, const 
         .kind = MS_EVENT_MEMBERSHIP, .member = member->id, .index = index};
 
     (void)snprintf(event.cause, sizeof(event.cause), "%s", cause);
-    ms_event_record(&event, "member %" PRIu64 " %s; its peer URL is %s", member->id, what,
+    ms_event_record(&event, "member %s %s; its peer URL is %s", MS_MEMBER(member->id), what,
                     member->peer_url[0] != '\0' ? member->peer_url : "not set");
 }
 
@@ -28,9 +28,9 @@ static void record_placement(const struct ms_conf_member *member, raft_index ind
     const struct ms_node_event event = {
         .kind = MS_EVENT_MEMBERSHIP, .cause = "placement", .member = member->id, .index = index};
 
-    ms_event_record(&event, "member %" PRIu64 " is now in %s%s and has leader priority %u",
-                    member->id, placement->zone[0] != '\0' ? "zone " : "no zone", placement->zone,
-                    ms_placement_priority(placement));
+    ms_event_record(&event, "member %s is now in %s%s and has leader priority %u",
+                    MS_MEMBER(member->id), placement->zone[0] != '\0' ? "zone " : "no zone",
+                    placement->zone, ms_placement_priority(placement));
 }
 
 void membership_events_record(const struct membership *before, const struct membership *after,

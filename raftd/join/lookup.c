@@ -1,10 +1,10 @@
 #include "raftd/join/lookup.h"
 
-#include <inttypes.h>
 #include <string.h>
 #include <uv.h>
 
 #include "common/config/initial_cluster.h"
+#include "common/status/member_names.h"
 #include "raftd/conf/membership.h"
 #include "raftd/join/lookup_transport.h"
 
@@ -77,11 +77,12 @@ static void on_members(void *ctx, const struct ms_conf_state *conf, raft_index i
                                 "this node as a member first",
                                 lookup->own_urls);
     } else if (self->data_id != 0) {
+        ms_member_names_add(self->id, ms_bytes_of_text(self->name), "");
         lookup->rc = ms_err_set(lookup->err, MS_EEXIST, 0,
-                                "cannot join: member %" PRIu64 " with the peer URL %s has already "
+                                "cannot join: member %s with the peer URL %s has already "
                                 "been bootstrapped with another data directory; remove the member, "
                                 "add it again, and then start this node",
-                                self->id, lookup->own_urls);
+                                MS_MEMBER(self->id), lookup->own_urls);
     } else {
         lookup->rc = lookup_adopt(lookup->config, conf, index, self, lookup->err);
         uv_stop(&lookup->transport.loop);

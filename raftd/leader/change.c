@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/wire.h"
+#include "common/status/member_names.h"
 
 static const struct {
     const char *name;
@@ -68,11 +69,11 @@ void leader_change_explain(const struct leader_change *change,
                            char dst[static LEADER_CHANGE_TEXT_BYTES])
 {
     const char *text = causes[change->cause].text;
-    char who[56] = "the previous leader";
+    char who[32 + MS_MEMBER_LABEL_BYTES] = "the previous leader";
 
     if (change->previous != 0) {
-        (void)snprintf(who, sizeof(who), "the previous leader, member %" PRIu64 ",",
-                       change->previous);
+        (void)snprintf(who, sizeof(who), "the previous leader, member %s,",
+                       MS_MEMBER(change->previous));
     }
     if (change->cause == LEADER_CAUSE_BOOTSTRAP || change->cause == LEADER_CAUSE_STARTUP) {
         (void)snprintf(dst, LEADER_CHANGE_TEXT_BYTES, "%s", text);

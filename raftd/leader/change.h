@@ -16,7 +16,7 @@
 #include "common/base/types.h"
 
 #define LEADER_CHANGE_BYTES      34
-#define LEADER_CHANGE_TEXT_BYTES 192
+#define LEADER_CHANGE_TEXT_BYTES 256
 
 /*
  * X(enumerator, name in events, true if the change was planned, what the previous leader did)

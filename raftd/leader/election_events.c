@@ -5,6 +5,7 @@
 
 #include "common/base/clock.h"
 #include "common/node/event.h"
+#include "common/status/member_names.h"
 
 /*
  * If this member learns of an election at least this long after it happened, the event text says
@@ -160,7 +161,7 @@ static void record_loss(struct election_events *events)
 
     events->is_loss_recorded = true;
     leader_change_explain(&change, why);
-    ms_event_record(&event, "member %" PRIu64 " has no leader: %s", events->config->id, why);
+    ms_event_record(&event, "member %s has no leader: %s", MS_MEMBER(events->config->id), why);
 }
 
 static void record_return(const struct election_events *events, struct ms_instant now)
@@ -171,10 +172,9 @@ static void record_return(const struct election_events *events, struct ms_instan
                                         .term = events->term,
                                         .duration_ms = ms_clock_elapsed_ms(events->lost_at, now)};
 
-    ms_event_record(&event,
-                    "member %" PRIu64 " follows member %" PRIu64 " again after %" PRIu64
-                    " ms; the leader did not change",
-                    events->config->id, events->leader, event.duration_ms);
+    ms_event_record(
+        &event, "member %s follows member %s again after %" PRIu64 " ms; the leader did not change",
+        MS_MEMBER(events->config->id), MS_MEMBER(events->leader), event.duration_ms);
 }
 
 static void record_election(struct election_events *events, struct ms_instant now)
@@ -209,8 +209,8 @@ static void record_election(struct election_events *events, struct ms_instant no
     events->cause = change.cause;
     event = event_of(&change, basic->lead, basic->term);
     leader_change_explain(&change, why);
-    ms_event_record(&event, "member %" PRIu64 " was elected leader in term %" PRIu64 "%s: %s",
-                    basic->lead, basic->term, when, why);
+    ms_event_record(&event, "member %s was elected leader in term %" PRIu64 "%s: %s",
+                    MS_MEMBER(basic->lead), basic->term, when, why);
 }
 
 /* ---- changes of the core's status ---- */

@@ -1,11 +1,11 @@
 #include "raftd/leader/priorities.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "common/node/event.h"
 #include "common/node/version.h"
+#include "common/status/member_names.h"
 
 void leader_priorities_init(struct leader_priorities *priorities, uint64_t election_ticks)
 {
@@ -62,9 +62,9 @@ static void record_failure(const struct leader_priorities *priorities, node_id i
     ms_metrics_add(priorities->metrics, MS_METRIC_PRIORITY_BACKOFFS, 1);
     if (backoff_s(priorities, id) > 0) {
         ms_event_record(&event,
-                        "member %" PRIu64 " has repeatedly lost leadership or failed to take it "
+                        "member %s has repeatedly lost leadership or failed to take it "
                         "over; it must stay healthy for %u s before leadership returns to it",
-                        id, backoff_s(priorities, id));
+                        MS_MEMBER(id), backoff_s(priorities, id));
     }
 }
 
@@ -111,7 +111,7 @@ static void transfer_if_due(struct leader_priorities *priorities, struct raft *r
     }
     leader_policy_transfer_started(&priorities->policy, to);
     ms_metrics_add(priorities->metrics, MS_METRIC_PRIORITY_TRANSFERS, 1);
-    ms_log(MS_LOG_INFO, "transferring leadership", MS_F_U64("to", to),
+    ms_log(MS_LOG_INFO, "transferring leadership", MS_F_MEMBER("to", to),
            MS_F_U64("term", status->basic.term),
            MS_F_STR("reason", "the other member has a higher leader priority"));
 }

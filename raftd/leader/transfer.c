@@ -6,6 +6,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 
 /*
  * Number of times that the leader asks the same member to take over leadership before it tries
@@ -197,7 +198,7 @@ static void request_transfer(struct leader_transfer *transfer, struct raft *raft
     transfer->transferee = to;
     transfer->requested_at = now;
     ms_log(transfer->reason == LEADER_TRANSFER_DISK_STALLED ? MS_LOG_WARN : MS_LOG_INFO,
-           "transferring leadership", MS_F_U64("to", to), MS_F_U64("term", status.basic.term),
+           "transferring leadership", MS_F_MEMBER("to", to), MS_F_U64("term", status.basic.term),
            MS_F_STR("reason", reason_text(transfer->reason)));
 }
 

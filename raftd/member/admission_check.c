@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/base/clock.h"
+#include "common/status/member_names.h"
 #include "raftd/conf/membership.h"
 #include "raftd/member/admission_private.h"
 
@@ -25,12 +26,12 @@ static enum peers_rejection reject_cluster(struct admission *admission,
     if (admission->bootstrapping) {
         admission_print_list(admission, list, sizeof(list));
         (void)snprintf(
-            text, text_bytes, "member %" PRIu64 " was started with %s %s", admission->self,
+            text, text_bytes, "member %s was started with %s %s", MS_MEMBER(admission->self),
             admission->finds_id ? "another cluster token, or with other peer URLs:" : "--cluster",
             list);
     } else {
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " belongs to cluster %016" PRIx64,
-                       admission->self, admission_own_cluster(admission));
+        (void)snprintf(text, text_bytes, "member %s belongs to cluster %016" PRIx64,
+                       MS_MEMBER(admission->self), admission_own_cluster(admission));
     }
     return PEERS_REJECTED_CLUSTER;
 }
@@ -45,22 +46,21 @@ static enum peers_rejection check_while_joining(struct admission *admission,
                                                 size_t text_bytes)
 {
     if (peer_hello->cluster_id == 0) {
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " is also still joining",
-                       admission->self);
+        (void)snprintf(text, text_bytes, "member %s is also still joining",
+                       MS_MEMBER(admission->self));
         return PEERS_REJECTED_UNKNOWN_PEER;
     }
     if (admission->adopted_cluster_id != 0 &&
         peer_hello->cluster_id != admission->adopted_cluster_id) {
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " is joining cluster %016" PRIx64,
-                       admission->self, admission->adopted_cluster_id);
+        (void)snprintf(text, text_bytes, "member %s is joining cluster %016" PRIx64,
+                       MS_MEMBER(admission->self), admission->adopted_cluster_id);
         return PEERS_REJECTED_CLUSTER;
     }
     if (admission->adopted_cluster_id == 0 && !admission->rejoins &&
         !admission_is_listed(admission, peer_hello->from)) {
         (void)snprintf(text, text_bytes,
-                       "member %" PRIu64 " is joining, and its --cluster has no URL for member "
-                       "%" PRIu64,
-                       admission->self, peer_hello->from);
+                       "member %s is joining, and its --cluster has no URL for member %s",
+                       MS_MEMBER(admission->self), MS_MEMBER(peer_hello->from));
         return PEERS_REJECTED_UNKNOWN_PEER;
     }
     if (admission_is_listed(admission, peer_hello->from)) {
@@ -119,16 +119,15 @@ static enum peers_rejection check_data_id(struct admission *admission,
              */
             return PEERS_ADMITTED;
         }
-        (void)snprintf(text, text_bytes,
-                       "member %" PRIu64 " is registered with a different data directory",
-                       member->id);
+        (void)snprintf(text, text_bytes, "member %s is registered with a different data directory",
+                       MS_MEMBER(member->id));
         return PEERS_REJECTED_DATA;
     }
     if (known == 0 && predates(peer_hello, member)) {
         (void)snprintf(text, text_bytes,
-                       "member %" PRIu64 " was added at entry %" PRIu64
+                       "member %s was added at entry %" PRIu64
                        ", and this data directory is from before that",
-                       member->id, member->added_index);
+                       MS_MEMBER(member->id), member->added_index);
         return PEERS_REJECTED_DATA;
     }
     if (known == 0 && !peer_hello->is_unconfirmed) {
@@ -175,9 +174,8 @@ static enum peers_rejection check_unknown_peer(struct admission *admission,
          (!peer_hello->is_new && in_removal_grace_period(admission, peer_hello->from, now)))) {
         return PEERS_ADMITTED;
     }
-    (void)snprintf(text, text_bytes,
-                   "member %" PRIu64 " is not in the membership as of entry %" PRIu64,
-                   peer_hello->from, admission->conf_index);
+    (void)snprintf(text, text_bytes, "member %s is not in the membership as of entry %" PRIu64,
+                   MS_MEMBER(peer_hello->from), admission->conf_index);
     if (peer_hello->cluster_id != 0 && peer_hello->conf_index < admission->conf_index &&
         !peer_hello->bootstrapping) {
         return PEERS_REJECTED_REMOVED;
@@ -193,9 +191,8 @@ enum peers_rejection admission_check_hello(struct admission *admission,
     enum peers_rejection result;
 
     if (peer_hello->from == 0 || peer_hello->from == admission->self || peer_hello->data_id == 0) {
-        (void)snprintf(text, text_bytes,
-                       "invalid hello from a node that claims to be member %" PRIu64,
-                       peer_hello->from);
+        (void)snprintf(text, text_bytes, "invalid hello from a node that claims to be member %s",
+                       MS_MEMBER(peer_hello->from));
         return PEERS_REJECTED_IDENTITY;
     }
     if (peer_hello->to != admission->self) {
@@ -209,8 +206,8 @@ enum peers_rejection admission_check_hello(struct admission *admission,
                 PEERS_REJECTED_REMOVED) {
             return PEERS_REJECTED_REMOVED;
         }
-        (void)snprintf(text, text_bytes, "this is member %" PRIu64 ", not %" PRIu64,
-                       admission->self, peer_hello->to);
+        (void)snprintf(text, text_bytes, "this is member %s, not %s", MS_MEMBER(admission->self),
+                       MS_MEMBER(peer_hello->to));
         return PEERS_REJECTED_IDENTITY;
     }
     if (admission_is_joining(admission)) {

@@ -1,12 +1,12 @@
 #include "raftd/member/auto_leader.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "common/node/node_id.h"
+#include "common/status/member_names.h"
 #include "raftd/conf/membership.h"
 
 /*
@@ -75,8 +75,11 @@ static bool propose(const struct step *step, struct member_goal *goal, uint64_t 
         explain(step, "the leader cannot accept proposals now: %s", ms_status_text(rc));
         return false;
     }
-    explain(step, "the leader is %s member %" PRIu64,
-            goal->operation == MS_MEMBER_REMOVE ? "removing" : "adding", goal->id);
+    if (goal->operation == MS_MEMBER_ADD_LEARNER) {
+        ms_member_names_add(goal->id, ms_bytes_of_text(""), goal->peer_url);
+    }
+    explain(step, "the leader is %s member %s",
+            goal->operation == MS_MEMBER_REMOVE ? "removing" : "adding", MS_MEMBER(goal->id));
     return true;
 }
 
@@ -88,7 +91,7 @@ static bool remove_member(const struct step *step, const struct ms_conf_member *
     if (!propose(step, &goal, 0)) {
         return false;
     }
-    ms_log(MS_LOG_WARN, "removing a member", MS_F_U64("member", member->id),
+    ms_log(MS_LOG_WARN, "removing a member", MS_F_MEMBER("member", member->id),
            MS_F_STR("url", member->peer_url), MS_F_STR("reason", reason));
     return true;
 }
@@ -110,7 +113,7 @@ static void add_learner(const struct step *step, const struct ms_conf_member *re
     (void)snprintf(goal.peer_url, sizeof(goal.peer_url), "%.*s", MS_PEER_URL_BYTES - 1, urls);
     if (propose(step, &goal, data_id)) {
         ms_log(MS_LOG_INFO, data_id != 0 ? "adding a node as a learner" : "reserving a member",
-               MS_F_U64("member", goal.id), MS_F_STR("url", urls));
+               MS_F_MEMBER("member", goal.id), MS_F_STR("url", urls));
     }
 }
 
@@ -149,9 +152,9 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
 {
     if (is_reachable(step, old)) {
         explain(step,
-                "member %" PRIu64 " has this node's peer URL and is still reachable; if this "
+                "member %s has this node's peer URL and is still reachable; if this "
                 "persists, stop one of the two nodes",
-                old->id);
+                MS_MEMBER(old->id));
         return false;
     }
     /*
@@ -175,9 +178,9 @@ static bool join(const struct step *step)
 
     if (member != NULL && is_read_replica(member)) {
         explain(step,
-                "member %" PRIu64 " has this node's peer URL and is a read replica; remove that "
+                "member %s has this node's peer URL and is a read replica; remove that "
                 "member first",
-                member->id);
+                MS_MEMBER(member->id));
         return false;
     }
     /*
@@ -301,7 +304,8 @@ static void shrink(const struct step *step, const struct comparison *found)
     } else {
         /* If the transfer fails, the next request starts another one. */
         (void)options->calls.transfer(options->calls.ctx, found->successor->id);
-        explain(step, "leadership is being transferred to member %" PRIu64, found->successor->id);
+        explain(step, "leadership is being transferred to member %s",
+                MS_MEMBER(found->successor->id));
     }
 }
 

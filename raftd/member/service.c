@@ -5,7 +5,6 @@
 #include "raftd/member/service.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "common/base/clock.h"
 #include "common/base/wire.h"
 #include "common/node/node_id.h"
+#include "common/status/member_names.h"
 #include "raftd/conf/membership.h"
 #include "raftd/member/auto_leader.h"
 #include "raftd/member/leader.h"
@@ -203,8 +203,8 @@ static void check_transfer(struct member_service *service, struct ms_instant now
         return;
     }
     member_outcome_set(&outcome, MS_MEMBER_NOT_READY,
-                       "member %" PRIu64 " did not become leader within an election timeout",
-                       transfer.target);
+                       "member %s did not become leader within an election timeout",
+                       MS_MEMBER(transfer.target));
     if (transfer.requester != service->options.self) {
         send_peer_response(service, transfer.requester, &transfer.id, transfer.attempt, &outcome);
         return;
@@ -297,8 +297,8 @@ static void send_to_leader(struct member_service *service, struct request *reque
             service->options.calls.ctx, basic->lead, PEERS_CONTROL_MEMBER_REQUEST, bytes,
             member_codec_encode_request(&peer_request, bytes)) != MS_OK &&
         !request->was_resent) {
-        (void)snprintf(text, sizeof(text), "the leader, member %" PRIu64 ", cannot be reached",
-                       basic->lead);
+        (void)snprintf(text, sizeof(text), "the leader, member %s, cannot be reached",
+                       MS_MEMBER(basic->lead));
         postpone(service, request, MS_MEMBER_NO_LEADER, text, now);
     }
 }
@@ -320,7 +320,7 @@ static void check_new_leader(struct member_service *service, struct request *req
         finish_request(service, request, MS_MEMBER_OK, "");
         return;
     }
-    (void)snprintf(text, sizeof(text), "member %" PRIu64 " became leader instead", basic->lead);
+    (void)snprintf(text, sizeof(text), "member %s became leader instead", MS_MEMBER(basic->lead));
     finish_request(service, request, MS_MEMBER_NOT_READY, text);
 }
 

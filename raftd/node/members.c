@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 #include "raftd/conf/membership_events.h"
 #include "raftd/conf/snapshot_conf.h"
 
@@ -210,9 +211,9 @@ void raftd_members_check_status(struct raftd_members *members)
     case ADMISSION_DATA_LOST:
         (void)raftd_fail(
             members->env, MS_EINVAL,
-            "the data directory of member %ju was lost or replaced, or is that of a removed member; "
+            "the data directory of member %s was lost or replaced, or is that of a removed member; "
             "remove the member, add it again, and start it with an empty data directory and --join",
-            (uintmax_t)members->env->config.id);
+            MS_MEMBER(members->env->config.id));
         break;
     }
 }
@@ -320,6 +321,7 @@ int raftd_members_change_conf(struct raftd_members *members, const struct raft_e
     membership_update(&members->membership, &conf, &applied);
     /* An entry that was committed before this process started is not a new change. */
     if (entry->index > members->env->initial_hard.commit) {
+        address_book_name_members(members->addresses, &members->membership.conf);
         membership_events_record(&before, &members->membership, members->env->config.id);
     }
     MS_TRY(record_membership(members, out));
@@ -344,6 +346,7 @@ void raftd_members_restore_conf(struct raftd_members *members, const struct raft
                          (uintmax_t)snapshot->index);
         return;
     }
+    address_book_name_members(members->addresses, &members->membership.conf);
     membership_events_record(&before, &members->membership, members->env->config.id);
     raftd_members_changed(members);
 }

@@ -7,6 +7,7 @@
  * membership requests are passed to their own modules.
  */
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 #include "raftd/node/private.h"
 
 /* ---- Raft messages ---- */
@@ -57,13 +58,13 @@ static int fail_log_regressed(struct raftd_node *node, const struct raft_message
     node->is_outdated = true;
     return raftd_fail(
         &node->env, MS_ECORRUPT,
-        "the leader, member %ju, reports in %s that this node stored entry %ju, but the local "
+        "the leader, member %s, reports in %s that this node stored entry %ju, but the local "
         "log ends at index %ju or has a different entry there. The data directory of member "
-        "%ju was restored from an older copy, or its disk lost synced writes. The member "
+        "%s was restored from an older copy, or its disk lost synced writes. The member "
         "will not start again. Remove it, add it again, and start it with an empty data directory and "
         "--join",
-        (uintmax_t)message->from, raft_message_name(message->type), (uintmax_t)message->commit,
-        (uintmax_t)entry_store_last_index(&node->storage.store), (uintmax_t)node->env.config.id);
+        MS_MEMBER(message->from), raft_message_name(message->type), (uintmax_t)message->commit,
+        (uintmax_t)entry_store_last_index(&node->storage.store), MS_MEMBER(node->env.config.id));
 }
 
 /*
@@ -83,12 +84,12 @@ static int check_peer_step(struct raftd_node *node, const struct raft_message *m
             return fail_log_regressed(node, message);
         }
         ms_log(MS_LOG_ERROR, "message from a member conflicts with its earlier messages",
-               MS_F_U64("member", message->from),
+               MS_F_MEMBER("member", message->from),
                MS_F_STR("message", raft_message_name(message->type)));
         break;
     case MS_EINVAL:
     case MS_EPERM:
-        ms_log(MS_LOG_WARN, "malformed Raft message", MS_F_U64("member", message->from),
+        ms_log(MS_LOG_WARN, "malformed Raft message", MS_F_MEMBER("member", message->from),
                MS_F_STR("message", raft_message_name(message->type)));
         break;
     default:
@@ -273,7 +274,7 @@ static void on_absent(void *ctx, node_id peer)
     disk_pressure_clear_peer(&node->disk, peer);
     if (raftd_is_running(&node->env) &&
         election_peer_down(&node->election, &node->members.membership.conf, peer, node->env.now)) {
-        ms_log(MS_LOG_INFO, "the leader is down", MS_F_U64("leader", peer),
+        ms_log(MS_LOG_INFO, "the leader is down", MS_F_MEMBER("leader", peer),
                MS_F_U64("term", node->env.basic.term));
         (void)raftd_check(&node->env, raft_forget_leader(node->env.raft),
                           "raft core failed to forget the leader");
@@ -349,7 +350,7 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
         break;
     }
     if (rc == MS_EPROTO) {
-        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
+        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_MEMBER("member", from));
     } else if (rc == MS_OK && raftd_has_core(&node->env) &&
                (kind == PEERS_CONTROL_ADDRESS || kind == PEERS_CONTROL_ADDRESS_GOSSIP)) {
         /*

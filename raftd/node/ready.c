@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 
 void ready_handler_fini(struct ready_handler *handler)
 {
@@ -19,7 +20,7 @@ static void log_role(struct ready_handler *handler, const struct raft_soft_state
         ms_log(MS_LOG_INFO, "became leader", MS_F_U64("term", basic->term),
                MS_F_U64("commit", basic->commit));
     } else if (soft->lead != 0) {
-        ms_log(MS_LOG_INFO, "following a leader", MS_F_U64("leader", soft->lead),
+        ms_log(MS_LOG_INFO, "following a leader", MS_F_MEMBER("leader", soft->lead),
                MS_F_U64("term", basic->term), MS_F_U64("commit", basic->commit));
     } else {
         ms_log(handler->election->known_lead != 0 ? MS_LOG_INFO : MS_LOG_DEBUG, "no leader",

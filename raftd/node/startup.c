@@ -1,11 +1,11 @@
 #include "raftd/node/startup.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <sys/random.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 
 /* Limits on the size of one MsgApp and on the messages and bytes in flight to one follower. */
 #define MESSAGE_BYTES_MAX  (1024u * 1024u)
@@ -153,7 +153,7 @@ static void create_core(struct raftd_startup *startup)
     raftd_members_changed(startup->members);
     raftd_publisher_publish(startup->publisher);
     ms_log(MS_LOG_INFO, "recovered Raft state", MS_F_U64("term", startup->env->basic.term),
-           MS_F_U64("vote", startup->env->basic.vote),
+           MS_F_MEMBER("vote", startup->env->basic.vote),
            MS_F_U64("commit", startup->env->basic.commit),
            MS_F_U64("applied", startup->env->basic.applied),
            MS_F_U64("last_index", startup->env->basic.last_index),
@@ -334,9 +334,9 @@ static bool may_run(struct raftd_startup *startup)
     }
     (void)raftd_fail(
         startup->env, MS_EINVAL,
-        "member %ju was removed from the cluster; to add it again, start it with a new data "
+        "member %s was removed from the cluster; to add it again, start it with a new data "
         "directory and --join. If the cluster has had no leader since the removal and has only one voter left, first start this member once with its current data directory and --join",
-        (uintmax_t)startup->env->config.id);
+        MS_MEMBER(startup->env->config.id));
     return false;
 }
 

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "common/base/le.h"
+#include "common/status/member_names.h"
 #include "raftd/peer/private.h"
 
 void peer_hosts_introduce(struct peer_connection *connection)
@@ -122,16 +123,16 @@ void peer_hosts_check(const struct peer_connection *connection,
     if (member == NULL && !peer_tls_has_allowed_name(tls)) {
         result->reason = PEERS_REJECTED_CERTIFICATE;
         (void)snprintf(result->text, sizeof(result->text),
-                       "cannot check the certificate of member %llu, because its peer URL is not "
+                       "cannot check the certificate of member %s, because its peer URL is not "
                        "known yet",
-                       (unsigned long long)connection->peer);
+                       MS_MEMBER(connection->peer));
     } else if (member != NULL && !peer_tls_is_valid_for(tls, member->target.url.host) &&
                (member->fallback_url[0] == '\0' ||
                 !peer_tls_is_valid_for(tls, member->fallback.url.host))) {
         result->reason = PEERS_REJECTED_CERTIFICATE;
         (void)snprintf(result->text, sizeof(result->text),
-                       "the certificate is not valid for %.100s, the host of member %llu; add "
+                       "the certificate is not valid for %.100s, the host of member %s; add "
                        "that host as an alternative name",
-                       member->target.url.host, (unsigned long long)member->id);
+                       member->target.url.host, MS_MEMBER(member->id));
     }
 }

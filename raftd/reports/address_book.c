@@ -87,17 +87,17 @@ static size_t merge_address(const struct member_address *address, bool is_newer,
     return count;
 }
 
-static void update_names(struct address_book *book)
+void address_book_name_members(struct address_book *book, const struct ms_conf_state *conf)
 {
-    const struct ms_conf_state *conf = &book->admission->conf;
-
     ms_member_names_begin();
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct ms_conf_member *member = &conf->members[i];
         const char *name =
             member->name[0] != '\0' ? member->name : address_book_name(book, member->id);
 
-        ms_member_names_add(member->id, ms_bytes_of_text(name), member->peer_url);
+        /* A member that has started without a name does not get one from --initial-cluster. */
+        ms_member_names_add(member->id, ms_bytes_of_text(name),
+                            member->client_urls[0] == '\0' ? member->peer_url : "");
     }
 }
 
@@ -129,7 +129,7 @@ void address_book_update(struct address_book *book, raft_index conf_index,
     }
     status_writer_set_fallbacks(status_writer, book->admission->self, book->client_urls,
                                 book->name);
-    update_names(book);
+    address_book_name_members(book, &book->admission->conf);
     if (network->set_members(network->peers, contacts, count, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot set up the connection to a member", &err);
     }

@@ -50,6 +50,9 @@ void address_book_init(struct address_book *book, const struct ms_config *config
 void address_book_update(struct address_book *book, raft_index conf_index,
                          struct status_writer *status_writer);
 
+/* Makes `conf` the member list for MS_MEMBER(). address_book_update() also does this. */
+void address_book_name_members(struct address_book *book, const struct ms_conf_state *conf);
+
 /* Returns the client URLs that a member advertised, or "" if they are unknown. */
 const char *address_book_client_urls(struct address_book *book, node_id id);
 

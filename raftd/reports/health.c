@@ -12,6 +12,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/node/event.h"
+#include "common/status/member_names.h"
 
 /*
  * A follower forgets its leader after this many election timeouts without a message from it. This
@@ -86,7 +87,7 @@ static void check_leader(struct health *health, struct raft *raft)
         health->silent_ticks = 0;
     } else if (++health->silent_ticks > SILENT_TIMEOUTS * health->election_ticks) {
         ms_log(MS_LOG_WARN, "no messages received from the leader",
-               MS_F_U64("leader", health->basic->lead), MS_F_U64("term", health->basic->term));
+               MS_F_MEMBER("leader", health->basic->lead), MS_F_U64("term", health->basic->term));
         /* If the core cannot forget the leader now, the next tick tries again. */
         (void)raft_forget_leader(raft);
     }
@@ -220,7 +221,7 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
             MS_LOG_ERROR,
             "not following the leader because it lacks writes that are committed on this "
             "node; this can happen if another member has lost its data directory. Back up this node before you remove or rebuild it",
-            MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
+            MS_F_MEMBER("leader", message->from), MS_F_U64("term", message->term),
             MS_F_U64("applied", applied));
         health->diverged_term = message->term;
         return false;

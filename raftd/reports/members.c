@@ -7,6 +7,7 @@
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 #include "raftd/reports/codec.h"
 
 /*
@@ -323,7 +324,7 @@ static void check_clock(const struct member_reports *reports, struct observed_me
         ms_log(
             MS_LOG_WARN,
             "clock skew between members can invalidate certificates and tokens; synchronize the clocks",
-            MS_F_U64("member", member->id), MS_F_U64("skew_ms", skew_ms),
+            MS_F_MEMBER("member", member->id), MS_F_U64("skew_ms", skew_ms),
             MS_F_STR("its_clock", theirs_ms > ours_ms ? "ahead" : "behind"));
     }
 }

@@ -11,6 +11,7 @@
 #include "common/kv/command.h"
 #include "common/node/version.h"
 #include "common/os/work_thread.h"
+#include "common/status/member_names.h"
 #include "storaged/divergence/running_check.h"
 #include "storaged/engine/state_hash.h"
 #include "storaged/state_machine/state_check.h"
@@ -379,14 +380,14 @@ static void begin_if_due(struct checker *checker, struct ms_instant now)
 
 static void log_dispute(const struct ms_check *latest)
 {
-    char hashes[MS_STATUS_MEMBERS_MAX * 40] = "";
+    char hashes[MS_STATUS_MEMBERS_MAX * (MS_MEMBER_LABEL_BYTES + 20)] = "";
     size_t used = 0;
 
     for (size_t i = 0; i < latest->count; i++) {
         if ((latest->members[i].flags & MS_CHECK_REPORTED) != 0) {
-            used += (size_t)snprintf(hashes + used, sizeof(hashes) - used,
-                                     "%s%" PRIu64 ":%016" PRIx64, used > 0 ? "," : "",
-                                     latest->members[i].id, latest->members[i].hash);
+            used += (size_t)snprintf(hashes + used, sizeof(hashes) - used, "%s%s:%016" PRIx64,
+                                     used > 0 ? "," : "", MS_MEMBER(latest->members[i].id),
+                                     latest->members[i].hash);
         }
     }
     ms_log(MS_LOG_ERROR,

@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/node/event.h"
 #include "common/os/work_thread.h"
+#include "common/status/member_names.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/divergence/placeholder.h"
 #include "storaged/state_machine/state_check.h"
@@ -179,8 +180,8 @@ static void record_quarantine(const struct repair *repair, const char *why)
                                         .member = repair->options.config->id};
 
     ms_event_record(&event,
-                    "member %ju is in quarantine and serves no clients until it is repaired: %s",
-                    (uintmax_t)event.member, why);
+                    "member %s is in quarantine and serves no clients until it is repaired: %s",
+                    MS_MEMBER(event.member), why);
 }
 
 void repair_begin(struct repair *repair)

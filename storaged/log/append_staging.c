@@ -202,6 +202,6 @@ int append_staging_synced(struct append_staging *staging, struct log_store *stor
     staging->ends_repair = false;
     MS_TRY(log_mark_end_repair(staging->mark, &state, err));
     ms_log(MS_LOG_INFO, "the Raft log is repaired", MS_F_U64("last_index", state.last_index));
-    ms_event_record(&event, "the Raft log of member %ju is repaired", (uintmax_t)staging->self);
+    ms_event_record(&event, "the Raft log of member %s is repaired", staging->self_label);
     return MS_OK;
 }

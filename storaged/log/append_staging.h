@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/ipc/entries.h"
 #include "common/ipc/link.h"
+#include "common/status/member_names.h"
 #include "storaged/log/mark.h"
 #include "storaged/log/store.h"
 
@@ -41,6 +42,7 @@ struct append_staging {
     const char *node_dir;  /* Borrowed. The data directory that contains the log. */
     struct log_mark *mark; /* Borrowed. */
     node_id self;
+    char self_label[MS_MEMBER_LABEL_BYTES]; /* The log thread must not call MS_MEMBER(). */
     bool ends_repair; /* True if the log is repaired once the staged messages are durable. */
     bool busy;
     struct ms_ipc_message message;

@@ -6,6 +6,7 @@
 #include "common/base/clock.h"
 #include "common/node/event.h"
 #include "common/os/file.h"
+#include "common/status/member_names.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/divergence/placeholder.h"
 #include "storaged/engine/state_epochs.h"
@@ -115,8 +116,8 @@ static int end_quarantine(const struct ms_config *config, struct ms_err *err)
     struct quarantine ended; /* This process holds the placeholder, and must stay in quarantine. */
 
     MS_TRY(quarantine_end(config, &ended, err));
-    ms_event_record(&event, "the quarantine of member %ju ended: its files are readable again",
-                    (uintmax_t)config->id);
+    ms_event_record(&event, "the quarantine of member %s ended: its files are readable again",
+                    MS_MEMBER(config->id));
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "the state is readable again; restarting to use it");
 }
 

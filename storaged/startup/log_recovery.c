@@ -11,6 +11,7 @@
 
 #include "common/base/log.h"
 #include "common/node/event.h"
+#include "common/status/member_names.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/librocksdb/torn_write_repair.h"
@@ -208,8 +209,8 @@ static int handle_torn_write(const struct ms_config *config, const char *path,
                            : "it looks torn, as after a power failure, and was set aside";
     ms_log(MS_LOG_WARN, "the last write to the Raft log is invalid", MS_F_STR("outcome", outcome),
            MS_F_STR("file", found->tail_file));
-    ms_event_record(&event, "the last write to the Raft log of member %ju is invalid: %s",
-                    (uintmax_t)config->id, outcome);
+    ms_event_record(&event, "the last write to the Raft log of member %s is invalid: %s",
+                    MS_MEMBER(config->id), outcome);
     return MS_OK;
 }
 
@@ -434,7 +435,7 @@ static void report(const struct ms_config *config, const struct log_mark *mark, 
     (void)snprintf(text, sizeof(text), "the Raft log is corrupt; %s; check the disk", outcome);
     ms_log(MS_LOG_ERROR, text, MS_F_STR("corruption", corruption->text), MS_F_STR("kept_in", kept),
            MS_F_U64("last_index", mark->record.end.index), MS_F_U64("lost_index", loss->end.index));
-    ms_event_record(&event, "the Raft log of member %ju is corrupt; %s", (uintmax_t)config->id,
+    ms_event_record(&event, "the Raft log of member %s is corrupt; %s", MS_MEMBER(config->id),
                     outcome);
 }
 

@@ -7,6 +7,7 @@
 
 #include "common/base/log.h"
 #include "common/node/event.h"
+#include "common/status/member_names.h"
 #include "storaged/startup/corrupt_log.h"
 #include "storaged/startup/log_recovery.h"
 
@@ -90,8 +91,8 @@ static int put_back(const struct ms_config *config, struct log_mark *mark, const
     MS_TRY(log_mark_sync(mark, err));
     corrupt_log_discard(config);
     ms_log_plain(MS_LOG_WARN, "the Raft log is readable again, and has lost nothing");
-    ms_event_record(&event, "the Raft log of member %ju is readable again, and has lost nothing",
-                    (uintmax_t)config->id);
+    ms_event_record(&event, "the Raft log of member %s is readable again, and has lost nothing",
+                    MS_MEMBER(config->id));
     return MS_OK;
 }
 

@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -16,6 +15,7 @@
 #include "common/config/memory_budget.h"
 #include "common/node/event.h"
 #include "common/node/identity_file.h"
+#include "common/status/member_names.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/divergence/placeholder.h"
 #include "storaged/engine/memory/state_dir.h"
@@ -131,8 +131,8 @@ static int finish_repair(const struct recovery_options *options, struct recovere
     MS_TRY(quarantine_end(options->config, &out->quarantine, err));
     ms_event_record(
         &event,
-        "the quarantine of member %ju ended: its state was replaced with the leader's snapshot",
-        (uintmax_t)event.member);
+        "the quarantine of member %s ended: its state was replaced with the leader's snapshot",
+        MS_MEMBER(event.member));
     ms_log(MS_LOG_WARN, "replaced the diverged state with the leader's snapshot",
            MS_F_U64("index", index));
     return placeholder_remove(options->config, err);

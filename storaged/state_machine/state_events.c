@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "common/node/event.h"
+#include "common/status/member_names.h"
 #include "storaged/state_machine/private.h"
 
 void apply_record_events(struct apply *apply, node_id self, raft_index after)
@@ -46,13 +47,13 @@ void apply_events_on_alarm(const struct apply_step *step, const struct ms_alarm 
                                   .severity = is_active ? MS_EVENT_ERROR : MS_EVENT_INFO,
                                   .member = alarm->member,
                                   .index = step->index};
-    char whose[32] = "the cluster";
+    char whose[sizeof("member ") + MS_MEMBER_LABEL_BYTES] = "the cluster";
 
     if (!is_recorded(step)) {
         return;
     }
     if (alarm->member != 0) {
-        (void)snprintf(whose, sizeof(whose), "member %" PRIu64, alarm->member);
+        (void)snprintf(whose, sizeof(whose), "member %s", MS_MEMBER(alarm->member));
     }
     (void)snprintf(event.cause, sizeof(event.cause), "%s_%s", is_space ? "nospace" : "corrupt",
                    is_active ? "raised" : "cleared");

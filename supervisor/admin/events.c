@@ -8,6 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/decimal.h"
+#include "common/status/member_names.h"
 #include "supervisor/admin/response.h"
 
 #define MS_PER_S      UINT64_C(1000)
@@ -221,8 +222,8 @@ static void print_row(const struct v3_node_event *event, int node_width, FILE *o
     char text[MS_EVENT_MESSAGE_BYTES];
     char when[TIME_BYTES];
 
-    (void)fprintf(out, "%s  %-*" PRIu64, format_time(event->time_ms, when), node_width,
-                  event->node);
+    (void)fprintf(out, "%s  %-*s", format_time(event->time_ms, when), node_width,
+                  MS_MEMBER(event->node));
     (void)fprintf(out, "  %-8s", ms_ascii_copy(text, sizeof(text), event->severity, '?'));
     (void)fprintf(out, "  %-15s", ms_ascii_copy(text, sizeof(text), event->kind, '?'));
     (void)fprintf(out, "  %s", ms_ascii_copy(text, sizeof(text), event->message, '?'));
@@ -304,9 +305,9 @@ int admin_events_render(const struct v3_events_response *events, json_t *unreach
         return print_json(events, unreachable, out);
     }
     for (size_t i = 0; i < events->events.count; i++) {
-        const int id_width = snprintf(NULL, 0, "%" PRIu64, events->events.items[i].node);
+        const int width = (int)strlen(MS_MEMBER(events->events.items[i].node));
 
-        node_width = MAX(node_width, id_width);
+        node_width = MAX(node_width, width);
     }
     (void)fprintf(out, "%-24s  %-*s  SEVERITY  %-15s  MESSAGE\n", "TIME", node_width, "NODE",
                   "KIND");

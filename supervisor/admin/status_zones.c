@@ -1,10 +1,10 @@
 #include "supervisor/admin/status_zones.h"
 
-#include <inttypes.h>
 #include <sys/param.h>
 
 #include "common/node/placement.h"
 #include "common/status/cluster_health.h"
+#include "common/status/member_names.h"
 #include "supervisor/admin/response.h"
 
 /* Width of a column of round-trip times. It holds "1234.5" and the gap before it. */
@@ -78,13 +78,13 @@ void status_zones_round_trips_text(const struct v3_cluster_status_response *clus
 {
     static const char title[] = "ROUND TRIP (ms)";
     const struct v3_member_status *members = cluster->members.items;
-    char label[32];
+    char label[sizeof("from ") + MS_MEMBER_LABEL_BYTES];
     int width = TIME_WIDTH;
     int first_width;
     bool has_times = false;
 
     for (size_t i = 0; i < cluster->members.count; i++) {
-        const int label_width = snprintf(label, sizeof(label), "  to %" PRIu64, members[i].id);
+        const int label_width = snprintf(label, sizeof(label), "  to %s", MS_MEMBER(members[i].id));
 
         has_times |= members[i].report != NULL && members[i].report->round_trips.count > 0;
         width = MAX(width, label_width);
@@ -95,11 +95,11 @@ void status_zones_round_trips_text(const struct v3_cluster_status_response *clus
     first_width = MAX(width, (int)sizeof(title) - 1);
     (void)fprintf(out, "%-*s", first_width, title);
     for (size_t to = 0; to < cluster->members.count; to++) {
-        (void)snprintf(label, sizeof(label), "to %" PRIu64, members[to].id);
+        (void)snprintf(label, sizeof(label), "to %s", MS_MEMBER(members[to].id));
         (void)fprintf(out, "%*s", width, label);
     }
     for (size_t from = 0; from < cluster->members.count; from++) {
-        (void)snprintf(label, sizeof(label), "from %" PRIu64, members[from].id);
+        (void)snprintf(label, sizeof(label), "from %s", MS_MEMBER(members[from].id));
         (void)fprintf(out, "\n%-*s", first_width, label);
         for (size_t to = 0; to < cluster->members.count; to++) {
             time_text(members[from].report, members[to].id, width, out);

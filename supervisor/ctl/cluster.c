@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "common/status/member_names.h"
 #include "supervisor/admin/execute.h"
 #include "supervisor/ctl/admin/commands.h"
 
@@ -45,6 +46,7 @@ static int get_status(struct client *client, struct admin_status *out, struct ms
         }
         client_next_endpoint(client);
     }
+    ms_member_names_load(&out->cluster);
     return MS_OK;
 }
 
@@ -93,6 +95,11 @@ static int execute(struct client *client, const struct admin_definition *definit
 
     if (definition->render != NULL) {
         return show_status(client, definition, command->json, err);
+    }
+    if (!ms_member_is_add(definition->operation) && command->word_count > 2) {
+        /* Even a number needs the members' names, because it could be one of them. */
+        MS_TRY(get_status(client, &(struct admin_status){0}, err));
+        client->sends_password = false;
     }
     MS_TRY(admin_member_parse(definition->operation, command->words + 2, command->word_count - 2,
                               &change, err));

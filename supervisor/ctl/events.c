@@ -12,6 +12,7 @@
 #include "common/base/exit_codes.h"
 #include "common/node/files.h"
 #include "common/os/dir.h"
+#include "common/status/member_names.h"
 #include "supervisor/admin/events.h"
 #include "supervisor/ctl/admin/commands.h"
 
@@ -64,6 +65,9 @@ static int merge_add(struct merge *merge, const struct v3_events_response *more,
     }
     for (size_t i = 0; i < more->events.count; i++) {
         items[count + i] = more->events.items[i];
+    }
+    if (more->events.count > 0) {
+        ms_member_names_add(more->events.items[more->events.count - 1].node, more->node_name, "");
     }
     merge->all.events.items = items;
     merge->all.events.count += more->events.count;

@@ -10,6 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/config/listen_urls.h"
+#include "common/status/member_names.h"
 
 /*
  * How long to wait for an address that is in use. The processes of a node that was just killed may
@@ -221,7 +222,7 @@ static int bind_own_urls(const struct ms_config *config, struct listener_set *se
 
     rc = ms_config_own_urls(config, urls);
     if (rc != MS_OK) {
-        return ms_err_set(err, rc, 0, "member %ju has no URL in --cluster", (uintmax_t)config->id);
+        return ms_err_set(err, rc, 0, "member %s has no URL in --cluster", MS_MEMBER(config->id));
     }
     for (const char *rest = urls; ms_peer_urls_next(&rest, &url);) {
         MS_TRY_GOTO(fail, bind_url(set, &url, address, &why));

@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/config/initial_cluster.h"
 #include "common/os/file.h"
+#include "common/status/member_names.h"
 #include "supervisor/datadir/removal.h"
 #include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
@@ -188,7 +189,7 @@ static int join(struct supervisor *s, const struct ms_offline_response *done, st
     s->config.join_index = done->index;
     memcpy(s->config.members, done->members, sizeof(s->config.members));
     MS_TRY(record_member(s, err));
-    ms_log(MS_LOG_INFO, "joined the cluster as a learner", MS_F_U64("id", s->config.id));
+    ms_log(MS_LOG_INFO, "joined the cluster as a learner", MS_F_MEMBER("id", s->config.id));
     return MS_OK;
 }
 

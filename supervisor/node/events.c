@@ -1,11 +1,11 @@
 /*
  * The events that the supervisor itself observes: the node's start and stop, and worker exits.
  */
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
 
+#include "common/status/member_names.h"
 #include "supervisor/node/private.h"
 
 #define CAUSE_STOPPED "stopped"
@@ -26,7 +26,7 @@ void node_events_started(const struct supervisor *s)
         (void)snprintf(event.cause, sizeof(event.cause), "started_after_crash");
         previous = "; the previous stop was not clean: the node was killed, or its machine failed";
     }
-    ms_event_record(&event, "member %" PRIu64 " started with version %s%s", s->config.id,
+    ms_event_record(&event, "member %s started with version %s%s", MS_MEMBER(s->config.id),
                     MS_VERSION, previous);
 }
 
@@ -39,7 +39,7 @@ void node_events_stopping(const struct supervisor *s, const char *reason)
         .cause = "stopping",
     };
 
-    ms_event_record(&event, "member %" PRIu64 " is stopping: %s", s->config.id, reason);
+    ms_event_record(&event, "member %s is stopping: %s", MS_MEMBER(s->config.id), reason);
 }
 
 void node_events_stopped(const struct supervisor *s)
@@ -51,7 +51,7 @@ void node_events_stopped(const struct supervisor *s)
         .cause = CAUSE_STOPPED,
     };
 
-    ms_event_record(&event, "member %" PRIu64 " stopped with exit status %d", s->config.id,
+    ms_event_record(&event, "member %s stopped with exit status %d", MS_MEMBER(s->config.id),
                     (int)s->exit_status);
 }
 

@@ -10,6 +10,7 @@
 #include <assert.h>
 
 #include "common/base/log.h"
+#include "common/status/member_names.h"
 #include "supervisor/node/auto_membership.h"
 #include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
@@ -234,7 +235,7 @@ void stop_removed(struct supervisor *s)
     if (s->state >= NODE_STOPPING) {
         return;
     }
-    ms_log(MS_LOG_WARN, "this node was removed from the cluster", MS_F_U64("id", s->config.id));
+    ms_log(MS_LOG_WARN, "this node was removed from the cluster", MS_F_MEMBER("id", s->config.id));
     s->waits_after_stop = s->config.auto_membership && auto_membership_record_removal(s);
     stop_begin(s, MS_EXIT_OK, "removed from the cluster");
 }

@@ -472,7 +472,7 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
         ms_log_plain(MS_LOG_INFO, "the members of the cluster match --initial-cluster");
     } else if (rc == MS_OK) {
         ms_log(MS_LOG_INFO, "starting", MS_F_STR("version", MS_VERSION),
-               MS_F_STR("commit", build_info_commit()), MS_F_U64("id", s->config.id),
+               MS_F_STR("commit", build_info_commit()), MS_F_MEMBER("id", s->config.id),
                MS_F_STR("data_dir", s->config.node_dir), MS_F_I64("pid", getpid()));
         node_events_started(s);
         run_loop(s);

@@ -120,3 +120,15 @@ scenario('a dead node links to another member, and a lost leader is reported', a
     assert.ok(await page.getByRole('button', {name: 'Add member'}).isDisabled());
     await inspect('leaderless');
 }, {size: 3, requestsFail: true});
+
+scenario('a member is shown by its name, even a long one with markup', async (tools) => {
+    const {page, node, open, see, inspect} = tools;
+    const name = `<b>${'x'.repeat(60)}`;
+
+    await node.kill();
+    await node.start([...node.options, '--name', name]);
+    await open('#cluster');
+    await row(page, `node ${name} · this node id ${node.id}`).waitFor();
+    await see(`Workers on node ${name}`);
+    await inspect('names');
+});

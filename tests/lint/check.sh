@@ -13,7 +13,7 @@
 #  - Only the core of raftd's node knows the whole node.
 #  - Every mutation (tests/*/mutations/) still applies to the source.
 #  - The text follows the rules of check_text.py: vocabulary, function comments, links and paths.
-#  - The code follows the rules of check_code.py: one error style and one codec style.
+#  - The code follows the rules of check_code.py: one error style, one codec style, and members by name.
 set -u
 build=$1
 compile=$2

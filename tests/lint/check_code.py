@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that production code has one error style and one codec style. See CONTRIBUTING.md.
+"""Checks that production code has one error style and one codec style, and names members. See CONTRIBUTING.md.
 
 The arguments are source files or directories. Each violation is printed as "FILE:LINE: message".
 """
@@ -23,11 +23,22 @@ RULES = [
 ]
 # These run for every key or response, and take more instructions with a cursor.
 MAY_USE_OFFSETS = ("apid/http/http2_response.c", "common/memdb/layout.c", "storaged/engine/rocks/layout.c")
+RAW_ID = "a member's id in a message; use MS_MEMBER(), MS_F_MEMBER(), or nameOf() in the console"
+MEMBER = r"(?i:member|node|leader|follower|voter|learner|peer)"
+RAW_ID_PATTERN = re.compile(rf'''
+    \b{MEMBER}(?:"\s*")?\ (?:"\s*")?%\d*(?:"\s*PRI[ux]64|(?:j|ll?)[ux])
+  | \bMS_F_U64\("(?:{MEMBER}|vote)(?:_id)?"
+  | \b{MEMBER}\ \$\{{(?:\w+\.)*(?:id|ID|self|leader)\}}''', re.VERBOSE)
+# These print the id of a member that was just added, and the ids in etcd's files.
+# The lines of the Raft core must equal those of etcd-io/raft.
+MAY_PRINT_IDS = ("supervisor/admin/member.c", "storaged/etcd/reader.c", "raftd/core/")
 FUNCTION = re.compile(r"^\{\n.*?^\}", re.MULTILINE | re.DOTALL)
 
 
 def check(text):
     """Yields (offset in the text, message)."""
+    for match in RAW_ID_PATTERN.finditer(text):
+        yield match.start(), RAW_ID
     for function in FUNCTION.finditer(C_COMMENT_OR_LITERAL.sub(blank, text)):
         if not re.search("= MS_OK|MS_TRY|ms_[lb]e_", function[0]):
             continue
@@ -42,10 +53,10 @@ def check(text):
 def main():
     status = 0
     for top in map(pathlib.Path, sys.argv[1:]):
-        for path in sorted(top.rglob("*.[ch]")) if top.is_dir() else [top]:
+        for path in sorted([*top.rglob("*.[ch]"), *top.rglob("*.js")]) if top.is_dir() else [top]:
             text = path.read_text(encoding="utf-8")
             for offset, message in sorted(check(text)):
-                if message == OFFSET and str(path) in MAY_USE_OFFSETS:
+                if str(path).startswith({OFFSET: MAY_USE_OFFSETS, RAW_ID: MAY_PRINT_IDS}.get(message, ())):
                     continue
                 line = text.count("\n", 0, offset) + 1
                 print(f"{path}:{line}: {message}")

@@ -15,8 +15,14 @@ REJECTED = [
     "MS_TRY_GOTO(out, first());\nMS_TRY(second());",
     "ms_le_put_u64(dst + 8, id);",
     "id = ms_be_get_u32(start(data) + OFFSET_ID);",
+    'say("member %" PRIu64 " is down", id);',
+    'say("the log of learner "\n    "%ju", id);',
+    'ms_log(MS_LOG_INFO, "lost", MS_F_U64("peer", id));',
+    "toast(`Node ${member.id} is down`);",
 ]
 ACCEPTED = [
+    'say("member %s is at %" PRIu64, MS_MEMBER(id), index);',
+    "toast(`Node ${nameOf(id)} is down`);",
     "MS_TRY(first());\nMS_TRY_GOTO(out, second());",
     "rc = step();\nif (rc != MS_OK) {\n    undo();\n    return rc;\n}",
     "/* rc = rc == MS_OK ? step() : rc; */",

@@ -11,7 +11,7 @@ import {healthPanel} from './health.js';
 import {openKeys} from './keys.js';
 import {openLeases} from './leases.js';
 import {account, askToLogIn} from './login.js';
-import {monitor} from './monitor.js';
+import {monitor, nameOf} from './monitor.js';
 import {openOverview} from './overview.js';
 import {session} from './session.js';
 import {openUsage} from './usage.js';
@@ -58,10 +58,10 @@ function route() {
 
 function statusBadge({node, isLoading, isCurrent}) {
     if (!isCurrent) return !isLoading && badge('not responding', 'bad');
-    if (!node.leader) return badge(`node ${node.self} · no leader`, 'warn');
+    if (!node.leader) return badge(`node ${nameOf(node.self)} · no leader`, 'warn');
     const isLearner = node.members.some((member) => member.id === node.self && member.isLearner);
 
-    return badge(`node ${node.self} · ${isLearner ? 'learner' : node.state}`);
+    return badge(`node ${nameOf(node.self)} · ${isLearner ? 'learner' : node.state}`);
 }
 
 function securityWarning({node}) {

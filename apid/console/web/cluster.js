@@ -6,7 +6,7 @@ import {h, render} from './dom.js';
 import {count, duration, latency, plural, size} from './format.js';
 import {lastBackup} from './health.js';
 import {WORKERS} from './metrics.js';
-import {consoleOf, monitor} from './monitor.js';
+import {consoleOf, monitor, nameOf} from './monitor.js';
 import {badge, button, card, confirmDialog, field, heading, icon, notice, table, tile, toast}
     from './widgets.js';
 
@@ -20,15 +20,15 @@ const newQuorum = (voters) => `The quorum will be ${quorum(voters)} voters.`;
 /* ---- membership changes ---- */
 
 const transferLeadership = ({id, priority}) => confirmDialog({
-    title: `Transfer leadership to node ${id}?`,
-    body: h('p', `Node ${monitor.node.leader} will bring node ${id} up to date and step down. `,
-        'Writes pause briefly, and none are lost.',
+    title: `Transfer leadership to node ${nameOf(id)}?`,
+    body: h('p', `Node ${nameOf(monitor.node.leader)} will bring node ${nameOf(id)} up to date `,
+        'and step down. Writes pause briefly, and none are lost.',
         monitor.node.members.some((other) => !other.isLearner && other.priority > priority) &&
             ' Leadership will then move to a healthy member with a higher leader priority.'),
     verb: 'Transfer leadership',
     async act() {
         await call('admin/member', {operation: 'TRANSFER_LEADERSHIP', ID: id});
-        toast(`Node ${id} is now the leader.`);
+        toast(`Node ${nameOf(id)} is now the leader.`);
     },
 });
 
@@ -54,17 +54,17 @@ function add() {
 }
 
 const promote = ({id}) => confirmDialog({
-    title: `Promote node ${id} to a voter?`,
+    title: `Promote node ${nameOf(id)} to a voter?`,
     body: h('p', `The learner must have caught up with the leader. ${newQuorum(voterCount() + 1)}`),
     verb: 'Promote',
     async act() {
         await call('cluster/member/promote', {ID: id});
-        toast(`Node ${id} is now a voter.`);
+        toast(`Node ${nameOf(id)} is now a voter.`);
     },
 });
 
 const remove = ({id, isLearner}) => confirmDialog({
-    title: `Remove node ${id}?`,
+    title: `Remove node ${nameOf(id)}?`,
     body: [
         h('p', 'The node will stop. It can rejoin only as a new member with no data. ',
             newQuorum(voterCount() - (isLearner ? 0 : 1))),
@@ -74,8 +74,10 @@ const remove = ({id, isLearner}) => confirmDialog({
     verb: 'Remove',
     isDangerous: true,
     async act() {
+        const name = nameOf(id);
+
         await call('cluster/member/remove', {ID: id});
-        toast(`Node ${id} was removed.`);
+        toast(`Node ${name} was removed.`);
     },
 });
 
@@ -84,7 +86,7 @@ const remove = ({id, isLearner}) => confirmDialog({
 function actions(member, {leader}) {
     const disabled = !leader || !monitor.isCurrent;
     const action = (label, act, tone) => button(label, () => act(member),
-        {disabled, class: tone, 'aria-label': `${label}: node ${member.id}`});
+        {disabled, class: tone, 'aria-label': `${label}: node ${nameOf(member.id)}`});
 
     return h('div.bar.end',
         member.isLearner && action('Promote', promote),
@@ -114,9 +116,9 @@ function lagOf({lag, problems}) {
 
 const memberRow = (member, node) => [
     [
-        h('strong', `node ${member.id}`),
+        h('strong', `node ${nameOf(member.id)}`),
         member.id === node.self && h('span.muted', ' · this node'),
-        member.name && member.name !== `node${member.id}` && h('p', member.name),
+        nameOf(member.id) === member.name && h('p.muted', `id ${member.id}`),
         member.zone && h('p.muted', `zone ${member.zone}`),
         node.members.some(({priority}) => priority !== 1) &&
             h('p.muted', `leader priority ${member.priority}`),
@@ -143,7 +145,7 @@ function startHint({id, peerUrl}, members) {
     const urls = members.filter((member) => member.id !== id).map((member) => member.peerUrl);
 
     urls.splice(Number(id) - 1, 0, peerUrl);
-    return notice('accent', `Node ${id} has not started yet.`, 'Start it with your ',
+    return notice('accent', `Node ${nameOf(id)} has not started yet.`, 'Start it with your ',
         'usual options plus:', h('pre', `--id ${id} --join --cluster ${urls.join(',')}`));
 }
 
@@ -156,8 +158,9 @@ const zones = (health) => table(['Zone', 'Members', 'Healthy voters', 'Cluster s
     health.zones.map((zone) => [h('strong', zone.name), count(zone.members),
         `${zone.healthyVoters} of ${zone.voters}`, survival(zone, health)]));
 
-const roundTrips = (members) => table(['Member', ...members.map(({id}) => `To node ${id}`)],
-    members.map((from) => [h('strong', `from node ${from.id}`),
+const roundTrips = (members) => table(
+    ['Member', ...members.map(({id}) => `To node ${nameOf(id)}`)],
+    members.map((from) => [h('strong', `from node ${nameOf(from.id)}`),
         ...members.map(({id}) => latency(monitor.isCurrent ? from.roundTrips.get(id) ?? NaN : NaN))]));
 
 function leaderTile({leader, term, state, metrics}) {
@@ -165,7 +168,7 @@ function leaderTile({leader, term, state, metrics}) {
     const hasLeader = leader && metrics.sum('etcd_server_has_leader');
 
     if (!monitor.isCurrent || state === 'unknown') return tile('Leader', 'unknown');
-    return tile('Leader', leader ? `node ${leader}` : 'none',
+    return tile('Leader', leader ? `node ${nameOf(leader)}` : 'none',
         hasLeader ? `for ${duration(ledFor)}, in term ${term}` : 'waiting for an election');
 }
 
@@ -213,7 +216,7 @@ export function openCluster(element, signal) {
         const {self, leader, members, health, version, metrics} = node;
 
         render(element,
-            heading('Cluster', `As seen by node ${self} · version ${version.metastore} · ` +
+            heading('Cluster', `As seen by node ${nameOf(self)} · version ${version.metastore} · ` +
                 `cluster version ${count(metrics.sum('cluster_version'))}`,
                 button([icon('plus'), 'Add member'], add,
                     {class: 'primary', disabled: !leader || !monitor.isCurrent})),
@@ -226,8 +229,8 @@ export function openCluster(element, signal) {
             health.zones.length > 0 && card('Zones', null, zones(health)),
             members.length > 1 && card('Round-trip times', null, roundTrips(members)),
             h('div.pairs',
-                card(`Workers on node ${self}`, null, workers(metrics)),
-                card(`Resource usage on node ${self}`, null, sizes(metrics))));
+                card(`Workers on node ${nameOf(self)}`, null, workers(metrics)),
+                card(`Resource usage on node ${nameOf(self)}`, null, sizes(metrics))));
     }
 
     monitor.subscribe(draw, signal);

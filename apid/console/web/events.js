@@ -4,7 +4,7 @@
 import {call, isRemote, pause} from './api.js';
 import {h, render} from './dom.js';
 import {count, dateAndTime, sentence} from './format.js';
-import {consoleOf, monitor} from './monitor.js';
+import {consoleOf, monitor, nameOf} from './monitor.js';
 import {badge, button, heading, notice, table} from './widgets.js';
 
 const PAGE_EVENTS = 100;
@@ -46,7 +46,7 @@ function otherHistories() {
     const others = members.filter(({id, clientUrl}) => id !== self && clientUrl);
 
     return others.length > 0 && ['Events of', others.map((member) =>
-        h('a', {href: consoleOf(member)}, `node ${member.id}`))];
+        h('a', {href: consoleOf(member)}, `node ${nameOf(member.id)}`))];
 }
 
 export function openEvents(element, signal) {

@@ -4,7 +4,7 @@
  */
 import {h} from './dom.js';
 import {clock, duration, plural, sentence, size} from './format.js';
-import {consoleOf, monitor} from './monitor.js';
+import {consoleOf, monitor, nameOf} from './monitor.js';
 import {badge} from './widgets.js';
 
 const STATES = {
@@ -61,15 +61,15 @@ function switchLinks(node) {
         id !== node.self && clientUrl && (!monitor.isCurrent || reachability !== 'unreachable'));
 
     return others?.length > 0 && h('div.bar', others.map((member) =>
-        h('a.button', {href: consoleOf(member)}, `Switch to node ${member.id}`)));
+        h('a.button', {href: consoleOf(member)}, `Switch to node ${nameOf(member.id)}`)));
 }
 
 function facts({self, leader, health, metrics}) {
     const unknown = health.state === 'unknown' && 'unknown';
     const rows = {
         'Healthy voters': unknown || `${health.healthyVoters} of ${health.voters}`,
-        'Leader': leader ? `node ${leader}` : unknown || 'none',
-        [`Last backup on node ${self}`]: lastBackup(metrics),
+        'Leader': leader ? `node ${nameOf(leader)}` : unknown || 'none',
+        [`Last backup on node ${nameOf(self)}`]: lastBackup(metrics),
         ...archiveLag(metrics) && {'Archive': archiveLag(metrics)},
     };
 

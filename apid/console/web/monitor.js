@@ -14,7 +14,7 @@ const RETENTION_MS = 15 * 60 * 1000;
 /** A member's report is missing if it is unreachable. Its numbers are then NaN, not 0. */
 const memberOf = ({report, placement, ...member}, clientUrls) => ({
     id: member.ID,
-    name: member.name ?? '',
+    name: member.name ?? member.listed_name ?? '',
     peerUrl: member.peer_url,
     /* undefined until the URLs are loaded, and null for a member that has not published one */
     clientUrl: clientUrls.get(member.ID),
@@ -174,12 +174,27 @@ class Monitor extends EventTarget {
         }
         /* While raftd restarts, the node does not know whether the leader has changed. */
         if (leader !== before.leader && state !== 'unknown' && before.state !== 'unknown') {
-            this.events.push({timeMs, text: leader ? `node ${leader} elected` : 'no leader'});
+            const text = leader ? `node ${nameOf(leader)} elected` : 'no leader';
+
+            this.events.push({timeMs, text});
         }
     }
 }
 
 export const monitor = new Monitor();
+
+/** Returns what follows the word "node" in a text. Like ms_member_describe() on the server. */
+export function nameOf(id) {
+    const {members = []} = monitor.node ?? {};
+    const {name} = members.find((member) => member.id === id) ?? {};
+
+    if (!name || name === 'default' || name === `node${id}`) return id;
+    const isAmbiguous = members.some((other) => other.id !== id &&
+        [other.name, other.id, BigInt(other.id).toString(16)].includes(name));
+
+    if (!isAmbiguous && /^[!-~]{1,63}$/.test(name)) return name;
+    return `${name.slice(0, 37).replace(/\p{C}/gu, '?')} (id ${id})`;
+}
 
 /** Returns the URL of the current screen in another member's console. */
 export const consoleOf = (member) => `${member.clientUrl}/ui/${location.hash}`;

@@ -4,6 +4,7 @@
  */
 #include "apid/v3/services/services.h"
 #include "common/status/event_page.h"
+#include "common/status/member_names.h"
 
 void v3_admin_events(struct rpc *rpc)
 {
@@ -29,6 +30,10 @@ void v3_admin_events(struct rpc *rpc)
     }
     if (rpc->v3->event_page != NULL) {
         ms_event_page_query(rpc->v3->event_page, &filter, list, &response);
+    }
+    if (response.events.count > 0) {
+        response.node_name =
+            ms_bytes_of_text(ms_member_name(response.events.items[response.events.count - 1].node));
     }
     rpc_respond(rpc, &response);
 }

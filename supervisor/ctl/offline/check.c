@@ -21,6 +21,7 @@
 #include "common/base/exit_codes.h"
 #include "common/node/identity_file.h"
 #include "common/os/file.h"
+#include "common/status/member_names.h"
 #include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/offline/commands.h"
 #include "supervisor/ctl/offline/restore_point.h"
@@ -163,9 +164,9 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
         show(check, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
         return MS_OK;
     }
-    (void)snprintf(text, sizeof(text),
-                   "node %" PRIu64 ", data id %016" PRIx64 ", storage %s, raft-log %s%s", info.id,
-                   info.data_id, info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
+    (void)snprintf(text, sizeof(text), "node %s, data id %016" PRIx64 ", storage %s, raft-log %s%s",
+                   MS_MEMBER(info.id), info.data_id,
+                   info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
                    info.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
                    info.was_used ? ", with data" : ", new");
     show_identity(check, &info, text);

@@ -17,6 +17,7 @@
 #include "common/base/clock.h"
 #include "common/base/exit_codes.h"
 #include "common/os/file.h"
+#include "common/status/member_names.h"
 #include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/offline/commands.h"
 #include "supervisor/ctl/offline/restore_config.h"
@@ -180,11 +181,11 @@ static int print_recovered_entries(const struct restore *restore, const char *cl
 {
     const struct ms_offline_response *info = &restore->event;
     int done = printf(
-        "restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", new cluster id %s\n"
+        "restored node %s in %s: index %" PRIu64 ", term %" PRIu64 ", new cluster id %s\n"
         "entries %" PRIu64 " to %" PRIu64 " were recovered from the log of %s; the "
         "node applies them at its first start, to a state with %" PRIu64 " keys\n",
-        restore->config.id, restore->config.node_dir, info->last_index, info->last_term, cluster,
-        info->index + 1, info->last_index, restore->source.name, info->keys);
+        MS_MEMBER(restore->config.id), restore->config.node_dir, info->last_index, info->last_term,
+        cluster, info->index + 1, info->last_index, restore->source.name, info->keys);
 
     if (done >= 0 && info->commit_index < info->last_index) {
         done = printf("entries %" PRIu64 " to %" PRIu64 " are not known to be committed, but may "
@@ -300,10 +301,10 @@ static int print_text(const struct restore *restore, const char *cluster)
     }
     return event->last_index > event->index
                ? print_recovered_entries(restore, cluster)
-               : printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", "
+               : printf("restored node %s in %s: index %" PRIu64 ", term %" PRIu64 ", "
                         "revision %" PRIu64 ", %" PRIu64 " keys, new cluster id %s\n",
-                        restore->config.id, restore->config.node_dir, event->index, event->term,
-                        event->revision, event->keys, cluster);
+                        MS_MEMBER(restore->config.id), restore->config.node_dir, event->index,
+                        event->term, event->revision, event->keys, cluster);
 }
 
 static int report(const struct restore *restore, struct ms_err *err)
@@ -318,6 +319,7 @@ static int report(const struct restore *restore, struct ms_err *err)
         (write_out != NULL && strcmp(write_out, "json") == 0)) {
         done = print_json(restore, cluster);
     } else {
+        ms_member_names_add(restore->config.id, ms_bytes_of_text(restore->config.name), "");
         done = print_text(restore, cluster) >= 0 ? print_missing(restore) : -1;
     }
     if (done < 0 || fflush(stdout) != 0) {

@@ -230,11 +230,11 @@ Test(admin_execute, help_lists_the_commands)
                                         "reload",
                                         "member list",
                                         "member add [ID] URL [--learner]",
-                                        "member promote ID",
-                                        "member update ID URL",
-                                        "member remove ID",
+                                        "member promote MEMBER",
+                                        "member update MEMBER URL",
+                                        "member remove MEMBER",
                                         "leader",
-                                        "leader transfer [ID]",
+                                        "leader transfer [MEMBER]",
                                         "events [--since TIME]",
                                         "snapshot",
                                         "backup --descriptor [--local]",
@@ -302,11 +302,11 @@ Test(admin_member, invalid_arguments_are_rejected)
     expect_error("member add -1 http://h:1", "invalid member id");
     expect_error("member add 4 ftp://h:1", "invalid peer URL \"ftp://h:1\"");
     expect_error("member add 4 http://h:1 voter", "unexpected argument \"voter\"");
-    expect_error("member promote --learner", "invalid member id \"--learner\"");
+    expect_error("member promote --learner", "no member has the name or id \"--learner\"");
     expect_error("member remove", "usage: ");
     expect_error("member remove 1 2", "usage: ");
-    expect_error("leader transfer one", "invalid member id \"one\"");
-    expect_error("leader 1", "usage: leader | leader transfer [ID]");
+    expect_error("leader transfer one", "no member has the name or id \"one\"");
+    expect_error("leader 1", "usage: leader | leader transfer [MEMBER]");
 }
 
 static const char *response_to(const char *line, enum ms_member_code code, const char *text)

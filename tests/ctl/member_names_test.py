@@ -1,0 +1,43 @@
+"""Tests that messages show the names of members, and that commands accept them."""
+import re
+import unittest
+
+from auto_fixture import AutoCase
+from fixture import FAILED
+
+
+class MemberNames(AutoCase):
+    def test_names_in_messages_and_commands(self):
+        self.start(3)
+        ids = self.settle(3)
+        routes = ("-S", "db-0"), ("-e", f"127.0.0.1:{self.port[0]}")
+        self.wipe(2)
+        self.eventually(lambda: "member db-2 is unreachable" in self.ctl(*routes[0], "status"))
+        self.start(3)
+        ids += self.settle(3)
+        random_ids = "|".join(set(ids) - {"1"})
+        for route in routes:
+            events = self.ctl(*route, "events")
+            self.assertRegex(events, rf"Z  db-0 .* member db-2 \(id {ids[2]}\) was removed")
+            # An id may appear only next to a name.
+            text = events + self.ctl(*route, "status") + self.log(0)
+            self.assertEqual(re.findall(rf".+(?<!\(id )(?:{random_ids})(?! \w+_name=).*", text), [])
+            self.ctl(*route, "member", "remove", "db-3", status=FAILED)
+            self.assertIn('no member has the name or id "db-3"', self.stderr)
+
+    def test_a_member_that_has_not_started_has_its_listed_name(self):
+        self.start(1)
+        self.settle(1)
+        self.stop(0)
+        self.start(2, 0)
+        self.settle(1)
+        for route in ("-S", "db-0"), ("-e", f"127.0.0.1:{self.port[0]}"):
+            self.ctl(*route, "member", "add", self.peer[1], "--learner")
+            self.eventually(lambda: "db-1 (unstarted)" in self.ctl(*route, "member", "list"))
+            self.assertNotIn("name", self.members()[self.peer[1]])  # etcd's clients take a name to mean "started".
+            self.ctl(*route, "member", "remove", "db-1")
+            self.settle(1)
+
+
+if __name__ == "__main__":
+    unittest.main()
