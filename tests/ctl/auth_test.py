@@ -50,6 +50,30 @@ class Auth(NodeCase):
         self.assertTrue(termios.tcgetattr(theirs)[3] & termios.ECHO)
         return status
 
+    def test_ensure_reaches_the_same_state_from_every_other(self):
+        ensure = ("auth", "ensure", "--socket", self.node.socket)
+        for login in ([], ["--user=alice:s3cret"], ["--user=root:"]):
+            self.ctl(*ensure, *login, status=USAGE)
+        steps = ("role add root", "user grant-role root root", "auth enable")
+        for lines in ((), *((f"user add {root}", *steps[:count]) for root in ("root:rootpw", "root:other")
+                            for count in range(len(steps) + 1)), ("user add root --no-password",)):
+            with self.subTest(lines):
+                self.run_lines(*lines)
+                self.ctl(*ensure, ROOT)
+                status = self.json(ROOT, "auth", "status")
+                self.assertTrue(status[0]["enabled"])
+                self.assertEqual(self.ctl(*ensure, ROOT), "")
+                self.assertEqual(self.json(ROOT, "auth", "status"), status)
+                self.run_lines("auth disable", "user delete root", "role delete root")
+
+    def test_ensure_succeeds_during_an_alarm(self):
+        """Otherwise a restarted pod would stay out of the Service through which the alarm is cleared."""
+        self.enable()
+        for alarm in ("NOSPACE", "CORRUPT"):
+            self.execute("curl", "-fsS", "--noproxy", "*", "-u", "root:rootpw", f"{self.node.url}/v3/maintenance/alarm",
+                         "-d", json.dumps({"action": "ACTIVATE", "memberID": 1, "alarm": alarm}))
+            self.ctl("auth", "ensure", ROOT)
+
     def test_users_and_roles_are_managed_as_with_etcdctl(self):
         self.ctl("auth", "enable", status=FAILED)
         self.assertIn("user add root", self.stderr)

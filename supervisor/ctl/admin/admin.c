@@ -182,39 +182,38 @@ int ctl_admin(const struct arguments *arguments)
     return MS_EXIT_OK;
 }
 
-/* Reads the new password of root, and computes its hash. */
-static int hash_new_password(const struct arguments *arguments, char hash[MS_PASSWORD_HASH_BYTES],
-                             struct ms_err *err)
+int ctl_admin_set_root_password(const struct arguments *arguments, const char *password,
+                                struct ms_err *err)
 {
-    struct credentials root;
-    int rc;
+    char hash[MS_PASSWORD_HASH_BYTES];
+    char line[ADMIN_LINE_BYTES_MAX];
 
-    MS_TRY_GOTO(out, credentials_load_new(&root, "root", arguments, err));
-    if (strlen(root.password) > MS_PASSWORD_BYTES_MAX) {
-        rc = ms_err_set(err, MS_EUSAGE, 0, "the new password is longer than %d bytes",
-                        MS_PASSWORD_BYTES_MAX);
-    } else if (ms_password_hash(ms_bytes_of_text(root.password), 0, hash) != MS_OK) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
+    if (strlen(password) > MS_PASSWORD_BYTES_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the new password is longer than %d bytes",
+                          MS_PASSWORD_BYTES_MAX);
     }
-out:
-    explicit_bzero(&root, sizeof(root));
-    return rc;
+    if (ms_password_hash(ms_bytes_of_text(password), 0, hash) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
+    }
+    (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
+                   arguments_want_json(arguments) ? " --json" : "");
+    return ctl_admin_send(arguments, line, err);
 }
 
 int ctl_reset_root(const struct arguments *arguments)
 {
-    char hash[MS_PASSWORD_HASH_BYTES];
-    char line[ADMIN_LINE_BYTES_MAX];
+    struct credentials root;
     struct ms_err err = {0};
-    pid_t node;
-    const int rc = hash_new_password(arguments, hash, &err);
+    int rc;
 
-    if (rc != MS_OK) {
-        return rc == MS_EUSAGE ? arguments_usage_error(arguments, err.text) : ctl_failure(&err);
+    MS_TRY_GOTO(out, credentials_load_new(&root, "root", arguments, &err));
+    rc = ctl_admin_set_root_password(arguments, root.password, &err);
+out:
+    explicit_bzero(&root, sizeof(root));
+    if (rc == MS_EUSAGE) {
+        return arguments_usage_error(arguments, err.text);
     }
-    (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
-                   arguments_has(arguments, OPTION_JSON) ? " --json" : "");
-    return send_command(arguments, line, &node, &err) == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
+    return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }
 
 int ctl_snapshot(const struct arguments *arguments)

@@ -24,6 +24,13 @@ int ctl_admin(const struct arguments *arguments);
 /* Sends a command line, which ends with a newline, to the admin socket, and prints the response. */
 int ctl_admin_send(const struct arguments *arguments, const char *line, struct ms_err *err);
 
+/*
+ * Sends the hash of a new password for root to the admin socket, and prints the response. Returns
+ * MS_EUSAGE if the password is too long.
+ */
+int ctl_admin_set_root_password(const struct arguments *arguments, const char *password,
+                                struct ms_err *err);
+
 /* Runs `auth reset-root`: reads a new password for root, and sends its hash to the node. */
 int ctl_reset_root(const struct arguments *arguments);
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/utf8.h"
+#include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/auth/private.h"
 #include "supervisor/ctl/client/auth.h"
@@ -121,6 +122,49 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
         return enable(ctx, err);
     }
     return rc;
+}
+
+/* Makes the client's password that of root, if the node rejects it. */
+static int ensure_password(struct command_context *ctx, struct ms_err *err)
+{
+    const struct v3_member_list_request request = {.linearizable = true};
+    const int rc =
+        client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &request, err);
+
+    if (rc == MS_OK || !message_error_has(err, "authentication failed")) {
+        return rc;
+    }
+    return ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, err);
+}
+
+static int ensure_root_exists(struct client *client, struct ms_err *err)
+{
+    const struct v3_auth_user_add_request request = {
+        .name = MS_BYTES_LITERAL(ROOT), .password = ms_bytes_of_text(client->options.password)};
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_ADD, &request, err);
+
+    return rc == MS_EEXIST ? MS_OK : rc;
+}
+
+int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
+{
+    const struct client_options *login = &ctx->client.options;
+    struct v3_auth_status_response status;
+
+    if (login->user == NULL || strcmp(login->user, ROOT) != 0 || login->password[0] == '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "auth ensure requires --user root, and a password that is not empty");
+    }
+    /* A token can need a write. If nothing is missing, the command must succeed without one. */
+    ctx->client.sends_password = true;
+    MS_TRY(ensure_password(ctx, err));
+    MS_TRY(client_auth_status(&ctx->client, &status, err));
+    if (!status.enabled) {
+        MS_TRY(ensure_root_exists(&ctx->client, err));
+        MS_TRY(ctl_auth_enable(ctx, err));
+    }
+    /* The first check proved nothing if authentication was still disabled. */
+    return ensure_password(ctx, err);
 }
 
 int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)

@@ -10,6 +10,9 @@
 /* Runs `auth enable`: turns authentication on, and grants the root role to root if necessary. */
 data_command_fn ctl_auth_enable;
 
+/* Runs `auth ensure`: does what is missing for authentication to be on with root's password. */
+data_command_fn ctl_auth_ensure;
+
 /* Runs `auth disable`: turns authentication off. */
 data_command_fn ctl_auth_disable;
 
