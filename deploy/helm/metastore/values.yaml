@@ -5,6 +5,8 @@
 replicaCount: 3
 
 image:
+  # Used if the repository names no registry. global.imageRegistry replaces both.
+  registry: ""
   # No public registry hosts the image. Push it to your own registry, and name it here.
   repository: metastore
   # The default is the chart's appVersion.
@@ -55,8 +57,14 @@ extraVolumeMounts: []
 service:
   type: ClusterIP
   port: 9121
+  ports:
+    client: 2379
   annotations: {}
   loadBalancerSourceRanges: []
+# If the chart is named etcd, by an alias or by nameOverride, the members also listen on this port,
+# and the Service on service.ports.client. bitnami.yaml lists the other values of Bitnami's chart.
+containerPorts:
+  client: 2379
 # Other host names that clients use, such as that of a load balancer. They are added to
 # --allowed-hosts, and to the certificate from cert-manager.
 extraHosts: []
@@ -68,6 +76,15 @@ clusterKey:
   enabled: true
   # A Secret with the entry cluster.key. If the name is empty, the chart generates a key.
   existingSecret: ""
+
+# With a password or a Secret, a pod is not ready until authentication is enabled and the user root
+# has that password. Removing these values does not disable authentication.
+auth:
+  rbac:
+    rootPassword: ""
+    existingSecret: ""
+    # The default is etcd-root-password.
+    existingSecretPasswordKey: ""
 
 # Each Secret needs the entries tls.crt, tls.key and ca.crt.
 tls:
@@ -115,6 +132,7 @@ backup:
   # A Secret with the entry backup.key. If it is named, backups are encrypted.
   keySecret: ""
   # With authentication, a user with the role root, and a Secret with the entry "password".
+  # The default is root with the password of auth.rbac.
   user: ""
   passwordSecret: ""
   # A Secret with a client certificate, in the entries tls.crt and tls.key.

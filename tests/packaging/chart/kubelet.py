@@ -205,6 +205,8 @@ class Pod(threading.Thread):
             is_read_only=security["readOnlyRootFilesystem"], memory_bytes=limit and to_bytes(limit))
 
     def probe(self, spec, probe):
+        if "exec" in probe:
+            return self.container.execute(*probe["exec"]["command"]).returncode == 0
         request = probe.get("tcpSocket") or probe["httpGet"]
         port = {port["name"]: port["containerPort"] for port in spec["ports"]}[request["port"]]
         assert request.get("scheme", "HTTP") == "HTTP"

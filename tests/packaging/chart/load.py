@@ -19,8 +19,8 @@ key_numbers = itertools.count()
 class Client:
     """A client of the REST API that reaches the members by the host name `name`."""
 
-    def __init__(self, name, addresses, tls=None):
-        self.name, self.addresses, self.tls, self.headers = name, addresses, tls, {}
+    def __init__(self, name, addresses, tls=None, port=PORT):
+        self.name, self.addresses, self.tls, self.port, self.headers = name, addresses, tls, port, {}
 
     def log_in(self, user, password):
         self.headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()}
@@ -29,8 +29,8 @@ class Client:
         addresses = [address] if address else self.addresses()
         if not addresses:
             raise ConnectionError(f"{self.name} has no address")
-        connection = http.client.HTTPConnection(self.name, PORT)
-        connection.sock = socket.create_connection((random.choice(addresses), PORT), 1)
+        connection = http.client.HTTPConnection(self.name, self.port)
+        connection.sock = socket.create_connection((random.choice(addresses), self.port), 1)
         connection.sock.settimeout(10)
         if self.tls:
             connection.sock = self.tls.wrap_socket(connection.sock, server_hostname=self.name)

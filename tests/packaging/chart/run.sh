@@ -2,7 +2,7 @@
 # Usage: run.sh BUILD ENGINES [SCENARIO...]
 #
 # Tests the Helm chart and the Compose file with the image in BUILD/dist. The scenarios are values,
-# plain, secure, s3 and compose. The secure scenario uses the last of ENGINES, the others the first.
+# plain, secure, s3, subchart and compose. secure uses the last of ENGINES, the others the first.
 # KUBE_BIN names a directory with helm, docker-compose, kubectl, kube-apiserver, kube-scheduler and
 # kube-controller-manager. If it is not set, micromamba installs these programs below build/.
 set -eu
@@ -10,7 +10,7 @@ here=$(realpath "$(dirname "$0")")
 build=$(realpath "$1")
 engines=${2% }
 shift 2
-[ $# -gt 0 ] || set -- values plain secure s3 compose
+[ $# -gt 0 ] || set -- values plain secure s3 subchart compose
 
 if [ "$(id -u)" -ne 0 ]; then
     echo "SKIP: test-chart needs root, because it runs containers under several user ids"

@@ -68,7 +68,6 @@ def clients_need_a_certificate():
 
 
 def enable_authentication():
-    """Runs the commands of the guide."""
     metastorectl("user", "add", "root", stdin=PASSWORD + "\n")
     metastorectl("user", "add", "backup", "--no-password")
     metastorectl("user", "grant-role", "backup", "root")

@@ -4,16 +4,22 @@
 {{ default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" }}
 {{- end }}
 
-{{/* The name of a CronJob may have 52 characters, which leaves 45 before "-backup". */}}
-{{- define "metastore.fullname" -}}
+{{- define "metastore.requestedName" -}}
 {{- $name := include "metastore.name" . }}
 {{- $default := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) }}
-{{- default $default .Values.fullnameOverride | trunc 45 | trimSuffix "-" }}
+{{- default $default .Values.fullnameOverride }}
+{{- end }}
+
+{{/* The name of a CronJob may have 52 characters, which leaves 45 before "-backup". */}}
+{{- define "metastore.fullname" -}}
+{{ include "metastore.requestedName" . | trunc 45 | trimSuffix "-" }}
 {{- end }}
 
 {{- define "metastore.image" -}}
 {{- with .Values.image }}
-{{- .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ default $.Chart.AppVersion .tag }}{{ end }}
+{{- $host := regexFind `^([^/]*[.:][^/]*|localhost)/` .repository }}
+{{- with coalesce ($.Values.global).imageRegistry $host .registry }}{{ trimSuffix "/" . }}/{{ end }}
+{{- trimPrefix $host .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ default $.Chart.AppVersion .tag }}{{ end }}
 {{- end }}
 {{- end }}
 
@@ -143,6 +149,9 @@ peer-tls: {secret: {{ include "metastore.peerSecret" . | quote }}, keys: [tls.cr
 
 {{- define "metastore.memberSecrets" -}}
 {{ include "metastore.peerSecrets" . }}
+{{- with .RootPassword }}
+root: {{ toJson . }}
+{{- end }}
 {{- if .Values.tls.client.enabled }}
 server-tls: {secret: {{ include "metastore.clientSecret" . | quote }}, keys: [tls.crt, tls.key, ca.crt]}
 {{- end }}

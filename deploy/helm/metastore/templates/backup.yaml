@@ -1,3 +1,4 @@
+{{- include "metastore.translate" . -}}
 {{- define "metastore.backupSecrets" -}}
 {{ include "metastore.backupKeySecrets" . }}
 {{- if .Values.tls.client.enabled }}
@@ -6,8 +7,10 @@ server-ca: {secret: {{ include "metastore.clientSecret" . | quote }}, keys: [ca.
 {{- with include "metastore.backupCertificateSecret" . }}
 client-tls: {secret: {{ quote . }}, keys: [tls.crt, tls.key]}
 {{- end }}
-{{- with .Values.backup.passwordSecret }}
-login: {secret: {{ quote . }}, keys: [password]}
+{{- if .Values.backup.passwordSecret }}
+login: {secret: {{ quote .Values.backup.passwordSecret }}, keys: [password]}
+{{- else if .RootPassword }}
+login: {{ toJson .RootPassword }}
 {{- end }}
 {{- end }}
 
@@ -84,6 +87,9 @@ spec:
                 {{- if $backup.user }}
                 - {{ print "--user=" $backup.user | quote }}
                 - --password-file=/etc/metastore/login/password
+                {{- else if .RootPassword }}
+                - --user=root
+                - --password-file=/etc/metastore/login/{{ first .RootPassword.keys }}
                 {{- end }}
               resources:
                 {{- toYaml $backup.resources | nindent 16 }}

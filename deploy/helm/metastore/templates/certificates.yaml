@@ -1,3 +1,4 @@
+{{- include "metastore.translate" . -}}
 {{- $tls := .Values.tls }}
 {{- $name := include "metastore.fullname" . }}
 {{- $labels := include "metastore.labels" (list . "tls") }}

@@ -1,3 +1,4 @@
+{{- include "metastore.translate" . -}}
 {{- if .Values.podDisruptionBudget.enabled -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

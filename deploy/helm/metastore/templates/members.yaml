@@ -1,3 +1,4 @@
+{{- include "metastore.translate" . -}}
 {{- $name := include "metastore.fullname" . }}
 {{- $members := include "metastore.members" . }}
 {{- /* `helm template` cannot look up objects, so both are empty there. */}}

@@ -1,3 +1,4 @@
+{{- include "metastore.translate" . -}}
 {{- $name := include "metastore.fullname" . -}}
 apiVersion: v1
 kind: Service
@@ -20,6 +21,9 @@ spec:
     {{- include "metastore.selectorLabels" (list . "member") | nindent 4 }}
   ports:
     - {name: client, port: {{ int .Values.service.port }}, targetPort: client}
+    {{- range .ExtraServicePorts }}
+    - {name: etcd, port: {{ . }}, targetPort: client}
+    {{- end }}
 ---
 # Gives each member a stable host name.
 apiVersion: v1
@@ -39,3 +43,6 @@ spec:
     - {name: client, port: 9121, targetPort: client}
     - {name: peer, port: 9021, targetPort: peer}
     - {name: metrics, port: 9122, targetPort: metrics}
+    {{- range .ExtraPodPorts }}
+    - {name: etcd, port: {{ . }}, targetPort: etcd}
+    {{- end }}

@@ -1,3 +1,4 @@
+{{- include "metastore.translate" . -}}
 {{- $name := include "metastore.fullname" . }}
 {{- $selector := include "metastore.selectorLabels" (list . "member") }}
 {{- $secrets := include "metastore.memberSecrets" . }}
@@ -123,7 +124,7 @@ spec:
             - --name=$(POD_NAME)
             - --storage={{ .Values.storage }}
             - --listen-peer-urls=https://0.0.0.0:9021
-            - --listen-client-urls={{ $scheme }}://0.0.0.0:9121
+            - --listen-client-urls={{ $scheme }}://0.0.0.0:9121{{ range .ExtraPodPorts }},{{ $scheme }}://0.0.0.0:{{ . }}{{ end }}
             - --listen-metrics=http://0.0.0.0:9122
             - --advertise-peer-urls=https://{{ $host }}:9021
             - --advertise={{ $scheme }}://{{ $host }}:9121
@@ -183,11 +184,21 @@ spec:
             - {name: client, containerPort: 9121}
             - {name: peer, containerPort: 9021}
             - {name: metrics, containerPort: 9122}
+            {{- range .ExtraPodPorts }}
+            - {name: etcd, containerPort: {{ . }}}
+            {{- end }}
           # A node that waits to become a member serves no HTTP, and a restart would not help it.
           # The node restarts hung workers itself.
           startupProbe:
+            {{- with .RootPassword }}
+            # The pod stays out of the Service until this succeeds. It needs a quorum, so it never gives up.
+            exec:
+              command: [/usr/local/bin/metastorectl, auth, ensure, --user=root, --password-file=/etc/metastore/root/{{ first .keys }}]
+            {{- merge (dict "timeoutSeconds" 60 "failureThreshold" 2147483647) $.Values.startupProbe | toYaml | nindent 12 }}
+            {{- else }}
             tcpSocket: {port: metrics}
             {{- toYaml .Values.startupProbe | nindent 12 }}
+            {{- end }}
           livenessProbe:
             tcpSocket: {port: metrics}
             {{- toYaml .Values.livenessProbe | nindent 12 }}

@@ -1,7 +1,31 @@
 {{- /* Rejects the combinations of values that values.schema.json cannot explain. Creates no object. */}}
+{{- include "metastore.translate" . }}
 {{- $name := include "metastore.fullname" . }}
 {{- $tls := .Values.tls }}
 {{- $backup := .Values.backup }}
+
+{{- /* A parent keeps values of its own beside this chart's. Without a parent, an unknown name is a mistake. */}}
+{{- if not (contains "/charts/" .Template.BasePath) }}
+{{- $known := regexSplit `\s+` `
+  affinity antiAffinity auth backup bootstrap clusterDomain clusterKey commonLabels containerPorts enabled extraArgs
+  extraEnv extraHosts extraVolumeMounts extraVolumes fullnameOverride global image imagePullSecrets
+  jobPodAnnotations jobPodLabels livenessProbe logFormat logLevel nameOverride nodeSelector persistence
+  podAnnotations podDisruptionBudget podLabels podSecurityContext priorityClassName readinessProbe replicaCount
+  resizeHook resources restore securityContext service serviceAccountName serviceMonitor shutdownDelaySeconds
+  startupProbe storage terminationGracePeriodSeconds tls tolerations topologySpreadConstraints` -1 }}
+{{- $known = concat $known .Bitnami.converted .Bitnami.ignored (keys .Bitnami.fixed) }}
+{{- range .Bitnami.rejected }}{{ $known = concat $known . }}{{ end }}
+{{- range keys .Values }}
+{{- if not (has . $known) }}{{ fail (printf "the chart has no value %s; see values.yaml" .) }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* Helm would point etcd's Services away from it, and only then fail to change its StatefulSet. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if ne (get .spec.selector.matchLabels "app.kubernetes.io/component") "member" }}
+{{- fail (printf "the StatefulSet %s belongs to another chart; to move its data, follow deploy/docs/helm-bitnami.md" $name) }}
+{{- end }}
+{{- end }}
 
 {{- if lt (int .Values.replicaCount) 1 }}
 {{- fail (printf "replicaCount is %d, but a cluster needs at least one member; use 1, 3 or 5" (int .Values.replicaCount)) }}
