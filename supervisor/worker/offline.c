@@ -3,25 +3,18 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/ipc/fds.h"
 #include "supervisor/worker/process.h"
 
-int offline_start(struct offline *out, struct ms_err *err)
+/* A helper holds no lock, so input_fd, which may be -1, takes the lock's place. */
+static int spawn(int program_fd, const char *name, int input_fd, struct offline *out,
+                 struct ms_err *err)
 {
-    int program_fd;
-    int rc;
-
-    MS_TRY(process_open_self(&program_fd, err));
-    rc = offline_start_helper(program_fd, "offline", out, err);
-    (void)close(program_fd);
-    return rc;
-}
-
-int offline_start_helper(int program_fd, const char *name, struct offline *out, struct ms_err *err)
-{
-    struct process_fds fds = {.program = program_fd, .control = -1, .lock = -1};
+    struct process_fds fds = {.program = program_fd, .control = -1, .lock = input_fd};
     struct offline offline;
     int pair[2];
     int rc;
@@ -37,6 +30,36 @@ int offline_start_helper(int program_fd, const char *name, struct offline *out, 
     offline.fd = pair[0];
     *out = offline;
     return MS_OK;
+}
+
+static int spawn_self(int input_fd, struct offline *out, struct ms_err *err)
+{
+    int program_fd;
+    int rc;
+
+    MS_TRY(process_open_self(&program_fd, err));
+    rc = spawn(program_fd, "offline", input_fd, out, err);
+    (void)close(program_fd);
+    return rc;
+}
+
+int offline_start(struct offline *out, struct ms_err *err)
+{
+    return spawn_self(-1, out, err);
+}
+
+int offline_start_with_input(int input_fd, struct ms_offline_request *request, struct offline *out,
+                             struct ms_err *err)
+{
+    MS_TRY(spawn_self(input_fd, out, err));
+    (void)snprintf(request->file, sizeof(request->file), "/proc/%d/fd/%d", (int)out->pid,
+                   MS_FD_LOCK);
+    return MS_OK;
+}
+
+int offline_start_helper(int program_fd, const char *name, struct offline *out, struct ms_err *err)
+{
+    return spawn(program_fd, name, -1, out, err);
 }
 
 void offline_stop(struct offline *offline)

@@ -19,6 +19,13 @@ struct offline {
 /* Starts the helper process. Returns MS_EIO on failure. */
 int offline_start(struct offline *out, struct ms_err *err);
 
+/*
+ * Like offline_start(), but the helper inherits the borrowed input_fd, and request->file receives
+ * its path. The helper may not open the descriptors of a parent that has read a password.
+ */
+int offline_start_with_input(int input_fd, struct ms_offline_request *request, struct offline *out,
+                             struct ms_err *err);
+
 /* Like offline_start(), but runs the helper `name` of the borrowed executable program_fd. */
 int offline_start_helper(int program_fd, const char *name, struct offline *out, struct ms_err *err);
 

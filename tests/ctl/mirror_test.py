@@ -98,6 +98,13 @@ class Mirror(MirrorCase):
             self.once(source=url, status=CONDITION)
         self.assertTrue(self.standby()["diverged"])
 
+    def test_a_mirror_with_a_password_needs_no_privileges(self):
+        self.start_pair()
+        self.at_source("put", "/key", "v")
+        unprivileged = ("setpriv", "--bounding-set=-sys_ptrace") if os.geteuid() == 0 else ()
+        self.execute(*unprivileged, CTL, "mirror", "--once", "--from", self.source.url, "--from-user=root:r")
+        self.assertEqual(self.raw("get", "/key"), "v")
+
     def test_keys_do_not_overtake_auth_enable(self):
         self.start_pair()
         self.wait_for_cluster_version(2, self.source.socket)

@@ -341,9 +341,7 @@ static int run_helper(struct download *download, struct ms_offline_request *requ
     const char *rest;
     int rc;
 
-    MS_TRY(offline_start(&helper, err));
-    (void)snprintf(request->file, sizeof(request->file), "/proc/%d/fd/%d", (int)getpid(),
-                   download->fd);
+    MS_TRY(offline_start_with_input(download->fd, request, &helper, err));
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s",
                    ms_file_temporary_dir());
     rc = offline_run(&helper, request, fd, &events, &done, err);
