@@ -153,9 +153,7 @@ struct walk {
     bool (*visit)(void *ctx, const struct ms_kv *kv);
     void *ctx;
     size_t key_bytes; /* Length of the current key, which is in engine->found_key. */
-    /* True once the scan may skip whole buckets of the count index instead of visiting their keys.
-     */
-    bool may_skip;
+    bool may_skip;    /* True once the scan may skip whole buckets of the count index. */
     /*
      * A copy of the key at which the next bucket starts, because the owner's thread may split and
      * merge buckets during the scan. boundary_bytes is 0 if there is no bucket to skip.
