@@ -26,18 +26,66 @@ struct unlinked_file {
     int dir_fd;
 };
 
+struct job {
+    void (*run)(void *ctx);
+    void *ctx;
+};
+
 static atomic_uint threads;
 
-void trash_shrink(int fd)
+static void *run_job(void *ctx)
+{
+    struct job *job = ctx;
+
+    job->run(job->ctx);
+    free(job);
+    threads--;
+    return NULL;
+}
+
+bool trash_start(void (*run)(void *ctx), void *ctx)
+{
+    struct job *job = threads < THREADS_MAX ? malloc(sizeof(*job)) : NULL;
+    sigset_t mask;
+    sigset_t before;
+    pthread_t thread;
+    bool is_started;
+
+    if (job == NULL) {
+        return false;
+    }
+    *job = (struct job){.run = run, .ctx = ctx};
+    threads++;
+    (void)sigfillset(&mask);
+    (void)pthread_sigmask(SIG_BLOCK, &mask, &before);
+    is_started = pthread_create(&thread, NULL, run_job, job) == 0;
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (is_started) {
+        (void)pthread_detach(thread); /* A shutdown must not wait for a reader. */
+    } else {
+        free(job);
+        threads--;
+    }
+    return is_started;
+}
+
+/* Returns the size of a large file that has no name, and 0 for any other. */
+static off_t unlinked_bytes(int fd)
 {
     struct stat st;
     const bool is_unlinked = fd >= 0 && fstat(fd, &st) == 0 && st.st_nlink == 0;
 
-    if (is_unlinked && st.st_size >= TRASH_FILE_BYTES_MIN) {
+    return is_unlinked && st.st_size >= TRASH_FILE_BYTES_MIN ? st.st_size : 0;
+}
+
+void trash_shrink(int fd)
+{
+    for (off_t bytes = unlinked_bytes(fd); bytes > 0;) {
+        bytes -= MIN(bytes, STEP_BYTES);
         /* Without the sync, a file system with a journal would combine the steps. */
-        do {
-            st.st_size -= MIN(st.st_size, STEP_BYTES);
-        } while (ftruncate(fd, st.st_size) == 0 && fsync(fd) == 0 && st.st_size > 0);
+        if (ftruncate(fd, bytes) != 0 || fsync(fd) != 0) {
+            return;
+        }
     }
 }
 
@@ -46,10 +94,9 @@ static void release(struct unlinked_file *file)
     ms_file_close(file->fd);
     ms_file_close(file->dir_fd);
     free(file);
-    threads--;
 }
 
-static void *free_file(void *ctx)
+static void free_file(void *ctx)
 {
     struct unlinked_file *file = ctx;
 
@@ -58,7 +105,6 @@ static void *free_file(void *ctx)
         trash_shrink(file->fd);
     }
     release(file);
-    return NULL;
 }
 
 static bool should_free_in_steps(int dir_fd, const char *name)
@@ -71,34 +117,12 @@ static bool should_free_in_steps(int dir_fd, const char *name)
            (uint64_t)st.st_size <= disk_dir_free_bytes(dir_fd) / MS_DISK_TEMPORARY_SHARE;
 }
 
-/* Hands the file to a thread that receives no signals. Returns false if none could be started. */
-static bool start_thread(struct unlinked_file *file)
-{
-    sigset_t mask;
-    sigset_t before;
-    pthread_t thread;
-    bool is_started;
-
-    (void)sigfillset(&mask);
-    (void)pthread_sigmask(SIG_BLOCK, &mask, &before);
-    is_started = pthread_create(&thread, NULL, free_file, file) == 0;
-    if (is_started) {
-        (void)pthread_detach(thread); /* A shutdown must not wait for a reader. */
-    }
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return is_started;
-}
-
 int trash_unlink(int dir_fd, const char *name)
 {
-    const bool has_spare_thread = threads < THREADS_MAX;
-    struct unlinked_file *file = NULL;
+    struct unlinked_file *file = should_free_in_steps(dir_fd, name) ? malloc(sizeof(*file)) : NULL;
     int result;
     int cause;
 
-    if (has_spare_thread && should_free_in_steps(dir_fd, name)) {
-        file = malloc(sizeof(*file));
-    }
     if (file == NULL) {
         return unlinkat(dir_fd, name, 0);
     }
@@ -107,8 +131,7 @@ int trash_unlink(int dir_fd, const char *name)
     file->dir_fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     result = unlinkat(dir_fd, name, 0);
     cause = errno;
-    threads++;
-    if (result != 0 || !start_thread(file)) {
+    if (result != 0 || !trash_start(free_file, file)) {
         release(file);
     }
     errno = cause;
@@ -123,4 +146,16 @@ int trash_open_reader(int dir_fd, const char *name)
         (void)flock(fd, LOCK_SH | LOCK_NB); /* Where locks do not work, no file is truncated. */
     }
     return fd;
+}
+
+static void close_reader(void *fd)
+{
+    ms_file_close((int)(intptr_t)fd);
+}
+
+void trash_close_reader(int fd)
+{
+    if (unlinked_bytes(fd) == 0 || !trash_start(close_reader, (void *)(intptr_t)fd)) {
+        ms_file_close(fd);
+    }
 }

@@ -5,7 +5,15 @@
 #ifndef METASTORE_STORAGED_DISK_TRASH_H
 #define METASTORE_STORAGED_DISK_TRASH_H
 
+#include <stdbool.h>
+
 #define TRASH_FILE_BYTES_MIN (32 << 20)
+
+/*
+ * Calls run(ctx), which frees disk space, on a thread for which nobody waits. Returns false without
+ * calling it if too many such threads are running, or none can be started.
+ */
+bool trash_start(void (*run)(void *ctx), void *ctx);
 
 /* Empties a large file in steps if it has no name. Nobody else may use it. Accepts -1. */
 void trash_shrink(int fd);
@@ -18,5 +26,8 @@ int trash_unlink(int dir_fd, const char *name);
 
 /* Like ms_file_open(). Only this descriptor and its copies keep the data after trash_unlink(). */
 int trash_open_reader(int dir_fd, const char *name);
+
+/* Like ms_file_close(), but uses a thread if that could free a large file. */
+void trash_close_reader(int fd);
 
 #endif

@@ -10,7 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/os/file.h"
-#include "common/os/work_thread.h"
+#include "storaged/disk/trash.h"
 #include "storaged/snapshot/reverify.h"
 
 /* Number of bytes that the kernel is advised to read ahead. */
@@ -56,35 +56,21 @@ struct snapshot_outgoing {
     bool is_forbidden;
     size_t sessions_used; /* The later sessions have never been used, and need no scan. */
     struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
-    /*
-     * Closing a deleted file frees its space, which can take seconds, so a thread does it. Each
-     * element is a descriptor that this thread must close, or -1.
-     */
-    struct ms_work_thread closer;
-    atomic_int closing_fds[SNAPSHOT_OUTGOING_SESSIONS_MAX];
-    /* The same for checkpoints. The last element is for one that no transfer has taken. */
-    struct checkpoint_stream *_Atomic closing_checkpoints[SNAPSHOT_OUTGOING_SESSIONS_MAX + 1];
     /* Scratch space for a snapshot header, which is too large for the stack. */
     struct engine_snapshot_info info;
 };
 
-static void close_files(void *ctx)
+static void destroy_checkpoint(void *checkpoint)
 {
-    struct snapshot_outgoing *out = ctx;
-
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
-        ms_file_close(atomic_exchange(&out->closing_fds[i], -1));
-    }
-    for (size_t i = 0; i <= SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
-        checkpoint_stream_destroy(atomic_exchange(&out->closing_checkpoints[i], NULL));
-    }
+    checkpoint_stream_destroy(checkpoint);
 }
 
-static void start_closing(struct snapshot_outgoing *out, size_t i,
-                          struct checkpoint_stream *checkpoint)
+/* A checkpoint may hold the last links to many files. Accepts NULL. */
+static void discard_checkpoint(struct checkpoint_stream *checkpoint)
 {
-    checkpoint_stream_destroy(atomic_exchange(&out->closing_checkpoints[i], checkpoint));
-    ms_work_thread_start(&out->closer);
+    if (checkpoint != NULL && !trash_start(destroy_checkpoint, checkpoint)) {
+        checkpoint_stream_destroy(checkpoint);
+    }
 }
 
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
@@ -96,11 +82,7 @@ int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgo
     if (outgoing == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the state for sending snapshots");
     }
-    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
-        atomic_init(&outgoing->closing_fds[i], -1);
-    }
     MS_TRY_GOTO(fail, snapshot_reverify_create(&outgoing->reverify, err));
-    MS_TRY_GOTO(fail, ms_work_thread_init(&outgoing->closer, close_files, outgoing, err));
     outgoing->files = files;
     *out = outgoing;
     return MS_OK;
@@ -109,11 +91,11 @@ fail:
     return rc;
 }
 
-static void free_session(struct snapshot_outgoing *out, struct session *session)
+static void free_session(struct session *session)
 {
     if (session->state == SESSION_OPEN) {
-        ms_file_close(atomic_exchange(&out->closing_fds[session - out->sessions], session->fd));
-        start_closing(out, (size_t)(session - out->sessions), session->checkpoint);
+        trash_close_reader(session->fd);
+        discard_checkpoint(session->checkpoint);
     }
     session->state = SESSION_FREE;
 }
@@ -121,7 +103,7 @@ static void free_session(struct snapshot_outgoing *out, struct session *session)
 void snapshot_outgoing_reset(struct snapshot_outgoing *out)
 {
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
-        free_session(out, &out->sessions[i]);
+        free_session(&out->sessions[i]);
     }
 }
 
@@ -129,8 +111,6 @@ void snapshot_outgoing_destroy(struct snapshot_outgoing *out)
 {
     if (out != NULL) {
         snapshot_outgoing_reset(out);
-        ms_work_thread_fini(&out->closer);
-        close_files(out);
         snapshot_reverify_destroy(out->reverify);
         free(out);
     }
@@ -346,7 +326,7 @@ void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap
     struct session *session = find(out, message->session);
 
     if (session != NULL) {
-        free_session(out, session);
+        free_session(session);
     }
 }
 
@@ -399,7 +379,7 @@ void snapshot_outgoing_take_checkpoint(struct snapshot_outgoing *out,
             return;
         }
     }
-    start_closing(out, SNAPSHOT_OUTGOING_SESSIONS_MAX, checkpoint);
+    discard_checkpoint(checkpoint);
 }
 
 void snapshot_outgoing_forgo_checkpoint(struct snapshot_outgoing *out)
@@ -483,7 +463,7 @@ bool snapshot_outgoing_is_due(const struct snapshot_outgoing *out)
     return false;
 }
 
-static int send_opened(struct snapshot_outgoing *out, struct session *session, struct ms_link *link)
+static int send_opened(struct session *session, struct ms_link *link)
 {
     bool is_open = session->state == SESSION_OPEN;
     size_t conf_bytes = is_open ? session->conf_bytes : 0;
@@ -499,7 +479,7 @@ static int send_opened(struct snapshot_outgoing *out, struct session *session, s
     if (is_open) {
         session->due = false;
     } else {
-        free_session(out, session);
+        free_session(session);
     }
     return MS_OK;
 }
@@ -508,7 +488,7 @@ int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link 
 {
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         if (session_is_due(&out->sessions[i])) {
-            MS_TRY(send_opened(out, &out->sessions[i], link));
+            MS_TRY(send_opened(&out->sessions[i], link));
         }
     }
     return MS_OK;
