@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/node/disk_policy.h"
+#include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
 
@@ -158,4 +159,26 @@ void trash_close_reader(int fd)
     if (unlinked_bytes(fd) == 0 || !trash_start(close_reader, (void *)(intptr_t)fd)) {
         ms_file_close(fd);
     }
+}
+
+int trash_remove_dir(int at_fd, const char *path, struct ms_err *err)
+{
+    const int fd = openat(at_fd, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct ms_dir dir = ms_dir_open(fd, ".");
+    off_t freed_bytes = 0;
+    struct stat st;
+
+    while (ms_dir_next(&dir)) {
+        if (fstatat(fd, dir.name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_nlink == 1 &&
+            unlinkat(fd, dir.name, 0) == 0) {
+            freed_bytes += st.st_size;
+        }
+        if (freed_bytes >= STEP_BYTES) {
+            (void)fsync(fd);
+            freed_bytes = 0;
+        }
+    }
+    (void)ms_dir_close(&dir, MS_OK, path, NULL);
+    ms_file_close(fd);
+    return ms_dir_remove(at_fd, path, err); /* Removes the rest, and reports any failure. */
 }

@@ -7,6 +7,8 @@
 
 #include <stdbool.h>
 
+#include "common/base/err.h"
+
 #define TRASH_FILE_BYTES_MIN (32 << 20)
 
 /*
@@ -29,5 +31,8 @@ int trash_open_reader(int dir_fd, const char *name);
 
 /* Like ms_file_close(), but uses a thread if that could free a large file. */
 void trash_close_reader(int fd);
+
+/* Like ms_dir_remove(), but waits for the disk between large files. */
+int trash_remove_dir(int at_fd, const char *path, struct ms_err *err);
 
 #endif

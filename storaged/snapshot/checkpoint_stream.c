@@ -25,6 +25,7 @@
 #include "common/os/dir.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
+#include "storaged/disk/trash.h"
 #include "storaged/engine/content_check.h"
 #include "storaged/snapshot/format.h"
 #include "storaged/snapshot/writer.h"
@@ -326,6 +327,6 @@ void checkpoint_stream_destroy(struct checkpoint_stream *stream)
         return;
     }
     release_files(stream);
-    (void)ms_dir_remove(AT_FDCWD, stream->path, NULL); /* The next startup tries again. */
+    (void)trash_remove_dir(AT_FDCWD, stream->path, NULL); /* The next startup tries again. */
     free(stream);
 }
