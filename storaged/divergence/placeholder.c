@@ -56,12 +56,22 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
     return rc;
 }
 
-void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
+static void write_info(const struct ms_config *config, struct engine_snapshot_info *info)
 {
     uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
     struct ms_wire wire = ms_wire_writer(data + CHECKSUM_BYTES, sizeof(data) - CHECKSUM_BYTES);
-    struct engine_snapshot_info info;
     struct ms_err err;
+
+    wire_summary(&wire, info);
+    ms_le_put_u64(data, XXH3_64bits(wire.output, wire.used_bytes));
+    if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
+    }
+}
+
+void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
+{
+    struct engine_snapshot_info info;
 
     /* A new state has no membership yet, and a corrupt one must not spoil the last summary. */
     if (engine_conf(engine, info.conf, &info.conf_bytes, NULL) != MS_OK || info.conf_bytes == 0 ||
@@ -69,10 +79,14 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
         return;
     }
     engine_meta(engine, &info.meta);
-    wire_summary(&wire, &info);
-    ms_le_put_u64(data, XXH3_64bits(wire.output, wire.used_bytes));
-    if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, &err) != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
+    write_info(config, &info);
+}
+
+void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header)
+{
+    if (header->conf_bytes > 0) {
+        write_info(config, header);
+        node_dirs_sync_summary(config->node_dir);
     }
 }
 

@@ -35,6 +35,9 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
 /* Like placeholder_write_summary(), but waits until the summary is durable. */
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine);
 
+/* Durably saves a snapshot's header as the summary, if it has a configuration. */
+void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header);
+
 /* Reads the summary into *out. Returns false if it is missing or corrupt. */
 bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out);
 

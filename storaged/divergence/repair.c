@@ -169,6 +169,7 @@ void repair_collect(struct repair *repair)
 static void require_newer_snapshot(struct repair *repair)
 {
     repair->min_index = applier_meta(repair->options.applier)->applied + 1;
+    received_state_forbid(repair->options.received_state);
     checker_request(repair->options.checker);
 }
 

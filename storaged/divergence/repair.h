@@ -28,6 +28,7 @@ struct repair_options {
     struct quarantine *quarantine;
     struct log_store *store; /* used only for reading */
     struct snapshot_files *files;
+    struct received_state *received_state;
     struct received_files *received;
     struct snapshot_incoming *in;
     bool has_lost_entries; /* true if the log has lost entries that a leader must send again */

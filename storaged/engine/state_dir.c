@@ -8,8 +8,7 @@
 
 #include "storaged/engine/state_epochs.h"
 
-static void epoch_location(const struct state_dir *state_dir, uint64_t epoch,
-                           struct state_location *out)
+void state_dir_locate(const struct state_dir *state_dir, uint64_t epoch, struct state_location *out)
 {
     out->epoch = epoch;
     (void)snprintf(out->path, sizeof(out->path), "%s/" STATE_EPOCH_FORMAT, state_dir->directory,
@@ -42,7 +41,7 @@ int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out,
     uint64_t epoch;
 
     MS_TRY(state_epochs_create(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err));
-    epoch_location(state_dir, epoch, out);
+    state_dir_locate(state_dir, epoch, out);
     return MS_OK;
 }
 
@@ -106,5 +105,5 @@ const char *state_dir_path(const struct state_dir *state_dir)
 
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch)
 {
-    epoch_location(state_dir, epoch, &state_dir->in_use);
+    state_dir_locate(state_dir, epoch, &state_dir->in_use);
 }

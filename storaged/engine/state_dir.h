@@ -39,6 +39,9 @@ struct state_dir_ops {
                          const char **invalid_reason, struct ms_err *err);
     int (*create)(const struct state_dir *state_dir, const char *path, struct engine **out,
                   struct ms_err *err);
+    /* Opens a received checkpoint, on any thread. NULL if the engine has no checkpoints. */
+    int (*open_received)(const struct state_dir *state_dir, const char *path, struct engine **out,
+                         struct ms_err *err);
     /* Saves an in-memory state to disk at shutdown. NULL if the engine does not need this step. */
     int (*write_shutdown_copy)(const struct state_dir *state_dir, struct engine *engine,
                                uint64_t budget_ms, struct ms_err *err);
@@ -110,6 +113,10 @@ int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err);
  */
 int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out,
                         struct ms_err *err);
+
+/* Sets *out to the location of the state with number `epoch`. May be called from any thread. */
+void state_dir_locate(const struct state_dir *state_dir, uint64_t epoch,
+                      struct state_location *out);
 
 /* Creates an empty engine at the given location. May be called from any thread. */
 int state_dir_create_engine(const struct state_dir *state_dir,

@@ -129,8 +129,11 @@ static int install_snapshot(struct append_staging *staging, struct log_store *st
 {
     const struct ms_log_position position = {.term = install->term, .index = install->index};
 
-    MS_TRY(log_mark_prepare(staging->mark, position, err));
     log_mark_set_conf(staging->mark, staging->self, install->conf, install->conf_bytes);
+    /* A claim can put the state ahead of the log. Only a member with peers may rebuild that log. */
+    MS_TRY(log_mark_sync_flags(staging->mark, err));
+    MS_TRY(staging->claim(staging->ctx, install->index, install->term, err));
+    MS_TRY(log_mark_prepare(staging->mark, position, err));
     return log_store_install(store, install, err);
 }
 
@@ -146,12 +149,13 @@ static int stage_snapshot(struct append_staging *staging, struct log_store *stor
                                               .conf_bytes = message->payload_bytes};
     int rc;
 
-    if (message->payload_bytes > MS_CONF_STATE_BYTES_MAX || snapshot->index == 0 ||
-        !staging->claim(staging->ctx, snapshot->index, snapshot->term)) {
+    if (message->payload_bytes > MS_CONF_STATE_BYTES_MAX || snapshot->index == 0) {
         return MS_EPROTO;
     }
     rc = install_snapshot(staging, store, &install, err);
     switch (rc) {
+    case MS_ENOENT:
+        return MS_EPROTO;
     case MS_EBUSY:
         return MS_EAGAIN;
     case MS_EAGAIN:

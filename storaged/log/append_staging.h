@@ -25,10 +25,10 @@
 
 /*
  * Callback that protects a received snapshot, given by index and term, from removal. It is called
- * just before the log is reset so that it continues from that snapshot. Returns false if the
- * snapshot does not exist, in which case the log must not be changed.
+ * just before the log is reset so that it continues from that snapshot. Returns MS_ENOENT if the
+ * snapshot does not exist. After any error, the log must not be changed.
  */
-typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
+typedef int append_staging_claim(void *ctx, raft_index index, raft_term term, struct ms_err *err);
 
 /*
  * Tracks how much of one IPC message from raftd has been passed to the log store. The caller stores

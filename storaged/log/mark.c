@@ -286,6 +286,11 @@ static int write_running(struct log_mark *mark, bool must_sync, struct ms_err *e
     return ms_err_set(err, MS_EIO, errno, "cannot write %s/" NAME, mark->node_dir);
 }
 
+int log_mark_sync_flags(struct log_mark *mark, struct ms_err *err)
+{
+    return mark->record.flags == mark->synced_flags ? MS_OK : write_running(mark, true, err);
+}
+
 int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, struct ms_err *err)
 {
     if (!ms_log_position_before(position, mark->record.end)) {

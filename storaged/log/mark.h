@@ -113,6 +113,9 @@ void log_mark_set_conf(struct log_mark *mark, node_id self, const uint8_t *conf,
 /* Sets or clears a flag in mark->record. */
 void log_mark_set_flag(struct log_mark *mark, enum log_mark_flag flag, bool is_set);
 
+/* Makes the mark durable if its flags have changed. Returns MS_EIO on failure. */
+int log_mark_sync_flags(struct log_mark *mark, struct ms_err *err);
+
 /*
  * Closes the file. If the mark was started, syncs it first, and the log must not be written again.
  * Accepts a zeroed struct.

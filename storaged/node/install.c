@@ -94,7 +94,7 @@ static int start_install(struct install *install, const struct ms_apply_snapshot
     }
     (void)reclaimer_pause(install->options.reclaimer);
     rc = installer_start(install->options.installer, wanted->index, wanted->term, &cause);
-    return rc == MS_OK ? MS_OK : install_failed(rc, &cause, err);
+    return rc == MS_OK || rc == MS_EAGAIN ? MS_OK : install_failed(rc, &cause, err);
 }
 
 int install_start_if_due(struct install *install, bool *more, struct ms_err *err)

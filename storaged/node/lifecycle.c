@@ -62,9 +62,13 @@ static bool measure_lease(void *ctx, struct ms_lease_time *time)
     return !node->parts.quarantine.is_active && lease_expiry_measure(node->leases, time);
 }
 
-static bool claim_snapshot(void *ctx, raft_index index, raft_term term)
+static int claim_snapshot(void *ctx, raft_index index, raft_term term, struct ms_err *err)
 {
-    return received_files_claim(ctx, index, term);
+    const struct recovered *parts = ctx;
+    const struct snapshot_file file = {.index = index, .term = term};
+    const int rc = received_state_claim(parts->received_state, &file, err);
+
+    return rc == MS_ENOENT && received_files_claim(parts->received, index, term) ? MS_OK : rc;
 }
 
 /* ---- startup and shutdown ---- */
@@ -105,12 +109,13 @@ static int create_parts(struct store_node *node, struct ms_err *err)
                                            .status = &node->options.page->storaged,
                                            .metrics = node->options.metrics,
                                            .claim = claim_snapshot,
-                                           .ctx = node->parts.received,
+                                           .ctx = &node->parts,
                                            .node_dir = node->options.config->node_dir};
     const struct installer_options installer = {.state_dir = node->parts.state_dir,
                                                 .config = node->options.config,
                                                 .files = node->parts.files,
                                                 .received = node->parts.received,
+                                                .received_state = node->parts.received_state,
                                                 .quarantine = &node->parts.quarantine};
     struct reclaimer_options reclaimer = {
         .config = node->options.config,
@@ -132,7 +137,8 @@ static int create_parts(struct store_node *node, struct ms_err *err)
     MS_TRY(snapshot_outgoing_create(node->parts.files, &node->out, err));
     MS_TRY(node_events_watch(node->epoll_fd, snapshot_outgoing_fd(node->out), NODE_EVENT_REVERIFY,
                              err));
-    MS_TRY(snapshot_incoming_create(node->parts.received, &node->in, err));
+    MS_TRY(
+        snapshot_incoming_create(node->parts.received, node->parts.received_state, &node->in, err));
     MS_TRY(node_events_watch(node->epoll_fd, snapshot_incoming_fd(node->in), NODE_EVENT_RECEIVED,
                              err));
     MS_TRY(installer_create(&installer, &node->installer, err));
@@ -206,6 +212,7 @@ static int create_check_and_repair(struct store_node *node, struct ms_err *err)
                                     .store = node->parts.store,
                                     .files = node->parts.files,
                                     .received = node->parts.received,
+                                    .received_state = node->parts.received_state,
                                     .in = node->in,
                                     .has_lost_entries =
                                         node->parts.mark.record.loss.end.index != 0};

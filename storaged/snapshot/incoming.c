@@ -19,13 +19,18 @@
  *
  * After a transfer is canceled, its receiver thread can take some time to exit. The next transfer
  * waits for that thread, so that two threads never write to the same file.
+ *
+ * A checkpoint that is received in place has no partial file. Its thread therefore outlives a
+ * canceled transfer, and continues if the next one brings the same checkpoint.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */
+    struct received_state *state; /* borrowed */
     int event_fd;
     struct snapshot_receiver *receiver; /* NULL if no receiver thread is running. */
     /* True if the receiver thread was canceled and has not exited yet. */
     bool canceling;
+    bool is_resumable; /* True if the receiver thread is to outlive its transfer. */
     bool active;
     struct ms_snap_receive transfer;
     bool begun;
@@ -38,8 +43,8 @@ struct snapshot_incoming {
     struct ms_snap_progress progress;
 };
 
-int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out,
-                             struct ms_err *err)
+int snapshot_incoming_create(struct received_files *files, struct received_state *state,
+                             struct snapshot_incoming **out, struct ms_err *err)
 {
     struct snapshot_incoming *in = calloc(1, sizeof(*in));
 
@@ -47,6 +52,7 @@ int snapshot_incoming_create(struct received_files *files, struct snapshot_incom
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the state for receiving snapshots");
     }
     in->files = files;
+    in->state = state;
     in->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (in->event_fd < 0) {
         int rc = ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for receiving snapshots");
@@ -94,7 +100,8 @@ static void start(struct snapshot_incoming *in)
                                        .term = in->transfer.term,
                                        .size_bytes = in->transfer.size_bytes};
     struct ms_err err = {.status = MS_OK};
-    int rc = snapshot_receiver_start(in->files, &file, in->event_fd, &in->receiver, &err);
+    int rc =
+        snapshot_receiver_start(in->files, in->state, &file, in->event_fd, &in->receiver, &err);
 
     if (rc != MS_OK) {
         finish(in, rc, &err);
@@ -106,19 +113,25 @@ static void cancel_receiver(struct snapshot_incoming *in)
     if (in->receiver != NULL) {
         snapshot_receiver_cancel(in->receiver);
         in->canceling = true;
+        in->is_resumable = false;
     }
 }
 
 int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err)
 {
     struct snapshot_receiver_progress state;
+    const bool is_wanted = in->active && !in->canceling;
+    bool has_news;
 
     (void)ms_eventfd_reset(in->event_fd);
     if (in->receiver == NULL) {
         return MS_OK;
     }
     snapshot_receiver_get_progress(in->receiver, &state);
-    if (!in->canceling && state.begun && (!in->begun || state.offset != in->progress.offset)) {
+    in->is_resumable = state.is_in_place && !state.ended && !in->canceling;
+    /* A resumed transfer begins when the thread has consumed the data of the previous one. */
+    has_news = in->begun ? state.offset != in->progress.offset : state.offset >= in->next_offset;
+    if (is_wanted && state.begun && has_news) {
         if (!in->begun) {
             in->next_offset = state.offset;
         }
@@ -131,7 +144,7 @@ int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err)
     }
     snapshot_receiver_destroy(in->receiver);
     in->receiver = NULL;
-    if (!in->canceling) {
+    if (is_wanted) {
         finish(in, state.status, &state.err);
         return state.status == MS_EVERSION ? ms_err_set(err, MS_EVERSION, 0, "%s", state.err.text)
                                            : MS_OK;
@@ -147,11 +160,16 @@ int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err)
 
 void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_snap_receive *message)
 {
-    cancel_receiver(in);
+    if (in->is_resumable && message->index == in->transfer.index &&
+        message->term == in->transfer.term && message->size_bytes == in->transfer.size_bytes) {
+        ms_eventfd_signal(in->event_fd); /* The thread may have nothing more to report. */
+    } else {
+        cancel_receiver(in);
+        in->next_offset = 0;
+    }
     in->active = true;
     in->transfer = *message;
     in->begun = false;
-    in->next_offset = 0;
     in->due = false;
     in->progress = (struct ms_snap_progress){.transfer = message->transfer};
     if (in->receiver == NULL) {
@@ -200,7 +218,9 @@ void snapshot_incoming_abandon(struct snapshot_incoming *in, const struct ms_sna
 
 void snapshot_incoming_reset(struct snapshot_incoming *in)
 {
-    cancel_receiver(in);
+    if (!in->is_resumable) {
+        cancel_receiver(in);
+    }
     in->active = false;
     in->due = false;
 }

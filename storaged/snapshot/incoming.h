@@ -15,15 +15,16 @@
 #include "common/ipc/catalog.h"
 #include "common/ipc/link.h"
 #include "storaged/snapshot/received_files.h"
+#include "storaged/snapshot/received_state.h"
 
 struct snapshot_incoming;
 
 /*
- * Creates the handler for incoming snapshots. The `files` argument is borrowed. Fails with
+ * Creates the handler for incoming snapshots. `files` and `state` are borrowed. Fails with
  * MS_ENOMEM or MS_EIO.
  */
-int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out,
-                             struct ms_err *err);
+int snapshot_incoming_create(struct received_files *files, struct received_state *state,
+                             struct snapshot_incoming **out, struct ms_err *err);
 
 /*
  * Cancels the active transfer and frees the handler. Data already written stays on disk. Accepts

@@ -15,7 +15,8 @@ struct installer {
     struct ms_work_thread thread;
     /* true if the background job destroys the old state; false if it builds a new state */
     bool destroys_old;
-    bool keeps_file; /* true if a quarantined member's repair will install the snapshot again */
+    bool keeps_file;  /* true if a quarantined member's repair will install the snapshot again */
+    bool is_in_place; /* true if the files of the new state have already been received */
     struct installer_outcome outcome;
     struct engine_snapshot_info info;
     uint64_t epoch; /* epoch number (the N in the directory name epoch-N) of the state to remove */
@@ -51,15 +52,49 @@ static int build(struct installer *installer, struct ms_err *err)
     return MS_OK;
 }
 
+static int open_in_place(struct installer *installer, struct ms_err *err)
+{
+    const struct installer_options *options = &installer->options;
+    struct installer_outcome *outcome = &installer->outcome;
+    const char *path = outcome->location.path;
+    struct ms_store_meta meta = {0};
+    struct engine_stats stats;
+    int rc;
+
+    /* If the state turns out to be corrupt, its repair needs a summary that fits the log. */
+    placeholder_save_header(options->config, &installer->info);
+    MS_TRY(received_state_unlabel(path, err));
+    rc = options->state_dir->ops->open_received(options->state_dir, path, &outcome->engine, err);
+    if (rc != MS_ENOENT) {
+        MS_TRY(rc);
+        engine_meta(outcome->engine, &meta);
+    }
+    if (meta.applied != outcome->file.index || meta.applied_term != outcome->file.term) {
+        installer->is_in_place = false; /* These files are not the state, so remove them. */
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s: the checkpoint does not match its header",
+                          path);
+    }
+    placeholder_save_summary(options->config, outcome->engine);
+    outcome->is_file_deleted = true;
+    engine_stats(outcome->engine, &stats);
+    outcome->file.size_bytes = stats.file_bytes;
+    return apply_create(outcome->engine, &outcome->apply, err);
+}
+
 static void run_build(struct installer *installer)
 {
     struct installer_outcome *outcome = &installer->outcome;
     struct ms_instant began = ms_clock_now();
 
-    outcome->status = build(installer, &outcome->err);
+    outcome->status = installer->is_in_place ? open_in_place(installer, &outcome->err)
+                                             : build(installer, &outcome->err);
     outcome->duration_ns = ms_clock_elapsed_ns(began, ms_clock_now());
-    if (outcome->status != MS_OK) {
-        close_state(outcome);
+    if (outcome->status == MS_OK) {
+        return;
+    }
+    close_state(outcome);
+    /* A state that was received in place is the only copy, so the next start tries it again. */
+    if (!installer->is_in_place) {
         /* If the removal fails, the next start removes the directory. */
         (void)state_dir_remove(installer->options.state_dir, outcome->location.epoch, NULL);
     }
@@ -126,7 +161,15 @@ int installer_start(struct installer *installer, raft_index index, raft_term ter
     installer->destroys_old = false;
     installer->keeps_file =
         installer->options.quarantine != NULL && installer->options.quarantine->is_active;
-    MS_TRY(state_dir_new_epoch(installer->options.state_dir, &installer->outcome.location, err));
+    installer->info.is_checkpoint = false;
+    if (installer->options.received_state == NULL) {
+        MS_TRY(
+            state_dir_new_epoch(installer->options.state_dir, &installer->outcome.location, err));
+    } else {
+        MS_TRY(received_state_place(installer->options.received_state, &installer->outcome.file,
+                                    &installer->outcome.location, &installer->info, err));
+    }
+    installer->is_in_place = installer->info.is_checkpoint;
     ms_work_thread_start(&installer->thread);
     return MS_OK;
 }

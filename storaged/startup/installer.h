@@ -17,6 +17,7 @@
 #include "storaged/engine/state_dir.h"
 #include "storaged/snapshot/files.h"
 #include "storaged/snapshot/received_files.h"
+#include "storaged/snapshot/received_state.h"
 #include "storaged/state_machine/apply.h"
 
 struct installer;
@@ -26,7 +27,8 @@ struct installer_options {
     const struct ms_config *config;
     const struct snapshot_files *files;
     struct received_files *received;
-    const struct quarantine *quarantine; /* may be NULL */
+    struct received_state *received_state; /* may be NULL */
+    const struct quarantine *quarantine;   /* may be NULL */
 };
 
 /*
@@ -61,7 +63,8 @@ bool installer_is_busy(const struct installer *installer);
 /*
  * Starts building a state from the received snapshot with the given index and term. The received
  * file becomes one of the node's regular snapshot files, unless it holds a checkpoint. The
- * installer must not be busy (asserted). Returns MS_ENOSPC or MS_EIO on failure.
+ * installer must not be busy (asserted). Returns MS_EAGAIN if a later snapshot is about to
+ * replace this one in the log, and MS_ENOSPC or MS_EIO on failure.
  */
 int installer_start(struct installer *installer, raft_index index, raft_term term,
                     struct ms_err *err);

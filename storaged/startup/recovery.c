@@ -309,9 +309,11 @@ static int reopen_state(const struct recovery_options *options, struct recovered
 {
     apply_destroy(recovered->apply);
     engine_close(recovered->engine);
+    received_state_close(recovered->received_state);
     state_dir_close(recovered->state_dir, true);
     recovered->apply = NULL;
     recovered->engine = NULL;
+    recovered->received_state = NULL;
     recovered->state_dir = NULL;
     *result = (struct rebuild_result){0};
     MS_TRY(open_state_dir(options, recovered, err));
@@ -349,11 +351,13 @@ static void close_state(struct recovered *recovered, bool stopped)
     engine_close(recovered->engine);
     snapshot_files_close(recovered->files);
     received_files_close(recovered->received);
+    received_state_close(recovered->received_state);
     state_dir_close(recovered->state_dir, stopped);
     recovered->apply = NULL;
     recovered->engine = NULL;
     recovered->files = NULL;
     recovered->received = NULL;
+    recovered->received_state = NULL;
     recovered->state_dir = NULL;
 }
 
@@ -398,6 +402,12 @@ static int open_rest(const struct recovery_options *options, struct recovered *r
         MS_TRY(repair_from_log(options->config, recovered, err));
     }
     MS_TRY(open_state_dir(options, recovered, err));
+    if (recovered->state_dir->ops->open_received != NULL) {
+        const struct received_state_options received = {
+            .dir = recovered->state_dir, .log = recovered->store, .run_id = options->run_id};
+
+        MS_TRY(received_state_open(&received, &recovered->received_state, err));
+    }
     if (recovered->files == NULL) {
         MS_TRY(open_snapshots(options, recovered, err));
     }

@@ -17,6 +17,7 @@
 #include "storaged/log/store.h"
 #include "storaged/snapshot/files.h"
 #include "storaged/snapshot/received_files.h"
+#include "storaged/snapshot/received_state.h"
 #include "storaged/state_machine/apply.h"
 
 struct recovery_options {
@@ -47,6 +48,7 @@ struct recovered {
     struct state_dir *state_dir;
     struct snapshot_files *files;
     struct received_files *received;
+    struct received_state *received_state; /* NULL unless the state is in RocksDB */
     struct engine *engine;
     struct apply *apply;
     struct quarantine quarantine;

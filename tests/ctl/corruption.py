@@ -81,7 +81,7 @@ KINDS = [
     Kind("placeholder-dir", "data/placeholder-state", ROCKSDB, placements=REPAIRING, is_directory=True),
     Kind("placeholder", "data/placeholder-state/.+", ROCKSDB, placements=REPAIRING, is_small=True),
     # No startup reads the contents of these.
-    Kind("unread", r"data/(admin\.sock|state-copied|log-loss|outdated(\.copy)?|(diverged-state|corrupt-log|state-rocksdb/gone-\d+)/.+|.+/corrupt-MANIFEST|.+\.(tmp|new|part|dbtmp))", placements=()),
+    Kind("unread", r"data/(admin\.sock|state-copied|log-loss|outdated(\.copy)?|(diverged-state|corrupt-log|state-rocksdb/gone-\d+)/.+|.+/corrupt-MANIFEST|.+/RECEIVED-.+|.+\.(tmp|new|part|dbtmp))", placements=()),
 ]
 
 

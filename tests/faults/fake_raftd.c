@@ -46,8 +46,9 @@ static int settle(struct fake_raftd *raftd, struct ms_err *err)
     /*
      * After a disk error, storaged must exit with MS_EXIT_DISK. That exit status tells the next
      * storaged process to keep the memory engine's data and to reread the Raft log from disk.
+     * An unreadable RocksDB state is suspected of corruption instead.
      */
-    if (rc == MS_EIO && store_node_exit(raftd->node) != MS_EXIT_DISK) {
+    if (rc == MS_EIO && !raftd->is_state_on_disk && store_node_exit(raftd->node) != MS_EXIT_DISK) {
         rc = ms_err_set(err, MS_EPROTO, 0, "a disk error produced the wrong exit status %d",
                         (int)store_node_exit(raftd->node));
     }
@@ -126,6 +127,7 @@ int fake_raftd_begin(struct fake_raftd *raftd, const struct ms_config *config,
     memset(raftd, 0, sizeof(*raftd));
     ms_link_init_closed(&raftd->log);
     ms_link_init_closed(&raftd->apply);
+    raftd->is_state_on_disk = config->storage == MS_STORAGE_ROCKSDB;
     rc = make_pages(raftd, err);
     if (rc == MS_OK) {
         const struct store_node_options options = {

@@ -23,6 +23,7 @@ struct fake_raftd {
     struct ms_status_page *page;
     struct ms_metrics_page *metrics;
     struct store_node *node;
+    bool is_state_on_disk;
     struct ms_link log;
     struct ms_link apply;
     uint64_t seq; /* Sequence number of the last message sent to the log thread. */

@@ -7,5 +7,6 @@
 #include "tests/faults/workload.h"
 
 extern const struct workload node_work;
+extern const struct workload rocks_in_place_work;
 
 #endif

@@ -16,6 +16,7 @@ const struct workload *const workloads[] = {
 #if MS_ROCKSDB
     &rocks_engine_work,
     &rocks_log_work,
+    &rocks_in_place_work,
     &rocks_checkpoint_work,
 #endif
     &wal_direct_work,

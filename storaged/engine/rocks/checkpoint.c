@@ -17,16 +17,13 @@
 /* RocksDB builds a checkpoint under a name with this suffix, and then renames it. */
 #define UNFINISHED_SUFFIX ".tmp"
 
-/* Limits the dirty data in the page cache, behind which writes to the Raft log would wait. */
-#define WRITE_BEHIND_BYTES (UINT64_C(2) << 20)
-
 struct rocks_checkpoint_writer {
     char directory[PATH_MAX];
     int dir_fd;
     char name[ENGINE_FILE_NAME_MAX + 1]; /* the file being written, which is open as `fd` */
     int fd;
     uint64_t written_bytes;
-    uint64_t flushed_bytes;
+    struct disk_writeback writeback;
 };
 
 /* ---- sending ---- */
@@ -63,7 +60,7 @@ static int begin_file(struct rocks_checkpoint_writer *writer, const char *name, 
     MS_TRY(end_file(writer, err));
     (void)snprintf(writer->name, sizeof(writer->name), "%s", name);
     writer->written_bytes = 0;
-    writer->flushed_bytes = 0;
+    writer->writeback = (struct disk_writeback){0};
     writer->fd = openat(writer->dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return writer->fd >= 0 ? MS_OK : write_failed(writer, "create", err);
 }
@@ -112,12 +109,8 @@ int rocks_checkpoint_writer_append(struct rocks_checkpoint_writer *writer, const
         return write_failed(writer, "write", err);
     }
     writer->written_bytes += len_bytes;
-    if (writer->written_bytes - writer->flushed_bytes >= WRITE_BEHIND_BYTES) {
-        if (!disk_io_write_back(writer->fd, writer->flushed_bytes,
-                                writer->written_bytes - writer->flushed_bytes)) {
-            return write_failed(writer, "flush", err);
-        }
-        writer->flushed_bytes = writer->written_bytes;
+    if (!disk_io_write_behind(writer->fd, &writer->writeback, writer->written_bytes)) {
+        return write_failed(writer, "flush", err);
     }
     return MS_OK;
 }

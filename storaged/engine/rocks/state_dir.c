@@ -39,6 +39,16 @@ static int rocks_state_dir_create(const struct state_dir *base, const char *path
     return rocks_engine_create(&options, out, err);
 }
 
+static int open_received(const struct state_dir *base, const char *path, struct engine **out,
+                         struct ms_err *err)
+{
+    struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
+
+    options.directory = path;
+    options.overlay_dir = NULL;
+    return rocks_engine_open(&options, out, err);
+}
+
 /* Opens the state in use unless it is outdated. Returns MS_ENOENT if it is incomplete. */
 static int open_in_use(const struct state_dir *base, bool has_older, struct engine **out,
                        const char **invalid_reason, struct ms_err *err)
@@ -107,6 +117,7 @@ static const struct state_dir_ops rocks_state_dir_ops = {
     .close = rocks_state_dir_close,
     .open_existing = rocks_state_dir_open_existing,
     .create = rocks_state_dir_create,
+    .open_received = open_received,
     .durable = true,
 };
 

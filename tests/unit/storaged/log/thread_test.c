@@ -59,11 +59,12 @@ static int allocate(void *ctx, int fd, off_t size)
     return __atomic_load_n(&f->disk_full, __ATOMIC_SEQ_CST) ? ENOSPC : posix_fallocate(fd, 0, size);
 }
 
-static bool claim(void *ctx, raft_index index, raft_term term)
+static int claim(void *ctx, raft_index index, raft_term term, struct ms_err *err)
 {
     const struct thread_fixture *f = ctx;
 
-    return index == f->claimable && term == 7;
+    (void)err;
+    return index == f->claimable && term == 7 ? MS_OK : MS_ENOENT;
 }
 
 static void fixture_init(struct thread_fixture *f)
