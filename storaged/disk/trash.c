@@ -70,6 +70,11 @@ bool trash_start(void (*run)(void *ctx), void *ctx)
     return is_started;
 }
 
+bool trash_is_busy(void)
+{
+    return threads > 0;
+}
+
 /* Returns the size of a large file that has no name, and 0 for any other. */
 static off_t unlinked_bytes(int fd)
 {

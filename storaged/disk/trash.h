@@ -17,6 +17,9 @@
  */
 bool trash_start(void (*run)(void *ctx), void *ctx);
 
+/* Returns true while such a thread is running. */
+bool trash_is_busy(void);
+
 /* Empties a large file in steps if it has no name. Nobody else may use it. Accepts -1. */
 void trash_shrink(int fd);
 

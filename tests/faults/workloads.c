@@ -8,6 +8,7 @@
 #include "tests/faults/node_work.h"
 #include "tests/faults/received_work.h"
 #include "tests/faults/snapshot_work.h"
+#include "tests/faults/trash_work.h"
 
 /* The workloads run in parallel, so they are ordered by running time, longest first. */
 // clang-format off
@@ -26,6 +27,7 @@ const struct workload *const workloads[] = {
     &large_snapshot_work,
     &memory_work,
     &identity_work,
+    &trash_work,
 };
 // clang-format on
 
