@@ -337,7 +337,7 @@ bool access_permits_leases(struct store *store, const struct store_read_request 
 /* Returns true for a request that only waits until the local state is up to date. */
 static inline bool read_is_barrier(const struct store_read_request *req)
 {
-    return req->op == NULL && req->leases == NULL && req->history == NULL && req->sizes == NULL;
+    return req->op == NULL && req->leases == NULL && req->history == NULL && req->page == NULL;
 }
 
 /* Returns true for a plain lookup of one key, which needs no scan and no encoded result. */

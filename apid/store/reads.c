@@ -86,7 +86,7 @@ static int read_view(struct store *store, const struct store_read_request *req)
 /* Returns true if apid can perform the read directly on the memory engine, without storaged. */
 static bool is_for_view(const struct store *store, const struct store_read_request *req)
 {
-    return store->options.storage == MS_STORAGE_MEMORY && req->leases == NULL && req->sizes == NULL;
+    return store->options.storage == MS_STORAGE_MEMORY && req->leases == NULL && req->page == NULL;
 }
 
 /*

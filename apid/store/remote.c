@@ -9,6 +9,7 @@
  */
 #include <string.h>
 
+#include "apid/store/page_query.h"
 #include "apid/store/private.h"
 #include "common/read/events_page.h"
 #include "common/read/size_scan.h"
@@ -90,10 +91,10 @@ static int send_read(struct ms_link *link, const struct store_read_request *req)
     if (req->history != NULL) {
         return send_events(link, &body, &req->history->request);
     }
-    if (req->sizes != NULL) {
-        body.kind = MS_STORE_READ_SIZES;
-        return ms_link_send_payload(link, MS_IPC_STORE_READ, &body, req->sizes,
-                                    sizeof(*req->sizes));
+    if (req->page != NULL) {
+        body.kind = req->page->kind;
+        return ms_link_send_payload(link, MS_IPC_STORE_READ, &body, req->page->payload.data,
+                                    req->page->payload.len_bytes);
     }
     body.kind = MS_STORE_READ_LEASES;
     body.leases = *req->leases;
@@ -380,7 +381,7 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
     if (req->op != NULL) {
         return on_op_result(store, req, result->code, body, body_bytes);
     }
-    if (req->sizes != NULL) {
+    if (req->page != NULL) {
         call_finish(&req->call, &(struct store_result){
                                     .status = STORE_OK, .body = body, .body_bytes = body_bytes});
         return true;

@@ -205,10 +205,10 @@ struct store_hold {
 
 /* State of a large read that apid splits into steps, one per event loop iteration. */
 struct store_steps;
-struct ms_size_cursor;
+struct store_page_query;
 
 /*
- * A read request. Set at most one of the fields `op`, `leases`, `history` and `sizes`. A request
+ * A read request. Set at most one of the fields `op`, `leases`, `history` and `page`. A request
  * with none of them reads nothing. It only waits until the local state, including store_auth(), is
  * up to date.
  */
@@ -221,8 +221,8 @@ struct store_read_request {
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
-    /* a request for a page of sizes, which is returned in result.body; the caller authorizes it */
-    const struct ms_size_cursor *sizes;
+    /* a request for a page, which is returned in result.body; the caller authorizes it */
+    const struct store_page_query *page;
     /*
      * The user whose permissions apply to `op` and `leases`. This field does not apply to
      * `history`, because one history read serves many users. The caller must authorize each of

@@ -71,6 +71,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_PROMOTE_STANDBY] = v3_import,
     [V3_CALL_DEMOTE_CLUSTER] = v3_import,
     [V3_CALL_EVENTS] = v3_admin_events,
+    [V3_CALL_REVISION_TIMES] = v3_admin_revision_times,
     [V3_CALL_DISK_USAGE] = v3_admin_disk_usage,
     [V3_CALL_TOP] = v3_admin_top,
     [V3_CALL_HEALTH_CHECK] = v3_health_check,

@@ -141,6 +141,8 @@ enum ms_store_read_kind {
     MS_STORE_READ_CANCEL = 4,
     /* The payload is a cursor, and the response has its page (common/read/size_scan.h). */
     MS_STORE_READ_SIZES = 5,
+    /* The payload is a query, and the response is an array of spans (common/ipc/time_span.h). */
+    MS_STORE_READ_TIMES = 6,
 };
 
 /* STORE_READ: performs any read that STORE_GET does not cover. The response is STORE_RESULT. */

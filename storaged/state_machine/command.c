@@ -28,8 +28,15 @@ static int do_compact(struct apply_step *step)
 
 static int do_timestamp(struct apply_step *step)
 {
-    timeline_advance(&step->apply->timeline, step->index, step->command->time_ms);
-    return timeline_store(&step->apply->timeline, step->apply->engine, step->err);
+    struct revision_times *times = &step->apply->times;
+    struct engine *engine = step->apply->engine;
+    const uint64_t time_ms = step->command->time_ms;
+
+    MS_TRY(revision_times_prune(times, step->meta->compact_revision, engine, step->err));
+    MS_TRY(revision_times_end(times, step->meta->revision, engine, step->err));
+    MS_TRY(revision_times_begin(times, step->meta->revision, time_ms, engine, step->err));
+    timeline_advance(&step->apply->timeline, step->index, time_ms);
+    return timeline_store(&step->apply->timeline, engine, step->err);
 }
 
 /* Computes the current operation's changes and result without modifying the store. */

@@ -55,7 +55,7 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
      * second copy of the key.
      */
     *batch_size = (struct engine_batch_size){
-        .operations = 4 * (size_t)import.key_count + import.lease_count,
+        .operations = 4 * (size_t)import.key_count + import.lease_count + REVISION_TIMES_OPERATIONS,
         .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
         .touches_keys_once = import.mirror.action == MS_MIRROR_NONE || import.mirror.part > 0};
     MS_TRY(apply_standby_estimate(step, &import, batch_size));
@@ -67,10 +67,20 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
 
 int apply_import(struct apply_step *step)
 {
+    struct apply *apply = step->apply;
+    const uint64_t old_revision = step->meta->revision;
+    const uint64_t time_ms = apply->times.open.time_ms;
     struct ms_import import;
 
     /* cannot fail: apply_import_estimate() has validated the batch */
     (void)ms_import_decode(step->command->body, step->command->body_bytes, &import);
-    return import.mirror.action == MS_MIRROR_NONE ? apply_import_batch(step, &import)
-                                                  : apply_standby_action(step, &import);
+    MS_TRY(import.mirror.action == MS_MIRROR_NONE ? apply_import_batch(step, &import)
+                                                  : apply_standby_action(step, &import));
+    if (step->meta->revision == old_revision || time_ms == 0) {
+        return MS_OK;
+    }
+    /* Another cluster wrote these revisions, at times that this log does not tell. */
+    MS_TRY(revision_times_end(&apply->times, old_revision, apply->engine, step->err));
+    return revision_times_begin(&apply->times, step->meta->revision, time_ms, apply->engine,
+                                step->err);
 }

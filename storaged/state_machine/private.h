@@ -27,6 +27,7 @@
 #include "storaged/state_machine/lease_table.h"
 #include "storaged/state_machine/live_size.h"
 #include "storaged/state_machine/revision_bump.h"
+#include "storaged/state_machine/revision_times.h"
 #include "storaged/state_machine/sessions.h"
 #include "storaged/state_machine/state_check.h"
 #include "storaged/state_machine/timeline.h"
@@ -140,6 +141,7 @@ struct apply {
     raft_term entry_term;     /* term of the entry being applied */
     uint32_t cluster_version; /* cluster version as of the entry being applied */
     struct timeline timeline;
+    struct revision_times times;
     bool has_bump;             /* true from a restore until its revision bump */
     struct revision_bump bump; /* the next revision bump, if has_bump is true */
     /* this member's id, or 0 if recording in the event history is disabled */

@@ -347,7 +347,7 @@ int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
 {
     static const struct ms_command by_nobody = {.user = MS_USER_ANONYMOUS};
     struct rewrite rewrite = {.confirmed_revision = apply->bump.confirmed_revision,
-                              .batch_size = {.operations = 2}};
+                              .batch_size = {.operations = 2 + REVISION_TIMES_OPERATIONS}};
     struct apply_step step = {
         .apply = apply, .index = entry->index, .command = &by_nobody, .meta = meta, .err = err};
     struct pending pending;
@@ -361,6 +361,7 @@ int apply_revision_bump(struct apply *apply, const struct apply_entry *entry,
         MS_TRY_GOTO(out, plan_rewrite(apply->engine, meta, &rewrite, err));
     }
     MS_TRY_GOTO(out, apply_begin(apply, &rewrite.batch_size, err));
+    MS_TRY_GOTO(out, revision_times_end(&apply->times, old_revision, apply->engine, err));
     meta->revision = ms_revision_jump(entry->term, MAX(old_revision, apply->bump.min_revision));
     MS_TRY_GOTO(out, write_again(&step, &rewrite));
     MS_TRY_GOTO(out, advance(apply, &pending, old_revision, err));

@@ -43,7 +43,7 @@ RPCS = [
     ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP DEFRAGMENT", {}),
     ("login", "AUTHENTICATE", {}),
     ("alarm", "ALARM", {}),
-    ("snapshot", "SNAPSHOT", {}),
+    ("snapshot", "SNAPSHOT REVISION_TIMES", {}),
     ("snapshot", "BACKUP", {"local": (1, True)}),
     ("local", "HASH HASH_KV", {}),
     ("local", "RANGE RANGE_STREAM", KEY | {"serializable": (7, True)}),

@@ -388,13 +388,13 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
     read(rpc, &(struct store_read_request){.op = NULL}, next);
 }
 
-void rpc_read_sizes(struct rpc *rpc, const struct ms_size_cursor *cursor, bool serializable,
-                    rpc_next *next)
+void rpc_read_page(struct rpc *rpc, const struct store_page_query *page, bool serializable,
+                   rpc_next *next)
 {
     if (!rpc->has_client_deadline) {
         rpc->started = ms_clock_now();
     }
-    read(rpc, &(struct store_read_request){.sizes = cursor, .serializable = serializable}, next);
+    read(rpc, &(struct store_read_request){.page = page, .serializable = serializable}, next);
 }
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)

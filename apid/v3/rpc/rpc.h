@@ -155,9 +155,9 @@ void rpc_read_outline(struct rpc *rpc, rpc_next *next);
  */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
-/* Reads the page of sizes at `cursor`, which is borrowed. Each page has a timeout of its own. */
-void rpc_read_sizes(struct rpc *rpc, const struct ms_size_cursor *cursor, bool serializable,
-                    rpc_next *next);
+/* Reads a page. `page` is borrowed. Each page has a timeout of its own. */
+void rpc_read_page(struct rpc *rpc, const struct store_page_query *page, bool serializable,
+                   rpc_next *next);
 
 /* Executes the lease query in rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);

@@ -53,6 +53,9 @@ rpc_handler v3_auth_authenticate, v3_auth_enable, v3_auth_disable, v3_auth_statu
 /* Handler of the Events call (events.c). */
 rpc_handler v3_admin_events;
 
+/* Handler of the RevisionTimes call (times.c). */
+rpc_handler v3_admin_revision_times;
+
 /* Handlers of the DiskUsage and Top calls (usage.c). */
 rpc_handler v3_admin_disk_usage, v3_admin_top;
 

@@ -1,6 +1,7 @@
 /*
  * The calls DiskUsage and Top, which show what fills the store and what loads this member.
  */
+#include "apid/store/page_query.h"
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/services/services.h"
@@ -12,6 +13,7 @@
 struct size_scan {
     struct ms_usage usage;
     struct ms_size_cursor cursor;
+    struct store_page_query page;
     uint8_t range_end[MS_KEY_BYTES_MAX];
 };
 
@@ -55,7 +57,7 @@ static void on_page(struct rpc *rpc, const struct store_result *result)
                MS_OK) {
         rpc_reject(rpc, v3_error_of_store(STORE_FAILED));
     } else if (scan->cursor.phase != MS_SIZE_DONE) {
-        rpc_read_sizes(rpc, &scan->cursor, true, on_page);
+        rpc_read_page(rpc, &scan->page, true, on_page);
     } else {
         respond(rpc, &scan->usage, scan->cursor.revision);
     }
@@ -74,8 +76,10 @@ static void on_permitted(struct rpc *rpc, const struct store_result *result)
     rpc->on_request_end = end_scan;
     ms_usage_init(&scan->usage, rpc->request);
     ms_size_scan_begin(&scan->cursor, scan->usage.request.prefix);
+    scan->page = (struct store_page_query){MS_STORE_READ_SIZES,
+                                           ms_bytes_of(&scan->cursor, sizeof(scan->cursor))};
     http_detect_disconnect(rpc->reply.exchange);
-    rpc_read_sizes(rpc, &scan->cursor, false, on_page);
+    rpc_read_page(rpc, &scan->page, false, on_page);
 }
 
 void v3_admin_disk_usage(struct rpc *rpc)

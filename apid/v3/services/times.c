@@ -1,0 +1,47 @@
+/*
+ * The RevisionTimes call, which tells when revisions were written. It reveals no keys, and every
+ * user can already see the revision advance.
+ */
+#include <string.h>
+#include <sys/param.h>
+
+#include "apid/store/page_query.h"
+#include "apid/v3/services/services.h"
+#include "common/ipc/time_span.h"
+
+struct times_call {
+    struct ms_time_query query;
+    struct store_page_query page;
+    struct v3_time_span spans[];
+};
+
+static void on_spans(struct rpc *rpc, const struct store_result *result)
+{
+    struct times_call *call = rpc->state;
+    struct ms_time_span span;
+    const size_t count = MIN(result->body_bytes / sizeof(span), call->query.limit);
+
+    for (size_t i = 0; i < count; i++) {
+        memcpy(&span, result->body + i * sizeof(span), sizeof(span));
+        call->spans[i] = (struct v3_time_span){.first_revision = span.first_revision,
+                                               .last_revision = span.last_revision,
+                                               .time_s = span.time_ms / 1000};
+    }
+    rpc_respond(rpc, &(struct v3_times_response){.header = rpc_header(rpc, 0),
+                                                 .spans = {call->spans, count}});
+}
+
+void v3_admin_revision_times(struct rpc *rpc)
+{
+    const struct v3_times_request *request = rpc->request;
+    const size_t limit =
+        request->limit == 0 ? MS_TIME_SPANS_MAX : MIN(request->limit, MS_TIME_SPANS_MAX);
+    struct times_call *call = rpc_alloc_state(rpc, sizeof(*call) + limit * sizeof(call->spans[0]));
+
+    if (call != NULL) {
+        call->query = (struct ms_time_query){.revision = request->revision, .limit = limit};
+        call->page = (struct store_page_query){MS_STORE_READ_TIMES,
+                                               ms_bytes_of(&call->query, sizeof(call->query))};
+        rpc_read_page(rpc, &call->page, true, on_spans);
+    }
+}
