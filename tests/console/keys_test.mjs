@@ -104,6 +104,7 @@ scenario('a deleted key and an older value can be restored', async (tools) => {
     await see('1 deleted key found');
     await item('/a').click();
     await see('revision 13');
+    await see(/deleted\s*\d{4}-\d\d-\d\d \d\d:\d\d:\d\d /);
     await inspect('deleted');
     await press('Undo revision 13');
     await confirm('Restore');
@@ -130,6 +131,7 @@ scenario('history ends where it was compacted', async ({node, item, open, see, p
     await node.send('POST', '/v3/kv/compaction', '{"revision": 6}');
     await open('#keys:/a');
     await see('Older versions have been compacted');
+    await see('time unknown');
     await press('Deleted');
     await see('1 deleted key found');
     await item('/late').waitFor();

@@ -31,6 +31,9 @@ export function dateAndTime(timeMs) {
     return `${iso(timeMs + offset * 60000).slice(0, -1).replace('T', ' ')} ${offset ? zone : 'UTC'}`;
 }
 
+/** Like dateAndTime(), for a Unix time that is only known to the second. */
+export const dateAndSecond = (timeS) => dateAndTime(timeS * 1000).replace('.000', '');
+
 /** Makes a sentence of a message from the node. Names of programs keep their case. */
 export const sentence = (text) =>
     `${text.replace(/^(?!apid|raftd|storaged|metastore)./, (letter) => letter.toUpperCase())}.`;

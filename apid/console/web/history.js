@@ -1,14 +1,14 @@
 /*
- * The history of one key: its versions and deletions, newest first, each with a diff.
+ * The history of one key: its versions and deletions, newest first, each with its time and a diff.
  *
  * History is read backward from the current version, so the cost does not depend on the total
  * number of versions.
  */
 import {difference} from './diff.js';
 import {h, render} from './dom.js';
-import {count, size} from './format.js';
+import {count, dateAndSecond, size} from './format.js';
 import {lineBytes} from './hex.js';
-import {lastDeletion, previous} from './store.js';
+import {lastDeletion, previous, timeOf} from './store.js';
 import {badge, button, icon} from './widgets.js';
 
 const PAGE_ENTRIES = 8;
@@ -60,6 +60,9 @@ export class KeyHistory {
         while (entry && entries.push(entry) <= this.#limit) {
             entry = known.get(entry.revision) ?? await previous(entry, signal);
         }
+        await Promise.all(entries.filter(({timeS}) => timeS === undefined).map(async (each) => {
+            each.timeS = await timeOf(each.revision, signal);
+        }));
         this.#entries = entries;
         this.#draw();
     }
@@ -85,6 +88,7 @@ export class KeyHistory {
                 button([icon(isOpen ? 'open' : 'closed'), name], toggle,
                     {class: 'quiet', 'aria-expanded': isOpen}),
                 kindOf(entry),
+                h('span.muted', entry.timeS ? dateAndSecond(entry.timeS) : 'time unknown'),
                 h('span.muted.grow', !entry.isDeleted && size(entry.value.length)),
                 wanted && !wanted.isDeleted &&
                     button(verb, () => this.#restore(wanted), {'aria-label': `${verb} ${name}`})),

@@ -223,6 +223,13 @@ export async function previous({key, revision, number}, signal) {
     }
 }
 
+/** Returns the Unix time in seconds at which a revision was written, or null if it is unknown. */
+export async function timeOf(revision, signal) {
+    const {spans: [span] = []} = await call('admin/times', {revision, limit: 1}, {signal});
+
+    return Number(span?.first_revision) <= revision ? Number(span.time_s) : null;
+}
+
 /* ---- writes ---- */
 
 /**
