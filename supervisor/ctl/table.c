@@ -16,6 +16,15 @@
 #define LOCK_OPTIONS       (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 #define PASSWORD_OPTIONS   (OPTIONS_DATA | OPTION(NEW_PASSWORD) | OPTION(INTERACTIVE))
 #define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
+#define REVERT_OPTIONS \
+    (OPTIONS_DATA | OPTION(EXACT) | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
+
+#define REVERT_HELP                                                                    \
+    "\nShows a preview and asks. A script passes the revision from --dry-run to\n"     \
+    "--confirm. If the keys have changed since the preview, the exit status is 4.\n"   \
+    "Up to 128 keys and 1 MiB change atomically. If a larger change is interrupted,\n" \
+    "run it again. Keys whose lease has ended are skipped. --force writes them\n"      \
+    "without a lease, so they never expire.\n"
 
 /*
  * Defines the table row of an admin command. The node checks the number of arguments, so the row
@@ -64,9 +73,29 @@ const struct ctl_command ctl_commands[] = {
      .run_data = ctl_watch},
     {{"history", NULL, 1, 1, "history KEY", .options = OPTIONS_DATA},
      "list a key's versions and deletions, oldest first",
-     "Compacted versions are not shown. To restore an old version:\n  metastorectl get /a "
-     "--revision 7 -o raw >old && metastorectl put /a <old\n",
+     "Compacted versions are not shown. Times are those of the leader's clock. A\n"
+     "version has none if it is older than the last compaction, was copied from\n"
+     "another cluster, or was applied by a release before 0.4.0.\n",
      .run_data = ctl_history},
+    {{"deleted", NULL, 0, 1, "deleted [PREFIX]", .options = OPTIONS_DATA},
+     "list deleted keys, with revision and time",
+     "The latest deletion is last. Keys that exist again are not shown. To bring keys\n"
+     "back, pass their revision to undo.\n",
+     .run_data = ctl_deleted},
+    {{"undo", NULL, 1, 2, "undo REVISION [PREFIX]", .options = REVERT_OPTIONS},
+     "take back a put, a deletion or a transaction",
+     "Exits with status 4 if that would discard a later change. PREFIX selects some\n"
+     "of the keys, and is needed if you may not read all keys of the store.\n" REVERT_HELP
+     "  n=$(metastorectl undo 8127 --dry-run -o raw)\n"
+     "  metastorectl undo 8127 --confirm \"$n\"\n",
+     .run_data = ctl_undo},
+    {{"revert", NULL, 1, 1, "revert PREFIX",
+      .options = REVERT_OPTIONS | OPTION(TO_TIME) | OPTION(TO_REVISION)},
+     "restore a prefix to an earlier revision or time",
+     "Writes the old values again, and deletes the keys that were created since. TIME\n"
+     "is as for restore. With --confirm, pass the preview's to_revision instead.\n" REVERT_HELP
+     "  metastorectl revert /app/ --to-time 10:04Z\n",
+     .run_data = ctl_revert},
     {{"du", NULL, 0, 1, "du [PREFIX]",
       .options =
           OPTIONS_DATA | OPTION(LIMIT) | OPTION(FILE) | OPTIONS_POINT | OPTION(BACKUP_KEY_FILE)},

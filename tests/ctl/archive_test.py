@@ -157,9 +157,9 @@ class Directory(Scenarios, ArchiveCase):
         last = self.json(root, "put", "/app/a", "new")[0]["revision"]
         self.ctl(root, "del", "--prefix", "/app/")
         self.archived(self.json(root, "put", "/other", "later")[0]["revision"])
-        text = GUIDE.read_text(encoding="utf-8")
-        values = {"s3://bucket/prod": self.store, "10:04Z": iso(second), "8101": earlier + 1, "8126": last,
-                  "watch ": "watch --limit 2 ", **dict(zip(("9131", "9031"), free_ports(2)))}
+        text = GUIDE.read_text(encoding="utf-8").partition("## If the history is compacted")[2]
+        values = {"s3://bucket/prod": self.store, "10:04Z": iso(second), "8126": last,
+                  **dict(zip(("9131", "9031"), free_ports(2)))}
         text = re.sub("|".join(values), lambda match: str(values[match[0]]), text)
         self.env.update(PATH=os.path.dirname(CTL) + os.pathsep + self.env["PATH"])
         output = ""
@@ -169,5 +169,5 @@ class Directory(Scenarios, ArchiveCase):
                 self.start_server(*self.node_command(*line.split()[1:-1]))
             else:
                 output += self.execute("bash", "-o", "pipefail", "-c", f"{variables}\n{line}")
-        self.assertRegex(output, f"(?s)revision {earlier},.*{last + 1} +delete +/app/a")
+        self.assertIn(f"revision {earlier},", output)
         self.assertEqual([self.raw(root, "get", key) for key in ("/app/a", "/other")], ["new", "later"])

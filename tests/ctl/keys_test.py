@@ -1,5 +1,6 @@
 """Tests of the key and lease commands against a single node."""
 import os
+import re
 
 from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, USAGE, NodeCase, as_export
 
@@ -69,13 +70,16 @@ class Keys(NodeCase):
         self.assertEqual(self.ctl("list"), "")
 
     def test_history_shows_deletions_and_starts_at_the_compaction_revision(self):
+        def without_times():
+            return re.sub(r"(\S{19}Z|- {19})  ", "", self.ctl("history", "/a")).splitlines()
+
         for line in ["put /a 1", "put /a 2", "put /ab x", "del /a", "put /a 3"]:
             self.ctl(*line.split())
         expected = ["       2  put     /a  1", "       3  put     /a  2", "       5  delete  /a", "       6  put     /a  3"]
-        self.assertEqual(self.ctl("history", "/a").splitlines(), expected)
+        self.assertEqual(without_times(), expected)
         for revision in (3, 4):
             self.compact(revision)
-            self.assertEqual(self.ctl("history", "/a").splitlines(), expected[1:])
+            self.assertEqual(without_times(), expected[1:])
         self.ctl("history", "/never", status=NOT_FOUND)
         self.ctl("get", "/a", "--revision=2", status=COMPACTED)
         self.ctl("watch", "/a", "--since=2", status=COMPACTED)

@@ -168,28 +168,49 @@ void output_row(struct output *output, const struct record *record, bool with_va
     }
 }
 
-void output_change(struct output *output, const struct record *change)
+static void print_change(const struct output *output, const char *verb, const struct record *change)
+{
+    (void)printf("%s%-6s%s  ", color(output, change->is_deletion ? RED : GREEN), verb,
+                 color(output, PLAIN));
+    (void)quote_print(stdout, change->key);
+    if (!change->is_deletion) {
+        print_cell(output, change->value);
+    }
+    (void)putchar('\n');
+}
+
+void output_change(struct output *output, const struct record *change, const char *time)
 {
     const bool is_put = !change->is_deletion;
+    const bool has_time = time != NULL && time[0] != '\0';
     const char *event = is_put ? "put" : "delete";
+    json_t *object;
 
     switch (output->format) {
     case OUTPUT_JSON:
-        output_json(output,
-                    message_with(record_to_json(change, is_put), "event", json_string(event)));
+        object = message_with(record_to_json(change, is_put), "event", json_string(event));
+        output_json(output, has_time ? message_with(object, "time", json_string(time)) : object);
         break;
     case OUTPUT_RAW:
         print_bytes(change->value, "\n");
         break;
     case OUTPUT_TABLE:
-        (void)printf("%8" PRIu64 "  %s%-6s%s  ", change->mod_revision,
-                     color(output, is_put ? GREEN : RED), event, color(output, PLAIN));
-        (void)quote_print(stdout, change->key);
-        if (is_put) {
-            print_cell(output, change->value);
+        (void)printf("%8" PRIu64 "  ", change->mod_revision);
+        if (time != NULL) {
+            (void)printf("%-20s  ", has_time ? time : "-");
         }
-        (void)putchar('\n');
+        print_change(output, event, change);
         break;
+    }
+}
+
+void output_action(struct output *output, const char *action, const struct record *write)
+{
+    if (output->format == OUTPUT_JSON) {
+        output_json(output, message_with(record_to_json(write, !write->is_deletion), "action",
+                                         json_string(action)));
+    } else if (output->format == OUTPUT_TABLE) {
+        print_change(output, action, write);
     }
 }
 

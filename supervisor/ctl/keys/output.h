@@ -51,8 +51,14 @@ void output_fit(struct output *output, const struct records *rows);
 /* Prints one row of a key listing. The raw format prints the key and a newline. */
 void output_row(struct output *output, const struct record *record, bool with_value);
 
-/* Prints a put or delete event. The raw format prints the value and a newline. */
-void output_change(struct output *output, const struct record *change);
+/*
+ * Prints a put or delete event. `time` is empty if it is unknown, and NULL for a listing without
+ * times. The raw format prints the value and a newline.
+ */
+void output_change(struct output *output, const struct record *change, const char *time);
+
+/* Prints a planned write with the name of its action. The raw format prints nothing. */
+void output_action(struct output *output, const char *action, const struct record *write);
 
 /* Returns MS_EIO if any earlier output failed. */
 int output_check(const struct output *output, struct ms_err *err);

@@ -1,0 +1,207 @@
+#include "supervisor/ctl/client/history.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/array.h"
+#include "supervisor/ctl/client/watcher.h"
+
+#define LIST_BYTES_MAX ((size_t)2 << 30)
+
+/* ---- changes ---- */
+
+int client_history_extend(struct client_history *history, struct ms_err *err)
+{
+    const struct v3_range_request request = {.key = query_first_key(&history->keys),
+                                             .count_only = true};
+
+    MS_TRY(client_invoke(history->client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &request, err));
+    history->last = message_header_revision(message_header(&history->client->response));
+    return MS_OK;
+}
+
+/* Replays changes until history->last, or until the node reports that it has no more. */
+static int watch_once(struct client_history *history, client_history_fn *visit, void *ctx,
+                      struct ms_err *err)
+{
+    struct client_watcher watcher;
+    const struct records *changes = &watcher.changes;
+    int rc;
+
+    client_watcher_init(&watcher, history->client, history->keys, history->first);
+    watcher.request_progress = true;
+    do {
+        MS_TRY_GOTO(out, client_watcher_next(&watcher, CLIENT_NEVER, err));
+        for (size_t i = 0; i < changes->count && changes->at[i].mod_revision <= history->last;
+             i++) {
+            MS_TRY_GOTO(out, visit(ctx, &changes->at[i], err));
+        }
+        history->first = MIN(watcher.next_revision, history->last + 1);
+    } while (changes->count > 0 && history->first <= history->last);
+out:
+    if (rc == MS_ECOMPACTED) {
+        history->first = MAX(history->first + 1, watcher.compact_revision);
+    }
+    client_watcher_fini(&watcher);
+    return rc;
+}
+
+int client_history_replay(struct client_history *history, client_history_fn *visit, void *ctx,
+                          struct ms_err *err)
+{
+    while (history->first <= history->last) {
+        MS_TRY(watch_once(history, visit, ctx, err));
+    }
+    return MS_OK;
+}
+
+static size_t memory_bytes(const struct record *record)
+{
+    return sizeof(*record) + record->key.len_bytes + record->value.len_bytes;
+}
+
+int client_history_charge(size_t *size_bytes, const struct record *record, struct ms_err *err)
+{
+    *size_bytes += memory_bytes(record);
+    if (*size_bytes > LIST_BYTES_MAX) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "the changes need more than %zu GiB of memory; use a longer prefix",
+                          LIST_BYTES_MAX >> 30);
+    }
+    return MS_OK;
+}
+
+struct latest {
+    struct records *changes;
+    bool with_values;
+    size_t size_bytes;
+    size_t kept_bytes; /* The value of size_bytes after the last drop_superseded(). */
+};
+
+static int by_key_and_revision(const void *one, const void *other)
+{
+    const struct record *a = one;
+    const struct record *b = other;
+    const int order = ms_bytes_compare(a->key, b->key);
+
+    return order != 0 ? order : ms_array_compare_u64(&a->mod_revision, &b->mod_revision);
+}
+
+static void drop_superseded(struct latest *latest)
+{
+    struct record *at = latest->changes->at;
+    const size_t count = latest->changes->count;
+
+    if (count > 0) {
+        qsort(at, count, sizeof(*at), by_key_and_revision);
+    }
+    latest->changes->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 < count && ms_bytes_equal(at[i].key, at[i + 1].key)) {
+            latest->size_bytes -= memory_bytes(&at[i]);
+            record_fini(&at[i]);
+        } else {
+            at[latest->changes->count++] = at[i];
+        }
+    }
+    latest->kept_bytes = latest->size_bytes;
+}
+
+static int add_latest(void *ctx, const struct record *change, struct ms_err *err)
+{
+    struct latest *latest = ctx;
+    struct records *changes = latest->changes;
+    const struct v3_key_value kv = {.key = change->key,
+                                    .value =
+                                        latest->with_values ? change->value : ms_bytes_of(NULL, 0),
+                                    .mod_revision = (int64_t)change->mod_revision,
+                                    .lease = (int64_t)change->lease};
+
+    /* The memory then depends on the number of keys, and not on how often they have changed. */
+    if (latest->size_bytes > 2 * latest->kept_bytes) {
+        drop_superseded(latest);
+    }
+    MS_TRY(records_add(changes, &kv, change->is_deletion, err));
+    return client_history_charge(&latest->size_bytes, &changes->at[changes->count - 1], err);
+}
+
+int client_history_latest(struct client_history *history, bool with_values, struct records *out,
+                          struct ms_err *err)
+{
+    struct latest latest = {.changes = out, .with_values = with_values};
+
+    records_fini(out);
+    MS_TRY(client_history_replay(history, add_latest, &latest, err));
+    drop_superseded(&latest);
+    return MS_OK;
+}
+
+/* ---- times ---- */
+
+static const struct v3_time_span *seek_in_page(struct client_times *times, uint64_t revision)
+{
+    const struct v3_times_response *page = times->page.fields;
+
+    for (; page != NULL && times->position < page->spans.count; times->position++) {
+        if (page->spans.items[times->position].last_revision >= revision) {
+            return &page->spans.items[times->position];
+        }
+    }
+    return NULL;
+}
+
+int client_times_seek(struct client_times *times, uint64_t revision,
+                      const struct v3_time_span **out, struct ms_err *err)
+{
+    const struct v3_times_request request = {.revision = revision};
+    int rc;
+
+    *out = seek_in_page(times, revision);
+    if (*out != NULL || times->is_at_end) {
+        return MS_OK;
+    }
+    rc = client_read(times->client, V3_CALL_REVISION_TIMES, &request, &times->page, err);
+    if (rc == MS_OK) {
+        times->position = 0;
+        *out = seek_in_page(times, revision);
+    }
+    times->is_at_end = *out == NULL;
+    return rc == MS_EVERSION ? MS_OK : rc; /* etcd and release 0.3.0 do not have the call. */
+}
+
+int client_times_find(struct client_times *times, uint64_t time_s, uint64_t current, uint64_t *out,
+                      struct ms_err *err)
+{
+    const struct v3_time_span *span = NULL;
+    uint64_t before = 1;          /* The last revision that is known to precede the time. */
+    uint64_t after = current + 1; /* The first revision that is known not to. */
+
+    /* A clock can go back, so the spans are not sorted by time. */
+    for (uint64_t done = 1; done < current; done = span->last_revision) {
+        MS_TRY(client_times_seek(times, done + 1, &span, err));
+        if (span == NULL || span->first_revision > current) {
+            break;
+        }
+        if (span->time_s < time_s) {
+            before = MIN(span->last_revision, current);
+        } else {
+            after = MIN(after, span->first_revision);
+        }
+    }
+    if (before >= after) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "the leader's clock went back, so that time could be revision %" PRIu64
+                          " or %" PRIu64 "; use --to-revision",
+                          after - 1, before);
+    }
+    if (before + 1 != after) {
+        return ms_err_set(
+            err, MS_ECOMPACTED, 0,
+            "revisions %" PRIu64 " to %" PRIu64
+            " have been compacted or have no known time; use --to-revision, or a backup",
+            before + 1, after - 1);
+    }
+    *out = before;
+    return MS_OK;
+}

@@ -1,0 +1,316 @@
+#include "supervisor/ctl/keys/revert_plan.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/kv/op.h"
+#include "supervisor/ctl/client/lease.h"
+
+/* The limits of one transaction, which are within a node's default limits. */
+#define BATCH_KEYS  ((size_t)MS_TXN_OPS_DEFAULT)
+#define BATCH_BYTES ((size_t)1 << 20)
+
+/* ---- old versions ---- */
+
+struct loader {
+    struct revert_step *steps; /* The steps of the current requests. */
+    size_t size_bytes;
+    struct ms_err *err;
+    int status;
+};
+
+static int keep_version(struct loader *loader, struct record *wanted,
+                        const struct v3_range_response *response)
+{
+    wanted->is_deletion = response->kvs.count == 0;
+    if (!wanted->is_deletion) {
+        const struct v3_key_value *kv = response->kvs.items;
+
+        wanted->create_revision = (uint64_t)kv->create_revision;
+        wanted->mod_revision = (uint64_t)kv->mod_revision;
+        wanted->version = (uint64_t)kv->version;
+        wanted->lease = (uint64_t)kv->lease;
+        MS_TRY(record_copy_bytes(&wanted->value, kv->value, loader->err));
+    }
+    return client_history_charge(&loader->size_bytes, wanted, loader->err);
+}
+
+static void on_version(void *ctx, size_t index, const void *response)
+{
+    struct loader *loader = ctx;
+    const int rc = keep_version(loader, &loader->steps[index].wanted, response);
+
+    if (rc != MS_OK) {
+        loader->status = rc;
+    }
+}
+
+/* A watch could deliver the old versions too, but all those of a range delete in one message. */
+static int load_versions(struct revert_plan *plan, uint64_t revision, struct ms_err *err)
+{
+    struct loader loader = {.err = err};
+
+    for (size_t done = 0; done < plan->changes.count; done += BATCH_KEYS) {
+        const size_t count = MIN(plan->changes.count - done, BATCH_KEYS);
+        struct v3_range_request requests[BATCH_KEYS];
+
+        loader.steps = &plan->steps[done];
+        for (size_t i = 0; i < count; i++) {
+            requests[i] = (struct v3_range_request){.key = plan->changes.at[done + i].key,
+                                                    .revision = (int64_t)revision};
+            MS_TRY(record_copy_bytes(&loader.steps[i].wanted.key, requests[i].key, err));
+        }
+        MS_TRY(client_invoke_all(plan->history.client, V3_CALL_RANGE, requests, count, on_version,
+                                 &loader, err));
+        MS_TRY(loader.status);
+        progress_show_keys(plan->progress, "reading", done, plan->changes.count);
+    }
+    return MS_OK;
+}
+
+static int find_lost_leases(struct revert_plan *plan, struct ms_err *err)
+{
+    uint64_t lease = 0;
+    uint64_t ttl_s = 0;
+
+    for (size_t i = 0; i < plan->changes.count; i++) {
+        struct revert_step *step = &plan->steps[i];
+
+        if (step->wanted.lease != 0 && step->wanted.lease != lease) {
+            lease = step->wanted.lease;
+            MS_TRY(client_lease_get_ttl(plan->history.client, lease, &ttl_s, err));
+            progress_show_keys(plan->progress, "checking leases", i, plan->changes.count);
+        }
+        if (step->wanted.lease != 0 && ttl_s == 0) {
+            step->has_lost_lease = true;
+            step->wanted.lease = 0;
+        }
+    }
+    return MS_OK;
+}
+
+/* ---- actions ---- */
+
+static bool is_equivalent(const struct record *a, const struct record *b)
+{
+    return a->is_deletion == b->is_deletion && a->lease == b->lease &&
+           ms_bytes_equal(a->value, b->value);
+}
+
+static bool is_write(const struct revert_step *step)
+{
+    return step->action < REVERT_SKIP;
+}
+
+/* Chooses a step's action, given the latest change of its key. */
+static void decide(const struct revert_plan *plan, struct revert_step *step,
+                   const struct record *latest)
+{
+    step->changed_at = latest->mod_revision;
+    if (is_equivalent(latest, &step->wanted)) {
+        step->action = REVERT_NONE;
+    } else if (step->has_lost_lease && !plan->drops_lost_leases) {
+        step->action = REVERT_SKIP;
+    } else if (!is_equivalent(latest, &plan->changes.at[step - plan->steps])) {
+        step->action = REVERT_CONFLICT;
+    } else if (step->wanted.is_deletion) {
+        step->action = REVERT_DELETE;
+    } else {
+        step->action = latest->is_deletion ? REVERT_CREATE : REVERT_UPDATE;
+    }
+}
+
+static int compare_key(const void *key, const void *step)
+{
+    return ms_bytes_compare(*(const struct ms_bytes *)key,
+                            ((const struct revert_step *)step)->wanted.key);
+}
+
+static struct revert_step *find_step(const struct revert_plan *plan, struct ms_bytes key)
+{
+    return bsearch(&key, plan->steps, plan->changes.count, sizeof(*plan->steps), compare_key);
+}
+
+static int on_change_before_preview(void *ctx, const struct record *change, struct ms_err *err)
+{
+    struct revert_step *step = find_step(ctx, change->key);
+
+    (void)err;
+    if (step != NULL) {
+        decide(ctx, step, change);
+    }
+    return MS_OK;
+}
+
+static int on_change_after_preview(void *ctx, const struct record *change, struct ms_err *err)
+{
+    const struct revert_plan *plan = ctx;
+    struct revert_step *step = find_step(plan, change->key);
+
+    if (step != NULL && is_write(step) && is_equivalent(change, &step->wanted)) {
+        step->action = REVERT_NONE; /* An earlier run has made this write. */
+    } else if (step != NULL || plan->covers_all_keys) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "%.200s was %s at revision %" PRIu64 ", after the preview",
+                          ms_bytes_chars(change->key), change->is_deletion ? "deleted" : "written",
+                          change->mod_revision);
+    }
+    return MS_OK;
+}
+
+int revert_plan_build(struct revert_plan *plan, uint64_t preview, struct ms_err *err)
+{
+    const struct v3_range_request old = {.key = query_first_key(&plan->history.keys),
+                                         .revision = (int64_t)(plan->history.first - 1),
+                                         .count_only = true};
+
+    /* A watch may start at the compact revision, although the state before it is gone. */
+    MS_TRY(client_invoke(plan->history.client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &old, err));
+    MS_TRY(client_history_latest(&plan->history, true, &plan->changes, err));
+    plan->steps = calloc(plan->changes.count + 1, sizeof(*plan->steps));
+    if (plan->steps == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    MS_TRY(load_versions(plan, (uint64_t)old.revision, err));
+    MS_TRY(find_lost_leases(plan, err));
+    for (size_t i = 0; i < plan->changes.count; i++) {
+        decide(plan, &plan->steps[i], &plan->changes.at[i]);
+    }
+    plan->history.last = preview;
+    MS_TRY(client_history_replay(&plan->history, on_change_before_preview, plan, err));
+    for (size_t i = 0; i < plan->changes.count; i++) {
+        if (plan->steps[i].action == REVERT_CONFLICT) {
+            return ms_err_set(err, MS_EBUSY, 0,
+                              "%.200s changed again at revision %" PRIu64
+                              "; undo that first, or use revert to discard it",
+                              ms_bytes_chars(plan->steps[i].wanted.key), plan->steps[i].changed_at);
+        }
+    }
+    return MS_OK;
+}
+
+/* ---- writes ---- */
+
+struct transaction {
+    size_t count;
+    struct v3_compare compares[BATCH_KEYS];
+    struct v3_request_op operations[BATCH_KEYS];
+    struct v3_put_request puts[BATCH_KEYS];
+    struct v3_delete_range_request deletes[BATCH_KEYS];
+};
+
+static void add_write(struct transaction *txn, const struct revert_step *step)
+{
+    const struct record *wanted = &step->wanted;
+    const size_t i = txn->count++;
+
+    txn->compares[i] =
+        message_compare_revision(wanted->key, step->action == REVERT_CREATE ? 0 : step->changed_at);
+    if (wanted->is_deletion) {
+        txn->deletes[i] = (struct v3_delete_range_request){.key = wanted->key};
+        txn->operations[i] = (struct v3_request_op){.which = V3_REQUEST_DELETE_RANGE,
+                                                    .request_delete_range = &txn->deletes[i]};
+    } else {
+        txn->puts[i] = (struct v3_put_request){
+            .key = wanted->key, .value = wanted->value, .lease = (int64_t)wanted->lease};
+        txn->operations[i] =
+            (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &txn->puts[i]};
+    }
+}
+
+/* Fills *txn with the writes from the step `next` on. Returns the first step that is left. */
+static size_t fill(struct transaction *txn, const struct revert_plan *plan, size_t next,
+                   size_t keys_max)
+{
+    size_t size_bytes = 0;
+
+    for (txn->count = 0; next < plan->changes.count && txn->count < keys_max; next++) {
+        const struct revert_step *step = &plan->steps[next];
+
+        if (is_write(step)) {
+            size_bytes += 2 * step->wanted.key.len_bytes + step->wanted.value.len_bytes;
+            if (txn->count > 0 && size_bytes > BATCH_BYTES) {
+                break;
+            }
+            add_write(txn, step);
+        }
+    }
+    return next;
+}
+
+typedef int send_fn(struct revert_plan *plan, struct transaction *txn, struct ms_err *err);
+
+/* The server checks the permissions and limits of a transaction even if its condition is false. */
+static int send_trial(struct revert_plan *plan, struct transaction *txn, struct ms_err *err)
+{
+    const struct v3_txn_request request = {.compare = {txn->compares, 1},
+                                           .success = {txn->operations, txn->count}};
+
+    txn->compares[0].mod_revision = -1;
+    /* Keep the values out of the log, except for a single one, which may be too large. */
+    for (size_t i = 0; txn->count > 1 && i < txn->count; i++) {
+        txn->puts[i].value.len_bytes = 0;
+    }
+    return client_invoke(plan->history.client, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err);
+}
+
+static int send_writes(struct revert_plan *plan, struct transaction *txn, struct ms_err *err)
+{
+    const struct v3_txn_request request = {.compare = {txn->compares, txn->count},
+                                           .success = {txn->operations, txn->count}};
+    const struct v3_txn_response *response;
+
+    MS_TRY(client_invoke(plan->history.client, CLIENT_ONCE, V3_CALL_TXN, &request, err));
+    response = plan->history.client->response.fields;
+    if (!response->succeeded) {
+        return ms_err_set(err, MS_EBUSY, 0, "a key was changed after the preview");
+    }
+    plan->written += txn->count;
+    plan->revision = message_header_revision(response->header);
+    return MS_OK;
+}
+
+static int send_all(struct revert_plan *plan, send_fn *send, const char *label, struct ms_err *err)
+{
+    size_t keys_max = BATCH_KEYS;
+    struct transaction txn;
+
+    for (size_t done = 0; done < plan->changes.count;) {
+        const size_t next = fill(&txn, plan, done, keys_max);
+        const int rc = txn.count > 0 ? send(plan, &txn, err) : MS_OK;
+
+        if (txn.count > 1 && (rc == MS_ERANGE ||
+                              (rc == MS_EINVAL && message_error_has(err, "too many operations")))) {
+            keys_max = txn.count / 2; /* The node has lower limits than the default. */
+            continue;
+        }
+        MS_TRY(rc);
+        done = next;
+        progress_show_keys(plan->progress, label, done, plan->changes.count);
+    }
+    progress_end(plan->progress);
+    return MS_OK;
+}
+
+int revert_plan_try(struct revert_plan *plan, struct ms_err *err)
+{
+    return send_all(plan, send_trial, "checking", err);
+}
+
+int revert_plan_apply(struct revert_plan *plan, struct ms_err *err)
+{
+    MS_TRY(client_history_extend(&plan->history, err));
+    MS_TRY(client_history_replay(&plan->history, on_change_after_preview, plan, err));
+    plan->revision = plan->history.last;
+    return send_all(plan, send_writes, "writing", err);
+}
+
+void revert_plan_fini(struct revert_plan *plan)
+{
+    for (size_t i = 0; plan->steps != NULL && i < plan->changes.count; i++) {
+        record_fini(&plan->steps[i].wanted);
+    }
+    free(plan->steps);
+    records_fini(&plan->changes);
+}
