@@ -19,6 +19,7 @@ struct ms_time_span {
     uint64_t first_revision;
     uint64_t last_revision;
     uint64_t time_ms;
+    uint64_t term; /* of the leader that logged the time */
 };
 
 #endif

@@ -163,11 +163,11 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
                 break; /* commit the open engine batch first; this entry starts the next batch */
             }
             MS_TRY(rc);
-        } else if (entry->type == MS_ENTRY_NORMAL) {
+        } else if (entry->term != meta.applied_term) {
             /* A term begins. Its leader logs no timestamps until it knows the cluster version. */
             MS_TRY(revision_times_end(&apply->times, meta.revision, apply->engine, work->err));
         }
-        /* Any other entry is a configuration change, which apply_commit() stores. */
+        /* Any other entry is empty, or is a configuration change, which apply_commit() stores. */
         meta.applied = entry->index;
         meta.applied_term = entry->term;
         ms_running_hash_advance(&apply->running_hash, entry->index, apply->running_sum);

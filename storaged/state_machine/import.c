@@ -81,6 +81,6 @@ int apply_import(struct apply_step *step)
     }
     /* Another cluster wrote these revisions, at times that this log does not tell. */
     MS_TRY(revision_times_end(&apply->times, old_revision, apply->engine, step->err));
-    return revision_times_begin(&apply->times, step->meta->revision, time_ms, apply->engine,
-                                step->err);
+    return revision_times_begin(&apply->times, step->meta->revision, time_ms, apply->entry_term,
+                                apply->engine, step->err);
 }

@@ -32,6 +32,15 @@ static int read_records(struct engine *base, const struct engine_record_range *r
     return engine_snapshot_records(engine->source, engine->snapshot, range, visit, ctx, err);
 }
 
+static void read_meta(const struct engine *base, struct ms_store_meta *out)
+{
+    const struct records_engine *engine = (const struct records_engine *)base;
+    struct engine_snapshot_info info;
+
+    engine_snapshot_info(engine->source, engine->snapshot, &info);
+    *out = info.meta;
+}
+
 struct last_name {
     size_t len_bytes;
     uint8_t data[ENGINE_RECORD_NAME_MAX];
@@ -61,7 +70,8 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
 int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot,
                    struct ms_err *err)
 {
-    static const struct engine_ops ops = {.name = "snapshot records", .records = read_records};
+    static const struct engine_ops ops = {
+        .name = "snapshot records", .meta = read_meta, .records = read_records};
     struct records_engine records = {.base = {.ops = &ops}, .source = engine, .snapshot = snapshot};
     struct last_name last = {.len_bytes = 0};
     struct apply *apply = NULL;

@@ -5,7 +5,7 @@
 #include "common/base/wire.h"
 
 #define NAME_BYTES  9
-#define VALUE_BYTES 16
+#define VALUE_BYTES 24
 #define OPEN_END    UINT64_MAX /* the last revision of the open span */
 
 /* ---- records ---- */
@@ -21,6 +21,7 @@ static void wire_span(struct ms_wire *name, struct ms_wire *value, struct ms_tim
     MS_WIRE_BE64(name, &span->last_revision);
     MS_WIRE_U64(value, &span->first_revision);
     MS_WIRE_U64(value, &span->time_ms);
+    MS_WIRE_U64(value, &span->term);
 }
 
 static struct span_record encode(struct ms_time_span span)
@@ -90,9 +91,11 @@ static int read_page(struct engine *engine, uint64_t revision, struct span_page 
 
 /* ---- spans ---- */
 
-static bool is_open(const struct ms_time_span *span, const struct timeline *timeline)
+static bool is_open(const struct ms_time_span *span, const struct timeline *timeline,
+                    const struct ms_store_meta *meta)
 {
-    return span->last_revision == OPEN_END && span->time_ms == timeline->time_ms;
+    return span->last_revision == OPEN_END && span->time_ms == timeline->time_ms &&
+           span->term == meta->applied_term;
 }
 
 int revision_times_load(struct revision_times *times, const struct timeline *timeline,
@@ -100,9 +103,11 @@ int revision_times_load(struct revision_times *times, const struct timeline *tim
 {
     static const uint8_t tag = ENGINE_RECORD_TIME_SPAN;
     struct ms_time_span last = {0};
+    struct ms_store_meta meta;
 
+    engine_meta(engine, &meta);
     MS_TRY(engine_records_with_prefix(engine, &tag, 1, decode, &last, err));
-    if (is_open(&last, timeline)) {
+    if (is_open(&last, timeline, &meta)) {
         times->open = last;
     }
     return MS_OK;
@@ -123,10 +128,12 @@ int revision_times_end(struct revision_times *times, uint64_t revision, struct e
 }
 
 int revision_times_begin(struct revision_times *times, uint64_t revision, uint64_t time_ms,
-                         struct engine *engine, struct ms_err *err)
+                         raft_term term, struct engine *engine, struct ms_err *err)
 {
-    times->open = (struct ms_time_span){
-        .first_revision = revision + 1, .last_revision = OPEN_END, .time_ms = time_ms};
+    times->open = (struct ms_time_span){.first_revision = revision + 1,
+                                        .last_revision = OPEN_END,
+                                        .time_ms = time_ms,
+                                        .term = term};
     return put_span(engine, times->open, err);
 }
 
@@ -160,7 +167,7 @@ int revision_times_read(struct engine *engine, const struct ms_time_query *query
         struct ms_time_span *span = &out[*count];
 
         span->first_revision = MAX(span->first_revision, meta.compact_revision);
-        if (is_open(span, &timeline) &&
+        if (is_open(span, &timeline, &meta) &&
             meta.revision >= MAX(span->first_revision, query->revision)) {
             span->last_revision = meta.revision;
         } else if (span->last_revision == OPEN_END) {

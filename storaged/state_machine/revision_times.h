@@ -7,8 +7,9 @@
  * update it. A revision that is in no span has no known time.
  *
  * Release 0.3.0 keeps these records, but does not update them. The open span therefore counts only
- * while its timestamp is the newest of the timeline. Members can lack different spans, depending on
- * when they were upgraded, but never have different times for a revision.
+ * while its timestamp is the newest of the timeline, and its term has not ended. Members can lack
+ * different spans, depending on when they were upgraded, but never have different times for a
+ * revision.
  */
 #ifndef METASTORE_STORAGED_STATE_MACHINE_REVISION_TIMES_H
 #define METASTORE_STORAGED_STATE_MACHINE_REVISION_TIMES_H
@@ -21,7 +22,7 @@
 
 /* The engine writes with which one span is ended and the next is begun, and their size. */
 #define REVISION_TIMES_OPERATIONS 3
-#define REVISION_TIMES_BYTES      64
+#define REVISION_TIMES_BYTES      96
 
 struct revision_times {
     struct ms_time_span open; /* zeroed if there is none */
@@ -38,7 +39,7 @@ int revision_times_end(struct revision_times *times, uint64_t revision, struct e
 
 /* Opens a span for the revisions after `revision`. Call revision_times_end() first. */
 int revision_times_begin(struct revision_times *times, uint64_t revision, uint64_t time_ms,
-                         struct engine *engine, struct ms_err *err);
+                         raft_term term, struct engine *engine, struct ms_err *err);
 
 /* Removes some of the spans that end before compact_revision, in the engine's open batch. */
 int revision_times_prune(struct revision_times *times, uint64_t compact_revision,

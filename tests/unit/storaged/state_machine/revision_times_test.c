@@ -11,6 +11,7 @@ enum event {
     TIMESTAMP,
     OLD_RELEASE_TIMESTAMP,
     NEW_TERM,
+    OLD_RELEASE_NEW_TERM,
     COMPACTION,
     RESTART,
     EVENTS,
@@ -19,6 +20,7 @@ enum event {
 struct time_model {
     struct machine *m;
     struct ms_store_meta meta;
+    raft_term term;
     uint64_t now_ms; /* the time of the next write, or 0 if it is unknown */
     uint64_t time_ms[MS_TIME_SPANS_MAX];
 };
@@ -29,12 +31,28 @@ static void restart(struct machine *m)
     MUST(apply_create(m->engine, &m->apply, err));
 }
 
-/* Release 0.3.0 updates only the timeline, so the end of the open span is lost. */
-static void apply_as_old_release(struct time_model *model, uint64_t time_ms)
+/* Applies a command, or an empty entry if it is NULL, in the model's term. */
+static void apply_in_term(struct time_model *model, const struct ms_command *command)
+{
+    struct apply_entry entry = {.index = ++model->meta.applied, .type = MS_ENTRY_NORMAL};
+    struct apply_result result;
+    size_t count;
+
+    if (command != NULL) {
+        entry = fixture_entry(entry.index, command);
+    }
+    entry.term = model->term;
+    MUST(apply_entries(model->m->apply, &entry, 1, &result, &count, err));
+    fixture_free_entry(&entry);
+}
+
+/* Release 0.3.0 updates only the timeline and the term, so the end of the open span is lost. */
+static void apply_as_old_release(struct time_model *model)
 {
     struct machine *m = model->m;
 
-    timeline_advance(&m->apply->timeline, ++model->meta.applied, time_ms);
+    model->meta.applied++;
+    model->meta.applied_term = model->term;
     MUST(engine_begin(m->engine, &(struct engine_batch_size){.operations = 1, .bytes = 64}, err));
     MUST(timeline_store(&m->apply->timeline, m->engine, err));
     MUST(engine_commit(m->engine, &model->meta, err));
@@ -54,30 +72,33 @@ static void play(struct time_model *model, enum event event)
                                          .time_ms = 1000 * (1 + (model->meta.applied ^ 5))};
     const struct ms_command compaction = {.kind = MS_COMMAND_COMPACT,
                                           .revision = model->meta.revision};
-    const struct apply_entry empty = {
-        .index = model->meta.applied + 1, .term = 1, .type = MS_ENTRY_NORMAL};
     struct machine *m = model->m;
-    struct apply_result result;
-    size_t count;
 
     switch (event) {
     case WRITE:
-        (void)fixture_apply(m->engine, m->apply, &put);
+        apply_in_term(model, &put);
         model->time_ms[model->meta.revision + 1] = model->now_ms;
         break;
     case TIMESTAMP:
-        (void)fixture_apply(m->engine, m->apply, &timestamp);
+        apply_in_term(model, &timestamp);
+        apply_in_term(model, NULL); /* A membership change logs one within a term. */
         model->now_ms = timestamp.time_ms;
         break;
     case OLD_RELEASE_TIMESTAMP:
-        apply_as_old_release(model, timestamp.time_ms);
+        timeline_advance(&m->apply->timeline, model->meta.applied + 1, timestamp.time_ms);
+        apply_as_old_release(model);
+        break;
+    case OLD_RELEASE_NEW_TERM:
+        model->term++;
+        apply_as_old_release(model);
         break;
     case NEW_TERM:
-        MUST(apply_entries(m->apply, &empty, 1, &result, &count, err));
+        model->term++;
+        apply_in_term(model, NULL);
         model->now_ms = 0;
         break;
     case COMPACTION:
-        (void)fixture_apply(m->engine, m->apply, &compaction);
+        apply_in_term(model, &compaction);
         memset(model->time_ms, 0, compaction.revision * sizeof(model->time_ms[0]));
         break;
     case RESTART:
@@ -116,7 +137,7 @@ static int count_record(void *ctx, const uint8_t *name, size_t name_bytes, const
 
 static void play_all(struct machine *m)
 {
-    struct time_model model = {.m = m};
+    struct time_model model = {.m = m, .term = 1};
     size_t records = 0;
 
     fixture_store_version_3(m->engine);
