@@ -10,6 +10,7 @@
 #include "storaged/engine/content_check.h"
 #include "storaged/state_machine/apply.h"
 #include "storaged/state_machine/lease_table.h"
+#include "storaged/state_machine/revision_times.h"
 
 struct records_engine {
     struct engine base;
@@ -47,13 +48,14 @@ struct last_name {
 };
 
 /*
- * Validates the lease records, and checks that all metadata records are sorted by name. The order
- * matters because a search by prefix can miss a record that is out of order.
+ * Validates leases and time spans, and checks that all metadata records are sorted by name. The
+ * order matters because a search by prefix can miss a record that is out of order.
  */
 static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                         size_t value_bytes, struct ms_err *err)
 {
     struct last_name *last = ctx;
+    struct ms_time_span span = {0};
     struct lease lease;
 
     MS_TRY(content_check_record(name, name_bytes, err));
@@ -62,6 +64,9 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
     }
     memcpy(last->data, name, name_bytes);
     last->len_bytes = name_bytes;
+    if (name[0] == ENGINE_RECORD_TIME_SPAN) {
+        return revision_times_decode(&span, name, name_bytes, value, value_bytes, err);
+    }
     return name[0] == ENGINE_RECORD_LEASE
                ? lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err)
                : MS_OK;

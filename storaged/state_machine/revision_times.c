@@ -34,14 +34,13 @@ static struct span_record encode(struct ms_time_span span)
     return record;
 }
 
-/* Decodes a record into the struct ms_time_span at ctx. */
-static int decode(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                  size_t value_bytes, struct ms_err *err)
+int revision_times_decode(struct ms_time_span *span, const uint8_t *name, size_t name_bytes,
+                          const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
     struct ms_wire name_wire = ms_wire_reader(name, name_bytes);
     struct ms_wire value_wire = ms_wire_reader(value, value_bytes);
 
-    wire_span(&name_wire, &value_wire, ctx);
+    wire_span(&name_wire, &value_wire, span);
     return ms_wire_is_complete(&name_wire) && ms_wire_is_complete(&value_wire)
                ? MS_OK
                : ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a record of revision times");
@@ -72,9 +71,9 @@ static int add_to_page(void *ctx, const uint8_t *name, size_t name_bytes, const 
 {
     struct span_page *page = ctx;
 
-    return page->count < page->limit
-               ? decode(&page->spans[page->count++], name, name_bytes, value, value_bytes, err)
-               : MS_EFULL;
+    return page->count < page->limit ? revision_times_decode(&page->spans[page->count++], name,
+                                                             name_bytes, value, value_bytes, err)
+                                     : MS_EFULL;
 }
 
 /* Fills the page with the committed spans that end at or after `revision`. */
@@ -101,12 +100,12 @@ static bool is_open(const struct ms_time_span *span, const struct timeline *time
 int revision_times_load(struct revision_times *times, const struct timeline *timeline,
                         struct engine *engine, struct ms_err *err)
 {
-    static const uint8_t tag = ENGINE_RECORD_TIME_SPAN;
     struct ms_time_span last = {0};
+    struct span_page page = {.spans = &last, .limit = 1};
     struct ms_store_meta meta;
 
     engine_meta(engine, &meta);
-    MS_TRY(engine_records_with_prefix(engine, &tag, 1, decode, &last, err));
+    MS_TRY(read_page(engine, OPEN_END, &page, err));
     if (is_open(&last, timeline, &meta)) {
         times->open = last;
     }

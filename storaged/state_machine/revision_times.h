@@ -29,7 +29,11 @@ struct revision_times {
     uint64_t pruned_to;       /* no stored span ends before this revision */
 };
 
-/* Validates all spans, and loads the open one. Returns MS_ECORRUPT or an engine error. */
+/* Decodes a record into *span. Returns MS_ECORRUPT if it is invalid. */
+int revision_times_decode(struct ms_time_span *span, const uint8_t *name, size_t name_bytes,
+                          const uint8_t *value, size_t value_bytes, struct ms_err *err);
+
+/* Loads the open span, without reading the others. Returns MS_ECORRUPT or an engine error. */
 int revision_times_load(struct revision_times *times, const struct timeline *timeline,
                         struct engine *engine, struct ms_err *err);
 
