@@ -111,6 +111,13 @@ class Undo(HistoryCase):
             self.assert_rejected(status, text, *line.split())
         self.assertEqual(self.raw("undo", preview, "--confirm", preview), "1", "other keys may change")
 
+    def test_a_conflict_prints_no_control_characters(self):
+        self.start()
+        for value in "12":
+            self.write({"/\x1b[2J\0z": value})
+        self.assert_rejected(CONDITION, "/?[2J?z changed again", "undo", "2")
+        self.assert_rejected(CONDITION, "/?[2J?z was written", "undo", "2", "--confirm", "2")
+
     def test_a_terminal_is_asked(self):
         self.start()
         for typed, meanwhile, status, left in [("", {}, FAILED, "/a"), ("y", {"/a": "2"}, CONDITION, "/a"), ("y", {}, 0, "")]:

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/lease.h"
 
@@ -132,6 +133,16 @@ static struct revert_step *find_step(const struct revert_plan *plan, struct ms_b
     return bsearch(&key, plan->steps, plan->changes.count, sizeof(*plan->steps), compare_key);
 }
 
+/* Whoever wrote the key must not be able to send control sequences to the operator's terminal. */
+static int conflict(struct ms_bytes key, const char *verb, uint64_t revision, const char *ending,
+                    struct ms_err *err)
+{
+    char shown[200];
+
+    return ms_err_set(err, MS_EBUSY, 0, "%s %s at revision %" PRIu64 "%s",
+                      ms_ascii_copy(shown, sizeof(shown), key, '?'), verb, revision, ending);
+}
+
 static int on_change_before_preview(void *ctx, const struct record *change, struct ms_err *err)
 {
     struct revert_step *step = find_step(ctx, change->key);
@@ -151,10 +162,8 @@ static int on_change_after_preview(void *ctx, const struct record *change, struc
     if (step != NULL && is_write(step) && is_equivalent(change, &step->wanted)) {
         step->action = REVERT_NONE; /* An earlier run has made this write. */
     } else if (step != NULL || plan->covers_all_keys) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "%.200s was %s at revision %" PRIu64 ", after the preview",
-                          ms_bytes_chars(change->key), change->is_deletion ? "deleted" : "written",
-                          change->mod_revision);
+        return conflict(change->key, change->is_deletion ? "was deleted" : "was written",
+                        change->mod_revision, ", after the preview", err);
     }
     return MS_OK;
 }
@@ -181,10 +190,8 @@ int revert_plan_build(struct revert_plan *plan, uint64_t preview, struct ms_err 
     MS_TRY(client_history_replay(&plan->history, on_change_before_preview, plan, err));
     for (size_t i = 0; i < plan->changes.count; i++) {
         if (plan->steps[i].action == REVERT_CONFLICT) {
-            return ms_err_set(err, MS_EBUSY, 0,
-                              "%.200s changed again at revision %" PRIu64
-                              "; undo that first, or use revert to discard it",
-                              ms_bytes_chars(plan->steps[i].wanted.key), plan->steps[i].changed_at);
+            return conflict(plan->steps[i].wanted.key, "changed again", plan->steps[i].changed_at,
+                            "; undo that first, or use revert to discard it", err);
         }
     }
     return MS_OK;
