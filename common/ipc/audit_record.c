@@ -48,7 +48,8 @@ void ms_audit_set_member_change(struct ms_audit_record *record, enum ms_member_o
     static const char *const names[] = {
         [MS_MEMBER_ADD_VOTER] = "MemberAdd",     [MS_MEMBER_ADD_LEARNER] = "MemberAddLearner",
         [MS_MEMBER_PROMOTE] = "MemberPromote",   [MS_MEMBER_REMOVE] = "MemberRemove",
-        [MS_MEMBER_UPDATE_URL] = "MemberUpdate", [MS_MEMBER_TRANSFER] = "MoveLeader"};
+        [MS_MEMBER_UPDATE_URL] = "MemberUpdate", [MS_MEMBER_TRANSFER] = "MoveLeader",
+        [MS_MEMBER_REPLACE] = "MemberReplace",   [MS_MEMBER_REPLACE_IF_NEEDED] = "MemberReplace"};
 
     ms_audit_set_text(record, MS_AUDIT_OPERATION, names[operation]);
     if (id != 0) {

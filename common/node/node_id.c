@@ -3,11 +3,14 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "common/base/decimal.h"
+#include "common/base/le.h"
 #include "common/node/version.h"
 
 #define HEX_DIGITS_MAX 16
+#define SUCCESSOR_MASK ((UINT64_C(1) << 40) - 1)
 
 node_id ms_node_id_max(uint32_t cluster_version)
 {
@@ -31,6 +34,30 @@ node_id ms_node_id_generate(uint32_t cluster_version)
         randombytes_buf(&id, sizeof(id));
     } while (id > ms_node_id_max(cluster_version) || !has_hex_letter(id));
     return id;
+}
+
+static node_id as_successor(node_id id, node_id predecessor)
+{
+    const uint64_t salt = id & ~SUCCESSOR_MASK;
+    uint8_t bytes[sizeof(predecessor)];
+
+    ms_le_put_u64(bytes, predecessor);
+    return salt | (XXH64(bytes, sizeof(bytes), salt) & SUCCESSOR_MASK);
+}
+
+node_id ms_node_id_generate_successor(uint32_t cluster_version, node_id predecessor)
+{
+    node_id id;
+
+    do {
+        id = as_successor(ms_node_id_generate(cluster_version), predecessor);
+    } while (id > MS_NODE_ID_MAX || !has_hex_letter(id));
+    return id;
+}
+
+bool ms_node_id_succeeds(node_id id, node_id predecessor)
+{
+    return id == as_successor(id, predecessor);
 }
 
 bool ms_node_id_parse(const char *text, node_id *out)

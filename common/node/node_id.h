@@ -22,6 +22,16 @@ node_id ms_node_id_max(uint32_t cluster_version);
 node_id ms_node_id_generate(uint32_t cluster_version);
 
 /*
+ * Like ms_node_id_generate(), for the member that replaces `predecessor`. The low 40 bits are a
+ * hash of the other bits and of `predecessor`. The membership thus records who replaces whom, in a
+ * form that every release stores. The hash must never change.
+ */
+node_id ms_node_id_generate_successor(uint32_t cluster_version, node_id predecessor);
+
+/* Returns true if ms_node_id_generate_successor() can return `id` for `predecessor`. */
+bool ms_node_id_succeeds(node_id id, node_id predecessor);
+
+/*
  * Parses an id. It is decimal if it has only decimal digits. Otherwise it is hexadecimal, as
  * etcdctl prints it, and may start with "0x". Returns false, leaving *out unchanged, unless the id
  * is between 1 and MS_NODE_ID_MAX.

@@ -1,12 +1,14 @@
 #include "common/status/cluster_status.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/node/version.h"
 #include "common/status/member_names.h"
+#include "common/status/next_step.h"
 
 /*
  * The functions below accept enum values that are out of range, because a faulty raftd can write
@@ -157,6 +159,28 @@ static bool build_name(const struct ms_status_member *member, struct v3_arena *a
     return true;
 }
 
+static bool build_next_step(const struct ms_raft_status *raft,
+                            const struct ms_status_member *member, struct v3_arena *arena,
+                            struct ms_bytes *out)
+{
+    char *text = NULL;
+    size_t text_bytes = 0;
+    FILE *stream = open_memstream(&text, &text_bytes);
+    uint8_t *copy;
+
+    if (stream == NULL) {
+        return false;
+    }
+    ms_next_step_print(raft, member, stream);
+    copy = fclose(stream) == 0 ? v3_arena_alloc(arena, text_bytes) : NULL;
+    for (size_t i = 0; copy != NULL && i < text_bytes; i++) {
+        copy[i] = text[i] == '\n' || ms_ascii_is_printable(text[i]) ? (uint8_t)text[i] : '?';
+    }
+    *out = ms_bytes_of(copy, text_bytes);
+    free(text);
+    return copy != NULL;
+}
+
 static bool build_member(const struct ms_node_status *node, const struct ms_status_member *member,
                          bool is_current, struct v3_arena *arena, struct v3_member_status *out)
 {
@@ -182,6 +206,8 @@ static bool build_member(const struct ms_node_status *node, const struct ms_stat
         out->is_leader = is_current && member->id == node->raft.leader;
     }
     return build_placement(&node->raft, member, arena, out) && build_name(member, arena, out) &&
+           (member->stage == MS_STAGE_JOINED ||
+            build_next_step(&node->raft, member, arena, &out->next_step)) &&
            copy_text(arena, member->peer_url, sizeof(member->peer_url), &out->peer_url);
 }
 

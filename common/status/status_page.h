@@ -39,6 +39,14 @@ enum ms_member_role {
     MS_MEMBER_LEARNER = 2,
 };
 
+/* What a new member is waiting for. */
+enum ms_member_stage {
+    MS_STAGE_JOINED = 0,  /* nothing */
+    MS_STAGE_UNSTARTED,   /* the first connection from its node */
+    MS_STAGE_CATCHING_UP, /* its automatic promotion */
+    MS_STAGE_REPLACING,   /* the removal of the member that it replaces */
+};
+
 struct ms_status_member {
     node_id id;
     uint32_t role; /* enum ms_member_role */
@@ -47,6 +55,8 @@ struct ms_status_member {
      * after it failed repeatedly as the leader; otherwise 0
      */
     uint32_t leader_backoff_s;
+    uint32_t stage; /* enum ms_member_stage */
+    uint32_t pad;
     char peer_url[MS_PEER_URL_BYTES]; /* comma-separated */
     /* comma-separated; empty until the member reports its client URLs */
     char client_urls[MS_CLIENT_URLS_BYTES];

@@ -127,7 +127,7 @@ static size_t count_learners(const struct step *step)
     for (uint32_t i = 0; i < step->conf->member_count; i++) {
         const struct ms_conf_member *member = &step->conf->members[i];
 
-        count += (member->flags & MS_CONF_AUTO_PROMOTE) != 0 &&
+        count += membership_stage(step->conf, member) == MS_STAGE_CATCHING_UP &&
                  member_leader_absent_ms(leader, member) <
                      LEARNER_TIMEOUTS * leader->options->election_timeout_ms;
     }

@@ -11,7 +11,7 @@ static void wire_request(struct ms_wire *wire, struct member_peer_request *reque
     ms_wire_constant(wire, MEMBER_CODEC_FORMAT, 1);
     MS_WIRE_U8(wire, &goal->operation);
     ms_wire_require(wire, goal->operation >= MS_MEMBER_ADD_VOTER &&
-                              goal->operation <= MS_MEMBER_TRANSFER);
+                              goal->operation <= MS_MEMBER_REPLACE_IF_NEEDED);
     url_bytes = ms_wire_text_length(wire, goal->peer_url, sizeof(goal->peer_url), 2);
     MS_WIRE_U32(wire, &request->attempt);
     MS_WIRE_U64(wire, &request->id.client_id);

@@ -1,6 +1,7 @@
 #include "raftd/node/changes.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/clock.h"
 
@@ -71,6 +72,15 @@ static const struct ms_placement *advertised_placement(void *ctx, node_id id)
         member_reports_of(changes->reports, id, changes->env->now);
 
     return report != NULL && report->placement.is_set != 0 ? &report->placement : NULL;
+}
+
+static bool runs_older_release(void *ctx, node_id id)
+{
+    const struct raftd_changes *changes = ctx;
+    const struct ms_member_report *report =
+        member_reports_of(changes->reports, id, changes->env->now);
+
+    return report != NULL && strverscmp(report->version, MS_VERSION) < 0;
 }
 
 static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
@@ -181,6 +191,7 @@ int raftd_changes_create_service(struct raftd_changes *changes)
                   .client_urls = advertised_client_urls,
                   .name = advertised_name,
                   .placement = advertised_placement,
+                  .is_older = runs_older_release,
                   .transfer_rank = transfer_rank,
                   .cluster_version = applied_cluster_version,
                   .propose = propose_change,

@@ -51,19 +51,19 @@ static int get_status(struct client *client, struct admin_status *out, struct ms
 }
 
 static int show_status(struct client *client, const struct admin_definition *definition, bool json,
-                       struct ms_err *err)
+                       FILE *to, struct ms_err *err)
 {
     struct admin_status status = {0};
 
     MS_TRY(get_status(client, &status, err));
-    if (definition->render(&status, json, stdout) != MS_OK) {
+    if (definition->render(&status, json, to) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while formatting the response");
     }
     return MS_OK;
 }
 
 static int change_member(struct client *client, const struct ms_control_member_request *change,
-                         bool json, struct ms_err *err)
+                         bool json, FILE *to, struct ms_err *err)
 {
     const struct v3_change_member_request request = {.operation = (int32_t)change->header.operation,
                                                      .id = change->header.id,
@@ -83,18 +83,22 @@ static int change_member(struct client *client, const struct ms_control_member_r
     if (rc == MS_OK) {
         (void)message_quote(result->message, MS_EIO, &message);
         admin_member_describe(&change->header, json, result->id, message.text, line);
-        (void)puts(line);
+        (void)fprintf(to, "%s\n", line);
     }
     return rc;
 }
 
-static int execute(struct client *client, const struct admin_definition *definition,
-                   const struct admin_command *command, struct ms_err *err)
+int ctl_cluster_execute(struct client *client, const struct admin_command *command, FILE *to,
+                        struct ms_err *err)
 {
+    const struct admin_definition *definition = admin_execute_find(command, err);
     struct ms_control_member_request change;
 
+    if (definition == NULL) {
+        return MS_EIO;
+    }
     if (definition->render != NULL) {
-        return show_status(client, definition, command->json, err);
+        return show_status(client, definition, command->json, to, err);
     }
     if (!ms_member_is_add(definition->operation) && command->word_count > 2) {
         /* Even a number needs the members' names, because it could be one of them. */
@@ -103,20 +107,15 @@ static int execute(struct client *client, const struct admin_definition *definit
     }
     MS_TRY(admin_member_parse(definition->operation, command->words + 2, command->word_count - 2,
                               &change, err));
-    return change_member(client, &change, command->json, err);
+    return change_member(client, &change, command->json, to, err);
 }
 
 int ctl_cluster(struct command_context *ctx, struct ms_err *err)
 {
-    const struct admin_definition *definition;
     struct admin_command command;
     int rc;
 
     MS_TRY(ctl_admin_command(ctx->arguments, &command, err));
-    definition = admin_execute_find(&command, err);
-    if (definition == NULL) {
-        return MS_EIO;
-    }
-    rc = execute(&ctx->client, definition, &command, err);
+    rc = ctl_cluster_execute(&ctx->client, &command, stdout, err);
     return rc == MS_OK || rc == MS_EUSAGE ? rc : MS_EIO;
 }

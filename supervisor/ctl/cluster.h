@@ -6,6 +6,9 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLUSTER_H
 #define METASTORE_SUPERVISOR_CTL_CLUSTER_H
 
+#include <stdio.h>
+
+#include "supervisor/admin/command.h"
 #include "supervisor/ctl/keys/command_context.h"
 
 /*
@@ -13,5 +16,9 @@
  * other failure, so that the exit status is the same as with the admin socket.
  */
 int ctl_cluster(struct command_context *ctx, struct ms_err *err);
+
+/* Like ctl_admin_execute(), for a command that shows the status or changes a member. */
+int ctl_cluster_execute(struct client *client, const struct admin_command *command, FILE *to,
+                        struct ms_err *err);
 
 #endif

@@ -9,6 +9,7 @@
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
 #include "supervisor/ctl/offline/commands.h"
+#include "supervisor/ctl/replace.h"
 #include "supervisor/ctl/usage.h"
 
 #define ANY                ARGUMENTS_MAX
@@ -277,6 +278,13 @@ const struct ctl_command ctl_commands[] = {
 
 #include "supervisor/admin/commands.def"
 
+    {{"member", "replace", 1, 2, "member replace MEMBER [URL]", .options = OPTIONS_NODE_OR_DATA},
+     "replace a member with a new node of the same name",
+     "Prints how to start the new node, whose peer URL is URL or else the old one, and\n"
+     "waits until it has taken over. If it is interrupted, the cluster continues, and\n"
+     "you can run it again. To replace a running member at the same URL, give its ID.\n",
+     .run = ctl_replace_local,
+     .run_data = ctl_replace_remote},
     {{"events", NULL, 0, ANY, "events [DIR...]",
       .options =
           OPTIONS_NODE_OR_DATA | OPTION(SINCE_TIME) | OPTION(UNTIL) | OPTION(KIND) | OPTION(LIMIT)},

@@ -7,6 +7,8 @@ import assert from 'node:assert/strict';
 import {scenario} from './fixture.mjs';
 
 const row = (page, name) => page.getByRole('row', {name: new RegExp(`^${name}`)});
+const startOptions = async (page) =>
+    (await page.getByText(/--id \d+ --join/).textContent()).split(' ').slice(1);
 
 scenario('a follower shows the status, lag, version and size of all members', async (tools) => {
     const {page, cluster, open, see, inspect} = tools;
@@ -70,7 +72,7 @@ scenario('a follower adds, promotes and removes a member after confirmation', as
     await inspect('cluster-add');
     await page.getByRole('dialog').getByLabel('Peer URL').fill(newcomer.peerUrl);
     await confirm('Add');
-    const options = (await page.getByText(/--id \d+ --join/).textContent()).split(' ');
+    const options = await startOptions(page);
     const added = `node ${options[1]}`;
 
     await newcomer.start(options);
@@ -90,6 +92,31 @@ scenario('a follower adds, promotes and removes a member after confirmation', as
     await confirm('Remove');
     await row(page, added).waitFor({state: 'detached'});
     assert.equal((await follower.status()).members.length, 3);
+}, {size: 3, requestsFail: true});
+
+scenario('one dialog replaces a lost member, but not one that the quorum needs', async (tools) => {
+    const {page, cluster, open, see, press, confirm, inspect} = tools;
+    const [leader, follower, lost] = await cluster.leaderFirst();
+    const newcomer = await cluster.prepare();
+
+    await lost.kill();
+    await open('#cluster', follower);
+    await row(page, `node ${lost.id} .*unreachable`).waitFor();
+    await press(`Replace: node ${leader.id}`);
+    await confirm('Replace');
+    await see(/would break the quorum/, page.getByRole('dialog'));
+    await inspect('cluster-replace');
+    await confirm('Cancel');
+    await press(`Replace: node ${lost.id}`);
+    await page.getByRole('dialog').getByLabel('Peer URL').fill(newcomer.peerUrl);
+    await confirm('Replace');
+    await row(page, `node ${lost.id} `).waitFor({state: 'detached'});
+    await page.reload();
+    const options = await startOptions(page);
+
+    await inspect('cluster-replacing');
+    await newcomer.start(options);
+    await row(page, `node node${lost.id} .*voter reachable`).waitFor();
 }, {size: 3, requestsFail: true});
 
 scenario('a dead node links to another member, and a lost leader is reported', async (tools) => {

@@ -81,6 +81,25 @@ const remove = ({id, isLearner}) => confirmDialog({
     },
 });
 
+function replace({id, peerUrl, reachability}) {
+    const url = h('input.mono', {required: true, value: peerUrl});
+
+    confirmDialog({
+        title: `Replace node ${nameOf(id)}?`,
+        body: [
+            h('p', 'A new member takes its name and role. This page will show how to start the ',
+                'new node, and its progress. The cluster continues if you close the page.'),
+            field('Peer URL of the new node', url),
+            reachability !== 'unreachable' && notice('warn', 'This node is running.',
+                'With the same URL, it stops now. With another, it stops when the new one is ready.',
+                id === monitor.node.self && ' You will then need the console of another member.'),
+        ],
+        verb: 'Replace',
+        isDangerous: true,
+        act: () => call('admin/member', {operation: 'REPLACE', ID: id, peer_url: url.value}),
+    });
+}
+
 /* ---- rendering ---- */
 
 function actions(member, {leader}) {
@@ -92,6 +111,7 @@ function actions(member, {leader}) {
         member.isLearner && action('Promote', promote),
         !member.isLearner && member.id !== leader && member.reachability !== 'unreachable' &&
             action('Make leader', transferLeadership),
+        !member.nextStep && action('Replace', replace),
         (member.isLearner || voterCount() > 1) && action('Remove', remove, 'bad'));
 }
 
@@ -137,16 +157,12 @@ const memberRow = (member, node) => [
     actions(member, node),
 ];
 
-/**
- * Shows the options for starting a new member. A joining node expects its own URL in --cluster at
- * the position of its id, or else last.
- */
-function startHint({id, peerUrl}, members) {
-    const urls = members.filter((member) => member.id !== id).map((member) => member.peerUrl);
+/** Shows what a new member is waiting for. The indented lines are command lines. */
+function nextStepOf({nextStep}) {
+    const [title, ...lines] = nextStep.split('\n');
 
-    urls.splice(Number(id) - 1, 0, peerUrl);
-    return notice('accent', `Node ${nameOf(id)} has not started yet.`, 'Start it with your ',
-        'usual options plus:', h('pre', `--id ${id} --join --cluster ${urls.join(',')}`));
+    return notice('accent', title,
+        ...lines.map((line) => h(line.startsWith(' ') ? 'pre' : 'p', line.trim())));
 }
 
 function survival({survivesLoss}, {state}) {
@@ -223,8 +239,7 @@ export function openCluster(element, signal) {
             tiles(node),
             card('Members', null,
                 h('div.members', table(COLUMNS, members.map((member) => memberRow(member, node)))),
-                leader && members.filter(({clientUrl}) => clientUrl === null)
-                    .map((member) => startHint(member, members)),
+                leader && members.filter(({nextStep}) => nextStep).map(nextStepOf),
                 health.notes.map((note) => notice('warn', 'Note:', `${note}.`))),
             health.zones.length > 0 && card('Zones', null, zones(health)),
             members.length > 1 && card('Round-trip times', null, roundTrips(members)),

@@ -20,6 +20,7 @@ const memberOf = ({report, placement, ...member}, clientUrls) => ({
     clientUrl: clientUrls.get(member.ID),
     isLearner: member.is_learner ?? false,
     reachability: member.reachability,
+    nextStep: member.next_step,
     silentSeconds: member.has_been_heard ? (member.last_heard_ms ?? 0) / 1000 : NaN,
     version: report?.version,
     lag: report ? Number(report.lag ?? 0) : NaN,

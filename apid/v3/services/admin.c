@@ -8,7 +8,7 @@
 #include "common/status/cluster_status.h"
 
 _Static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
-                   (int)V3_OPERATION_TRANSFER_LEADERSHIP == (int)MS_MEMBER_TRANSFER,
+                   (int)V3_OPERATION_REPLACE_IF_NEEDED == (int)MS_MEMBER_REPLACE_IF_NEEDED,
                "the operations must have the same numbers");
 
 /* Lists for root the options that clients depend on. Returns false if out of memory. */
@@ -111,7 +111,7 @@ void v3_admin_change_member(struct rpc *rpc)
     const struct v3_change_member_request *request = rpc->request;
 
     if (request->operation < V3_OPERATION_ADD_VOTER ||
-        request->operation > V3_OPERATION_TRANSFER_LEADERSHIP) {
+        request->operation > V3_OPERATION_REPLACE_IF_NEEDED) {
         rpc_end(rpc, V3_INVALID_ARGUMENT, "the operation is missing or unknown");
     } else if (request->peer_url.len_bytes >= MS_PEER_URL_BYTES) {
         rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);

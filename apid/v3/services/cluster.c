@@ -39,6 +39,9 @@ static bool convert_member(struct rpc *rpc, const struct ms_status_member *membe
         return false;
     }
     ms_status_member_name(member, name);
+    if (member->stage == MS_STAGE_UNSTARTED && member->role == MS_MEMBER_LEARNER) {
+        name[0] = '\0'; /* A replacement has a name before it starts. */
+    }
     *out =
         (struct v3_member){.id = member->id,
                            .name = ms_bytes_of_text(name),

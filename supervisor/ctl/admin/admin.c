@@ -67,7 +67,7 @@ static void make_line(const struct admin_command *command, char line[static ADMI
  * Prints the node's response up to the terminating empty line. If the response is an error, stores
  * the error in err and returns MS_EPERM.
  */
-static int print_response(FILE *in, struct ms_err *err)
+static int print_response(FILE *in, FILE *to, struct ms_err *err)
 {
     static const char error_prefix[] = "error: ";
     char *line = NULL;
@@ -83,7 +83,7 @@ static int print_response(FILE *in, struct ms_err *err)
             goto out;
         }
         first = false;
-        (void)fputs(line, stdout);
+        (void)fputs(line, to);
     }
     if (len <= 0 && ferror(in) && errno == EAGAIN) {
         rc = ms_err_set(err, MS_EIO, 0,
@@ -91,7 +91,7 @@ static int print_response(FILE *in, struct ms_err *err)
     } else if (len <= 0) {
         rc = ferror(in) ? ms_err_set(err, MS_EIO, errno, "no response from the node")
                         : ms_err_set(err, MS_EPEER, 0, "the node closed the connection");
-    } else if (fflush(stdout) != 0) {
+    } else if (fflush(to) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot write the output");
     }
 
@@ -116,7 +116,7 @@ static pid_t node_pid(int fd)
  * Sends a command line to the node and prints the response. Sets *node to the supervisor's pid, or
  * to 0 if that pid is unknown.
  */
-static int send_command(const struct arguments *arguments, const char *line, pid_t *node,
+static int send_command(const struct arguments *arguments, const char *line, FILE *to, pid_t *node,
                         struct ms_err *err)
 {
     const uint64_t timeout_s = arguments_has(arguments, OPTION_TIMEOUT)
@@ -139,13 +139,13 @@ static int send_command(const struct arguments *arguments, const char *line, pid
     rc = admin_connection_send(fd, line, err);
     if (rc != MS_OK) {
         /* A node that has already closed the connection may have sent the reason first. */
-        if (err->sys_errno == EPIPE && print_response(in, &why) == MS_EPERM) {
+        if (err->sys_errno == EPIPE && print_response(in, to, &why) == MS_EPERM) {
             *err = why;
             rc = MS_EPERM;
         }
         goto out;
     }
-    rc = print_response(in, err);
+    rc = print_response(in, to, err);
 out:
     (void)fclose(in);
     return rc;
@@ -155,7 +155,17 @@ int ctl_admin_send(const struct arguments *arguments, const char *line, struct m
 {
     pid_t node;
 
-    return send_command(arguments, line, &node, err);
+    return send_command(arguments, line, stdout, &node, err);
+}
+
+int ctl_admin_execute(const struct arguments *arguments, const struct admin_command *command,
+                      FILE *to, struct ms_err *err)
+{
+    char line[ADMIN_LINE_BYTES_MAX];
+    pid_t node;
+
+    make_line(command, line);
+    return send_command(arguments, line, to, &node, err);
 }
 
 int ctl_admin(const struct arguments *arguments)
@@ -169,7 +179,7 @@ int ctl_admin(const struct arguments *arguments)
         return arguments_usage_error(arguments, err.text);
     }
     make_line(&command, line);
-    if (send_command(arguments, line, &node, &err) != MS_OK) {
+    if (send_command(arguments, line, stdout, &node, &err) != MS_OK) {
         return ctl_failure(&err);
     }
     /*

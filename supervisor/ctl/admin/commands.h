@@ -5,6 +5,8 @@
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_COMMANDS_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_COMMANDS_H
 
+#include <stdio.h>
+
 #include "supervisor/admin/command.h"
 #include "supervisor/ctl/cli/arguments.h"
 
@@ -23,6 +25,10 @@ int ctl_admin(const struct arguments *arguments);
 
 /* Sends a command line, which ends with a newline, to the admin socket, and prints the response. */
 int ctl_admin_send(const struct arguments *arguments, const char *line, struct ms_err *err);
+
+/* Like ctl_admin_send(), but prints to `to`. The command must fit in ADMIN_LINE_BYTES_MAX. */
+int ctl_admin_execute(const struct arguments *arguments, const struct admin_command *command,
+                      FILE *to, struct ms_err *err);
 
 /*
  * Sends the hash of a new password for root to the admin socket, and prints the response. Returns

@@ -85,7 +85,7 @@ Test(member_codec, invalid_fields_are_rejected)
     static const struct {
         size_t at;
         uint8_t value;
-    } faults[] = {{0, 2}, {1, 0}, {1, 7}, {3, 1}, {45, ' '}, {45, '\n'}};
+    } faults[] = {{0, 2}, {1, 0}, {1, 9}, {3, 1}, {45, ' '}, {45, '\n'}};
     static const struct {
         size_t at;
         uint8_t value;

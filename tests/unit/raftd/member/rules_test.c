@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/node/node_id.h"
+
 #define MEMBERS_MAX 8
 
 /* A cluster of voters 1 to n, as seen by its leader, member 1. */
@@ -14,6 +16,7 @@ struct world {
     struct ms_conf_state conf;
     struct raft_status status;
     bool down[MEMBERS_MAX + 1];
+    node_id started_successor;
     uint32_t ranks[MEMBERS_MAX + 1];
     bool is_new; /* True if the leader was elected recently. */
     bool allows_quorum_loss;
@@ -26,7 +29,7 @@ static bool is_connected(void *ctx, node_id peer)
 {
     const struct world *world = ctx;
 
-    return peer <= MEMBERS_MAX && !world->down[peer];
+    return peer <= MEMBERS_MAX ? !world->down[peer] : peer == world->started_successor;
 }
 
 static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
@@ -62,18 +65,23 @@ static void init(struct world *world, node_id voters)
     }
 }
 
+static struct member_rules_inputs inputs_of(struct world *world)
+{
+    return (struct member_rules_inputs){.status = &world->status,
+                                        .conf = &world->conf,
+                                        .is_established = !world->is_new,
+                                        .allows_quorum_loss = world->allows_quorum_loss,
+                                        .cluster_version = world->cluster_version,
+                                        .round_index = world->round_index,
+                                        .is_connected = is_connected,
+                                        .transfer_rank = transfer_rank,
+                                        .ctx = world};
+}
+
 static enum ms_member_code goal(struct world *world, enum ms_member_operation operation, node_id id,
                                 const char *url)
 {
-    const struct member_rules_inputs inputs = {.status = &world->status,
-                                               .conf = &world->conf,
-                                               .is_established = !world->is_new,
-                                               .allows_quorum_loss = world->allows_quorum_loss,
-                                               .cluster_version = world->cluster_version,
-                                               .round_index = world->round_index,
-                                               .is_connected = is_connected,
-                                               .transfer_rank = transfer_rank,
-                                               .ctx = world};
+    const struct member_rules_inputs inputs = inputs_of(world);
     struct member_goal wanted = {.operation = operation, .id = id};
     enum ms_member_code code;
 
@@ -136,7 +144,7 @@ Test(member_rules, unusable_ids_and_urls_are_rejected)
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 2, "https://127.0.0.1:7"), MS_MEMBER_INVALID);
     expect_text(&world, "means TLS");
     cr_assert_eq(goal(&world, (enum ms_member_operation)0, 2, ""), MS_MEMBER_INVALID);
-    cr_assert_eq(goal(&world, (enum ms_member_operation)7, 2, ""), MS_MEMBER_INVALID);
+    cr_assert_eq(goal(&world, (enum ms_member_operation)9, 2, ""), MS_MEMBER_INVALID);
 }
 
 Test(member_rules, cluster_key_allows_non_loopback_urls)
@@ -381,4 +389,145 @@ Test(member_rules, pending_change_or_transfer_returns_busy)
     world.status.basic.lead_transferee = 2;
     cr_assert_eq(goal(&world, MS_MEMBER_TRANSFER, 3, ""), MS_MEMBER_BUSY);
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_BUSY);
+}
+
+/* ---- replacing ---- */
+
+#define NEW_URL "http://127.0.0.1:9100"
+
+/* Creates started voters. Bit N of `down` stands for member N + 2. */
+static void init_started(struct world *world, node_id voters, unsigned down)
+{
+    init(world, voters);
+    world->cluster_version = 3;
+    world->allows_quorum_loss = true; /* Replacements must ignore this. */
+    for (node_id id = 1; id <= voters; id++) {
+        world->conf.members[id - 1].data_id = id;
+        world->down[id] = (((down << 2) >> id) & 1) != 0;
+    }
+}
+
+/* Applies the decision to replace a member. */
+static struct ms_conf_member *add_successor(struct world *world, const char *url)
+{
+    struct ms_conf_member member = {.id = world->decision.change.id, .flags = MS_CONF_LEARNER};
+
+    cr_assert_eq(world->decision.action, MEMBER_PROPOSE);
+    member.flags |= world->decision.auto_promote ? MS_CONF_AUTO_PROMOTE : 0;
+    (void)snprintf(member.peer_url, sizeof(member.peer_url), "%s",
+                   url[0] != '\0' ? url : world->decision.replaced->peer_url);
+    world->status.progress[world->status.progress_count++] =
+        (struct raft_progress_status){.id = member.id, .match = 100, .is_learner = true};
+    world->conf.members[world->conf.member_count] = member;
+    return &world->conf.members[world->conf.member_count++];
+}
+
+static bool may_retire(struct world *world, node_id id, const struct ms_conf_member *successor)
+{
+    const struct member_rules_inputs inputs = inputs_of(world);
+
+    return member_rules_may_retire(&inputs, &world->conf.members[id - 1], successor);
+}
+
+static void expect_repetition(struct world *world, node_id id, node_id successor, const char *url)
+{
+    cr_assert_eq(goal(world, MS_MEMBER_REPLACE, id, url), MS_MEMBER_OK);
+    cr_assert_eq(world->decision.action, MEMBER_NOTHING);
+    cr_assert_eq(goal(world, MS_MEMBER_REPLACE_IF_NEEDED, successor, url), MS_MEMBER_OK);
+    cr_assert_eq(world->decision.action, MEMBER_NOTHING);
+    cr_assert_eq(goal(world, MS_MEMBER_REPLACE, id, "http://127.0.0.1:9101"), MS_MEMBER_CONFLICT);
+}
+
+static void check_replacement(node_id voters, unsigned down, node_id id, const char *url)
+{
+    const node_id up = voters - (node_id)__builtin_popcount(down);
+    struct ms_conf_member *successor;
+    struct world world;
+    bool stays;
+
+    init_started(&world, voters, down);
+    stays = url[0] != '\0' && !world.down[id];
+    if (2 * up <= voters || (!stays && 2 * (up - !world.down[id]) <= voters - 1)) {
+        cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, url), MS_MEMBER_NOT_READY);
+        expect_text(&world, "quorum");
+        return;
+    }
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, id, url),
+                 stays || world.down[id] ? MS_MEMBER_OK : MS_MEMBER_CONFLICT);
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, url), MS_MEMBER_OK);
+    successor = add_successor(&world, url);
+    expect_repetition(&world, id, successor->id, url);
+    cr_assert_eq(may_retire(&world, id, successor), !stays);
+
+    successor->data_id = 99;
+    world.started_successor = successor->id;
+    expect_repetition(&world, id, successor->id, url);
+    cr_assert_eq(may_retire(&world, id, successor), !stays);
+
+    successor->flags = MS_CONF_VOTER;
+    expect_repetition(&world, id, successor->id, url);
+    cr_assert(may_retire(&world, id, successor));
+    world.started_successor = 0;
+    cr_assert_eq(may_retire(&world, id, successor),
+                 2 * up > voters + 1 && 2 * (up - !world.down[id]) > voters);
+}
+
+Test(member_rules, every_replacement_keeps_the_quorum_and_can_be_repeated)
+{
+    for (node_id voters = 1; voters <= 5; voters++) {
+        for (unsigned down = 0; down < 1u << (voters - 1); down++) {
+            for (node_id id = 1; id <= voters; id++) {
+                check_replacement(voters, down, id, "");
+                check_replacement(voters, down, id, NEW_URL);
+            }
+        }
+    }
+}
+
+Test(member_rules, only_stopped_voters_are_replaced_together)
+{
+    struct world world;
+
+    init_started(&world, 5, 3);
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, ""), MS_MEMBER_OK);
+    (void)add_successor(&world, "");
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 3, ""), MS_MEMBER_OK);
+    world.down[3] = false;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 3, ""), MS_MEMBER_NOT_READY);
+    expect_text(&world, "at a time");
+}
+
+Test(member_rules, new_leader_does_not_take_a_member_for_stopped)
+{
+    struct world world;
+
+    init_started(&world, 3, 1);
+    world.is_new = true;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, 2, ""), MS_MEMBER_BUSY);
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, NEW_URL), MS_MEMBER_OK);
+    cr_assert_not(may_retire(&world, 2, add_successor(&world, NEW_URL)));
+}
+
+Test(member_rules, read_replica_stays_until_a_learner_has_caught_up)
+{
+    struct ms_conf_member *successor;
+    struct world world;
+
+    init_started(&world, 2, 0);
+    world.conf.members[1].flags = MS_CONF_LEARNER;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, NEW_URL), MS_MEMBER_OK);
+    successor = add_successor(&world, NEW_URL);
+    cr_assert_eq(successor->flags, MS_CONF_LEARNER);
+    successor->data_id = 99;
+    world.round_index = 101;
+    cr_assert_not(may_retire(&world, 2, successor));
+    world.round_index = 100;
+    cr_assert(may_retire(&world, 2, successor));
+}
+
+/* Memberships store such ids, so every release must recognize them. */
+Test(member_rules, id_of_a_successor_is_stable)
+{
+    cr_assert(ms_node_id_succeeds(UINT64_C(0xabcdef1638478ae2), 3));
+    cr_assert_not(ms_node_id_succeeds(UINT64_C(0xabcdef1638478ae2), 2));
 }

@@ -235,6 +235,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "member remove MEMBER",
                                         "leader",
                                         "leader transfer [MEMBER]",
+                                        "member replace MEMBER [URL]",
                                         "events [--since TIME]",
                                         "snapshot",
                                         "backup --descriptor [--local]",
@@ -424,7 +425,7 @@ static void show_a_leader(void)
 }
 
 #define NO_PLACEMENT \
-    "\"zone\":null,\"leader_priority\":1,\"leader_backoff_seconds\":0,\"round_trips\":[]"
+    "\"zone\":null,\"leader_priority\":1,\"leader_backoff_seconds\":0,\"round_trips\":[],\"next_step\":null"
 #define FIRST_MEMBER_HEALTH                                                                     \
     "\"is_leader\":true,\"reachability\":\"reachable\",\"last_heard_ms\":0,\"can_serve\":true," \
     "\"problems\":[],\"applied\":9,\"lag\":0,\"version\":\"1.2.3\",\"size_bytes\":1536," NO_PLACEMENT

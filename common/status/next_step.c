@@ -1,0 +1,92 @@
+#include "common/status/next_step.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/config/peer_url.h"
+#include "common/status/member_names.h"
+
+/* A new node learns of further voters from those that its options list. */
+#define CONTACTS_MAX 9
+
+/*
+ * Prints the value of --cluster, or that of --initial-cluster if `name` is not NULL. In --cluster,
+ * a node expects its own URL at the position of its id, or else last. The others get their default
+ * names, because the real ones need not be unique.
+ */
+static void print_list(const struct ms_raft_status *raft, const struct ms_status_member *member,
+                       const char *name, FILE *out)
+{
+    const struct ms_status_member *listed[CONTACTS_MAX + 1] = {NULL};
+    size_t count = 0;
+    size_t own;
+
+    for (uint32_t i = 0; i < raft->member_count && count < CONTACTS_MAX; i++) {
+        if (raft->members[i].role == MS_MEMBER_VOTER && raft->members[i].id != member->id) {
+            listed[count++] = &raft->members[i];
+        }
+    }
+    own = MIN(member->id - 1, count);
+    listed[count] = listed[own];
+    listed[own] = member;
+    for (size_t i = 0; i <= count; i++) {
+        char other[MS_MEMBER_NAME_BYTES];
+        const char *rest = listed[i]->peer_url;
+        struct ms_peer_url url;
+
+        (void)snprintf(other, sizeof(other), "node%" PRIu64, listed[i]->id);
+        if (name == NULL && ms_peer_urls_next(&rest, &url)) {
+            (void)fprintf(out, "%s%s", i > 0 ? "," : "", url.text);
+        }
+        for (size_t j = 0; name != NULL && ms_peer_urls_next(&rest, &url); j++) {
+            const char *unique = strcmp(other, name) != 0 ? other : "other";
+
+            (void)fprintf(out, "%s%s=%s", i + j > 0 ? "," : "", i == own ? name : unique, url.text);
+        }
+    }
+}
+
+static void print_start(const struct ms_raft_status *raft, const struct ms_status_member *member,
+                        FILE *out)
+{
+    const struct ms_placement *placement = &member->placement;
+    /* A name that would be a valid zone is safe to paste into a shell. */
+    const bool is_plain =
+        member->name[0] != '\0' && ms_zone_is_valid(member->name, strlen(member->name));
+    const char *name = is_plain ? member->name : "NAME";
+    char start[2 * MS_ZONE_BYTES] = "";
+
+    /* etcd's command line has no flags for these options. */
+    if (!ms_placement_is_default(placement)) {
+        (void)snprintf(start, sizeof(start), "METASTORE_ZONE=%s METASTORE_LEADER_PRIORITY=%u ",
+                       placement->zone, ms_placement_priority(placement));
+    }
+    (void)fprintf(out,
+                  "Start its node with an empty data directory, your usual options, and one of:\n"
+                  "  %smetastore --id %" PRIu64 " --join --cluster ",
+                  start, member->id);
+    print_list(raft, member, NULL, out);
+    (void)fprintf(out, "\n  %smetastore --name %s --join --initial-cluster ", start, name);
+    print_list(raft, member, name, out);
+    (void)fprintf(out, "\n  %setcd --name %s --initial-cluster-state existing --initial-cluster ",
+                  start, name);
+    print_list(raft, member, name, out);
+    (void)fputs("\nA node with --auto-membership needs only its usual options.", out);
+}
+
+void ms_next_step_print(const struct ms_raft_status *raft, const struct ms_status_member *member,
+                        FILE *out)
+{
+    (void)fprintf(out, "Member %s ", MS_MEMBER(member->id));
+    if (member->stage == MS_STAGE_REPLACING) {
+        (void)fputs("is waiting for the leader to remove the member that it replaces.", out);
+    } else if (member->stage == MS_STAGE_UNSTARTED && member->health.has_report == 0) {
+        (void)fputs("has not started yet.\n", out);
+        print_start(raft, member, out);
+    } else if (member->health.reachability == MS_UNREACHABLE) {
+        (void)fputs("has started, but cannot be reached.", out);
+    } else {
+        (void)fputs("is catching up.", out);
+    }
+}

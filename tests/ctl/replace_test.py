@@ -1,0 +1,40 @@
+"""The main paths of `member replace`. replace_slow.py has the rest, and the rules have unit tests."""
+from fixture import until
+from replace_fixture import WITH_NAME, ReplaceCase
+
+
+class Replace(ReplaceCase):
+    def test_a_lost_member_with_two_operators_and_an_interruption(self):
+        self.begin(3)
+        self.assert_rejected("no member has the name", "replace", "db4")
+        self.assert_rejected("invalid peer URL", "replace", "db3", "db4")
+        self.assert_rejected("already has the URL", "replace", "db3", self.members()[0]["peer_url"])
+        self.lose(self.nodes[2])
+        self.assert_rejected("would break the quorum", "replace", "2")
+
+        self.replace("db3").kill()
+        self.assert_rejected("the replacement is already", "replace", "db3", self.new_url())
+        self.assertEqual(self.spawn(*self.nodes[2].args).status(), 0, "the old machine must not come back")
+        self.finish(self.replace("db3", "-S", self.node.socket), self.replace("3"))
+
+        self.assert_rejected("db3 is running", "replace", "db3")
+        self.assert_rejected("that of a replaced member", "add", "3", self.new_url())
+        self.assertEqual(str(self.json("member", "replace", "3")[0]["id"]), self.ids()[2])
+
+    def test_the_only_member_moves_without_the_command(self):
+        self.begin(1)
+        self.assert_rejected("give a new peer URL", "replace", "1")
+        canceled = self.replace("db1", self.new_url())
+        canceled.kill()
+        self.ctl("member", "remove", self.ids()[1])
+        until(lambda: self.ids() == ["1"])
+
+        url = self.new_url()
+        self.replace("db1", url).kill()
+        command = self.replace("db1", url, style=WITH_NAME)
+        command.kill()
+        self.node = self.start_as_told(command)
+        self.assertEqual(self.nodes[0].status(), 0)
+        self.settle()
+        self.assertNotIn(self.ids()[0], canceled.advice)
+        self.assertEqual(self.raw("-e", self.node.url, "get", "/key"), "kept")
