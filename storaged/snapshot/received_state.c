@@ -102,8 +102,7 @@ static int settle_claims(struct received_state *state, raft_index log_index, str
             return MS_OK;
         }
         /* Release 0.3.0 leaves the label in a state that it uses, but removes the older states. */
-        if (label.applied == log_index ||
-            (label.applied < log_index && !state_epochs_has_older(dir->dir_fd, epoch))) {
+        if (label.applied == log_index || !state_epochs_has_older(dir->dir_fd, epoch)) {
             return received_state_unlabel(newest.path, err);
         }
         MS_TRY(received_state_discard(state, err));

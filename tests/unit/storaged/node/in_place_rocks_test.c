@@ -155,6 +155,8 @@ Test(in_place, a_label_that_the_previous_release_left_is_removed)
     fixture_restart(&node, MS_END_NONE);
     add_file("RECEIVED-2-1-7", 0);
     fixture_restart(&node, MS_END_NONE);
+    add_file("RECEIVED-9-1-7", 0); /* The only state stays even if the log is behind its label. */
+    fixture_restart(&node, MS_END_NONE);
     expect_states(&node, INDEX + 1, INDEX, INDEX);
     cr_assert_eq(count(EPOCHS "/RECEIVED*") + count(MS_NODE_FILE_QUARANTINE), 0);
 }
