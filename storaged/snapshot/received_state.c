@@ -68,6 +68,14 @@ static void read_label(const char *path, struct ms_store_meta *meta, uint64_t *r
     (void)ms_dir_close(&dir, MS_OK, path, NULL);
 }
 
+bool received_state_has_label(const char *path)
+{
+    struct ms_store_meta label = {0};
+
+    read_label(path, &label, &(uint64_t){0});
+    return label.applied != 0;
+}
+
 int received_state_unlabel(const char *path, struct ms_err *err)
 {
     const int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -83,6 +83,9 @@ int received_state_place(struct received_state *state, const struct snapshot_fil
                          struct state_location *out, struct engine_snapshot_info *header,
                          struct ms_err *err);
 
+/* Returns true if the state in `path` has a label. */
+bool received_state_has_label(const char *path);
+
 /* Durably removes the label in `path`. Call it before a claimed state is used. */
 int received_state_unlabel(const char *path, struct ms_err *err);
 

@@ -10,6 +10,7 @@
 #include "common/node/files.h"
 #include "common/node/version.h"
 #include "storaged/divergence/placeholder.h"
+#include "storaged/offline/check.h"
 #include "storaged/snapshot/checkpoint_stream.h"
 #include "tests/unit/storaged/node/install_fixture.h"
 
@@ -102,6 +103,33 @@ static void install(void)
     cr_assert_eq(count(EPOCHS "/RECEIVED*"), 0);
 }
 
+static void reject_corruption(void *ctx, enum ms_offline_state state, const char *part,
+                              const char *name, const char *text)
+{
+    (void)ctx;
+    cr_assert_neq(state, MS_OFFLINE_CORRUPT, "%s %s: %s", part, name, text);
+}
+
+static void ignore_progress(void *ctx, const char *part, uint64_t done_bytes, uint64_t total_bytes)
+{
+    (void)ctx;
+    (void)part;
+    (void)done_bytes;
+    (void)total_bytes;
+}
+
+static void stop_and_check(void)
+{
+    const struct check_options options = {
+        .config = &node.config,
+        .events = {.finding = reject_corruption, .progress = ignore_progress}};
+    struct ms_err err = {.status = MS_OK};
+
+    store_node_destroy(node.node);
+    node.node = NULL;
+    cr_assert_eq(check_node(&options, &err), MS_OK, "%s", err.text);
+}
+
 TestSuite(in_place, .init = begin, .fini = end);
 
 Test(in_place, a_transfer_resumes_with_a_new_raftd_but_not_for_another_checkpoint)
@@ -143,6 +171,7 @@ Test(in_place, a_claim_that_the_log_lacks_is_undone)
     (void)snprintf(newest, sizeof(newest), "%s0", found);
     cr_assert_eq(count(GONE), 1);
     cr_assert_eq(rename(found, newest), 0);
+    stop_and_check();
     fixture_restart(&node, MS_END_KILLED);
     expect_states(&node, 1, 1, 1);
     install();
