@@ -32,6 +32,7 @@
     X(plot, js, SCRIPT)     \
     X(session, js, SCRIPT)  \
     X(store, js, SCRIPT)    \
+    X(timeline, js, SCRIPT) \
     X(tree, js, SCRIPT)     \
     X(usage, js, SCRIPT)    \
     X(users, js, SCRIPT)    \

@@ -33,6 +33,7 @@ struct activity_reservoir {
 };
 
 struct activity_page {
+    struct ms_instant opened; /* When the first apid of this node started. */
     struct activity_reservoir reservoirs[MS_API_WORKERS_MAX][PERIODS][ACTIVITY_MEASURES];
 };
 
@@ -49,6 +50,9 @@ int activity_open(struct activity *activity, int fd, unsigned instance, unsigned
     activity->instances = instances;
     activity->random = ms_clock_now().ns;
     activity_pump(activity, ms_clock_now());
+    if (rc == MS_OK && activity->page->opened.ns == 0) {
+        activity->page->opened = ms_clock_now();
+    }
     return rc;
 }
 
@@ -58,6 +62,14 @@ void activity_pump(struct activity *activity, struct ms_instant now)
         activity->period = now.ns / PERIOD_NS;
         memset(activity->masks, 0, sizeof(activity->masks));
     }
+}
+
+uint64_t activity_covered_ms(const struct activity *activity, struct ms_instant now)
+{
+    const uint64_t kept_ms = ((PERIODS - 1) * PERIOD_NS + now.ns % PERIOD_NS) / MS_CLOCK_NS_PER_MS;
+
+    return activity->page != NULL ? MIN(kept_ms, ms_clock_elapsed_ms(activity->page->opened, now))
+                                  : 0;
 }
 
 static uint64_t checksum_of(const struct sample *sample)

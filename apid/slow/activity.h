@@ -49,6 +49,9 @@ int activity_open(struct activity *activity, int fd, unsigned instance, unsigned
 /* Starts a new period if it is due. Call it once per event loop iteration. */
 void activity_pump(struct activity *activity, struct ms_instant now);
 
+/* Returns the time that the samples cover. It is short if the node has just started. */
+uint64_t activity_covered_ms(const struct activity *activity, struct ms_instant now);
+
 /* Returns a random number of 40 bits. */
 static inline uint64_t activity_draw(struct activity *activity)
 {

@@ -74,6 +74,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_REVISION_TIMES] = v3_admin_revision_times,
     [V3_CALL_DISK_USAGE] = v3_admin_disk_usage,
     [V3_CALL_TOP] = v3_admin_top,
+    [V3_CALL_TIMELINE] = v3_admin_timeline,
     [V3_CALL_HEALTH_CHECK] = v3_health_check,
     [V3_CALL_HEALTH_WATCH] = v3_health_watch,
     [V3_CALL_REFLECT] = v3_reflection_info,

@@ -6,7 +6,7 @@
  * thread of that process can update the slot. A slot is not reset when its worker restarts, so
  * counters never decrease.
  *
- * Only the /metrics endpoint reads the page (common/status/metrics_render.h). A value that another
+ * The page is read only for display (metrics_render.h and timeline.h). A value that another
  * process needs belongs on the status page, from which apid samples the corresponding gauge.
  */
 #ifndef METASTORE_COMMON_STATUS_METRICS_H

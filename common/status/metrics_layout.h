@@ -1,5 +1,5 @@
 /*
- * The layout of the shared metrics page. Only metrics.c and metrics_render.c include this file.
+ * The layout of the shared metrics page. Only metrics.c, metrics_render.c and timeline.c use it.
  *
  * Memory ordering: none is needed. No process acts on a metric, and a scrape may combine values
  * from slightly different times.
@@ -12,6 +12,7 @@
 
 #include "common/sandbox/syscalls.h"
 #include "common/status/metrics.h"
+#include "common/status/timeline.h"
 
 /* HTTP status codes that have their own counter. One extra counter covers all other codes. */
 static const int request_codes[] = {200, 204, 304, 400, 401, 403, 404, 405, 408, 409, 410, 411, 412,
@@ -109,6 +110,34 @@ enum member_column {
     MEMBER_COLUMNS
 };
 
+/* The counters from which the timeline's samples are computed. A histogram has one per bucket. */
+enum {
+    TOTAL_ELAPSED_MS,
+    TOTAL_FAILED,
+    TOTAL_REJECTED,
+    TOTAL_APID_DOWN_US,
+    TOTAL_RAFTD_DOWN_US,
+    TOTAL_STORAGED_DOWN_US,
+    TOTAL_WRITE_TIMES,
+    TOTAL_READ_TIMES = TOTAL_WRITE_TIMES + BUCKET_COUNT_MAX + 1,
+    TOTAL_FSYNC_TIMES = TOTAL_READ_TIMES + BUCKET_COUNT_MAX + 1,
+    TOTAL_COUNT = TOTAL_FSYNC_TIMES + BUCKET_COUNT_MAX + 1
+};
+
+struct timeline {
+    /* The counters at the last sample. */
+    struct timeline_totals {
+        uint64_t period;
+        uint64_t counts[TOTAL_COUNT];
+        uint64_t checksum;
+    } totals;
+    /* Row 0 is this member's. In each period, the others take the next rows as they arrive. */
+    struct timeline_cell {
+        struct v3_sample sample;
+        uint64_t checksum;
+    } cells[MS_TIMELINE_MEMBERS][MS_TIMELINE_PERIODS];
+};
+
 /* The part of the page that the processes of one role write. */
 struct part {
     uint64_t magic; /* Only the supervisor's part uses it. */
@@ -125,6 +154,7 @@ struct part {
     _Atomic uint64_t blocked_calls[MS_ROLE_COUNT][MS_SYSCALL_OTHER + 1];
     /* The abbreviated Git hash of the build, or 0. Only the supervisor's part uses it. */
     _Atomic uint64_t commit;
+    struct timeline timeline; /* Only raftd's part uses it. */
 };
 
 struct ms_metrics_page {

@@ -169,6 +169,7 @@ static void handle_tick(struct raftd_node *node)
     history_holds_tick(&node->history_holds, &node->admission.conf,
                        stalled || disk_pressure_local_level(&node->disk) == MS_LOG_SPACE_FULL,
                        node->env.now);
+    timeline_gossip_tick(&node->timeline_gossip, &node->admission.conf, node->env.now);
     token_gossip_tick(&node->token_gossip, &node->admission.conf, node->env.now);
     election_allow_retry(&node->election);
     if (stalled) {

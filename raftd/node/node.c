@@ -66,6 +66,8 @@ static void init_reports(struct raftd_node *node)
     address_book_init(&node->addresses, &env->config, network, &node->admission);
     disk_pressure_init(&node->disk, env->config.id, network, &node->storage.log);
     history_holds_init(&node->history_holds, env->config.id, network, env->options.page, env->now);
+    node->timeline_gossip = (struct timeline_gossip){
+        .self = env->config.id, .network = network, .metrics = env->options.metrics};
     node->token_gossip = (struct token_gossip){.self = env->config.id,
                                                .network = network,
                                                .page = env->options.tokens,

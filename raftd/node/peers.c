@@ -236,6 +236,7 @@ static void on_connected(void *ctx, node_id peer)
     history_holds_repeat(&node->history_holds);
     address_book_advertise(&node->addresses, peer, node->members.membership.index);
     disk_pressure_peer_connected(&node->disk, peer);
+    timeline_gossip_connected(&node->timeline_gossip, peer);
     token_gossip_restart(&node->token_gossip, &node->admission.conf, node->env.now);
     member_reports_connected(&node->reports, peer, node->env.now);
     election_events_on_connected(&node->election_events, peer, node->env.now);
@@ -289,7 +290,8 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
     int rc = MS_OK;
 
     if (!raftd_has_core(&node->env) && kind != PEERS_CONTROL_ADDRESS &&
-        kind != PEERS_CONTROL_NAME && kind != PEERS_CONTROL_DISK_SPACE) {
+        kind != PEERS_CONTROL_NAME && kind != PEERS_CONTROL_DISK_SPACE &&
+        kind != PEERS_CONTROL_TIMELINE) {
         return;
     }
     node->has_events = true;
@@ -316,6 +318,9 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
     case PEERS_CONTROL_LEADER_CHANGE:
         rc = election_events_handle_report(&node->election_events, from, data, len_bytes,
                                            node->env.now);
+        break;
+    case PEERS_CONTROL_TIMELINE:
+        rc = timeline_gossip_handle(&node->timeline_gossip, data, len_bytes);
         break;
     case PEERS_CONTROL_TOKENS:
         rc = ms_token_page_merge(node->env.options.tokens, data, len_bytes) ? MS_OK : MS_EPROTO;

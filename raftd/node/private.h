@@ -12,6 +12,7 @@
 #include "raftd/node/links.h"
 #include "raftd/node/ready.h"
 #include "raftd/reports/history_holds.h"
+#include "raftd/reports/timeline_gossip.h"
 #include "raftd/reports/token_gossip.h"
 
 struct raftd_node {
@@ -29,6 +30,7 @@ struct raftd_node {
     struct history_holds history_holds;
     struct member_reports reports;
     struct status_writer status_writer;
+    struct timeline_gossip timeline_gossip;
     struct token_gossip token_gossip;
 
     /* raftd/leader/ */

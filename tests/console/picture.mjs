@@ -1,5 +1,5 @@
 /*
- * Takes the README's screenshot of the console: one minute of load, during which storaged is
+ * Takes the README's screenshot of the console: five minutes of load, during which storaged is
  * killed.
  */
 import {setTimeout as pause} from 'node:timers/promises';
@@ -7,11 +7,13 @@ import {setTimeout as pause} from 'node:timers/promises';
 import {scenario} from './fixture.mjs';
 import {underLoad} from './load.mjs';
 
-scenario('README screenshot', ({page, node, open, see}) => underLoad(node, 600, async () => {
+scenario('README screenshot', ({page, node, open, see, press}) => underLoad(node, 600, async () => {
     await open('#overview');
-    await pause(48000);
+    await press('node 1');
+    await press('5 min');
+    await pause(210000);
     await node.killWorker('storaged');
-    await pause(26000);
+    await pause(100000);
     await see('storaged restarted');
     await see('The cluster is healthy');
     await page.screenshot({path: `${process.env.MS_CONSOLE_DIR}/console.png`});

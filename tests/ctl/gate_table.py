@@ -40,7 +40,7 @@ LEADER = {"leader": (1, {"name": (1, b"lock"), "key": (2, b"lock/1"), "rev": (3,
 RPCS = [
     ("probe", "REFLECT REFLECT_ALPHA", {"list_services": (7, "*")}),
     ("health", "HEALTH_CHECK HEALTH_WATCH", {}),
-    ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP DEFRAGMENT", {}),
+    ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP TIMELINE DEFRAGMENT", {}),
     ("login", "AUTHENTICATE", {}),
     ("alarm", "ALARM", {}),
     ("snapshot", "SNAPSHOT REVISION_TIMES", {}),

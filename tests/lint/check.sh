@@ -9,7 +9,7 @@
 #  - No two object files call each other, directly or through others.
 #  - Every header compiles on its own.
 #  - h2o, LMDB and RocksDB are used only in the files that wrap them.
-#  - Only the /metrics endpoint reads the metrics page.
+#  - Only the /metrics endpoint and the timeline read the metrics page.
 #  - Only the core of raftd's node knows the whole node.
 #  - Every mutation (tests/*/mutations/) still applies to the source.
 #  - The text follows the rules of check_text.py: vocabulary, function comments, links and paths.
@@ -126,8 +126,8 @@ others=$(grep -rlE '\bmdb_[a-z]' --include='*.c' --include='*.h' supervisor raft
 [ -z "$others" ] || fail "LMDB is used outside storaged/ and common/memdb/: $others"
 others=$(grep -rlE '\brocksdb_[a-z]|rocksdb/c\.h' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^storaged/librocksdb/(db_[a-z]*\.c|library\.[ch])$')
 [ -z "$others" ] || fail "RocksDB is used outside storaged/librocksdb/db_*.c and library.*: $others"
-others=$(grep -rlE '"common/status/metrics_(render|layout)\.h"' $components | grep -vE '^(common/status/metrics(_render)?|apid/rest/status_endpoints)\.c$')
-[ -z "$others" ] || fail "only the /metrics endpoint may read the metrics page; use the status page in: $others"
+others=$(grep -rlE '"common/status/metrics_(render|layout)\.h"' $components | grep -vE '^(common/status/(metrics(_render)?|timeline)|apid/rest/status_endpoints)\.c$')
+[ -z "$others" ] || fail "only the /metrics endpoint and the timeline may read the metrics page; use the status page in: $others"
 others=$(grep -rlw f_bavail $components | grep -vx common/os/disk.h)
 [ -z "$others" ] || fail "only ms_disk_measure() may measure disk space: $others"
 others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|loop|peers)\.c$')

@@ -117,6 +117,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_DISK_USAGE, READ, "{'prefix':</t>}", "\012\002/t", NULL},
     {ID_DISK_USAGE, ROOT, "{}", "", NULL},
     {ID_TOP, USER, "{}", "", NULL},
+    {ID_TIMELINE, USER, "{}", "", NULL},
     {ID_BACKUP, ROOT, NULL, "", NULL},
     {ID_BACKUP, ROOT, NULL, "\010\001", NULL},
     {ID_MIRROR, ROOT, NULL, "", "invalid import request"},

@@ -2,14 +2,13 @@
  * Polls the node's status and metrics while the page is open, regardless of the current screen.
  */
 import {call, getText, isRemote, pause, ServerError} from './api.js';
-import {between, hasRestarted, Scrape, workerRestarts} from './metrics.js';
+import {Scrape} from './metrics.js';
 import {session} from './session.js';
 
 const POLL_MS = 1000;
 const LIMITS = {deadlineMs: 4000};
 /** A status of this age is no longer shown as current, even if no request has failed yet. */
 const STALE_MS = 4000;
-const RETENTION_MS = 15 * 60 * 1000;
 
 /** A member's report is missing if it is unreachable. Its numbers are then NaN, not 0. */
 const memberOf = ({report, placement, ...member}, clientUrls) => ({
@@ -59,10 +58,6 @@ class Monitor extends EventTarget {
     respondedMs = Date.now();
     /** The node's error message if it rejected the last poll, or null. */
     failure = null;
-    /** The result of between() for each interval. A gap in the data has only timeMs. */
-    samples = [];
-    /** {timeMs, worker, downtime, samples} for a worker restart, {timeMs, text} otherwise. */
-    events = [];
 
     get #isOverdue() {
         return this.#hasFailed || Date.now() - this.respondedMs > STALE_MS;
@@ -96,8 +91,6 @@ class Monitor extends EventTarget {
             announce();
         });
         for (;;) {
-            const isRecent = ({timeMs}) => timeMs > Date.now() - RETENTION_MS;
-
             try {
                 await this.#poll();
                 this.respondedMs = Date.now();
@@ -107,10 +100,7 @@ class Monitor extends EventTarget {
                 if (!isRemote(error)) reportError(error);
                 this.#hasFailed = true;
                 this.failure = error instanceof ServerError ? error.message : null;
-                this.samples.push({timeMs: Date.now()});
             }
-            this.samples = this.samples.filter(isRecent);
-            this.events = this.events.filter(isRecent);
             announce();
             await pause(POLL_MS);
         }
@@ -131,7 +121,6 @@ class Monitor extends EventTarget {
     }
 
     async #poll() {
-        const before = this.node;
         const urls = this.#loadingUrls ??= this.#loadClientUrls();
         const [metrics, {node, health, members = []}, version] = await Promise.all([
             getText('/metrics', LIMITS).then((text) => new Scrape(text, Date.now())),
@@ -152,33 +141,6 @@ class Monitor extends EventTarget {
             version,
             metrics,
         };
-        if (before) this.#record(before, this.node);
-    }
-
-    #record(before, {metrics, leader, state}) {
-        const {timeMs} = metrics;
-
-        if (hasRestarted(before.metrics, metrics)) {
-            this.samples.push({timeMs});
-            this.events.push({timeMs, text: 'node restarted'});
-            return;
-        }
-        const sample = between(before.metrics, metrics);
-
-        this.samples.push(sample);
-        /* Requests delayed by a worker restart may complete only in the next interval. */
-        for (const event of this.events) {
-            if (event.timeMs === before.metrics.timeMs) event.samples?.push(sample);
-        }
-        for (const restart of workerRestarts(before.metrics, metrics)) {
-            this.events.push({timeMs, ...restart, samples: [sample]});
-        }
-        /* While raftd restarts, the node does not know whether the leader has changed. */
-        if (leader !== before.leader && state !== 'unknown' && before.state !== 'unknown') {
-            const text = leader ? `node ${nameOf(leader)} elected` : 'no leader';
-
-            this.events.push({timeMs, text});
-        }
     }
 }
 

@@ -1,14 +1,20 @@
 /*
- * The Overview screen: request rates, latencies and recent events of this node.
+ * The Overview screen: request rates, latencies and restarts of all members in the last hour.
  */
+import {call, isRemote, pause} from './api.js';
 import {h, render} from './dom.js';
 import {brief, clock, count, latency, plural} from './format.js';
-import {monitor} from './monitor.js';
+import {monitor, nameOf} from './monitor.js';
 import {linear, logarithmic, plot, fractionAt} from './plot.js';
-import {badge, card, choice, heading, tile} from './widgets.js';
+import {eventsOf, PERIOD_MS, seriesOf} from './timeline.js';
+import {badge, card, choice, heading, notice, tile} from './widgets.js';
 
-const SPANS_MS = {'1 min': 60000, '5 min': 300000, '15 min': 900000};
+const SPANS_MS = {'5 min': 300000, '15 min': 900000, '60 min': 3600000};
 const EVENTS_SHOWN = 20;
+/** The time that the members get to deliver their samples, after the end of a period. */
+const DELIVERY_MS = 1000;
+const ALL = 'All members';
+const TONES = ['accent', 'good', 'tail', 'warn', 'sky', 'bad', 'gray'];
 
 const RATES = {scale: linear, tick: brief, format: count};
 const TIMES = {scale: logarithmic, tick: latency, format: latency};
@@ -32,16 +38,53 @@ const PLOTS = [
     ]},
 ];
 
-const markOf = ({timeMs, worker, downtime, text}) => worker
-    ? {timeMs, tone: 'bad', label: `${worker} restarted · down ${latency(downtime)}`}
-    : {timeMs, tone: 'warn', label: text};
+/** These have one line for each member, because a sum would hide a missing or slow member. */
+const CLUSTER_PLOTS = [
+    {title: 'Write latency, p99', ...TIMES, labelsMarks: true, field: 'write99'},
+    {title: 'Writes per second', ...RATES, field: 'writes'},
+    {title: 'Read latency, p99', ...TIMES, field: 'read99'},
+    {title: 'Reads per second', ...RATES, field: 'reads'},
+    {title: 'WAL fsync latency, p99', ...TIMES, field: 'sync99'},
+    {title: 'Failed requests per second', ...RATES, field: 'failed'},
+];
 
-const failuresIn = (samples) => samples.reduce((sum, {failures = 0}) => sum + failures, 0);
+const plotsOf = (members) => members.length === 1
+    ? PLOTS.map((kind) => ({...kind, lines: kind.lines.map((line) => ({...members[0], ...line}))}))
+    : CLUSTER_PLOTS.map(({field, ...kind}) => ({...kind, lines: members.map((one) => ({...one, field}))}));
+
+const markOf = ({timeMs, name, worker, downtime, text}) => worker
+    ? {timeMs, tone: 'bad', label: `${name}: ${worker} restarted · down ${latency(downtime)}`}
+    : {timeMs, tone: 'warn', label: `${name} ${text}`};
+
+const failuresIn = (samples) => samples.reduce((sum, {raw}) => sum + (raw.failed ?? 0), 0);
+
+/** Returns the current members, and the former ones that have samples in the time range. */
+function membersOf(series, fromMs, toMs) {
+    const current = new Map(monitor.node.members.map((member) => [member.id, member]));
+
+    return [...new Set([...current.keys(), ...series.keys()])].map((id, i) => {
+        const samples = (series.get(id) ?? []).filter(({timeMs}) => timeMs >= fromMs && timeMs <= toMs);
+        const last = samples.findLast(({timeMs}) => timeMs > toMs - 2 * PERIOD_MS);
+        const name = `node ${nameOf(id)}`;
+
+        return {name, tone: TONES[i % TONES.length], status: current.get(id), samples, last};
+    }).filter(({status, samples}) => status || samples.length > 0);
+}
+
+const isMissing = ({status, last}) => status && !last;
+
+function whyMissing({reachability, version}) {
+    if (reachability === 'unreachable') return 'It is unreachable.';
+    if (/^0\.[0-3]\./.test(version) && version !== monitor.node.version.metastore) {
+        return `It runs ${version}, which does not record them.`;
+    }
+    return 'It may have just started, or its clock may be wrong.';
+}
 
 /** Describes how a worker restart affected clients. */
 function impactOf({worker, samples}) {
     const failures = failuresIn(samples);
-    const slowest = Math.max(...samples.map((sample) => sample.slowest || 0));
+    const slowest = Math.max(...samples.map(({raw}) => raw.slowest_us ?? 0)) / 1e6;
 
     /* apid records no metrics while it is down, so the numbers would understate the impact. */
     if (worker === 'apid') return 'Open connections were reset. New connections were queued.';
@@ -63,64 +106,115 @@ function eventList(events) {
     }));
 }
 
-function summaryTiles(samples, span, metrics) {
-    const last = samples.at(-1) ?? {};
+function summaryTiles(members, span) {
+    const latest = members.flatMap(({last}) => last ?? []);
+    const missing = members.filter(isMissing).length;
+    const scope = members.length === 1
+        ? `on ${members[0].name}` : `on ${latest.length} of ${latest.length + missing} members`;
+    const sum = (field) => latest.reduce((total, sample) => total + sample[field], 0);
+    const total = (number) => `${missing > 0 ? '≥ ' : ''}${count(number)}`;
+    const slowest = members.filter(({last}) => last?.write99)
+        .sort((a, b) => a.last.write99 - b.last.write99).at(-1);
 
     return [
-        tile('Writes per second', count(last.writes),
-            `revision ${count(metrics.sum('etcd_debugging_mvcc_current_revision'))}`),
-        tile('Reads per second', count(last.reads),
-            plural(metrics.sum('http_connections'), 'connection')),
-        tile('Median write latency', latency(last.writeMedian),
-            last.writes ? `p99 ${latency(last.write99)}` : 'no writes'),
-        tile('Failed requests', count(failuresIn(samples)), `in the last ${span}`),
+        tile('Writes per second', total(sum('writes')), scope),
+        tile('Reads per second', total(sum('reads')), scope),
+        tile('Current write p99', latency(slowest?.last.write99),
+            slowest ? `highest on ${slowest.name}` : 'no writes recorded'),
+        tile('Failed requests', total(failuresIn(members.flatMap(({samples}) => samples))),
+            `recorded in the last ${span}`),
     ];
 }
 
 export function openOverview(element, signal) {
-    const [spans, tiles, events] = [h('div'), h('dl.tiles'), h('div')];
-    const panels = PLOTS.map((kind) => ({
-        kind,
-        legend: h('div.legend'),
-        canvas: h('div.plot', {onpointermove: point, onpointerleave: point}),
-    }));
-    let span = '1 min';
+    const [choices, notices, tiles, list] = [h('div.bar'), h('div.stack.tight'), h('dl.tiles'), h('div')];
+    const panels = h('div.pairs', {onpointermove: point, onpointerleave: point});
+    const chosen = {member: ALL, span: null};
+    let series = new Map();
+    /* The node's time, because the browser's clock may differ from that of the samples. */
+    let toMs = 0;
+    let failure = null;
     let pointer = null;
 
-    function point({type, offsetX, currentTarget}) {
-        pointer = type === 'pointermove' ? fractionAt(offsetX, currentTarget.clientWidth) : null;
+    function point({offsetX, target}) {
+        pointer = target.matches('.plot') ? fractionAt(offsetX, target.clientWidth) : null;
         draw();
     }
 
-    function draw() {
-        if (!monitor.node) return;
-        const toMs = monitor.samples.at(-1)?.timeMs ?? Date.now();
-        const fromMs = toMs - SPANS_MS[span];
-        const isShown = ({timeMs}) => timeMs >= fromMs;
-        const samples = monitor.samples.filter(isShown);
-        const marks = monitor.events.filter(isShown).map(markOf);
-        const pointed = pointer === null
-            ? null : samples.find(({timeMs}) => timeMs >= fromMs + pointer * SPANS_MS[span]);
-        const view = {samples, marks, fromMs, toMs, cursorMs: pointed?.timeMs};
+    const choose = (key) => (name) => {
+        chosen[key] = name;
+        draw();
+    };
 
-        render(spans, choice('Time range', Object.keys(SPANS_MS), span, (chosen) => {
-            span = chosen;
-            draw();
+    function drawPlots(plots, view) {
+        const legendOf = ({lines, format}) => h('div.legend', lines.map(({name, field, tone, samples, last}) => {
+            const sample = view.cursorMs ? samples.find(({timeMs}) => timeMs === view.cursorMs) : last;
+
+            return h('span', {class: tone}, `${name}: `, h('b', format(sample?.[field])));
         }));
-        render(tiles, summaryTiles(samples, span, monitor.node.metrics));
-        render(events, eventList(monitor.events));
-        for (const {kind, legend, canvas} of panels) {
-            render(legend, kind.lines.map(({name, field, tone}) => h('span', {class: tone},
-                `${name} `, h('b', kind.format((pointed ?? samples.at(-1))?.[field])))));
-            render(canvas, plot(kind, view, canvas.getBoundingClientRect()));
+
+        render(panels, plots.map((kind) => card(kind.title, legendOf(kind), h('div.plot'))));
+        panels.querySelectorAll('.plot').forEach((canvas, i) =>
+            render(canvas, plot(plots[i], view, canvas.getBoundingClientRect())));
+    }
+
+    function draw() {
+        if (!monitor.node || series.size === 0) {
+            render(tiles);
+            render(notices, failure ?? h('p.muted', 'Waiting for the first point…'));
+            return;
+        }
+        const ageMs = toMs - Math.min(...[...series.values()].map(([oldest]) => oldest.timeMs));
+        const span = chosen.span ?? Object.keys(SPANS_MS).find((name) => SPANS_MS[name] >= ageMs);
+        const fromMs = toMs - SPANS_MS[span];
+        const all = membersOf(series, fromMs, toMs);
+        const names = all.map(({name}) => name);
+
+        if (!names.includes(chosen.member)) chosen.member = ALL;
+        const members = all.filter(({name}) => [ALL, name].includes(chosen.member));
+        const events = members
+            .flatMap(({name, samples}) => eventsOf(samples).map((event) => ({name, ...event})))
+            .filter(({timeMs}) => timeMs >= fromMs).sort((a, b) => a.timeMs - b.timeMs);
+        const cursorMs = pointer > 0 &&
+            Math.floor((fromMs + pointer * (toMs - fromMs)) / PERIOD_MS) * PERIOD_MS;
+
+        render(choices,
+            all.length > 1 && choice('Member', [ALL, ...names], chosen.member, choose('member')),
+            choice('Time range', Object.keys(SPANS_MS), span, choose('span')));
+        render(notices, failure ?? members.filter(isMissing).map(({name, status}) =>
+            notice('warn', `No current metrics from ${name}.`, whyMissing(status))));
+        render(tiles, !failure && summaryTiles(members, span));
+        render(list, eventList(events));
+        drawPlots(plotsOf(members), {marks: events.map(markOf), fromMs, toMs, cursorMs});
+    }
+
+    /* Each response has the whole hour, so it does not matter which member a load balancer picks. */
+    async function load() {
+        if (document.hidden) return;
+        try {
+            const response = await call('admin/timeline', {}, {signal});
+
+            [series, toMs, failure] = [seriesOf(response), Number(response.now_ms), null];
+        } catch (error) {
+            if (!isRemote(error)) throw error;
+            failure = notice('warn', 'The charts cannot be updated.', error.reason);
+        }
+        draw();
+    }
+
+    async function follow() {
+        while (!signal.aborted) {
+            await load();
+            await pause(DELIVERY_MS + (failure ? 0 : PERIOD_MS - toMs % PERIOD_MS));
         }
     }
 
     element.append(
-        heading('Overview', 'Metrics of this node since you opened this page.', spans),
-        tiles,
-        h('div.pairs', panels.map(({kind, legend, canvas}) => card(kind.title, legend, canvas))),
-        card('Since you opened this page', h('a', {href: '#events'}, 'All events'), events));
+        heading('Overview', 'Each point covers 10 seconds.', choices),
+        notices, tiles, panels,
+        card('Restarts and elections', h('a', {href: '#events'}, 'All events'), list));
     addEventListener('resize', draw, {signal});
+    document.addEventListener('visibilitychange', load, {signal});
     monitor.subscribe(draw, signal);
+    follow();
 }

@@ -3,6 +3,7 @@
  */
 import {svg} from './dom.js';
 import {clock} from './format.js';
+import {PERIOD_MS} from './timeline.js';
 
 const MARGIN = {left: 52, right: 6, top: 26, bottom: 22};
 const CHAR_WIDTH = 6.6;
@@ -36,13 +37,13 @@ export const fractionAt = (x, width) => (x - MARGIN.left) / (width - MARGIN.left
 
 /** Splits the samples into runs in which field has a value, so that no line crosses a gap. */
 function runsOf(samples, field) {
-    const runs = [[]];
+    const runs = [];
 
-    for (const sample of samples) {
-        if (Number.isFinite(sample[field])) runs.at(-1).push(sample);
-        else runs.push([]);
+    for (const sample of samples.filter((each) => Number.isFinite(each[field]))) {
+        if (runs.at(-1)?.at(-1).timeMs === sample.timeMs - PERIOD_MS) runs.at(-1).push(sample);
+        else runs.push([sample]);
     }
-    return runs.filter((run) => run.length > 0);
+    return runs;
 }
 
 function axes({x, y, left, right, bottom}, ticks, format, {fromMs, toMs}) {
@@ -58,7 +59,7 @@ function axes({x, y, left, right, bottom}, ticks, format, {fromMs, toMs}) {
             svg('text', {x: x(timeMs), y: bottom + 18, 'text-anchor': 'middle'}, clock(timeMs))));
 }
 
-function curve({x, y, bottom}, {field, tone}, samples, isFilled) {
+function curve({x, y, bottom}, {field, tone, samples}, isFilled) {
     return svg('g', {class: tone}, runsOf(samples, field).map((run) => {
         const d = `M${run.map((sample) => [x(sample.timeMs), y(sample[field])]).join('L')}h0`;
 
@@ -86,11 +87,11 @@ function markers({x, right, bottom}, marks, showLabels) {
     });
 }
 
-/** Draws one chart. view is {samples, marks, fromMs, toMs, cursorMs}. */
+/** Draws one chart. A line is {samples, field, tone}, and view is {marks, fromMs, toMs, cursorMs}. */
 export function plot({title, lines, scale, tick, labelsMarks}, view, {width, height}) {
-    const {samples, marks, fromMs, toMs, cursorMs} = view;
-    const {ticks, place} = scale(
-        lines.flatMap(({field}) => samples.map((sample) => sample[field])).filter(Number.isFinite));
+    const {marks, fromMs, toMs, cursorMs} = view;
+    const {ticks, place} = scale(lines
+        .flatMap(({field, samples}) => samples.map((sample) => sample[field])).filter(Number.isFinite));
     const {left, top} = MARGIN;
     const right = width - MARGIN.right;
     const bottom = height - MARGIN.bottom;
@@ -100,7 +101,7 @@ export function plot({title, lines, scale, tick, labelsMarks}, view, {width, hei
 
     return svg('svg', {viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': title},
         axes(frame, ticks, tick, view),
-        lines.toReversed().map((line) => curve(frame, line, samples, scale === linear)),
+        lines.toReversed().map((line) => curve(frame, line, scale === linear)),
         markers(frame, marks, labelsMarks),
         cursorMs && svg('path', {class: 'cursor', d: `M${x(cursorMs)},${top}V${bottom}`}));
 }

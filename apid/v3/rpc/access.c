@@ -62,6 +62,7 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_REVISION_TIMES] = {GATE_LOCAL, .need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_DISK_USAGE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_TOP] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
+    [V3_CALL_TIMELINE] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
     [V3_CALL_STATUS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
 
     [V3_CALL_HASH] = {GATE_LOCAL, .need = MS_NEED_ROOT},

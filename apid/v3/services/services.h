@@ -56,8 +56,8 @@ rpc_handler v3_admin_events;
 /* Handler of the RevisionTimes call (times.c). */
 rpc_handler v3_admin_revision_times;
 
-/* Handlers of the DiskUsage and Top calls (usage.c). */
-rpc_handler v3_admin_disk_usage, v3_admin_top;
+/* Handlers of the DiskUsage, Top and Timeline calls (usage.c). */
+rpc_handler v3_admin_disk_usage, v3_admin_top, v3_admin_timeline;
 
 /* Handlers of the Admin service's ClusterStatus and ChangeMember methods (admin.c). */
 rpc_handler v3_admin_cluster_status, v3_admin_change_member;

@@ -1,11 +1,12 @@
 /*
- * The calls DiskUsage and Top, which show what fills the store and what loads this member.
+ * The calls DiskUsage, Top and Timeline, which show what fills the store and what loads it.
  */
 #include "apid/store/page_query.h"
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/services/services.h"
 #include "common/read/size_scan.h"
+#include "common/status/timeline.h"
 
 /* Further DiskUsage calls are rejected as too many requests. */
 #define SIZE_SCANS_MAX 4
@@ -17,9 +18,10 @@ struct size_scan {
     uint8_t range_end[MS_KEY_BYTES_MAX];
 };
 
-static void respond(struct rpc *rpc, struct ms_usage *usage, uint64_t revision)
+static void respond(struct rpc *rpc, struct ms_usage *usage, uint64_t revision, uint64_t period_ms)
 {
-    struct v3_usage_response response = {.header = rpc_header(rpc, revision)};
+    struct v3_usage_response response = {.header = rpc_header(rpc, revision),
+                                         .period_ms = period_ms};
 
     if (ms_usage_report(usage, &rpc->arena, &response) == MS_OK) {
         rpc_respond(rpc, &response);
@@ -34,8 +36,30 @@ void v3_admin_top(struct rpc *rpc)
 
     ms_usage_init(&usage, rpc->request);
     activity_collect(rpc->v3->activity, rpc->user, &usage);
-    respond(rpc, &usage, 0);
+    respond(rpc, &usage, 0, activity_covered_ms(rpc->v3->activity, ms_clock_now()));
     ms_usage_fini(&usage);
+}
+
+void v3_admin_timeline(struct rpc *rpc)
+{
+    struct v3_timeline_response response = {.header = rpc_header(rpc, 0),
+                                            .now_ms = ms_clock_wall_ms()};
+    struct v3_list samples = {0};
+    struct v3_sample sample;
+
+    for (size_t cursor = 0;
+         ms_timeline_next(rpc->v3->metrics, response.now_ms, &cursor, &sample);) {
+        struct v3_sample *item = v3_list_add(&rpc->arena, &samples, sizeof(*item));
+
+        if (item == NULL) {
+            rpc_reject(rpc, V3_ERROR_BUSY);
+            return;
+        }
+        *item = sample;
+    }
+    response.samples.items = samples.items;
+    response.samples.count = samples.count;
+    rpc_respond(rpc, &response);
 }
 
 static void end_scan(struct rpc *rpc)
@@ -59,7 +83,7 @@ static void on_page(struct rpc *rpc, const struct store_result *result)
     } else if (scan->cursor.phase != MS_SIZE_DONE) {
         rpc_read_page(rpc, &scan->page, true, on_page);
     } else {
-        respond(rpc, &scan->usage, scan->cursor.revision);
+        respond(rpc, &scan->usage, scan->cursor.revision, 0);
     }
 }
 
