@@ -104,9 +104,11 @@ const struct ctl_command ctl_commands[] = {
      "--file accepts everything that restore does.\n"
      "  metastorectl du /registry/ --file etcd-snapshot.db\n",
      .run_data = ctl_du},
-    {{"top", NULL, 0, 1, "top [PREFIX]", .options = OPTIONS_DATA | OPTION(LIMIT) | OPTION(BY)},
+    {{"top", NULL, 0, 1, "top [PREFIX]",
+      .options = OPTIONS_DATA | OPTION(LIMIT) | OPTION(BY) | OPTION(LOCAL)},
      "show the busiest prefixes, keys and clients",
-     "Covers the last minute on all --endpoints. Large numbers are estimates.\n",
+     "Covers the last minute on all members, or with --local only on the --endpoints.\n"
+     "Large numbers are estimates.\n",
      .run_data = ctl_top},
     {{"txn", NULL, 0, 0, "txn", .options = OPTIONS_DATA},
      "run a transaction read from standard input",

@@ -9,6 +9,7 @@
 #include "common/base/decimal.h"
 #include "common/os/file.h"
 #include "common/read/usage.h"
+#include "common/status/member_names.h"
 #include "supervisor/ctl/keys/quote.h"
 #include "supervisor/ctl/offline/restore_point.h"
 
@@ -16,6 +17,21 @@
 
 /* `du` reads every key, so it may take this many times --timeout. */
 #define SCAN_TIMEOUTS 30
+
+/* Release 0.3.0 does not say which period `top` covers. */
+#define PERIOD_DEFAULT_S 60
+
+/* The sum of the responses. Only `top` has members. */
+struct tally {
+    struct ms_usage usage;
+    size_t member_count;
+    size_t counted;
+    struct tally_member {
+        node_id id;
+        uint64_t period_s; /* 0 if the member is not counted */
+        struct ms_err why_not;
+    } members[MS_STATUS_MEMBERS_MAX];
+};
 
 /* ---- output ---- */
 
@@ -47,7 +63,26 @@ static json_t *list_json(const struct v3_usage_row *rows, size_t count, bool is_
     return list;
 }
 
-static json_t *report_json(const struct v3_usage_response *report, bool is_load)
+static json_t *members_json(const struct tally *tally)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < tally->member_count; i++) {
+        const struct tally_member *member = &tally->members[i];
+        json_t *object = json_pack("{s:s, s:o, s:s*}", "name", MS_MEMBER(member->id),
+                                   "period_seconds", message_number(member->period_s), "error",
+                                   member->period_s == 0 ? member->why_not.text : NULL);
+
+        if (json_array_append_new(list, object) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+    }
+    return list;
+}
+
+static json_t *report_json(const struct v3_usage_response *report, const struct tally *tally,
+                           bool is_load)
 {
     json_t *object =
         json_pack("{s:o, s:o, s:o, s:o}", "total", row_json(report->total, is_load), "prefixes",
@@ -55,9 +90,33 @@ static json_t *report_json(const struct v3_usage_response *report, bool is_load)
                   list_json(report->subprefixes.items, report->subprefixes.count, is_load), "keys",
                   list_json(report->keys.items, report->keys.count, is_load));
 
-    return is_load ? message_with(object, "clients",
-                                  list_json(report->clients.items, report->clients.count, true))
-                   : object;
+    if (is_load) {
+        object = message_with(object, "clients",
+                              list_json(report->clients.items, report->clients.count, true));
+        object = message_with(object, "members", members_json(tally));
+        object =
+            message_with(object, "complete", json_boolean(tally->counted == tally->member_count));
+    }
+    return object;
+}
+
+static void print_members(const struct tally *tally)
+{
+    (void)printf("Load on %s%zu of %zu members\n",
+                 tally->counted < tally->member_count ? "only " : "", tally->counted,
+                 tally->member_count);
+    for (size_t i = 0; i < tally->member_count; i++) {
+        const struct tally_member *member = &tally->members[i];
+
+        if (member->period_s > 0) {
+            (void)printf("  member %s: the last %" PRIu64 " s\n", MS_MEMBER(member->id),
+                         member->period_s);
+        } else {
+            (void)printf("  member %s is not counted: %s\n", MS_MEMBER(member->id),
+                         member->why_not.text);
+        }
+    }
+    (void)putchar('\n');
 }
 
 static void print_heading(const char *name, bool is_load)
@@ -118,9 +177,9 @@ static void print_text(const struct v3_usage_response *report, bool is_load)
     print_list("CLIENT", report->clients.items, report->clients.count, is_load);
 }
 
-/* Adds responses to `usage`. `request` asks for the maximum number of rows. */
+/* Adds responses to `tally`. `request` asks for the maximum number of rows. */
 typedef int gather_fn(struct command_context *ctx, const struct v3_usage_request *request,
-                      struct ms_usage *usage, struct ms_err *err);
+                      struct tally *tally, struct ms_err *err);
 
 static int show(struct command_context *ctx, gather_fn *gather, bool is_load, struct ms_err *err)
 {
@@ -132,30 +191,33 @@ static int show(struct command_context *ctx, gather_fn *gather, bool is_load, st
         .by = (enum v3_usage_measure)arguments->number[OPTION_BY]};
     struct v3_usage_response report = {0};
     struct v3_arena arena;
-    struct ms_usage usage;
+    struct tally tally = {0};
     int rc;
 
     if (request.limit > MS_USAGE_ROWS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "--limit must not exceed %d", MS_USAGE_ROWS_MAX);
     }
-    ms_usage_init(&usage, &request);
+    ms_usage_init(&tally.usage, &request);
     v3_arena_init(&arena, MS_USAGE_TABLE_BYTES);
     request.limit = MS_USAGE_ROWS_MAX;
-    rc = gather(ctx, &request, &usage, err);
+    rc = gather(ctx, &request, &tally, err);
     progress_end(&ctx->progress);
     if (rc != MS_OK) {
         goto out;
     }
-    if (ms_usage_report(&usage, &arena, &report) != MS_OK) {
+    if (ms_usage_report(&tally.usage, &arena, &report) != MS_OK) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     } else if (ctx->output.format == OUTPUT_JSON) {
-        output_json(&ctx->output, report_json(&report, is_load));
+        output_json(&ctx->output, report_json(&report, &tally, is_load));
     } else {
+        if (is_load) {
+            print_members(&tally);
+        }
         print_text(&report, is_load);
     }
 out:
     v3_arena_fini(&arena);
-    ms_usage_fini(&usage);
+    ms_usage_fini(&tally.usage);
     return rc;
 }
 
@@ -181,9 +243,9 @@ static int request_usage(struct command_context *ctx, const struct v3_usage_requ
 }
 
 static int measure_cluster(struct command_context *ctx, const struct v3_usage_request *request,
-                           struct ms_usage *usage, struct ms_err *err)
+                           struct tally *tally, struct ms_err *err)
 {
-    const int rc = request_usage(ctx, request, usage, err);
+    const int rc = request_usage(ctx, request, &tally->usage, err);
 
     return rc == MS_EVERSION
                ? ms_err_set(
@@ -237,7 +299,7 @@ out:
 }
 
 static int measure_file(struct command_context *ctx, const struct v3_usage_request *request,
-                        struct ms_usage *usage, struct ms_err *err)
+                        struct tally *tally, struct ms_err *err)
 {
     const char *file = ctx->arguments->text[OPTION_FILE];
     struct ms_offline_request offline = {0};
@@ -252,7 +314,7 @@ static int measure_file(struct command_context *ctx, const struct v3_usage_reque
     memcpy(offline.prefix, request->prefix.data, request->prefix.len_bytes);
     (void)snprintf(offline.scratch_dir, sizeof(offline.scratch_dir), "%s", ms_file_temporary_dir());
     MS_TRY_GOTO(out, restore_source_init(&env, ctx->arguments, offline.scratch_dir, err));
-    rc = measure_source(&env, &offline, usage, err);
+    rc = measure_source(&env, &offline, &tally->usage, err);
 out:
     restore_source_fini(&env);
     /* The other exit statuses describe a cluster. */
@@ -271,66 +333,115 @@ int ctl_du(struct command_context *ctx, struct ms_err *err)
 
 /* ---- top ---- */
 
-/* Returns true for the first endpoint of a member. `seen` ends with a 0. */
-static bool is_new_member(uint64_t *seen, const struct v3_response_header *header)
+/* Counts the member that responds at `url`. Several URLs may lead to one member. */
+static int sample_url(const struct client *model, const char *url,
+                      const struct v3_usage_request *request, struct tally *tally,
+                      struct ms_err *err)
 {
-    const uint64_t member = header != NULL ? header->member_id : 0;
+    const struct v3_usage_response *response;
+    struct client client;
+    int rc;
 
-    for (; *seen != 0; seen++) {
-        if (*seen == member) {
-            return false;
+    MS_TRY_GOTO(out, client_init_like(&client, model, url, err));
+    client.sends_password = true;
+    client.options.timeout_ms = model->options.timeout_ms / tally->member_count + 1;
+    MS_TRY_GOTO(out, client_invoke(&client, CLIENT_LOCAL, V3_CALL_TOP, request, err));
+    response = client.response.fields;
+    for (size_t i = 0; response->header != NULL && i < tally->member_count; i++) {
+        struct tally_member *member = &tally->members[i];
+
+        if (member->id == response->header->member_id && member->period_s == 0) {
+            member->period_s =
+                response->period_ms > 0 ? response->period_ms / 1000 + 1 : PERIOD_DEFAULT_S;
+            tally->counted++;
+            ms_usage_merge(&tally->usage, response);
         }
     }
-    *seen = member;
-    return true;
+out:
+    client_fini(&client);
+    return rc == MS_EVERSION
+               ? ms_err_set(err, rc, 0, "the server is etcd or an older release of metastore")
+               : rc;
 }
 
-/* Initializes `client`, and leaves the response in it. */
-static int request_sample(struct client *client, const struct client_options *options,
-                          const struct v3_usage_request *request, struct ms_err *err)
+static bool has_tls(const char *url)
 {
-    MS_TRY(client_init(client, options, err));
+    return strncmp(url, "https:", strlen("https:")) == 0 ||
+           strncmp(url, "unixs:", strlen("unixs:")) == 0;
+}
+
+/* Tries the URLs that a member advertises, until it is counted. */
+static void sample_member(const struct client *model, const struct v3_member *listed,
+                          const struct v3_usage_request *request, struct tally *tally,
+                          struct tally_member *member)
+{
+    struct ms_err why = {.text = "its client URL is unknown"};
+
+    for (size_t i = 0; member->period_s == 0 && i < listed->client_urls.count; i++) {
+        const struct ms_bytes text = listed->client_urls.items[i];
+        char url[MS_CLIENT_URLS_BYTES];
+
+        (void)snprintf(url, sizeof(url), "%.*s", (int)text.len_bytes, ms_bytes_chars(text));
+        url[strcspn(url, ",")] = '\0';
+        /* A password that is meant for TLS must not travel without it. */
+        if (has_tls(model->endpoints[model->current]) && !has_tls(url)) {
+            (void)ms_err_set(&why, MS_EPERM, 0, "%s has no TLS; add it to --endpoints", url);
+        } else if (sample_url(model, url, request, tally, &why) == MS_OK && member->period_s == 0) {
+            (void)ms_err_set(&why, MS_EPROTO, 0, "%s leads to another member", url);
+        }
+    }
+    (void)message_quote(ms_bytes_of_text(why.text), MS_EIO, &member->why_not);
+}
+
+/* Leaves the member list in client->response. */
+static int list_members(struct client *client, struct tally *tally, struct ms_err *err)
+{
+    const struct v3_member_list_response *list;
+
     /* A login may need a quorum. */
     client->sends_password = true;
-    return client_invoke(client, CLIENT_LOCAL, V3_CALL_TOP, request, err);
+    MS_TRY(client_invoke(client, CLIENT_LOCAL, V3_CALL_MEMBER_LIST,
+                         &(struct v3_member_list_request){0}, err));
+    list = client->response.fields;
+    if (list->header == NULL || list->members.count == 0 ||
+        list->members.count > MS_STATUS_MEMBERS_MAX) {
+        return ms_err_set(err, MS_EPROTO, 0, "the server sent an invalid member list");
+    }
+    client->cluster_id = list->header->cluster_id;
+    ms_member_names_begin();
+    for (size_t i = 0; i < list->members.count; i++) {
+        ms_member_names_add(list->members.items[i].id, list->members.items[i].name, "");
+        tally->members[tally->member_count++] = (struct tally_member){
+            .id = list->members.items[i].id, .why_not.text = "it did not respond at --endpoints"};
+    }
+    return MS_OK;
 }
 
-static int sample_endpoints(struct command_context *ctx, const struct v3_usage_request *request,
-                            struct ms_usage *usage, struct ms_err *err)
+static int sample_cluster(struct command_context *ctx, const struct v3_usage_request *request,
+                          struct tally *tally, struct ms_err *err)
 {
-    const struct client *all = &ctx->client;
-    uint64_t seen[MS_STATUS_MEMBERS_MAX + 1] = {0};
-    size_t responses = 0;
+    struct client *client = &ctx->client;
+    const struct v3_member_list_response *list;
     int rc = MS_OK;
 
-    for (size_t i = 0; i < all->endpoint_count; i++) {
-        struct client_options options = all->options;
-        struct client client;
-
-        options.endpoints = all->endpoints[i];
-        options.timeout_ms /= all->endpoint_count;
-        rc = request_sample(&client, &options, request, err);
-        if (rc == MS_EVERSION) {
-            (void)ms_err_set(err, rc, 0, "the server is etcd or an older release of metastore");
-        }
-        if (rc == MS_OK) {
-            const struct v3_usage_response *response = client.response.fields;
-
-            responses++;
-            if (is_new_member(seen, response->header)) {
-                ms_usage_merge(usage, response);
-            }
-        } else if (all->endpoint_count > 1) {
-            (void)fprintf(stderr, "warning: %s is not counted: ", options.endpoints);
-            (void)quote_print(stderr, ms_bytes_of_text(err->text));
-            (void)fputc('\n', stderr);
-        }
-        client_fini(&client);
+    MS_TRY(list_members(client, tally, err));
+    list = client->response.fields;
+    /* The endpoints come first, because they may be tunnels to members that are out of reach. */
+    for (size_t i = 0; i < client->endpoint_count; i++) {
+        rc = sample_url(client, client->endpoints[i], request, tally, err);
     }
-    return responses > 0 ? MS_OK : rc;
+    for (size_t i = 0; !arguments_has(ctx->arguments, OPTION_LOCAL) && i < tally->member_count;
+         i++) {
+        sample_member(client, &list->members.items[i], request, tally, &tally->members[i]);
+    }
+    if (tally->counted > 0) {
+        return MS_OK;
+    }
+    MS_TRY(rc);
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "no current member responded");
 }
 
 int ctl_top(struct command_context *ctx, struct ms_err *err)
 {
-    return show(ctx, sample_endpoints, true, err);
+    return show(ctx, sample_cluster, true, err);
 }

@@ -1,8 +1,9 @@
 """Tests of `du` and `top`."""
 import collections
 import random
+import re
 
-from fixture import FAILED, STORAGES, USAGE, ApiCase, as_export, b64, needs_etcd
+from fixture import FAILED, STORAGES, USAGE, ApiCase, as_export, b64, needs_etcd, until
 
 
 def names(rows):
@@ -68,9 +69,36 @@ class Usage(ApiCase):
                              [prefix, prefix + "key", "127.0.0.1"])
         self.assertAlmostEqual(report["keys"][0]["requests"], 2000, delta=900)  # 8 standard deviations
         self.assertEqual(names(self.json("top", "/hot/")[0]["keys"]), ["/hot/key"])
-        self.kill(nodes[0])
-        self.assertIn("/hot/", self.ctl("top"))
-        self.assertIn("is not counted", self.stderr)
+
+    def test_top_finds_the_members_and_names_those_that_it_cannot_count(self):
+        nodes = self.start_cluster(3, each=[["--name=one"], ["--name=two"],
+                                            ["--name=far", "--advertise=http://127.0.0.1:1"]])
+        one, two, far = (node.url for node in nodes)
+        for url in (one, two, far):
+            self.ctl("-e", url, "put", "/k", "v")
+
+        def top(*options):
+            report, = self.json("top", "/k", *options)
+            counted = [member for member in report["members"] if "error" not in member]
+            self.assertEqual((report["total"]["requests"], report["complete"]), (len(counted), len(counted) == 3))
+            self.assertTrue(all(0 < member["period_seconds"] <= 60 for member in counted))
+            return names(counted)
+
+        until(lambda: top("-e", f"{one},{far},{one}") == ["one", "two", "far"])
+        self.assertEqual(top("-e", one), ["one", "two"])
+        self.assertEqual(top("-e", one, "--local"), ["one"])
+        for node in nodes[1:]:
+            self.kill(node)
+        self.assertRegex(self.ctl("top", "-e", f"{two},{one}"),
+                         r"^Load on only 1 of 3 members\n  member one: the last \d+ s\n  member two is not counted: ")
+
+    def test_top_does_not_leave_tls(self):
+        self.execute("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=test",
+                     "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key", "-out", "cert")
+        tls = ["--tls-cert=cert", "--tls-key=key"]
+        nodes = self.start_cluster(3, each=[tls, tls, []])
+        until(lambda: re.search(r"(?s)only 2 of 3.*member 3 is not counted: \S+ has no TLS",
+                                self.ctl("top", "-e", nodes[0].url, "--cacert=cert")))
 
     def test_users_see_only_what_they_may_read(self):
         self.node, = self.start_cluster(1, "--password-hash=bcrypt", "--bcrypt-cost=4")
