@@ -110,7 +110,7 @@ scenario('one dialog replaces a lost member, but not one that the quorum needs',
     await press(`Replace: node ${lost.id}`);
     await page.getByRole('dialog').getByLabel('Peer URL').fill(newcomer.peerUrl);
     await confirm('Replace');
-    await row(page, `node ${lost.id} `).waitFor({state: 'detached'});
+    await startOptions(page);
     await page.reload();
     const options = await startOptions(page);
 

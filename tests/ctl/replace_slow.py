@@ -3,7 +3,7 @@ import itertools
 import signal
 
 from auto_fixture import AutoCase
-from fixture import CTL
+from fixture import CTL, until
 from interrupter import Run
 from replace_fixture import AS_ETCD, ReplaceCase
 
@@ -42,6 +42,18 @@ class Replace(ReplaceCase):
         self.node, old = map(self.restart, self.nodes)
         self.finish(command)
         self.assertEqual(old.status(), 0)
+
+    def test_a_member_survives_a_restart_during_an_abandoned_move(self):
+        self.begin(3)
+        self.replace("db3", self.new_url()).kill()
+        before = self.ids()
+        self.kill(self.nodes[2])
+        until(lambda: all(m["reachability"] == "unreachable" for m in self.members() if m["id"] == 3))
+        self.ctl("put", "/key", "changed")
+        self.assertEqual(self.ids(), before)
+        self.restart(self.nodes[2])
+        self.ctl("member", "remove", before[3])
+        self.settle()
 
     def test_two_lost_members_of_five(self):
         self.begin(5)

@@ -457,7 +457,7 @@ static void check_replacement(node_id voters, unsigned down, node_id id, const c
     cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, url), MS_MEMBER_OK);
     successor = add_successor(&world, url);
     expect_repetition(&world, id, successor->id, url);
-    cr_assert_eq(may_retire(&world, id, successor), !stays);
+    cr_assert_eq(may_retire(&world, id, successor), url[0] == '\0');
 
     successor->data_id = 99;
     world.started_successor = successor->id;
@@ -469,7 +469,7 @@ static void check_replacement(node_id voters, unsigned down, node_id id, const c
     cr_assert(may_retire(&world, id, successor));
     world.started_successor = 0;
     cr_assert_eq(may_retire(&world, id, successor),
-                 2 * up > voters + 1 && 2 * (up - !world.down[id]) > voters);
+                 url[0] == '\0' && 2 * up > voters + 1 && 2 * (up - !world.down[id]) > voters);
 }
 
 Test(member_rules, every_replacement_keeps_the_quorum_and_can_be_repeated)
@@ -499,13 +499,17 @@ Test(member_rules, only_stopped_voters_are_replaced_together)
 
 Test(member_rules, new_leader_does_not_take_a_member_for_stopped)
 {
+    struct ms_conf_member *successor;
     struct world world;
 
     init_started(&world, 3, 1);
     world.is_new = true;
     cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, 2, ""), MS_MEMBER_BUSY);
     cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, NEW_URL), MS_MEMBER_OK);
-    cr_assert_not(may_retire(&world, 2, add_successor(&world, NEW_URL)));
+    successor = add_successor(&world, NEW_URL);
+    successor->data_id = 99;
+    world.started_successor = successor->id;
+    cr_assert_not(may_retire(&world, 2, successor));
 }
 
 Test(member_rules, read_replica_stays_until_a_learner_has_caught_up)
@@ -519,6 +523,7 @@ Test(member_rules, read_replica_stays_until_a_learner_has_caught_up)
     successor = add_successor(&world, NEW_URL);
     cr_assert_eq(successor->flags, MS_CONF_LEARNER);
     successor->data_id = 99;
+    world.started_successor = successor->id;
     world.round_index = 101;
     cr_assert_not(may_retire(&world, 2, successor));
     world.round_index = 100;
