@@ -18,7 +18,7 @@ class Replace(ReplaceCase):
         self.finish(self.replace("db3", "-S", self.node.socket), self.replace("3"))
 
         self.assert_rejected("db3 is running", "replace", "db3")
-        self.assert_rejected("that of a replaced member", "add", "3", self.new_url())
+        self.assert_rejected("used in a replacement", "add", "3", self.new_url())
         self.assertEqual(str(self.json("member", "replace", "3")[0]["id"]), self.ids()[2])
 
     def test_the_only_member_moves_without_the_command(self):
@@ -26,8 +26,10 @@ class Replace(ReplaceCase):
         self.assert_rejected("give a new peer URL", "replace", "1")
         canceled = self.replace("db1", self.new_url())
         canceled.kill()
-        self.ctl("member", "remove", self.ids()[1])
+        successor = self.ids()[1]
+        self.ctl("member", "remove", successor)
         until(lambda: self.ids() == ["1"])
+        self.assert_rejected("used in a replacement", "add", successor, self.new_url())
 
         url = self.new_url()
         self.replace("db1", url).kill()
