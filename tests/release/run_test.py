@@ -15,7 +15,7 @@ COMMIT = "git -c user.name=test -c user.email=test@example.com -c commit.gpgsign
 class Runner(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.shell(f"git init -q && mkdir build && echo /build >.gitignore && git add . && {COMMIT}")
+        self.shell(f"git init -q && mkdir build && cp '{ROOT}/.gitignore' . && git add . && {COMMIT}")
 
     def shell(self, command):
         subprocess.run(command, shell=True, check=True, cwd=self.directory)
@@ -62,6 +62,10 @@ class Runner(unittest.TestCase):
             self.define(a=command)
             self.assertIn("a not run", self.check(status=1, runs="a"))
         self.assertIn("?? stray", self.check(status=1, runs=""))
+
+    def test_compiled_python_is_not_a_change(self):
+        self.define(a="mkdir -p lint/__pycache__ && touch lint/__pycache__/module.pyc")
+        self.check(status=0, runs="a")
 
     def test_a_check_inherits_no_selection(self):
         self.define(a='test -z "$T"')
