@@ -235,7 +235,7 @@ $(BUILD)/tests/ctl/resend_client $(BUILD)/tests/lifetimes/go_client $(BUILD)/tes
 .PHONY: test-slow
 test-slow: deps
 	@deploy/install-deps.sh test golang-go golang-etcd-server-dev
-	@$(MAKE) $(BUILDING) all $(BUILD)/tests/ctl/resend_client
+	@$(MAKE) $(BUILDING) all etcd $(BUILD)/tests/ctl/resend_client
 	@if unshare -m true 2>/dev/null; then set -- env MS_TEST_MOUNTS=1 unshare -m; fi && \
 	    "$$@" python3 -B -m unittest discover -v -s tests/ctl -p '*_slow.py' $(if $(T),-k '$(T)')
 
