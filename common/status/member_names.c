@@ -19,6 +19,7 @@ struct entry {
     node_id id;
     uint64_t list; /* the last member list that had this member */
     char name[MS_MEMBER_NAME_BYTES];
+    char looked_up[MS_PEER_URL_BYTES]; /* the URLs that were looked up in --initial-cluster */
 };
 
 static struct {
@@ -58,12 +59,20 @@ static struct entry *entry_for(node_id id)
 void ms_member_names_add(node_id id, struct ms_bytes name, const char *peer_urls)
 {
     struct entry *entry = entry_for(id);
-
     /* DNS discovery makes up the names of the other members. */
-    if (name.len_bytes == 0 && names.config != NULL && names.config->discovery_srv[0] == '\0') {
-        name = ms_initial_cluster_name(names.config, peer_urls);
+    const bool may_be_listed = name.len_bytes == 0 && peer_urls[0] != '\0' &&
+                               names.config != NULL && names.config->discovery_srv[0] == '\0';
+
+    /* Parsing --initial-cluster is too slow to repeat for each member at each refresh. */
+    if (may_be_listed && entry->id == id && strcmp(entry->looked_up, peer_urls) == 0) {
+        entry->list = names.list;
+        return;
     }
     *entry = (struct entry){.id = id, .list = names.list};
+    if (may_be_listed) {
+        (void)snprintf(entry->looked_up, sizeof(entry->looked_up), "%s", peer_urls);
+        name = ms_initial_cluster_name(names.config, peer_urls);
+    }
     if (name.len_bytes > 0 && ms_member_name_is_valid((const char *)name.data, name.len_bytes)) {
         memcpy(entry->name, name.data, name.len_bytes);
     }

@@ -94,3 +94,19 @@ Test(member_names, the_options_name_members_that_have_not_published_a_name)
     cr_expect_str_eq(ms_member_name(2), "listed");
     cr_expect_str_eq(ms_member_name(3), "published");
 }
+
+Test(member_names, a_listed_name_is_looked_up_again_only_for_a_new_url)
+{
+    static struct ms_config config = {.initial_cluster = "x=http://h:1,y=http://h:2"};
+
+    ms_member_names_attach(&config, NULL);
+    add(2, "");
+    config.initial_cluster[0] = 'z';
+    ms_member_names_begin();
+    add(2, "");
+    cr_expect_eq(resolve("x"), 2);
+    ms_member_names_add(2, ms_bytes_of_text(""), "http://h:2");
+    cr_expect_eq(resolve("y"), 2);
+    ms_member_names_add(2, ms_bytes_of_text("published"), "http://h:2");
+    cr_expect_eq(resolve("published"), 2);
+}
