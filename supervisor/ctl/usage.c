@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/decimal.h"
+#include "common/config/listen_urls.h"
 #include "common/os/file.h"
 #include "common/read/usage.h"
 #include "common/status/member_names.h"
@@ -364,10 +365,12 @@ out:
                : rc;
 }
 
-static bool has_tls(const char *url)
+static bool is_on_this_machine(const char *text)
 {
-    return strncmp(url, "https:", strlen("https:")) == 0 ||
-           strncmp(url, "unixs:", strlen("unixs:")) == 0;
+    struct ms_peer_url url;
+
+    return ms_peer_url_parse(text, strlen(text), &url) == MS_OK &&
+           (ms_peer_url_is_loopback(&url) || ms_listen_url_is_wildcard(&url));
 }
 
 /* Tries the URLs that a member advertises, until it is counted. */
@@ -375,6 +378,7 @@ static void sample_member(const struct client *model, const struct v3_member *li
                           const struct v3_usage_request *request, struct tally *tally,
                           struct tally_member *member)
 {
+    const char *endpoint = model->endpoints[model->current];
     struct ms_err why = {.text = "its client URL is unknown"};
 
     for (size_t i = 0; member->period_s == 0 && i < listed->client_urls.count; i++) {
@@ -383,9 +387,16 @@ static void sample_member(const struct client *model, const struct v3_member *li
 
         (void)snprintf(url, sizeof(url), "%.*s", (int)text.len_bytes, ms_bytes_chars(text));
         url[strcspn(url, ",")] = '\0';
-        /* A password that is meant for TLS must not travel without it. */
-        if (has_tls(model->endpoints[model->current]) && !has_tls(url)) {
+        /*
+         * A password that is meant for TLS must not travel without it. One for a remote cluster
+         * must not go to whoever listens on a local port.
+         */
+        if (ms_url_is_https(endpoint) && !ms_url_is_https(url)) {
             (void)ms_err_set(&why, MS_EPERM, 0, "%s has no TLS; add it to --endpoints", url);
+        } else if (model->options.user != NULL && is_on_this_machine(url) &&
+                   !is_on_this_machine(endpoint)) {
+            (void)ms_err_set(&why, MS_EPERM, 0,
+                             "%s is a local address; add the member to --endpoints", url);
         } else if (sample_url(model, url, request, tally, &why) == MS_OK && member->period_s == 0) {
             (void)ms_err_set(&why, MS_EPROTO, 0, "%s leads to another member", url);
         }
