@@ -3,8 +3,12 @@
 #include "common/base/wire.h"
 #include "common/status/timeline.h"
 
-/* A transfer sends one small message per tick, because heartbeats use the same connection. */
+/*
+ * All transfers together send about 25 kbit/s. They use the connections of the heartbeats, and when
+ * a partition ends, those of many members share one link.
+ */
 #define SAMPLES_PER_MESSAGE 8
+#define MESSAGE_INTERVAL_MS 200
 
 /* A message is a sequence of samples. Other fields would need a new kind of message. */
 static void wire_sample(struct ms_wire *wire, struct v3_sample *sample)
@@ -71,19 +75,29 @@ void timeline_gossip_tick(struct timeline_gossip *gossip, const struct ms_conf_s
         }
     }
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        if (gossip->transfers[i].to != 0) {
-            continue_transfer(gossip, &gossip->transfers[i], wall_ms);
+        struct timeline_transfer *transfer = &gossip->transfers[gossip->turn];
+
+        if (transfer->to != 0) {
+            if (!ms_clock_take_token(&gossip->bucket, now, MESSAGE_INTERVAL_MS, 1)) {
+                return;
+            }
+            continue_transfer(gossip, transfer, wall_ms);
         }
+        gossip->turn = (gossip->turn + 1) % MS_STATUS_MEMBERS_MAX;
     }
 }
 
 void timeline_gossip_connected(struct timeline_gossip *gossip, node_id peer)
 {
+    struct timeline_transfer *slot = NULL;
+
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        if (gossip->transfers[i].to == 0 || gossip->transfers[i].to == peer) {
-            gossip->transfers[i] = (struct timeline_transfer){.to = peer};
-            return;
+        if (gossip->transfers[i].to == peer || (gossip->transfers[i].to == 0 && slot == NULL)) {
+            slot = &gossip->transfers[i];
         }
+    }
+    if (slot != NULL) {
+        *slot = (struct timeline_transfer){.to = peer};
     }
 }
 

@@ -20,6 +20,8 @@ struct timeline_gossip {
         node_id to; /* 0 if the slot is unused. */
         size_t cursor;
     } transfers[MS_STATUS_MEMBERS_MAX];
+    size_t turn;              /* The transfer that sends next. */
+    struct ms_instant bucket; /* See ms_clock_take_token(). */
 };
 
 /* Takes and sends a sample if one is due, and continues the transfers. Call it on every tick. */
