@@ -112,9 +112,9 @@ static uint32_t value_at_us(const uint32_t *buckets, const struct bounds *bounds
 
     for (size_t i = 0; i < bounds->count; i++) {
         if (rank <= buckets[i]) {
-            return (
-                uint32_t)(((double)low_ns + (double)(bounds->ns[i] - low_ns) * rank / buckets[i]) /
-                          1000);
+            const double above_ns = (double)(bounds->ns[i] - low_ns) * rank / buckets[i];
+
+            return (uint32_t)(((double)low_ns + above_ns) / 1000);
         }
         rank -= buckets[i];
         low_ns = bounds->ns[i];
@@ -176,7 +176,8 @@ bool ms_timeline_sample(struct ms_metrics *metrics, node_id self, uint64_t wall_
     uint32_t increase[TOTAL_COUNT];
     bool has_sample;
 
-    if (after.period == before->period) {
+    /* Wait out a small step back of the clock, because it would overwrite the latest samples. */
+    if (after.period <= before->period && before->period - after.period <= MS_TIMELINE_FUTURE) {
         return false;
     }
     read_totals(page_of(metrics), after.counts);

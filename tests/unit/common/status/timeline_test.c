@@ -81,6 +81,15 @@ Test(timeline, a_step_of_the_clock_does_not_change_the_rates)
     cr_assert_eq(count_of(SELF, AT(0)), 1);
 }
 
+Test(timeline, a_small_step_back_overwrites_no_sample)
+{
+    (void)tick(AT(0), 0);
+    cr_assert(tick(AT(1), 10000));
+    cr_assert_not(tick(AT(1) - 900, 10100));
+    cr_assert_not(tick(AT(1), 11000));
+    cr_assert(tick(AT(2), 21000) && sample.duration_ms == 11000);
+}
+
 Test(timeline, one_hour_of_a_limited_number_of_members_is_kept_once)
 {
     for (uint64_t period = 0; period <= 800; period++) {
