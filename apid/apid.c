@@ -147,7 +147,10 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     apid->auth_options.metrics = store->metrics;
     apid->auth_options.status_page = store->status_page;
     MS_TRY(auth_create(&apid->auth_options, &apid->auth, err));
-    apid->slow_log = (struct slow_log){.metrics = store->metrics, .auth = apid->auth};
+    apid->slow_log = (struct slow_log){.metrics = store->metrics,
+                                       .auth = apid->auth,
+                                       .status_page = store->status_page,
+                                       .own_status = store->own_status};
     slow_log_set_threshold(&apid->slow_log, 0);
     apid->activity = (struct activity){.auth = apid->auth, .store = apid->store};
     apid->rest = *rest;

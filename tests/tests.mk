@@ -375,6 +375,14 @@ test-console: deps
 	@$(MAKE) $(BUILDING) all
 	@tests/console/run.sh $(BUILD) $(T)
 
+# Plants causes of slowness, and then runs a healthy cluster for HEALTHY_SECONDS.
+HEALTHY_SECONDS ?= 60
+.PHONY: test-slowness
+test-slowness: deps
+	@$(MAKE) $(BUILDING) all $(BUILD)/tests/bench/slow_sync
+	@MS_SLOW_SYNC=$(abspath $(BUILD)/tests/bench/slow_sync) HEALTHY_SECONDS=$(HEALTHY_SECONDS) ONLY='$(T)' \
+	    tests/console/run.sh $(BUILD) slowness
+
 include tests/simulator/scenario.mk
 
 # Runs the simulation with consecutive seeds on all cores.

@@ -43,6 +43,7 @@ static void report_slow(const struct call *call, int status, uint64_t duration_n
     const struct slow_request request = {
         .api = "rest",
         .operation = call->method,
+        .route = route_of(call->request.kind),
         .keys = {.key = call->request.key, .key_bytes = call->request.key_bytes},
         .exchange = call->exchange,
         .user = call->user,

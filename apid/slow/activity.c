@@ -14,16 +14,15 @@
 
 #define RESERVOIR_SAMPLES 256
 
-/* Longer keys and names are truncated. */
-#define KEY_BYTES    200
-#define CLIENT_BYTES 64
+/* Longer keys are truncated. */
+#define KEY_BYTES 200
 
 struct sample {
     uint64_t amount;
     uint64_t checksum;  /* Of the remaining fields. */
     uint64_t key_bytes; /* Before any truncation. */
     uint8_t key[KEY_BYTES];
-    char client[CLIENT_BYTES];
+    char client[ACTIVITY_CLIENT_BYTES];
 };
 
 struct activity_reservoir {
@@ -79,25 +78,24 @@ static uint64_t checksum_of(const struct sample *sample)
 }
 
 /* Appends as much of `text` as fits. */
-static void append(char dst[static CLIENT_BYTES], struct ms_bytes text)
+static void append(char dst[static ACTIVITY_CLIENT_BYTES], struct ms_bytes text)
 {
     const size_t at = strlen(dst);
-    const size_t len_bytes = MIN(text.len_bytes, CLIENT_BYTES - 1 - at);
+    const size_t len_bytes = MIN(text.len_bytes, ACTIVITY_CLIENT_BYTES - 1 - at);
 
     memcpy(dst + at, text.data, len_bytes);
     dst[at + len_bytes] = '\0';
 }
 
-/* Writes "NAME@HOST", where NAME is the user or the certificate's name, or else only the host. */
-static void name_client(const struct activity *activity, const struct activity_item *item,
-                        char dst[static CLIENT_BYTES])
+void activity_name_client(const struct auth *auth, const struct activity_item *item,
+                          char dst[static ACTIVITY_CLIENT_BYTES])
 {
     struct ms_bytes name = http_client_name(item->client);
     struct audit_origin origin = {0};
     char host[AUDIT_ADDRESS_BYTES];
     char *end;
 
-    auth_name_user(activity->auth, item->user, &origin);
+    auth_name_user(auth, item->user, &origin);
     if (origin.user_bytes > 0) {
         name = ms_bytes_of(origin.user, MIN(origin.user_bytes, sizeof(origin.user)));
     }
@@ -160,7 +158,7 @@ void activity_record(struct activity *activity, enum v3_usage_measure measure, u
     if (item->key.len_bytes > 0) {
         memcpy(sample.key, item->key.data, MIN(item->key.len_bytes, KEY_BYTES));
     }
-    name_client(activity, item, sample.client);
+    activity_name_client(activity->auth, item, sample.client);
     sample.checksum = checksum_of(&sample);
     if ((drawn & activity->masks[measure]) == 0) {
         add_sample(activity, measure, 1, &sample);
@@ -204,7 +202,7 @@ static void collect_reservoir(const struct query *query, const struct activity_r
 
         if (sample.checksum == checksum_of(&sample) && may_see(query, &sample) &&
             ms_usage_add_key(query->usage, &row) && query->is_root) {
-            row.name = ms_bytes_of(sample.client, strnlen(sample.client, CLIENT_BYTES));
+            row.name = ms_bytes_of(sample.client, strnlen(sample.client, ACTIVITY_CLIENT_BYTES));
             ms_usage_add(query->usage, MS_USAGE_CLIENTS, &row);
         }
     }

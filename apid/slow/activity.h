@@ -21,6 +21,8 @@
 /* The low bits of a linear congruential generator are not random. */
 #define ACTIVITY_WEAK_BITS 24
 
+#define ACTIVITY_CLIENT_BYTES 64 /* Longer names are truncated. */
+
 struct activity_page;
 
 /* The owner sets `auth` and `store`, and zeroes the rest. */
@@ -71,6 +73,10 @@ static inline bool activity_wants(struct activity *activity, enum v3_usage_measu
     return (drawn & activity->masks[measure]) == 0 ||
            (drawn & activity->masks[V3_MEASURE_BYTES]) < bytes;
 }
+
+/* Writes "NAME@HOST", where NAME is the user or the certificate's name, or else only the host. */
+void activity_name_client(const struct auth *auth, const struct activity_item *item,
+                          char dst[static ACTIVITY_CLIENT_BYTES]);
 
 /* Records what activity_wants() has just chosen. */
 void activity_record(struct activity *activity, enum v3_usage_measure measure, uint64_t bytes,

@@ -4,11 +4,16 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "apid/slow/activity.h"
 #include "common/base/ascii.h"
 #include "common/base/log.h"
 
 #define ESCAPED_BYTES    (3 * SLOW_LOG_TEXT_BYTES_MAX + sizeof("..."))
 #define OTHER_FIELDS_MAX 12
+
+/* In an overload, every request is slow. Only a sample of them is traced to its client. */
+#define SAMPLE_BURST       500
+#define SAMPLE_INTERVAL_MS 2
 
 static const struct {
     const char *name;
@@ -79,14 +84,12 @@ static bool is_usual(enum store_stage stage, const struct store_trace *trace)
     return false;
 }
 
-/* Ends the trace, and writes a field for each stage to `out`. Returns the number of fields. */
-static size_t describe_stages(struct store_trace *trace, struct ms_instant end,
-                              struct ms_log_field *out)
+/* Writes a field for each stage to `out`. Returns the number of fields. */
+static size_t describe_stages(const struct store_trace *trace, struct ms_log_field *out)
 {
     size_t slowest = 0;
     size_t count = 1;
 
-    store_trace_enter(trace, trace->stage, end);
     for (size_t i = 0; i < STORE_STAGE_COUNT; i++) {
         slowest = trace->ns[i] > trace->ns[slowest] ? i : slowest;
         if (trace->ns[i] > 0 || is_usual((enum store_stage)i, trace)) {
@@ -95,6 +98,31 @@ static size_t describe_stages(struct store_trace *trace, struct ms_instant end,
     }
     out[0] = MS_F_STR("slowest", stages[slowest].name);
     return count;
+}
+
+/* Other calls, such as a compaction or a membership change, can take long in a healthy cluster. */
+static bool is_key_value(enum ms_route route)
+{
+    return route != MS_ROUTE_HEALTH && route != MS_ROUTE_METRICS && route != MS_ROUTE_OTHER;
+}
+
+static void add_to_tally(struct slow_log *log, const struct slow_request *request,
+                         const struct store_trace *trace)
+{
+    const uint64_t travel_ns =
+        ms_status_get(&log->status_page->raftd.travel_ms) * MS_CLOCK_NS_PER_MS;
+    const uint64_t duration_ms = tally_add(&log->tally, trace, log->threshold_ns, travel_ns);
+    const struct activity_item item = {
+        request->exchange, request->user, {request->keys.key, request->keys.key_bytes}};
+    char client[ACTIVITY_CLIENT_BYTES];
+
+    if (duration_ms > 0 && ms_clock_take_token(&log->samples_refilled_at, trace->since,
+                                               SAMPLE_INTERVAL_MS, SAMPLE_BURST)) {
+        activity_name_client(log->auth, &item, client);
+        ms_ascii_sanitize(client);
+        tally_attribute(&log->tally, client, item.key, duration_ms, trace->since);
+    }
+    ms_status_page_set_slow_totals(log->own_status, &log->tally.totals);
 }
 
 void slow_log_report(struct slow_log *log, const struct slow_request *request)
@@ -108,13 +136,17 @@ void slow_log_report(struct slow_log *log, const struct slow_request *request)
     char escaped[3][ESCAPED_BYTES];
     size_t count = 0;
 
+    if (request->trace != NULL) {
+        trace = *request->trace;
+    }
+    store_trace_enter(&trace, trace.stage, end);
+    if (is_key_value(request->route)) {
+        add_to_tally(log, request, &trace);
+    }
     ms_metrics_add(log->metrics, MS_METRIC_SLOW_REQUESTS, 1);
     if (!ms_clock_take_token(&log->refilled_at, end, SLOW_LOG_INTERVAL_MS, SLOW_LOG_BURST)) {
         log->suppressed++;
         return;
-    }
-    if (request->trace != NULL) {
-        trace = *request->trace;
     }
     origin.is_unix = http_client_process(request->exchange, &origin.process);
     http_client_socket_address(request->exchange, &origin.address.any);
@@ -135,7 +167,7 @@ void slow_log_report(struct slow_log *log, const struct slow_request *request)
     }
     fields[count++] = MS_F_STR("outcome", outcome_of(request, &trace));
     fields[count++] = MS_F_U64("total_ms", request->duration_ns / MS_CLOCK_NS_PER_MS);
-    count += describe_stages(&trace, end, fields + count);
+    count += describe_stages(&trace, fields + count);
     if (log->suppressed > 0) {
         fields[count++] = MS_F_U64("suppressed", log->suppressed);
     }

@@ -5,6 +5,7 @@
 #define METASTORE_APID_SLOW_SLOW_LOG_H
 
 #include "apid/auth/auth.h"
+#include "apid/slow/tally.h"
 #include "apid/store/trace.h"
 
 /* One apid logs up to SLOW_LOG_BURST lines at once, and then one line per SLOW_LOG_INTERVAL_MS. */
@@ -17,6 +18,10 @@ struct slow_log {
     uint64_t threshold_ns; /* UINT64_MAX if slow requests are not reported */
     struct ms_metrics *metrics;
     const struct auth *auth;
+    const struct ms_status_page *status_page;
+    struct ms_apid_status *own_status;
+    struct tally tally;
+    struct ms_instant samples_refilled_at; /* the rate limit of tally_attribute() */
     /* time at which the rate limit will again allow SLOW_LOG_BURST lines at once */
     struct ms_instant refilled_at;
     /* number of slow requests that were not logged since the last log line */
@@ -27,6 +32,7 @@ struct slow_log {
 struct slow_request {
     const char *api; /* "rest", "grpc" or "json" */
     const char *operation;
+    enum ms_route route;
     struct ms_key_range keys; /* empty if the request names no key */
     const struct http_exchange *exchange;
     uint32_t user;

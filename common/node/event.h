@@ -33,7 +33,7 @@
  */
 /* clang-format off */
 #define MS_EVENT_KINDS(X)                                                             \
-    X(ELECTION,        "election",        MS_EVENT_BY(RAFTD),                         9, 10) \
+    X(ELECTION,        "election",        MS_EVENT_BY(RAFTD),                        10, 10) \
     X(NODE,            "node",            0,                                          2, 0)  \
     X(WORKER,          "worker",          0,                                          2, 5)  \
     X(SLOW_FSYNC,      "slow_fsync",      MS_EVENT_BY(STORAGED),                      1, 3)  \
@@ -43,7 +43,8 @@
     X(QUARANTINE,      "quarantine",      MS_EVENT_BY(STORAGED),                      1, 5)  \
     X(CLUSTER_VERSION, "cluster_version", MS_EVENT_BY(STORAGED),                      1, 0)  \
     X(BACKUP,          "backup",          MS_EVENT_BY(STORAGED),                      1, 5)  \
-    X(STANDBY,         "standby",         MS_EVENT_BY(STORAGED),                      1, 0)
+    X(STANDBY,         "standby",         MS_EVENT_BY(STORAGED),                      1, 0)  \
+    X(SLOW,            "slow",            MS_EVENT_BY(RAFTD),                         1, 0)
 /* clang-format on */
 
 enum ms_event_kind {

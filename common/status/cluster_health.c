@@ -311,7 +311,12 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
             "the NOSPACE alarm is active and blocks puts; metastorectl du shows what fills the store");
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
+        const struct ms_slowness slow = ms_slowness_diagnose(raft, raft->members[i].id);
+
         explain_member(&raft->members[i], &tally, node->now, out);
+        if (slow.cause != MS_SLOW_NONE) {
+            out->slow[out->slow_count++] = slow;
+        }
     }
     if (raft->lacks_confirmation != 0 && out->reason_count == 0) {
         add_reason(out, MS_CLUSTER_UNKNOWN, "the leader has not confirmed the voters yet");
@@ -333,7 +338,9 @@ static void summarize(struct ms_cluster_health *health)
 {
     const uint32_t tolerance = health->failure_tolerance;
 
-    extend_summary(health, "%s: ", ms_cluster_state_name(health->state));
+    extend_summary(health, "%s%s: ", ms_cluster_state_name(health->state),
+                   health->state == MS_CLUSTER_HEALTHY && health->slow_count > 0 ? " but slow"
+                                                                                 : "");
     for (size_t i = 0; i < health->reason_count && i < SUMMARY_REASONS_MAX; i++) {
         extend_summary(health, "%s%s", i > 0 ? "; " : "", health->reasons[i]);
     }

@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "common/node/outage.h"
+#include "common/status/slowness.h"
 #include "common/status/status_page.h"
 
 /* A copy of what the workers of a node have published. */
@@ -92,6 +93,8 @@ struct ms_cluster_health {
     size_t zone_count; /* 0 unless is_current is true */
     /* The zones, in the order in which they first appear in the member list. */
     struct ms_zone_health zones[MS_STATUS_MEMBERS_MAX];
+    size_t slow_count;                              /* 0 unless is_current is true */
+    struct ms_slowness slow[MS_STATUS_MEMBERS_MAX]; /* They do not affect `state`. */
     size_t reason_count;
     /* Why the cluster is not healthy, most important first. A reason has no final period. */
     char reasons[MS_HEALTH_REASONS_MAX][MS_HEALTH_REASON_BYTES];

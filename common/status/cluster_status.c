@@ -256,6 +256,33 @@ static bool build_zones(const struct ms_cluster_health *health, struct v3_arena 
     return true;
 }
 
+static bool build_slow(const struct ms_cluster_health *health, struct v3_arena *arena,
+                       struct v3_cluster_health *out)
+{
+    static const struct ms_slow_source no_source;
+    char text[MS_SLOWNESS_TEXT_BYTES];
+
+    out->slow.count = health->slow_count;
+    out->slow.items = v3_arena_alloc(arena, (health->slow_count + 1) * sizeof(*out->slow.items));
+    for (size_t i = 0; out->slow.items != NULL && i < health->slow_count; i++) {
+        const struct ms_slowness *slow = &health->slow[i];
+        const struct ms_slow_source *source = slow->source != NULL ? slow->source : &no_source;
+        struct v3_slowness *item = &out->slow.items[i];
+
+        *item = (struct v3_slowness){.member = slow->member,
+                                     .request_ms = slow->request_ms,
+                                     .cause = ms_bytes_of_text(ms_slowness_cause_name(slow->cause)),
+                                     .cause_member = slow->at,
+                                     .cause_peer = slow->peer};
+        if (!copy_text(arena, ms_slowness_describe(slow, text), sizeof(text), &item->message) ||
+            !copy_text(arena, source->client, sizeof(source->client), &item->client) ||
+            !copy_text(arena, source->prefix, sizeof(source->prefix), &item->prefix)) {
+            return false;
+        }
+    }
+    return out->slow.items != NULL;
+}
+
 /*
  * Writes a note for the operator if leadership transfers to the member are delayed because it
  * failed repeatedly as the leader, or if it is a voter without a zone in a cluster that uses zones.
@@ -390,7 +417,7 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
                     .count = count}};
     if (out->health == NULL || out->node == NULL || out->members.items == NULL ||
         !build_health(&health, arena, out->health) || !build_zones(&health, arena, out->health) ||
-        !build_notes(&node->raft, arena, out->health)) {
+        !build_slow(&health, arena, out->health) || !build_notes(&node->raft, arena, out->health)) {
         return MS_ENOMEM;
     }
     build_node(node, out->node);

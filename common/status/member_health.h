@@ -10,6 +10,7 @@
 #include "common/base/types.h"
 #include "common/kv/running_hash.h"
 #include "common/node/placement.h"
+#include "common/status/slow_facts.h"
 
 /*
  * The reasons why a member cannot serve. Each row is X(enumerator, bit, name, description). The
@@ -85,6 +86,7 @@ struct ms_member_report {
     struct ms_running_hash running_hash; /* zero from release 0.2.0 */
     /* members with the same nonzero value can install each other's RocksDB checkpoints */
     uint64_t checkpoint_format;
+    struct ms_slow_facts slow;
 };
 
 struct ms_member_health {

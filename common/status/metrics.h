@@ -340,6 +340,8 @@ enum ms_metric_type {
       "Seconds since this member's backups and archive last held every acknowledged write.")                                     \
     X(BACKUP_FAILURES, SUPERVISOR, COUNTER, "metastore_backup_failures_total", "",                                               \
       "Attempts to take a scheduled backup, or to delete old ones, that failed.")                                                \
+    X(SLOW, RAFTD, GAUGE, "metastore_slow", "",                                                                                  \
+      "1 if status reports this member as slow, 0 otherwise.")                                                                   \
     X(SLOW_REQUESTS, APID, COUNTER, "metastore_slow_requests_total", "",                                                         \
       "Client requests that took longer than --slow-request-threshold, including those that were not logged.")                   \
     X(AUDIT_DROPPED, SUPERVISOR, COUNTER, "metastore_audit_dropped_lines_total", "",                                             \

@@ -10,6 +10,7 @@
  * Fences are avoided, because ThreadSanitizer does not support them.
  */
 #include "common/status/status_page.h"
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 
 #include <inttypes.h>
@@ -102,27 +103,60 @@ uint64_t ms_status_page_local_hold(const struct ms_status_page *page)
     return lowest;
 }
 
+/* Publishes a struct of whole words, followed by a checksum that reveals a partial write. */
+static inline void set_checked(struct ms_status_value *fields, const void *value, size_t len_bytes)
+{
+    for (size_t i = 0; i < len_bytes / sizeof(uint64_t); i++) {
+        uint64_t word;
+
+        memcpy(&word, (const uint8_t *)value + i * sizeof(word), sizeof(word));
+        ms_status_set(&fields[i], word);
+    }
+    ms_status_set(&fields[len_bytes / sizeof(uint64_t)], XXH3_64bits(value, len_bytes));
+}
+
+/* Reads what set_checked() has published. Returns false if the copy is not consistent. */
+static bool get_checked(const struct ms_status_value *fields, void *copy, size_t len_bytes)
+{
+    for (size_t i = 0; i < len_bytes / sizeof(uint64_t); i++) {
+        const uint64_t word = ms_status_get(&fields[i]);
+
+        memcpy((uint8_t *)copy + i * sizeof(word), &word, sizeof(word));
+    }
+    return ms_status_get(&fields[len_bytes / sizeof(uint64_t)]) == XXH3_64bits(copy, len_bytes);
+}
+
 void ms_status_page_set_running_hash(struct ms_status_page *page,
                                      const struct ms_running_hash *hash)
 {
-    uint64_t words[MS_RUNNING_HASH_WORDS + 1];
-
-    memcpy(words, hash, sizeof(*hash));
-    words[MS_RUNNING_HASH_WORDS] = XXH3_64bits(words, sizeof(*hash));
-    for (size_t i = 0; i <= MS_RUNNING_HASH_WORDS; i++) {
-        ms_status_set(&page->storaged.running_hash[i], words[i]);
-    }
+    set_checked(page->storaged.running_hash, hash, sizeof(*hash));
 }
 
 void ms_status_page_get_running_hash(const struct ms_status_page *page, struct ms_running_hash *out)
 {
-    uint64_t words[MS_RUNNING_HASH_WORDS + 1];
+    struct ms_running_hash copy;
 
-    for (size_t i = 0; i <= MS_RUNNING_HASH_WORDS; i++) {
-        words[i] = ms_status_get(&page->storaged.running_hash[i]);
+    if (get_checked(page->storaged.running_hash, &copy, sizeof(copy))) {
+        *out = copy;
     }
-    if (words[MS_RUNNING_HASH_WORDS] == XXH3_64bits(words, sizeof(*out))) {
-        memcpy(out, words, sizeof(*out));
+}
+
+void ms_status_page_set_slow_totals(struct ms_apid_status *apid,
+                                    const struct ms_slow_totals *totals)
+{
+    set_checked(apid->slow_totals, totals, sizeof(*totals));
+}
+
+void ms_status_page_get_slow_totals(const struct ms_apid_status *apid, struct ms_slow_totals *out)
+{
+    struct ms_slow_totals copy;
+
+    if (get_checked(apid->slow_totals, &copy, sizeof(copy))) {
+        copy.source.client[MS_SLOW_NAME_BYTES - 1] = '\0';
+        copy.source.prefix[MS_SLOW_NAME_BYTES - 1] = '\0';
+        ms_ascii_sanitize(copy.source.client);
+        ms_ascii_sanitize(copy.source.prefix);
+        *out = copy;
     }
 }
 

@@ -213,6 +213,8 @@ struct ms_raftd_status {
     struct ms_status_value term_with_leader;
     /* the first read index that a leader has confirmed since the node started, or 0 */
     struct ms_status_value first_read_index;
+    /* the part of a request's duration that the distance between the zones explains */
+    struct ms_status_value travel_ms;
 };
 
 struct ms_storaged_status {
@@ -268,6 +270,8 @@ struct ms_apid_status {
     struct ms_status_value outage;           /* read it with ms_status_page_outage() */
     struct ms_status_value connections;
     struct ms_status_value watches;
+    /* A struct ms_slow_totals and its checksum. Only status_page.c accesses this field. */
+    struct ms_status_value slow_totals[sizeof(struct ms_slow_totals) / sizeof(uint64_t) + 1];
 };
 
 struct ms_status_page {
@@ -307,6 +311,14 @@ void ms_status_page_set_running_hash(struct ms_status_page *page,
 /* Copies the running hash to *out. Leaves *out unchanged while storaged is writing it. */
 void ms_status_page_get_running_hash(const struct ms_status_page *page,
                                      struct ms_running_hash *out);
+
+/* Publishes the totals of an apid's slow requests. Only that apid calls this. */
+void ms_status_page_set_slow_totals(struct ms_apid_status *apid,
+                                    const struct ms_slow_totals *totals);
+
+/* Copies the totals to *out, with valid strings. Leaves *out unchanged while apid is writing them.
+ */
+void ms_status_page_get_slow_totals(const struct ms_apid_status *apid, struct ms_slow_totals *out);
 
 /*
  * Publishes a new Raft status. Only raftd calls this. The member list is copied only if

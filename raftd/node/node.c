@@ -353,6 +353,7 @@ void raftd_node_request_read_index(struct raftd_node *node, const struct ms_read
 void raftd_node_reload(struct raftd_node *node, const struct ms_config *config)
 {
     node->env.config.max_cluster_version = config->max_cluster_version;
+    node->env.config.slow_request_ms = config->slow_request_ms;
     leader_priorities_reload(&node->priorities, config);
 }
 

@@ -1,5 +1,6 @@
 #include "raftd/node/publisher.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/clock.h"
@@ -30,10 +31,11 @@ static void sample_status_page(struct raftd_publisher *publisher)
     const struct ms_status_page *page = publisher->env->options.page;
     const enum ms_outage outage = ms_status_page_outage(page);
 
-    publisher->sampled_size_bytes = ms_status_get(&page->storaged.size_bytes);
-    publisher->sampled_checkpoint_format =
+    memcpy(publisher->own.version, MS_VERSION, sizeof(MS_VERSION));
+    publisher->own.size_bytes = ms_status_get(&page->storaged.size_bytes);
+    publisher->own.checkpoint_format =
         publisher->env->config.storage == MS_STORAGE_ROCKSDB ? ms_version_checkpoint_format() : 0;
-    ms_status_page_get_running_hash(page, &publisher->sampled_running_hash);
+    ms_status_page_get_running_hash(page, &publisher->own.running_hash);
     publisher->sampled_problems =
         problem_if(ms_status_get(&page->storaged.is_full) != 0, MS_PROBLEM_OUT_OF_SPACE) |
         problem_if(ms_status_get(&page->storaged.cannot_apply) != 0,
@@ -56,16 +58,38 @@ static bool is_cut_off_from_leader(const struct raftd_publisher *publisher)
             !peers_network_is_connected(&publisher->env->options.network, leader));
 }
 
+static void sample_slowness(struct raftd_publisher *publisher)
+{
+    const struct raftd_env *env = publisher->env;
+    const struct log_client *log = &publisher->storage->log;
+    const struct apply_client *apply = &publisher->storage->apply;
+    const struct slow_inputs inputs = {
+        .config = &env->config,
+        .page = env->options.page,
+        .raft = &publisher->status_writer->status,
+        .now = env->now,
+        .log = {log->have_state && log->durable_seq < log->sent_seq, log->durable_seq},
+        .apply = {apply->have_state && apply->applied < apply->sent_index, apply->applied},
+    };
+
+    slow_monitor_tick(&publisher->slow, &inputs);
+    publisher->own.slow = publisher->slow.facts;
+    if (env->options.metrics != NULL) {
+        ms_metrics_set(env->options.metrics, MS_METRIC_SLOW, publisher->slow.causes != 0);
+    }
+}
+
 void raftd_publisher_sample_health(struct raftd_publisher *publisher)
 {
     member_reports_tick(publisher->reports, publisher->env->now);
     publisher->cut_off_ticks = is_cut_off_from_leader(publisher) ? publisher->cut_off_ticks + 1 : 0;
-    publisher->sampled_is_unelectable =
+    publisher->own.is_unelectable =
         !publisher->members->was_member ||
         admission_elections_disabled(publisher->admission, publisher->env->now) ||
         !member_reports_reaches_quorum(publisher->reports, &publisher->members->membership.conf,
                                        publisher->env->now);
     sample_status_page(publisher);
+    sample_slowness(publisher);
 }
 
 static bool has_apid(const struct raftd_publisher *publisher)
@@ -109,23 +133,19 @@ static uint32_t own_problems(const struct raftd_publisher *publisher,
 static void report_health(struct raftd_publisher *publisher,
                           const struct status_writer_inputs *inputs)
 {
-    struct ms_member_report own = {.commit = inputs->cluster_commit,
-                                   .applied = publisher->storage->apply.applied,
-                                   .is_leader = publisher->env->basic.state == RAFT_STATE_LEADER,
-                                   .version = MS_VERSION,
-                                   .placement = *publisher->placement,
-                                   .is_unelectable = publisher->sampled_is_unelectable};
+    struct ms_member_report *own = &publisher->own;
 
-    if (publisher->sampled_size_bytes == 0) {
+    if (own->size_bytes == 0) {
         /* Read the page now, because the first reports are sent before a tick has read it. */
         sample_status_page(publisher);
     }
-    own.size_bytes = publisher->sampled_size_bytes;
-    own.checkpoint_format = publisher->sampled_checkpoint_format;
-    own.running_hash = publisher->sampled_running_hash;
-    own.problems = own_problems(publisher, inputs);
+    own->commit = inputs->cluster_commit;
+    own->applied = publisher->storage->apply.applied;
+    own->is_leader = publisher->env->basic.state == RAFT_STATE_LEADER;
+    own->placement = *publisher->placement;
+    own->problems = own_problems(publisher, inputs);
     publisher->reports->leader = publisher->env->basic.lead;
-    member_reports_set_own(publisher->reports, &own, publisher->env->now);
+    member_reports_set_own(publisher->reports, own, publisher->env->now);
     if (publisher->reports->has_changed) {
         struct ms_raft_status *status = status_writer_edit_members(publisher->status_writer);
 

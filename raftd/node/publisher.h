@@ -8,6 +8,7 @@
 #include "raftd/leader/election.h"
 #include "raftd/node/members.h"
 #include "raftd/reports/health.h"
+#include "raftd/reports/slow_monitor.h"
 
 /* Set the pointers in the first group, which are borrowed, and zero the rest. */
 struct raftd_publisher {
@@ -26,15 +27,9 @@ struct raftd_publisher {
     struct member_reports *reports;
     struct status_writer *status_writer;
 
-    /* The parts of this node's health report that are read from the status page on each tick. */
-    uint32_t sampled_problems;
-    uint64_t sampled_size_bytes;
-    uint64_t sampled_checkpoint_format;
-    struct ms_running_hash sampled_running_hash;
-    /*
-     * True if this node could not win an election, as of the last tick. Sent in the health report.
-     */
-    bool sampled_is_unelectable;
+    struct ms_member_report own; /* This node's health report. Most of it changes only on ticks. */
+    uint32_t sampled_problems;   /* Those that are read from the status page on each tick. */
+    struct slow_monitor slow;
     uint64_t cut_off_ticks; /* Ticks for which the known leader has been unreachable. */
     bool ready_reported;
 };

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/err.h"
 #include "common/base/wire.h"
 
@@ -22,6 +23,9 @@ enum tag {
     TAG_WALL_CLOCK = 12,
     TAG_RUNNING_HASH = 13,
     TAG_CHECKPOINT_FORMAT = 14,
+    TAG_SLOW_SIGNALS = 15,
+    TAG_SLOW_CLIENT = 16,
+    TAG_SLOW_PREFIX = 17,
 };
 
 struct field {
@@ -36,7 +40,8 @@ static void wire_field(struct ms_wire *wire, struct field *field)
     ms_wire_borrow(wire, &field->value.data, &field->value.len_bytes);
 }
 
-_Static_assert(sizeof(struct ms_running_hash) == 104 && sizeof(struct ms_round_trip) == 16,
+_Static_assert(sizeof(struct ms_running_hash) == 104 && sizeof(struct ms_round_trip) == 16 &&
+                   sizeof(struct ms_slow_signals) == 80,
                "another layout needs another tag");
 
 /* A value that is one 64-bit number, or a struct of them. */
@@ -102,6 +107,11 @@ size_t report_codec_encode(const struct ms_member_report *report,
     for (uint32_t i = 0; i < report->round_trip_count; i++) {
         put_numbers(&wire, TAG_ROUND_TRIP, &report->round_trips[i], sizeof(report->round_trips[i]));
     }
+    put_numbers(&wire, TAG_SLOW_SIGNALS, &report->slow.signals, sizeof(report->slow.signals));
+    put_bytes(&wire, TAG_SLOW_CLIENT, report->slow.source.client,
+              strlen(report->slow.source.client));
+    put_bytes(&wire, TAG_SLOW_PREFIX, report->slow.source.prefix,
+              strlen(report->slow.source.prefix));
     return wire.used_bytes;
 }
 
@@ -125,6 +135,13 @@ static bool get_version(const uint8_t *value, size_t len_bytes, struct ms_member
     memset(report->version, 0, sizeof(report->version));
     memcpy(report->version, value, MIN(len_bytes, sizeof(report->version) - 1));
     return true;
+}
+
+/* Returns false if the name is too long or not printable. */
+static bool get_name(struct ms_bytes value, char dst[static MS_SLOW_NAME_BYTES])
+{
+    memset(dst, 0, MS_SLOW_NAME_BYTES);
+    return ms_bytes_equal_text(value, ms_ascii_copy(dst, MS_SLOW_NAME_BYTES, value, '?'));
 }
 
 static bool get_numbers(struct ms_bytes value, void *numbers, size_t len_bytes)
@@ -179,6 +196,12 @@ static bool get_field(enum tag tag, struct ms_bytes value, struct ms_member_repo
     case TAG_RUNNING_HASH:
         return get_numbers(value, &report->running_hash, sizeof(report->running_hash)) &&
                report->running_hash.round != 0;
+    case TAG_SLOW_SIGNALS:
+        return get_numbers(value, &report->slow.signals, sizeof(report->slow.signals));
+    case TAG_SLOW_CLIENT:
+        return get_name(value, report->slow.source.client);
+    case TAG_SLOW_PREFIX:
+        return get_name(value, report->slow.source.prefix);
     case TAG_ROUND_TRIP:
         if (report->round_trip_count == MS_ROUND_TRIPS_MAX) {
             return value.len_bytes == sizeof(struct ms_round_trip);

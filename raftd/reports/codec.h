@@ -19,6 +19,9 @@
  *    12     8  the sender's Unix time in milliseconds
  *    13   104  the running hash: the numbers of struct ms_running_hash, in their order
  *    14     8  the format of the RocksDB checkpoints that the sender writes and reads
+ *    15    80  the signals of slowness: the numbers of struct ms_slow_signals, in their order
+ *    16     .  the client with the most slow requests, in printable ASCII
+ *    17     .  the prefix with the most slow requests, in printable ASCII
  *
  * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
  * therefore add fields without a new cluster version. Never reuse a tag.
@@ -32,9 +35,10 @@
 #include "common/status/member_health.h"
 
 /* Maximum size of a report that this release encodes. */
-#define REPORT_CODEC_BYTES_MAX                                                  \
-    (10 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
-     MS_ROUND_TRIPS_MAX * (2 + 16) + 2 + sizeof(struct ms_running_hash))
+#define REPORT_CODEC_BYTES_MAX                                                        \
+    (10 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX +       \
+     MS_ROUND_TRIPS_MAX * (2 + 16) + 2 + sizeof(struct ms_running_hash) + 2 + 2 + 2 + \
+     sizeof(struct ms_slow_facts))
 
 /* Encodes a report and returns its size in bytes. */
 size_t report_codec_encode(const struct ms_member_report *report,

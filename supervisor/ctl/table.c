@@ -295,7 +295,7 @@ const struct ctl_command ctl_commands[] = {
      "data directory instead, which also works for a stopped node. --limit keeps the\n"
      "newest events. TIME is a duration before now (10m, 2h, 7d), a time of today\n"
      "(10:04) or a date and time (2026-11-21T10:04), in UTC unless it has an offset.\n"
-     "The kinds are election, node, worker, slow_fsync, write_stall, membership,\n"
+     "The kinds are election, node, worker, slow, slow_fsync, write_stall, membership,\n"
      "alarm, quarantine, cluster_version, backup and standby.\n"
      "  metastorectl events --kind election --since 10:00 --until 10:10\n",
      .run = ctl_events_local,

@@ -11,13 +11,14 @@ import {setTimeout as pause} from 'node:timers/promises';
 import {promisify} from 'node:util';
 
 export const TIMEOUT_MS = 20000;
+const START_TIMEOUT_MS = 90000;
 const POLL_MS = 25;
 
 const run = promisify(execFile);
 
-/** Retries check until it stops throwing. After TIMEOUT_MS, rethrows its last error. */
-export async function eventually(check) {
-    for (const endMs = Date.now() + TIMEOUT_MS; ; await pause(POLL_MS)) {
+/** Retries check until it stops throwing. After timeoutMs, rethrows its last error. */
+export async function eventually(check, {timeoutMs = TIMEOUT_MS, pollMs = POLL_MS} = {}) {
+    for (const endMs = Date.now() + timeoutMs; ; await pause(pollMs)) {
         try {
             return await check();
         } catch (error) {
@@ -26,7 +27,7 @@ export async function eventually(check) {
     }
 }
 
-async function freePort() {
+export async function freePort() {
     const server = createServer().listen(0, '127.0.0.1');
 
     await once(server, 'listening');
@@ -41,6 +42,8 @@ class Node {
     #child = null;
     #exit = null;
     log = '';
+    /** A command that runs the node's command line. */
+    launcher = [];
 
     constructor({id, dir, port, peerPort}) {
         this.id = id;
@@ -52,15 +55,16 @@ class Node {
     /** Starts the node and waits until probe succeeds. Reuses the previous options by default. */
     async start(options = this.options, probe = '/readyz') {
         const port = new URL(this.url).port;
+        const [program, ...words] = [...this.launcher, process.env.MS_BINARY];
 
         this.options = options;
-        this.#child = spawn(process.env.MS_BINARY,
-            ['--port', port, '--data-dir', this.#dir.data, '--memory-dir', this.#dir.memory,
+        this.#child = spawn(program,
+            [...words, '--port', port, '--data-dir', this.#dir.data, '--memory-dir', this.#dir.memory,
                 ...options],
             {stdio: ['ignore', 'ignore', 'pipe']});
         this.#child.stderr.on('data', (text) => this.log += text);
         this.#exit = once(this.#child, 'close');
-        await eventually(() => this.send('GET', probe));
+        await eventually(() => this.send('GET', probe), {timeoutMs: START_TIMEOUT_MS});
     }
 
     /** Restarts the node with a self-signed TLS certificate. */
@@ -172,11 +176,12 @@ export class Cluster {
         return this.nodes.at(-1);
     }
 
-    async bootstrap(size) {
+    async bootstrap(size, optionsOf = () => []) {
         while (this.nodes.length < size) await this.prepare();
         const urls = this.nodes.map(({peerUrl}) => peerUrl).join(',');
 
-        await Promise.all(this.nodes.map((one) => one.start(['--id', one.id, '--cluster', urls])));
+        await Promise.all(this.nodes.map(async (one) =>
+            one.start(['--id', one.id, '--cluster', urls, ...await optionsOf(one)])));
     }
 
     /** Creates a directory that is removed together with the cluster. */

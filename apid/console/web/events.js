@@ -15,6 +15,7 @@ const KINDS = {
     election: 'Election',
     node: 'Start or stop',
     worker: 'Worker',
+    slow: 'Slow period',
     slow_fsync: 'Slow fsync',
     write_stall: 'Write stall',
     membership: 'Membership',

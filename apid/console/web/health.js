@@ -9,6 +9,7 @@ import {badge} from './widgets.js';
 
 const STATES = {
     healthy: {tone: 'good', title: 'The cluster is healthy'},
+    slow: {tone: 'warn', title: 'The cluster is slow'},
     degraded: {tone: 'warn', title: 'The cluster is degraded'},
     unavailable: {tone: 'bad', title: 'The cluster is unavailable'},
     unknown: {tone: 'warn', title: 'The health of the cluster is unknown'},
@@ -91,12 +92,14 @@ export function healthPanel({isLanding}) {
             switchLinks(node));
     }
     const {health} = node;
+    const state = health.state === 'healthy' && health.slow.length > 0 ? 'slow' : health.state;
+    const reasons = [...health.reasons, ...health.slow];
     const tolerance = toleranceOf(health);
     const isImpaired = node.members.find(({id}) => id === node.self)?.problems.length !== 0;
 
-    return (isLanding || health.state !== 'healthy') && panel(
-        STATES[health.state] ?? STATES.unknown,
-        health.reasons.length > 0 && h('ul', health.reasons.map((text) => h('li', sentence(text)))),
+    return (isLanding || state !== 'healthy') && panel(
+        STATES[state] ?? STATES.unknown,
+        reasons.length > 0 && h('ul', reasons.map((text) => h('li', sentence(text)))),
         tolerance && h('p', tolerance),
         !node.leader && !isLanding && h('p', 'Without a leader, this node rejects writes, and its ',
             'data may be out of date.'),

@@ -34,6 +34,7 @@ const memberOf = ({report, placement, ...member}, clientUrls) => ({
 const healthOf = (health) => ({
     state: health.state,
     reasons: health.reasons ?? [],
+    slow: (health.slow ?? []).map(({message}) => message),
     voters: health.voters ?? 0,
     healthyVoters: health.voters_healthy ?? 0,
     tolerance: health.failure_tolerance ?? 0,

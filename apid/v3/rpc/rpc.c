@@ -133,6 +133,7 @@ static void report_slow(const struct rpc *rpc, enum v3_code code, uint64_t durat
     struct slow_request request = {
         .api = reply_is_grpc(&rpc->reply) ? "grpc" : "json",
         .operation = strrchr(call->grpc_path, '/') + 1,
+        .route = route_of(rpc),
         .exchange = rpc->reply.exchange,
         .user = rpc->user,
         .status = code == V3_CANCELLED ? 0 : v3_http_status(code),

@@ -1,6 +1,8 @@
 /*
  * The calls of metastore's own Admin service that show the cluster's status and change its members.
  */
+#include <string.h>
+
 #include "apid/v3/services/services.h"
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
@@ -44,6 +46,31 @@ static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *resp
     return true;
 }
 
+/* As in Top, only root sees clients. A prefix needs the permission to read all of its keys. */
+static void hide_slow_sources(const struct rpc *rpc, struct ms_raft_status *raft)
+{
+    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
+    struct store_result denial;
+
+    if (store_authorize(rpc->v3->store, rpc->user, &root, &denial)) {
+        return;
+    }
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        struct ms_slow_source *source = &raft->members[i].health.report.slow.source;
+        uint8_t end[sizeof(source->prefix)];
+        struct ms_key_range range = {.key = (const uint8_t *)source->prefix,
+                                     .key_bytes = strnlen(source->prefix, sizeof(source->prefix)),
+                                     .end = end};
+
+        range.end_bytes = ms_key_prefix_end(range.key, range.key_bytes, end);
+        source->client[0] = '\0';
+        if (range.key_bytes > 0 &&
+            !store_authorize_range(rpc->v3->store, rpc->user, &range, &denial)) {
+            source->prefix[0] = '\0';
+        }
+    }
+}
+
 void v3_admin_cluster_status(struct rpc *rpc)
 {
     struct ms_node_status *node = rpc_alloc_state(rpc, sizeof(*node));
@@ -53,6 +80,7 @@ void v3_admin_cluster_status(struct rpc *rpc)
         return;
     }
     store_get_node_status(rpc->v3->store, ms_clock_now(), node);
+    hide_slow_sources(rpc, &node->raft);
     if (ms_cluster_status_build(node, &rpc->arena, &response) != MS_OK ||
         !add_options(rpc, &response)) {
         rpc_reject(rpc, V3_ERROR_BUSY);

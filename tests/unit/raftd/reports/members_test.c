@@ -211,7 +211,7 @@ Test(report_codec, fields_and_problems_of_a_later_release_are_tolerated)
     cr_assert_str_eq(report.version, "9");
 }
 
-Test(report_codec, placement_and_round_trips_are_preserved)
+Test(report_codec, placement_round_trips_and_slowness_are_preserved)
 {
     struct ms_member_report report = {.placement = ms_placement_of("east", 0),
                                       .is_unelectable = 1,
@@ -222,6 +222,9 @@ Test(report_codec, placement_and_round_trips_are_preserved)
     for (uint64_t i = 0; i < MS_ROUND_TRIPS_MAX; i++) {
         report.round_trips[i] = (struct ms_round_trip){.to = UINT64_MAX - i, .time_us = i + 1};
     }
+    memset(&report.slow.signals, 7, sizeof(report.slow.signals));
+    memset(report.slow.source.client, 'c', MS_SLOW_NAME_BYTES - 1);
+    memset(report.slow.source.prefix, 'p', MS_SLOW_NAME_BYTES - 1);
     cr_assert_eq(report_codec_decode(bytes, report_codec_encode(&report, bytes), &decoded), MS_OK);
     cr_assert_arr_eq(&decoded, &report, sizeof(report));
 }
@@ -231,9 +234,16 @@ Test(report_codec, malformed_reports_are_rejected)
     static const struct {
         uint8_t bytes[4];
         size_t len_bytes;
-    } cases[] = {{{1}, 1},          {{200, 3, 0, 0}, 4}, {{1, 2, 0, 0}, 4},
-                 {{6, 1, '\n'}, 3}, {{7, 2, 101, 0}, 4}, {{7, 2, 1, 1}, 4},
-                 {{9, 2, 0, 0}, 4}};
+    } cases[] = {{{1}, 1},
+                 {{200, 3, 0, 0}, 4},
+                 {{1, 2, 0, 0}, 4},
+                 {{6, 1, '\n'}, 3},
+                 {{7, 2, 101, 0}, 4},
+                 {{7, 2, 1, 1}, 4},
+                 {{9, 2, 0, 0}, 4},
+                 {{15, 2, 0, 0}, 4},
+                 {{16, 1, '\n'}, 3},
+                 {{17, 2, 0, 'a'}, 4}};
     struct ms_member_report report;
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {

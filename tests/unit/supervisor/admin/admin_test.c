@@ -437,7 +437,7 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
         "{\"health\":{\"state\":\"healthy\","
         "\"summary\":\"healthy: the cluster cannot tolerate a voter failure\",\"reasons\":[],"
         "\"voters\":1,\"voters_healthy\":1,\"members_unreachable\":0,\"failure_tolerance\":0,"
-        "\"zones\":[],\"notes\":[]},"
+        "\"zones\":[],\"notes\":[],\"slow\":[]},"
         "\"node\":{\"id\":1,\"state\":\"leader\",\"leader\":1,\"term\":2,\"first_index\":1,"
         "\"last_index\":9,\"commit\":9,\"applied\":9,\"snapshot_index\":0,\"revision\":7,"
         "\"storage\":\"memory\",\"cluster_version\":0,\"max_cluster_version\":0,\"auth_enabled\":false},"
