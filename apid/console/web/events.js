@@ -15,7 +15,6 @@ const KINDS = {
     election: 'Election',
     node: 'Start or stop',
     worker: 'Worker',
-    slow: 'Slow period',
     slow_fsync: 'Slow fsync',
     write_stall: 'Write stall',
     membership: 'Membership',
@@ -24,6 +23,7 @@ const KINDS = {
     cluster_version: 'Cluster version',
     backup: 'Backup',
     standby: 'Standby',
+    slow: 'Slow period',
 };
 const TONES = {warning: 'warn', error: 'bad'};
 
