@@ -24,8 +24,7 @@
  */
 #define EVIDENCE_S 3
 
-/* A delay counts from this share of --slow-request-threshold, because a write meets it repeatedly.
- */
+/* A write meets a delay repeatedly, so it counts from this share of --slow-request-threshold. */
 #define DELAY_PERCENT 40
 
 /* The number of concurrent slow writes that make a flood. */
@@ -159,7 +158,9 @@ static void observe_links(struct slow_monitor *monitor, const struct slow_inputs
         if (member->id == inputs->raft->leader) {
             observe_leader_link(monitor, inputs, trip_us, distance_us);
         }
-        farthest_us = MAX(farthest_us, distance_us);
+        if (member->role != MS_MEMBER_LEARNER) {
+            farthest_us = MAX(farthest_us, distance_us);
+        }
     }
     /* A request travels to the leader, and from there to a quorum. */
     ms_status_set(&inputs->page->raftd.travel_ms, 2 * farthest_us / 1000);

@@ -130,3 +130,12 @@ Test(slow_monitor, a_link_is_slow_only_beyond_the_distance_between_zones)
     ping(100, 300);
     cr_assert_str_eq(causes, "link;ended;link;");
 }
+
+Test(slow_monitor, a_distant_learner_does_not_excuse_slow_requests)
+{
+    raft.leader = 1;
+    raft.members[1].role = MS_MEMBER_LEARNER;
+    raft.members[1].health.report.placement = ms_placement_of("far", 1);
+    ping(10, 300);
+    cr_assert_eq(ms_status_get(&inputs.page->raftd.travel_ms), 0);
+}
