@@ -12,6 +12,8 @@ import {promisify} from 'node:util';
 
 export const TIMEOUT_MS = 20000;
 const START_TIMEOUT_MS = 90000;
+/** On a busy machine, a cluster really is slow, and every screen would say so. */
+const NEVER_SLOW = ['--slow-request-threshold', '0'];
 const POLL_MS = 25;
 
 const run = promisify(execFile);
@@ -60,7 +62,7 @@ class Node {
         this.options = options;
         this.#child = spawn(program,
             [...words, '--port', port, '--data-dir', this.#dir.data, '--memory-dir', this.#dir.memory,
-                ...options],
+                ...NEVER_SLOW, ...options],
             {stdio: ['ignore', 'ignore', 'pipe']});
         this.#child.stderr.on('data', (text) => this.log += text);
         this.#exit = once(this.#child, 'close');

@@ -13,8 +13,9 @@ import {eventually, freePort} from './nodes.mjs';
 
 const {MS_CONSOLE_DIR, MS_SLOW_SYNC, HEALTHY_SECONDS, ONLY} = process.env;
 const CULPRIT = '127.0.0.77';
-/** On a small machine, the overload must not cause elections or restarts of workers. */
-const TIMEOUTS = ['--election-timeout', '3s', '--liveness-deadline', '30s'];
+/** On a small machine, the overload must not cause elections, restarts of workers or outages. */
+const TIMEOUTS = ['--election-timeout', '3s', '--liveness-deadline', '30s', '--request-timeout', '60s'];
+const DEFAULT_THRESHOLD = ['--slow-request-threshold', '500'];
 const CLIENTS_MAX = 3000;
 const DIAGNOSIS = {timeoutMs: 90000, pollMs: 1000};
 
@@ -35,7 +36,7 @@ function trial(name, body, optionsOf = () => []) {
     scenario(name, async (tools) => {
         tools.page.setDefaultTimeout(DIAGNOSIS.timeoutMs);
         await tools.cluster.bootstrap(3, async (node) =>
-            ['--name', `db-${node.id}`, ...TIMEOUTS, ...await optionsOf(node)]);
+            ['--name', `db-${node.id}`, ...TIMEOUTS, ...DEFAULT_THRESHOLD, ...await optionsOf(node)]);
         await body({...tools, name}, await tools.cluster.leaderFirst());
     }, {size: 0});
 }

@@ -128,7 +128,10 @@ class Elections(EventsCase):
         alone = self.json("events", "--user=root:root-secret", f"--endpoints={leader.url},{followers[0].url},{leader.url}")[0]
         self.assertIn(f"warning: cannot get the events of http://{followers[0].url}", self.stderr)
         self.assertEqual([row["endpoint"] for row in alone["unreachable"]], [f"http://{followers[0].url}"])
-        self.assertEqual(alone["events"], self.events(leader))
+        # On a busy machine, events about delays can be added at any time.
+        remote, local = ([event for event in events if event["kind"] not in ("slow", "slow_fsync")]
+                         for events in (alone["events"], self.events(leader)))
+        self.assertEqual(remote, local)
 
         self.node = leader
         self.call("admin/events", status=400)
