@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include <sodium.h>
+
 #include "common/base/hex.h"
 
 #define HEX_BYTES (2 * MS_CLUSTER_KEY_BYTES)
@@ -55,6 +57,15 @@ static bool decode_lines(const char *text, size_t len_bytes, struct ms_cluster_k
     return out->count > 0;
 }
 
+/* Returns true for a JSON Web Token whose signature, its only secret part, is long enough. */
+static bool is_signed_token(const uint8_t *data, size_t len_bytes)
+{
+    const uint8_t *last_dot = memrchr(data, '.', len_bytes);
+
+    return last_dot != NULL && data + len_bytes - last_dot > HEX_BYTES &&
+           memchr(data, '.', len_bytes) != last_dot && memcmp(data, "eyJ", 3) == 0;
+}
+
 int ms_cluster_key_parse(const uint8_t *data, size_t len_bytes, const char *path,
                          struct ms_cluster_keys *out, struct ms_err *err)
 {
@@ -63,6 +74,8 @@ int ms_cluster_key_parse(const uint8_t *data, size_t len_bytes, const char *path
 
     if (len_bytes == MS_CLUSTER_KEY_BYTES) {
         memcpy(parsed.keys[parsed.count++], data, MS_CLUSTER_KEY_BYTES);
+    } else if (len_bytes > 0 && is_signed_token(data, len_bytes)) {
+        (void)crypto_hash_sha256(parsed.keys[parsed.count++], data, len_bytes);
     } else if (!decode_lines((const char *)data, len_bytes, &parsed)) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "cluster key file %s must contain exactly %d bytes or %d hex digits, or "

@@ -3,6 +3,9 @@
  *
  * The file holds either one key as raw bytes, or one key on each line as hex digits. A file has
  * several keys only while the operator replaces the key.
+ *
+ * The file may instead hold a signed JSON Web Token, whose hash is then the key. A service account
+ * token is the only secret that Kubernetes can generate by itself.
  */
 #ifndef METASTORE_COMMON_TLS_CLUSTER_KEY_H
 #define METASTORE_COMMON_TLS_CLUSTER_KEY_H

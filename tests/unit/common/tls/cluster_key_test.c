@@ -119,6 +119,23 @@ Test(cluster_key, accepts_several_keys_up_to_a_limit)
     expect_error(MS_EINVAL, "up to 8 lines");
 }
 
+Test(cluster_key, derives_a_key_from_a_signed_token)
+{
+    char token[] = "eyJhbGciOiJFUzI1NiJ9.e30." TEST_KEY_A;
+    const size_t len_bytes = strlen(token) - 1;
+    struct ms_cluster_keys first;
+    struct ms_cluster_keys second;
+
+    write_file(token, len_bytes, 0600);
+    cr_assert_eq(read_keys(&first, NULL), MS_OK);
+    token[len_bytes - 1] = '_';
+    write_file(token, len_bytes, 0600);
+    cr_assert_eq(read_keys(&second, NULL), MS_OK);
+    cr_assert(first.count == 1 && memcmp(first.keys, second.keys, MS_CLUSTER_KEY_BYTES) != 0);
+    write_file(token, len_bytes - 1, 0600);
+    expect_error(MS_EINVAL, "64 hex digits");
+}
+
 Test(cluster_key, other_contents_are_rejected)
 {
     static const size_t lengths[] = {1, 31, 33, 63, 65, 67, 1000};
