@@ -2,6 +2,8 @@
 
 #include <arpa/nameser.h>
 #include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <netdb.h>
 #include <resolv.h>
 #include <stdio.h>
@@ -9,15 +11,17 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/os/file.h"
 
 struct entry {
-    const char *name; /* Points into --initial-cluster, and is not NUL-terminated. */
+    const char *name; /* Points into the list, and is not NUL-terminated. */
     size_t name_bytes;
     char peer_urls[MS_PEER_URL_BYTES];
 };
 
 struct entries {
     size_t count;
+    size_t declared_count; /* The entries from the first line of a file, or 0. */
     struct entry at[MS_STATUS_MEMBERS_MAX];
 };
 
@@ -128,10 +132,9 @@ static int add_url(struct entries *entries, const char *name, size_t name_bytes,
     return MS_OK;
 }
 
-static int parse(const struct ms_config *config, struct entries *out, struct ms_err *err)
+static int parse(const struct ms_config *config, const char *text, struct entries *out,
+                 struct ms_err *err)
 {
-    const char *text = config->initial_cluster;
-
     /* Like etcd, skip empty pairs. Scripts that build the list often leave a trailing comma. */
     while (*(text += strspn(text, ",")) != '\0') {
         const size_t pair_bytes = strcspn(text, ",");
@@ -157,13 +160,49 @@ struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const ch
     struct ms_err ignored;
 
     /* The list is validated only at the first start, so use the pairs that precede an error. */
-    (void)parse(config, &entries, &ignored);
+    (void)parse(config, config->initial_cluster, &entries, &ignored);
     for (size_t i = 0; i < entries.count; i++) {
         if (ms_peer_urls_overlap(entries.at[i].peer_urls, peer_urls)) {
             return (struct ms_bytes){(const uint8_t *)entries.at[i].name, entries.at[i].name_bytes};
         }
     }
     return ms_bytes_of_text("");
+}
+
+bool ms_initial_cluster_is_file(const struct ms_config *config)
+{
+    return config->auto_membership && config->initial_cluster[0] == '/' &&
+           strstr(config->initial_cluster, "://") == NULL;
+}
+
+/* Reads the file into `text`, to which the entries then point. */
+static int parse_file(const struct ms_config *config, char text[static MS_CONFIG_CLUSTER_BYTES],
+                      struct entries *out, struct ms_err *err)
+{
+    const char *path = config->initial_cluster;
+    const int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
+    const ssize_t len_bytes = fd < 0 ? -1 : ms_file_read(fd, text, MS_CONFIG_CLUSTER_BYTES);
+    const int cause = len_bytes < 0 ? errno : EFBIG;
+    char *rest = text;
+
+    ms_file_close(fd);
+    if (len_bytes < 0 || len_bytes == MS_CONFIG_CLUSTER_BYTES) {
+        return ms_err_set(err, MS_EUSAGE, cause, "option --initial-cluster: cannot read %.256s",
+                          path);
+    }
+    text[len_bytes] = '\0';
+    MS_TRY(parse(config, strsep(&rest, "\n"), out, err));
+    out->declared_count = out->count;
+    if (rest != NULL) {
+        MS_TRY(parse(config, strsep(&rest, "\n"), out, err));
+    }
+    if (out->declared_count == 0 || (rest != NULL && rest[strspn(rest, "\n")] != '\0')) {
+        return ms_err_set(
+            err, MS_EUSAGE, 0,
+            "option --initial-cluster: %.256s must list the members on its first line, and have at most two lines",
+            path);
+    }
+    return MS_OK;
 }
 
 /* Makes this node the only member. */
@@ -295,7 +334,7 @@ int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err)
         ms_log_err(MS_LOG_WARN, "assuming that all members use the same URL scheme", &other);
     }
     memcpy(config->initial_cluster, list, sizeof(list));
-    MS_TRY(parse(config, &entries, err));
+    MS_TRY(parse(config, config->initial_cluster, &entries, err));
     if (find_entry(&entries, ms_config_name(config), strlen(ms_config_name(config))) == NULL) {
         return ms_err_set(
             err, MS_ENOENT, 0,
@@ -352,11 +391,18 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
 {
     const char *name = ms_config_name(config);
     struct entries entries = {.count = 0};
+    char text[MS_CONFIG_CLUSTER_BYTES];
     const struct entry *own;
 
-    MS_TRY(config->initial_cluster[0] != '\0' ? parse(config, &entries, err)
-                                              : list_self(config, &entries, err));
-    qsort(entries.at, entries.count, sizeof(entries.at[0]), by_urls);
+    if (ms_initial_cluster_is_file(config)) {
+        MS_TRY(parse_file(config, text, &entries, err));
+    } else {
+        MS_TRY(config->initial_cluster[0] != '\0'
+                   ? parse(config, config->initial_cluster, &entries, err)
+                   : list_self(config, &entries, err));
+    }
+    qsort(entries.at, entries.declared_count > 0 ? entries.declared_count : entries.count,
+          sizeof(entries.at[0]), by_urls);
     own = config->resize_cluster ? NULL : find_entry(&entries, name, strlen(name));
     memset(config->members, 0, sizeof(config->members));
     MS_TRY(check_own_entry(config, own, err));
@@ -375,6 +421,12 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
         if (&entries.at[i] == own) {
             config->id = member.id;
         }
+    }
+    memset(config->declared, 0, sizeof(config->declared));
+    /* The URLs fit, because config->members holds them too. */
+    for (size_t i = 0, used = 0; i < entries.declared_count; i++) {
+        used += (size_t)snprintf(config->declared + used, sizeof(config->declared) - used, "%s%s",
+                                 i > 0 ? " " : "", entries.at[i].peer_urls);
     }
     return MS_OK;
 }

@@ -18,6 +18,12 @@
 #define MS_ETCD_PEER_URL "http://localhost:2380"
 
 /*
+ * Returns true if --initial-cluster is the path of a file. The file's first line declares the nodes
+ * that the cluster must keep. An optional second line lists other nodes that might be members.
+ */
+bool ms_initial_cluster_is_file(const struct ms_config *config);
+
+/*
  * Sets config->members to the members in --initial-cluster, and config->id to the id of the member
  * named --name. Without --initial-cluster, this node is the only member. With --join, the computed
  * ids are not the cluster's real ids, and members that have not started may have empty names.
@@ -26,7 +32,9 @@
  * --advertise-peer-urls, this node may be missing from the list. If the node is not looked up or is
  * missing, config->id is unchanged.
  *
- * Returns MS_EUSAGE if the list is malformed, lacks this node, or disagrees with
+ * A file is read on every call. Its declared nodes are numbered first, and set config->declared.
+ *
+ * Returns MS_EUSAGE if the list is unreadable or malformed, lacks this node, or disagrees with
  * --advertise-peer-urls. May block to resolve host names.
  */
 int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err);

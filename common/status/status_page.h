@@ -196,6 +196,7 @@ struct ms_supervisor_status {
     struct ms_status_value archive_interval_s; /* 0 if the log is not archived */
     struct ms_status_value archived_at_ns;     /* read it with ms_status_page_archive_lag_s() */
     struct ms_status_hold archive_hold;        /* not a revision, but the last archived log index */
+    struct ms_status_value wants_to_stop;      /* 1 once the node waits for raftd's may_stop */
 };
 
 struct ms_raftd_status {
@@ -215,6 +216,7 @@ struct ms_raftd_status {
     struct ms_status_value first_read_index;
     /* the part of a request's duration that the distance between the zones explains */
     struct ms_status_value travel_ms;
+    struct ms_status_value may_stop; /* see raftd/node/departures.h */
 };
 
 struct ms_storaged_status {

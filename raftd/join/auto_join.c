@@ -19,6 +19,8 @@
 #define FRESH_MS_MIN     2000u
 /* Interval at which an unchanged reason for waiting is logged again. */
 #define REPEAT_MS 30000u
+/* Election timeouts for which a bootstrap waits for the undeclared nodes in a file to respond. */
+#define UNDECLARED_TIMEOUTS 5u
 
 #define RESTORE_HINT                                                                         \
     "start the members that have data. If a majority has lost its data, the cluster cannot " \
@@ -36,6 +38,7 @@ struct auto_join {
     char own_urls[MS_PEER_URL_BYTES];
     size_t listed_count;
     uint64_t list_hash;
+    bool follows_file; /* True if --initial-cluster is a file. */
     bool may_join;
     /*
      * True if the leader last listed this node as a learner. While this is set, the node does not
@@ -190,6 +193,13 @@ static void check_as_removed(struct auto_join *join, const struct auto_response 
                member->data_id != request->data_id &&
                response->index > request->config.join_index) {
         finish(join, MS_OFFLINE_STEP_DISCARD);
+    } else if (join->follows_file) {
+        if (response->state == AUTO_LEADER) {
+            join->may_join = member == NULL;
+            join->is_url_free = member == NULL;
+            set_reason(join,
+                       response->text[0] != '\0' ? response->text : "the leader is being asked");
+        }
     } else {
         set_reason(join, "this node's member was removed; to add the node again, run metastore "
                          "--resize-cluster with a list that includes it");
@@ -254,8 +264,9 @@ static void fill_request(void *ctx, struct auto_request *out)
 
     out->operation = AUTO_QUERY;
     if (join->may_join && owns_url(join)) {
-        out->operation = join->was_expected ? AUTO_CLAIM : AUTO_JOIN;
-        out->data_id = join->request->data_id;
+        out->operation = join->was_expected && !join->follows_file ? AUTO_CLAIM : AUTO_JOIN;
+        out->data_id =
+            join->request->removed_id != 0 ? AUTO_DATA_ID_PENDING : join->request->data_id;
         memcpy(out->urls, join->own_urls, sizeof(join->own_urls));
     }
 }
@@ -351,6 +362,12 @@ static void on_timer(uv_timer_t *timer)
         try_bootstrap(join);
         return;
     }
+    /* A change of the file restarts this process, and a shorter list must not allow a bootstrap. */
+    if (join->follows_file && join->request->config.id == 1 && join->knows_cluster &&
+        !join->request->knows_cluster && join->next_step == 0) {
+        finish(join, MS_OFFLINE_STEP_REMEMBER);
+        return;
+    }
     reason = describe(join, text);
     if (strcmp(reason, join->logged) != 0 ||
         ms_clock_elapsed_ms(join->logged_at, now) >= REPEAT_MS) {
@@ -365,12 +382,20 @@ static void on_timer(uv_timer_t *timer)
 static int run(struct auto_join *join, const struct auto_join_fds *fds)
 {
     const uint64_t interval_ms = join->request->config.election_timeout_ms;
-    const uint64_t listen_ms = peers_redial_ms(join->transport.peers);
+    uint64_t listen_ms = peers_redial_ms(join->transport.peers);
 
     for (size_t i = 0; i < fds->listener_count; i++) {
         MS_TRY(peers_add_listener(join->transport.peers, fds->listeners[i], join->err));
     }
     join->listed_count = join->transport.contact_count;
+    while (join->follows_file &&
+           !auto_codec_lists(join->request->config.declared,
+                             join->transport.contacts[join->listed_count - 1].url)) {
+        join->listed_count--;
+    }
+    if (join->listed_count < join->transport.contact_count) {
+        listen_ms += UNDECLARED_TIMEOUTS * interval_ms;
+    }
     uv_update_time(&join->transport.loop);
     join->listens_until_ms = uv_now(&join->transport.loop) + listen_ms;
     /* Shorten the first interval so that one of the timer's ticks falls on listens_until_ms. */
@@ -384,11 +409,14 @@ int auto_join_run(struct ms_offline_request *request, const struct auto_join_fds
                   uint64_t *next_step, struct ms_err *err)
 {
     const struct ms_config *config = &request->config;
-    struct auto_join join = {.request = request,
-                             .list_hash = XXH3_64bits(config->members, strlen(config->members)),
-                             .may_join = request->removed_id == 0 && config->id != 0,
-                             .knows_cluster = request->removed_id != 0,
-                             .err = err};
+    const bool follows_file = config->declared[0] != '\0';
+    struct auto_join join = {
+        .request = request,
+        .list_hash = XXH3_64bits(config->members, strlen(config->members)),
+        .follows_file = follows_file,
+        .may_join = request->removed_id == 0 && (config->id != 0 || follows_file),
+        .knows_cluster = request->removed_id != 0 || request->knows_cluster != 0,
+        .err = err};
     const struct peers_events events = {.auto_respond = respond,
                                         .auto_fill = fill_request,
                                         .auto_received = on_response,

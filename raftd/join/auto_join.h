@@ -11,7 +11,8 @@
  *     them may have seen an existing cluster. The wait has no timeout, because a node that does
  *     not respond might belong to an existing cluster.
  *   - A node must not add itself if it was removed or is not in its own --initial-cluster. It waits
- *     until the leader's membership has a member with its peer URL.
+ *     until the leader's membership has a member with its peer URL. This rule does not apply if
+ *     --initial-cluster is a file: every node that runs then becomes a member.
  */
 #ifndef METASTORE_RAFTD_JOIN_AUTO_JOIN_H
 #define METASTORE_RAFTD_JOIN_AUTO_JOIN_H

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/node/node_id.h"
 #include "common/status/member_names.h"
@@ -14,11 +15,16 @@
  * --max-learners, so that it cannot block other nodes.
  */
 #define LEARNER_TIMEOUTS 30u
+/* Election timeouts after which an unreachable voter that is not declared counts as stopped. */
+#define VOTER_TIMEOUTS 2u
+/* Election timeouts for which --resize-cluster overrides a file, so that the file can follow. */
+#define RESIZE_TIMEOUTS 120u
 
 struct step {
     struct member_leader *leader;
     const struct ms_conf_state *conf;
-    const struct auto_request *request;
+    const struct auto_request *request; /* NULL if the leader follows the declared members. */
+    const char *list; /* When resizing: the nodes to keep, as in auto_request.urls. */
     struct auto_response *response;
 };
 
@@ -134,18 +140,27 @@ static size_t count_learners(const struct step *step)
     return count;
 }
 
-static bool has_quorum(const struct step *step)
+static bool stays(const struct step *step, const struct ms_conf_member *member)
+{
+    const struct member_service_callbacks *calls = &step->leader->options->calls;
+
+    return is_reachable(step, member) && !calls->is_stopping(calls->ctx, member->id);
+}
+
+/* Returns true if `counts` is true for a majority of the voters. */
+static bool has_quorum(const struct step *step,
+                       bool (*counts)(const struct step *, const struct ms_conf_member *))
 {
     size_t voters = 0;
-    size_t reachable = 0;
+    size_t counted = 0;
 
     for (uint32_t i = 0; i < step->conf->member_count; i++) {
         const struct ms_conf_member *member = &step->conf->members[i];
 
         voters += is_voter(member);
-        reachable += is_voter(member) && is_reachable(step, member);
+        counted += is_voter(member) && counts(step, member);
     }
-    return reachable > voters / 2;
+    return counted > voters / 2;
 }
 
 static bool replace(const struct step *step, const struct ms_conf_member *old)
@@ -163,7 +178,7 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
      * remove a working member.
      */
     if (member_leader_absent_ms(step->leader, old) < step->leader->options->election_timeout_ms ||
-        !has_quorum(step)) {
+        !has_quorum(step, is_reachable)) {
         explain(step, "the leader is checking which members are reachable");
         return false;
     }
@@ -197,6 +212,12 @@ static bool join(const struct step *step)
     } else if (member == NULL && request->operation == AUTO_CLAIM) {
         explain(step, "this node's member was removed; to add the node again, run metastore "
                       "--resize-cluster with a list that includes it");
+    } else if (member == NULL && step->leader->now.ns < step->leader->resized_until.ns) {
+        explain(step, "--resize-cluster has just changed the members; stop this node, or wait");
+    } else if (request->data_id == AUTO_DATA_ID_PENDING) {
+        if (member == NULL) {
+            add_learner(step, NULL, request->urls, 0);
+        }
     } else if (learners >= step->leader->options->max_learners) {
         explain(step, "the cluster has %zu learner%s, which is the leader's --max-learners",
                 learners, learners == 1 ? "" : "s");
@@ -208,25 +229,25 @@ static bool join(const struct step *step)
 
 /* ---- resizing ---- */
 
-static bool is_listed(const struct step *step, const struct ms_conf_member *member)
+/* Returns true unless the member is stopping, or has been down for a while. */
+static bool is_running(const struct step *step, const struct ms_conf_member *member)
 {
-    char urls[MS_PEER_URL_BYTES];
+    const struct member_service_options *options = step->leader->options;
 
-    for (const char *rest = step->request->urls; auto_codec_next_member(&rest, urls);) {
-        if (ms_peer_urls_overlap(urls, member->peer_url)) {
-            return true;
-        }
-    }
-    return false;
+    return !options->calls.is_stopping(options->calls.ctx, member->id) &&
+           member_leader_absent_ms(step->leader, member) <
+               (is_voter(member) ? VOTER_TIMEOUTS : LEARNER_TIMEOUTS) *
+                   options->election_timeout_ms;
 }
 
-/* The result of comparing the nodes listed in an AUTO_RESIZE request with the membership. */
+/* The result of comparing the listed nodes with the membership. */
 struct comparison {
     size_t voters; /* The number of listed voters. */
     size_t reachable_voters;
     const struct ms_conf_member *successor; /* The best listed voter that is reachable. */
     const struct ms_conf_member *learner;   /* A listed learner. */
     const struct ms_conf_member *unlisted;  /* The member to remove next. */
+    bool keeps_voter; /* True if an unlisted voter is kept because it is running. */
 };
 
 /*
@@ -264,9 +285,11 @@ static struct comparison compare(const struct step *step)
         if (is_read_replica(member)) {
             continue;
         }
-        if (!is_listed(step, member)) {
-            if (found.unlisted == NULL ||
-                removal_rank(step, member) < removal_rank(step, found.unlisted)) {
+        if (!auto_codec_lists(step->list, member->peer_url)) {
+            if (step->request == NULL && is_running(step, member)) {
+                found.keeps_voter = found.keeps_voter || is_voter(member);
+            } else if (found.unlisted == NULL ||
+                       removal_rank(step, member) < removal_rank(step, found.unlisted)) {
                 found.unlisted = member;
             }
         } else if (!is_voter(member)) {
@@ -285,7 +308,7 @@ static struct comparison compare(const struct step *step)
 }
 
 /*
- * Removes one voter that is not in the resize request's member list. Does nothing unless a majority
+ * Removes one voter that is not in the list. Does nothing unless a majority
  * of the listed members is reachable and none of them is still a learner.
  */
 static void shrink(const struct step *step, const struct comparison *found)
@@ -299,8 +322,8 @@ static void shrink(const struct step *step, const struct comparison *found)
     } else if (found->successor == NULL || found->reachable_voters <= found->voters / 2) {
         explain(step, "only %zu of the %zu listed members are reachable, which is not a quorum",
                 found->reachable_voters, found->voters);
-    } else if (self == NULL || is_listed(step, self)) {
-        (void)remove_member(step, found->unlisted, "--resize-cluster does not list it");
+    } else if (self == NULL || auto_codec_lists(step->list, self->peer_url)) {
+        (void)remove_member(step, found->unlisted, "--initial-cluster does not list it");
     } else {
         /* If the transfer fails, the next request starts another one. */
         (void)options->calls.transfer(options->calls.ctx, found->successor->id);
@@ -319,10 +342,10 @@ static void resize(const struct step *step)
         return;
     }
     if (found.unlisted != NULL && !is_voter(found.unlisted)) {
-        (void)remove_member(step, found.unlisted, "--resize-cluster does not list it");
+        (void)remove_member(step, found.unlisted, "--initial-cluster does not list it");
         return;
     }
-    for (const char *rest = step->request->urls; auto_codec_next_member(&rest, urls);) {
+    for (const char *rest = step->list; auto_codec_next_member(&rest, urls);) {
         if (membership_find_urls(step->conf, urls) == NULL) {
             add_learner(step, NULL, urls, 0);
             return;
@@ -335,17 +358,24 @@ static void resize(const struct step *step)
     }
 }
 
+static bool is_busy(const struct member_leader *leader)
+{
+    const struct raft_basic_status *basic = &leader->status.basic;
+
+    return basic->pending_conf_index > basic->applied || basic->lead_transferee != 0;
+}
+
 bool auto_leader_step(struct member_leader *leader, const struct auto_request *request,
                       struct auto_response *out)
 {
     const struct member_service_callbacks *calls = &leader->options->calls;
-    const struct raft_basic_status *basic = &leader->status.basic;
     const struct step step = {.leader = leader,
                               .conf = calls->membership(calls->ctx),
                               .request = request,
+                              .list = request->urls,
                               .response = out};
 
-    if (basic->pending_conf_index > basic->applied || basic->lead_transferee != 0) {
+    if (is_busy(leader)) {
         explain(&step, "a membership change or a leadership transfer is in progress");
         return false;
     }
@@ -353,5 +383,34 @@ bool auto_leader_step(struct member_leader *leader, const struct auto_request *r
         return join(&step);
     }
     resize(&step);
+    if (!out->is_done && leader->options->declared[0] != '\0') {
+        leader->resized_until =
+            ms_clock_add_ms(leader->now, RESIZE_TIMEOUTS * leader->options->election_timeout_ms);
+    }
     return false;
+}
+
+void auto_leader_converge(struct member_leader *leader)
+{
+    const struct member_service_callbacks *calls = &leader->options->calls;
+    struct auto_response unread;
+    const struct step step = {.leader = leader,
+                              .conf = calls->membership(calls->ctx),
+                              .list = leader->options->declared,
+                              .response = &unread};
+    const struct comparison found = compare(&step);
+
+    if (found.unlisted == NULL || is_busy(leader) || leader->now.ns < leader->resized_until.ns ||
+        !has_quorum(&step, is_reachable)) {
+        return;
+    }
+    /*
+     * A cluster that really shrinks stops all of its unlisted voters. While one of them runs, the
+     * others may only be restarting, so they are removed only to save the quorum.
+     */
+    if (!is_voter(found.unlisted)) {
+        (void)remove_member(&step, found.unlisted, "--initial-cluster does not list it");
+    } else if (!found.keeps_voter || !has_quorum(&step, stays)) {
+        shrink(&step, &found);
+    }
 }

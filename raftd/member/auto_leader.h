@@ -12,6 +12,10 @@
  * AUTO_RESIZE removes the members that are not listed. For each listed node that is not a member,
  * it adds a reserved member: a learner without a data id. When the node joins, the reserved member
  * gets the node's data id.
+ *
+ * If --initial-cluster is a file, the leader also resizes the cluster without a request. It then
+ * removes only members that are stopping or down, because its copy of the file may be outdated, or
+ * may declare a size that never takes effect.
  */
 #ifndef METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
 #define METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
@@ -27,5 +31,8 @@
  */
 bool auto_leader_step(struct member_leader *leader, const struct auto_request *request,
                       struct auto_response *out);
+
+/* Implements member_service_converge(). Call member_leader_refresh() first. */
+void auto_leader_converge(struct member_leader *leader);
 
 #endif

@@ -459,6 +459,12 @@ bool member_service_handle_auto(struct member_service *service, const struct aut
     return auto_leader_step(&service->leader, request, out);
 }
 
+void member_service_converge(struct member_service *service, struct ms_instant now)
+{
+    member_leader_refresh(&service->leader, now);
+    auto_leader_converge(&service->leader);
+}
+
 /* ---- applied entries ---- */
 
 void member_service_changed(struct member_service *service, raft_index index,

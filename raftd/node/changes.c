@@ -40,7 +40,14 @@ static bool peer_is_active(void *ctx, node_id peer)
 {
     const struct raftd_changes *changes = ctx;
 
-    return health_peer_is_active(changes->health, peer, changes->env->now);
+    return departures_is_present(changes->departures, peer);
+}
+
+static bool is_stopping(void *ctx, node_id id)
+{
+    const struct raftd_changes *changes = ctx;
+
+    return departures_is_stopping(changes->departures, id);
 }
 
 static uint64_t advertised_data_id(void *ctx, node_id peer)
@@ -183,9 +190,11 @@ int raftd_changes_create_service(struct raftd_changes *changes)
         .security = ms_config_peer_security(&changes->env->config),
         .allows_quorum_loss = !changes->env->config.strict_reconfig_check,
         .max_learners = changes->env->config.max_learners,
+        .declared = changes->env->config.declared,
         .calls = {.status = core_status,
                   .membership = applied_membership,
                   .is_connected = peer_is_active,
+                  .is_stopping = is_stopping,
                   .is_established = is_established,
                   .data_id = advertised_data_id,
                   .client_urls = advertised_client_urls,
@@ -205,6 +214,21 @@ int raftd_changes_create_service(struct raftd_changes *changes)
 }
 
 /* ---- automatic membership ---- */
+
+void raftd_changes_tick(struct raftd_changes *changes)
+{
+    struct raftd_env *env = changes->env;
+
+    raft_basic_status(env->raft, &env->basic);
+    if (env->basic.state != RAFT_STATE_LEADER || !is_established(changes)) {
+        return;
+    }
+    if (env->config.declared[0] != '\0' &&
+        departures_is_present(changes->departures, env->config.id)) {
+        member_service_converge(changes->service, env->now);
+    }
+    departures_lead(changes->departures);
+}
 
 /* Returns true if the sender is allowed to make this request for automatic membership. */
 static bool is_authorized(const struct raftd_changes *changes, const struct peer_connection *sender,

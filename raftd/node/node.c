@@ -151,12 +151,14 @@ static void init_queues(struct raftd_node *node)
                                          .snapshots = &node->snapshots};
     commit_coalescer_init(&node->outbox.coalescer, &node->env.options.alloc,
                           node->env.options.commit_delay_ms);
+    node->departures = (struct departures){
+        .env = &node->env, .conf = &node->members.membership.conf, .health = &node->health};
     node->changes = (struct raftd_changes){.env = &node->env,
                                            .membership = &node->members.membership,
                                            .admission = &node->admission,
                                            .election = &node->election,
                                            .policy = &node->priorities.policy,
-                                           .health = &node->health,
+                                           .departures = &node->departures,
                                            .reports = &node->reports,
                                            .version = &node->version,
                                            .addresses = &node->addresses,
@@ -354,6 +356,7 @@ void raftd_node_reload(struct raftd_node *node, const struct ms_config *config)
 {
     node->env.config.max_cluster_version = config->max_cluster_version;
     node->env.config.slow_request_ms = config->slow_request_ms;
+    memcpy(node->env.config.declared, config->declared, sizeof(config->declared));
     leader_priorities_reload(&node->priorities, config);
 }
 

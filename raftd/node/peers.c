@@ -322,6 +322,9 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
     case PEERS_CONTROL_TIMELINE:
         rc = timeline_gossip_handle(&node->timeline_gossip, data, len_bytes);
         break;
+    case PEERS_CONTROL_DEPARTURE:
+        rc = departures_handle(&node->departures, from, data, len_bytes);
+        break;
     case PEERS_CONTROL_TOKENS:
         rc = ms_token_page_merge(node->env.options.tokens, data, len_bytes) ? MS_OK : MS_EPROTO;
         break;

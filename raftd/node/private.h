@@ -45,6 +45,7 @@ struct raftd_node {
     struct raftd_storage storage;
     struct raftd_requests requests;
     struct raftd_outbox outbox;
+    struct departures departures;
     struct raftd_changes changes;
     struct raftd_flow flow;
     struct lease_relay relay;

@@ -21,6 +21,18 @@ bool auto_codec_next_member(const char **list, char dst[static MS_PEER_URL_BYTES
     return true;
 }
 
+bool auto_codec_lists(const char *list, const char *urls)
+{
+    char listed[MS_PEER_URL_BYTES];
+
+    while (auto_codec_next_member(&list, listed)) {
+        if (ms_peer_urls_overlap(listed, urls)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void wire_request(struct ms_wire *wire, struct auto_request *request)
 {
     size_t target_bytes;

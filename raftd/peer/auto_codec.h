@@ -19,6 +19,12 @@
 #define AUTO_REQUEST_BYTES_MAX  (12 + MS_PEER_URL_BYTES + MS_CONFIG_CLUSTER_BYTES)
 #define AUTO_RESPONSE_BYTES_MAX (20 + MS_MEMBER_TEXT_BYTES + MS_CONF_STATE_BYTES_MAX)
 
+/*
+ * With this data id, a removed node asks for a reserved member, which allows it to discard its
+ * data. Release 0.3.0 adds an ordinary learner instead, which the node then replaces.
+ */
+#define AUTO_DATA_ID_PENDING UINT64_MAX
+
 /* The values of both enums are part of the peer wire protocol. Never renumber or reuse them. */
 enum auto_operation {
     AUTO_QUERY = 1,  /* Change nothing. */
@@ -82,5 +88,8 @@ int auto_codec_decode_response(const uint8_t *data, size_t len_bytes, struct aut
  * has the format of auto_request.urls. Returns false at its end, or if the URLs are malformed.
  */
 bool auto_codec_next_member(const char **list, char dst[static MS_PEER_URL_BYTES]);
+
+/* Returns true if a member in such a list has one of the peer URLs in `urls`. */
+bool auto_codec_lists(const char *list, const char *urls);
 
 #endif

@@ -46,6 +46,42 @@ struct wait {
     struct pollfd fds[POLL_LISTENERS + 2 * MS_LISTENERS_MAX];
 };
 
+/* ---- following a file ---- */
+
+/* Reads --initial-cluster if it is a file. Returns true if the declared nodes have changed. */
+static bool read_declared(struct supervisor *s)
+{
+    const bool was_invalid = s->is_list_invalid;
+    struct ms_config fresh = s->config;
+    struct ms_err err;
+
+    if (!ms_initial_cluster_is_file(&fresh)) {
+        return false;
+    }
+    s->is_list_invalid = ms_initial_cluster_resolve(&fresh, &err) != MS_OK;
+    if (s->is_list_invalid && !was_invalid) {
+        ms_log_err(MS_LOG_WARN, "ignoring the list of members until it is valid", &err);
+    }
+    if (s->is_list_invalid || strcmp(fresh.declared, s->config.declared) == 0) {
+        return false;
+    }
+    memcpy(s->config.declared, fresh.declared, sizeof(fresh.declared));
+    ms_log(MS_LOG_INFO, "read the list of members", MS_F_STR("urls", fresh.declared));
+    return true;
+}
+
+void auto_membership_follow(struct supervisor *s)
+{
+    struct worker *raftd = worker_table_by_role(&s->workers, MS_ROLE_RAFTD, 0);
+
+    if (read_declared(s) && worker_is_alive(raftd)) {
+        /* No reload has the number 0, so the response is ignored. */
+        const struct ms_control_reload message = {.number = 0, .config = s->config};
+
+        worker_send(raftd, MS_CONTROL_RELOAD, &message, NULL);
+    }
+}
+
 /* ---- waiting for the helper ---- */
 
 static void watch_listeners(struct wait *wait, const struct listener_set *set)
@@ -96,7 +132,7 @@ static int send_request(struct wait *wait, int helper_fd, struct ms_err *err)
 
 /*
  * Runs the lookup helper until it responds. Returns MS_EPEER if the helper must be restarted,
- * because it has exited or because the peer certificates have changed.
+ * because it has exited or because the peer certificates or the declared nodes have changed.
  */
 static int run_helper(struct wait *wait, struct ms_err *err)
 {
@@ -105,11 +141,15 @@ static int run_helper(struct wait *wait, struct ms_err *err)
     struct offline helper;
     int rc;
 
+    wait->request.config.id = 0;
+    MS_TRY(ms_initial_cluster_resolve(&wait->request.config, err));
     MS_TRY(offline_start_helper(wait->s->program_fd, "lookup", &helper, err));
     wait->fds[POLL_HELPER] = (struct pollfd){.fd = helper.fd, .events = POLLIN};
     MS_TRY_GOTO(out, send_request(wait, helper.fd, err));
     while (wait->fds[POLL_HELPER].revents == 0) {
-        MS_TRY_GOTO(out, certificates->bundle_fd == bundle_fd ? tick(wait, err) : MS_EPEER);
+        MS_TRY_GOTO(out, certificates->bundle_fd == bundle_fd && !read_declared(wait->s)
+                             ? tick(wait, err)
+                             : MS_EPEER);
     }
     rc = ms_offline_receive_response(helper.fd, &wait->done, err);
 out:
@@ -129,7 +169,6 @@ static int ask_helper(struct wait *wait, const struct removal *removal, struct m
     int rc;
 
     request->config = s->config;
-    request->config.id = 0;
     request->data_id = s->datadir.data_id;
     request->data_was_used = s->datadir.was_used;
     request->removed_id = removal->is_removed ? s->config.id : 0;
@@ -141,7 +180,6 @@ static int ask_helper(struct wait *wait, const struct removal *removal, struct m
     if (ms_config_own_urls(&s->config, request->config.advertise_peer_urls) != MS_OK) {
         return ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
     }
-    MS_TRY(ms_initial_cluster_resolve(&request->config, err));
     while ((rc = run_helper(wait, err)) == MS_EPEER) {
         ms_log_plain(MS_LOG_INFO, "restarting the lookup helper");
         MS_TRY(tick(wait, err));
@@ -212,7 +250,12 @@ static int take_step(struct wait *wait, const struct removal *removal, struct ms
     struct supervisor *s = wait->s;
     const uint64_t step = wait->done.next_step;
 
+    if (step == MS_OFFLINE_STEP_REMEMBER) {
+        wait->request.knows_cluster = 1;
+        return MS_OK;
+    }
     if (removal->is_removed && step == MS_OFFLINE_STEP_DISCARD) {
+        wait->request.knows_cluster = 1;
         return discard(s, err);
     }
     if (removal->is_removed && step == MS_OFFLINE_STEP_RESUME) {
@@ -236,6 +279,7 @@ static int become_member(struct wait *wait, struct ms_err *err)
     struct removal removal;
 
     for (;;) {
+        (void)read_declared(s);
         MS_TRY(removal_read(&s->datadir, &s->config, &removal, err));
         if (removal.is_discarding) {
             MS_TRY(discard(s, err));

@@ -21,6 +21,9 @@ struct supervisor;
  */
 int auto_membership_wait(struct supervisor *s, struct ms_err *err);
 
+/* Reads the file in --initial-cluster, and tells raftd if the declared nodes have changed. */
+void auto_membership_follow(struct supervisor *s);
+
 /*
  * Marks the data directory as that of a removed member, and logs any failure. Returns true if the
  * node can wait to rejoin the cluster without restarting this process. Returns false if the process

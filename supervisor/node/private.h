@@ -74,6 +74,7 @@ struct supervisor {
     uv_timer_t watchdog_timer;
     uv_timer_t takeover_timer;
     uv_timer_t announce_timer;
+    uv_timer_t membership_timer;
 
     int program_fd;
     struct privileges_user user;
@@ -100,6 +101,7 @@ struct supervisor {
     bool are_peers_unprotected;
     bool is_api_unprotected;
     bool is_api_cleartext;
+    bool is_list_invalid; /* True while --initial-cluster names a file that cannot be used. */
 
     struct worker_table workers;
     struct links links;

@@ -236,6 +236,7 @@ void stop_removed(struct supervisor *s)
         return;
     }
     ms_log(MS_LOG_WARN, "this node was removed from the cluster", MS_F_MEMBER("id", s->config.id));
-    s->waits_after_stop = s->config.auto_membership && auto_membership_record_removal(s);
+    s->waits_after_stop =
+        s->config.auto_membership && auto_membership_record_removal(s) && s->stop_signal_at.ns == 0;
     stop_begin(s, MS_EXIT_OK, "removed from the cluster");
 }

@@ -16,6 +16,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/config/initial_cluster.h"
 #include "common/os/file.h"
 #include "common/os/shm.h"
 #include "common/status/member_names.h"
@@ -59,6 +60,8 @@ static bool has_applied(const struct supervisor *s)
  * signals both the process and its process group.
  */
 #define DUPLICATE_SIGNAL_MS 500
+/* Interval of on_membership(), which runs only if --initial-cluster is a file. */
+#define MEMBERSHIP_CHECK_MS 250
 
 static void on_stop_signal(uv_signal_t *handle, int signo)
 {
@@ -76,6 +79,14 @@ static void on_stop_signal(uv_signal_t *handle, int signo)
     }
     if (s->stop_signal_at.ns == 0) {
         s->stop_signal_at = now;
+        if (signo == SIGTERM && s->state < NODE_STOPPING &&
+            ms_initial_cluster_is_file(&s->config)) {
+            ms_log_plain(
+                MS_LOG_INFO,
+                "waiting until the quorum does not need this member; a second signal stops it now");
+            ms_status_set(&s->status_page->supervisor.wants_to_stop, 1);
+            return;
+        }
     } else if (ms_clock_elapsed_ms(s->stop_signal_at, now) < DUPLICATE_SIGNAL_MS) {
         return;
     }
@@ -83,6 +94,19 @@ static void on_stop_signal(uv_signal_t *handle, int signo)
         stop_begin(s, MS_EXIT_OK, signo == SIGINT ? "SIGINT" : "SIGTERM");
     } else {
         stop_force(s);
+    }
+}
+
+static void on_membership(uv_timer_t *timer)
+{
+    struct supervisor *s = timer->data;
+
+    if (s->state >= NODE_STOPPING) {
+        return;
+    }
+    auto_membership_follow(s);
+    if (s->stop_signal_at.ns != 0 && ms_status_get(&s->status_page->raftd.may_stop) != 0) {
+        stop_begin(s, MS_EXIT_OK, "SIGTERM");
     }
 }
 
@@ -251,6 +275,9 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
     start_timer(s, &s->watchdog_timer, on_watchdog, notify_watchdog_interval_ms());
     if (s->options->etcd != NULL) {
         start_timer(s, &s->announce_timer, service_status_announce, ANNOUNCE_CHECK_MS);
+    }
+    if (ms_initial_cluster_is_file(&s->config)) {
+        start_timer(s, &s->membership_timer, on_membership, MEMBERSHIP_CHECK_MS);
     }
     if (s->config.takeover_client_urls[0] != '\0') {
         ms_log(MS_LOG_INFO,

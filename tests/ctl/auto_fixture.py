@@ -155,3 +155,42 @@ class AutoCase(Case):
             self.eventually(lambda: found.append(
                 self.call(number, "kv/range", key=b64("/load/"), range_end=b64("/load0"), keys_only=True)) or found[-1])
             self.assertLessEqual(set(map(b64, self.writer.acknowledged)), {pair["key"] for pair in found[-1]["kvs"]})
+
+
+class DeclaredCase(AutoCase):
+    """Each node reads --initial-cluster from its own file, which is written when the node starts."""
+
+    def declare(self, size, *numbers):
+        """Replaces the files of some nodes."""
+        lines = [self.listing(part).partition("=")[2] for part in (size, range(size, 3))]
+        for number in numbers:
+            with open(f"{self.dir}/list", "w") as file:
+                file.write("\n".join(lines) + "\n")
+            os.rename(f"{self.dir}/list", f"{self.dir}/db-{number}.list")
+
+    def start(self, size, *numbers, options=()):
+        for number in numbers or [number for number in range(size) if number not in self.nodes]:
+            self.declare(size, number)
+            super().start(size, number, options=[f"--initial-cluster={self.dir}/db-{number}.list", *options])
+
+    def create(self, size):
+        self.start(size)
+        ids = self.settle(size)
+        self.start_writer()
+        return ids
+
+    def terminate(self, *numbers):
+        """Sends SIGTERM, without waiting for the nodes to exit."""
+        for number in numbers:
+            self.nodes[number].terminate()
+        for number in numbers:
+            self.wait_for_log(number, "waiting until the quorum does not need")
+
+    def reap(self, *numbers):
+        """Waits until the nodes have exited by themselves."""
+        self.eventually(lambda: all(self.nodes[number].poll() == 0 for number in numbers))
+        self.crash(*numbers)
+
+    def wait_for_writes(self):
+        count = len(self.writer.acknowledged)
+        self.eventually(lambda: len(self.writer.acknowledged) > count + 100)

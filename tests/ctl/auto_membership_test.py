@@ -1,5 +1,5 @@
-"""The main paths of --auto-membership. auto_membership_slow.py has the rest."""
-from auto_fixture import AutoCase
+"""The main paths of --auto-membership. auto_membership_slow.py and declared_members_slow.py have the rest."""
+from auto_fixture import AutoCase, DeclaredCase
 from fixture import FAILED, NODE, USAGE
 
 
@@ -34,3 +34,28 @@ class AutoMembership(AutoCase):
         self.assertIn("has no member named db-1", self.stderr)
         self.resize(1, status=FAILED, timeout="100")
         self.assertIn("no member in --initial-cluster responded", self.stderr)
+
+
+class DeclaredMembers(DeclaredCase):
+    def test_nodes_stop_before_the_shorter_list_arrives_and_return_before_the_longer_one(self):
+        old = self.create(3)
+        self.terminate(1, 2)
+        self.eventually(lambda: 0 in (self.nodes[1].poll(), self.nodes[2].poll()))
+        self.wait_for_writes()
+        self.declare(1, 0)
+        self.reap(1, 2)
+        self.assertEqual(self.settle(1), old[:1])
+        self.start(3)
+        self.assertEqual(set(self.settle(3)) & set(old), {old[0]})
+        self.assert_nothing_lost()
+
+    def test_invalid_files(self):
+        own = f"db-0={self.peer[0]}"
+        for text, message in ((None, "cannot read"), ("," * 5000, "cannot read"), ("", "first line"),
+                              (f"\n{own}", "first line"), (f"{own}\n\nx", "two lines"), (f"{own}\n{own}", "twice"),
+                              ("db-0", "must have the form")):
+            if text is not None:
+                with open(f"{self.dir}/list", "w") as file:
+                    file.write(text)
+            self.execute(NODE, "--auto-membership", "--name=db-0", f"--initial-cluster={self.dir}/list", status=USAGE)
+            self.assertIn(message, self.stderr)

@@ -234,7 +234,8 @@ Test(node_peers, malformed_control_messages_are_ignored)
         PEERS_CONTROL_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
         PEERS_CONTROL_DISK_SPACE,     PEERS_CONTROL_ADDRESS_GOSSIP,
         PEERS_CONTROL_LEASE_QUERY,    PEERS_CONTROL_LEASE_TIME,
-        PEERS_CONTROL_LEASE_RENEW,    PEERS_CONTROL_HISTORY_HOLD};
+        PEERS_CONTROL_LEASE_RENEW,    PEERS_CONTROL_HISTORY_HOLD,
+        PEERS_CONTROL_DEPARTURE};
     struct cluster *cluster = create_with_leader_1();
     const struct raft_basic_status before = core_of(cluster, 1);
     struct raft_basic_status after;

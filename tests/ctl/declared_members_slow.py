@@ -1,0 +1,133 @@
+"""Members that follow the file in --initial-cluster. As in Kubernetes, a stopping node never gets a new file."""
+import os
+
+from auto_fixture import DeclaredCase
+
+
+class Shrinking(DeclaredCase):
+    def shrink(self, size, target, dead=()):
+        ids = self.create(size)
+        surplus = [number for number in range(target, size) if number not in dead]
+        self.ctl("-S", "db-0/admin.sock", "leader", "transfer", ids[surplus[-1]])
+        self.crash(*dead)
+        self.wait_for_writes()
+        self.terminate(*surplus)
+        self.wait_for_writes()
+        self.declare(target, *range(target))
+        self.reap(*surplus)
+        self.start(target)
+        self.assertEqual(self.settle(target), ids[:target])
+        self.start(size)
+        self.settle(size)
+        self.assert_nothing_lost()
+
+    def test_five_to_one(self):
+        self.shrink(5, 1)
+
+    def test_five_to_one_with_two_dead(self):
+        self.shrink(5, 1, dead=[1, 4])
+
+    def test_five_to_three_while_a_remaining_node_is_dead(self):
+        self.shrink(5, 3, dead=[0])
+
+    def test_three_to_one_with_one_dead(self):
+        self.shrink(3, 1, dead=[2])
+
+    def test_two_to_one(self):
+        self.shrink(2, 1)
+
+    def test_the_remaining_node_restarts_at_the_same_time(self):
+        ids = self.create(3)
+        self.stop(2)
+        self.terminate(1, 0)
+        self.reap(0)
+        self.start(1)
+        self.reap(1)
+        self.assertEqual(self.settle(1), ids[:1])
+        self.assert_nothing_lost()
+
+    def test_a_list_alone_removes_nobody(self):
+        ids = self.create(3)
+        self.declare(1, 0, 1, 2)
+        for number in 2, 1, 0:
+            self.wait_for_writes()
+            self.stop(number)
+            self.start(1, number)
+            self.assertEqual(self.settle(3), ids)
+
+    def test_an_invalid_list_is_ignored(self):
+        ids = self.create(3)
+        os.truncate(f"{self.dir}/db-0.list", 0)
+        self.wait_for_log(0, "ignoring the list of members")
+        self.stop(2)
+        self.start(3)
+        self.assertEqual(self.settle(3), ids)
+
+    def test_resize_cluster_overrides_the_list(self):
+        self.create(2)
+        self.resize(1)
+        self.assert_waits(1, "--resize-cluster has just changed the members")
+        self.settle(1)
+
+
+class EmptyFirstNode(DeclaredCase):
+    def test_it_takes_the_data_over_from_the_stopping_nodes(self):
+        ids = self.create(3)
+        self.wipe(0)
+        self.wait_for_writes()
+        self.terminate(1, 2)
+        self.start(1)
+        self.reap(1, 2)
+        self.assertNotIn(self.settle(1)[0], ids)
+        self.assert_nothing_lost()
+
+    def test_it_remembers_the_cluster_when_the_list_changes(self):
+        self.create(3)
+        self.crash(2)
+        self.wipe(0)
+        self.start(3, 0)
+        self.assert_waits(0, "the cluster has no leader")
+        self.crash(1)
+        self.declare(1, 0)
+        self.eventually(lambda: "a cluster has existed" in self.log(0).partition("restarting the lookup helper")[2])
+        self.start(3)
+        self.settle(3)
+        self.assert_nothing_lost()
+
+    def test_it_bootstraps_if_there_never_was_a_cluster(self):
+        self.start(3, 0)
+        self.assert_waits(0, "does not respond")
+        self.declare(1, 0)
+        self.settle(1)
+
+
+class Stopping(DeclaredCase):
+    def hold_second_node(self):
+        ids = self.create(3)
+        self.crash(2)
+        self.wait_for_writes()
+        self.terminate(1)
+        self.wait_for_writes()
+        self.assertIsNone(self.nodes[1].poll())
+        return ids
+
+    def test_a_needed_member_waits_for_the_missing_one(self):
+        ids = self.hold_second_node()
+        self.start(3)
+        self.reap(1)
+        self.start(3)
+        self.assertEqual(self.settle(3), ids)
+        self.assert_nothing_lost()
+
+    def test_a_second_signal_ends_the_wait(self):
+        self.hold_second_node()
+        self.stop(1)
+
+    def test_all_nodes_stop_and_return(self):
+        self.options = ["--heartbeat-interval=25", "--election-timeout=250"]
+        ids = self.create(3)
+        self.terminate(0, 1, 2)
+        self.reap(0, 1, 2)
+        self.start(3)
+        self.assertEqual(self.settle(3), ids)
+        self.assert_nothing_lost()
