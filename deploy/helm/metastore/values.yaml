@@ -1,7 +1,7 @@
 # The guide to this chart is deploy/docs/helm.md in metastore's source tree.
 
 # Number of members. Three tolerate one failure, and five tolerate two.
-# Change it with `helm upgrade`, because `kubectl scale` does not change the membership.
+# Change it here, because `kubectl scale` does not remove these members.
 replicaCount: 3
 
 image:
@@ -39,7 +39,7 @@ persistence:
   annotations: {}
 
 # Whether pods that all have empty volumes may create a new cluster: true, false or auto.
-# With auto, they may until an upgrade of the release finds a ready pod.
+# With auto, they may until `helm upgrade` finds a ready pod.
 bootstrap: auto
 
 logLevel: info
@@ -164,19 +164,6 @@ restore:
   # The claim that holds the file. The default is the claim of the backup CronJob.
   existingClaim: ""
 
-# The Job that changes the membership before an upgrade or a rollback.
-resizeHook:
-  # If false, do not change replicaCount.
-  enabled: true
-  # The Job fails if it makes no progress for this long.
-  timeoutSeconds: 60
-  resources:
-    requests:
-      cpu: 50m
-      memory: 64Mi
-    limits:
-      memory: 256Mi
-
 # A ServiceMonitor for the Prometheus operator.
 serviceMonitor:
   enabled: false
@@ -220,7 +207,9 @@ readinessProbe:
 # Time for which a deleted pod keeps serving, so that the Service can stop sending clients to it.
 # It has an effect on Kubernetes 1.30 and later.
 shutdownDelaySeconds: 3
-terminationGracePeriodSeconds: 60
+# The longest time for which a deleted pod keeps running because the quorum needs it. Lowering
+# replicaCount needs at least 120.
+terminationGracePeriodSeconds: 3600
 
 # These meet the restricted Pod Security level. The image runs under any user id.
 podSecurityContext:

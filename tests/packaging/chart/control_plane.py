@@ -13,7 +13,7 @@ CHART = os.path.normpath(os.path.join(os.path.dirname(__file__), "../../../deplo
 NAMESPACE = "store"
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
 CONTROLLERS = ("statefulset,job,cronjob,disruption,endpointslice,garbagecollector,serviceaccount,"
-               "persistentvolume-binder,pvc-protection")
+               "serviceaccount-token,persistentvolume-binder,pvc-protection")
 NODE_COUNT, ZONE_COUNT = 6, 3
 
 api = ApiClient("127.0.0.1", ssl._create_unverified_context(), {"Authorization": "Bearer token"})
@@ -68,7 +68,8 @@ def start_api_server():
 def start_controllers():
     """Starts the controllers and the scheduler, and registers nodes in several zones."""
     common = [f"--kubeconfig={DIR}/kubeconfig", "--leader-elect=false", "--secure-port=0"]
-    start("kube-controller-manager", [kube("kube-controller-manager"), *common, f"--controllers={CONTROLLERS}"])
+    start("kube-controller-manager", [kube("kube-controller-manager"), *common, f"--controllers={CONTROLLERS}",
+                                      f"--service-account-private-key-file={DIR}/key"])
     start("kube-scheduler", [kube("kube-scheduler"), *common])
     capacity = {"cpu": "8", "memory": "16Gi", "pods": "20"}
     for number in range(NODE_COUNT):

@@ -18,12 +18,13 @@ from harness import DIR, run
 from runtime import Container, Sandbox, bind, write
 
 DOMAIN = f"{NAMESPACE}.svc.cluster.local"
-# A real kubelet updates mounted Secrets about once a minute.
+# A real kubelet updates mounted Secrets and ConfigMaps about once a minute.
 VOLUME_REFRESH_SECONDS = 8
 TICK_SECONDS = 0.1
 
 caches = {}
 pods = {}  # the newest Pod of each name
+programs = {}  # by image: a program that replaces the image's metastore
 failures = []  # exceptions, and containers that failed, were killed, or failed a liveness probe
 
 
@@ -67,6 +68,7 @@ def start_kubelet():
     api.call("POST", "/apis/storage.k8s.io/v1/storageclasses", {
         "metadata": {"name": "test", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
         "provisioner": "example.test/directories", "volumeBindingMode": "WaitForFirstConsumer"})
+    caches["configmaps"] = Cache(f"{CORE}/configmaps")
     caches["secrets"] = Cache(f"{CORE}/secrets")
     caches["endpointslices"] = Cache(f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices")
     caches["persistentvolumeclaims"] = Cache(f"{CORE}/persistentvolumeclaims", on_change=provision)
@@ -119,9 +121,12 @@ class Pod(threading.Thread):
     # ---- volumes ----
 
     def project(self, volume):
-        """Updates a Secret volume atomically, through the link ..data."""
-        source = volume["secret"]
-        files = {item["path"]: read_secret(source["secretName"])[item["key"]] for item in source["items"]}
+        """Updates a Secret or ConfigMap volume atomically, through the link ..data."""
+        if source := volume.get("configMap"):
+            files = {key: text.encode() for key, text in caches["configmaps"].objects[source["name"]]["data"].items()}
+        else:
+            source = volume["secret"]
+            files = {item["path"]: read_secret(source["secretName"])[item["key"]] for item in source["items"]}
         path, version = f"{self.dir}/{volume['name']}", f"..{time.time_ns()}"
         if self.projected.get(path) != files:
             self.projected[path] = files
@@ -139,7 +144,7 @@ class Pod(threading.Thread):
 
     def mount(self, volume):
         """Prepares a volume and returns its path. Raises KeyError if its source does not exist yet."""
-        if "secret" in volume:
+        if "secret" in volume or "configMap" in volume:
             return self.project(volume)
         if "persistentVolumeClaim" in volume:
             path = claim_path(volume["persistentVolumeClaim"]["claimName"])
@@ -168,7 +173,7 @@ class Pod(threading.Thread):
 
     def refresh_volumes(self):
         for volume in self.spec.get("volumes", []):
-            if "secret" in volume:
+            if "secret" in volume or "configMap" in volume:
                 try:
                     self.project(volume)
                 except KeyError:
@@ -196,12 +201,13 @@ class Pod(threading.Thread):
         assert self.spec["enableServiceLinks"] is False
         security = self.security | spec["securityContext"]
         limit = spec["resources"].get("limits", {}).get("memory")
+        program = [bind(programs[spec["image"]], "/usr/local/bin/metastore", True)] if spec["image"] in programs else []
         self.container = Container(
             self.name, self.sandbox, command=[expand(word) for word in spec.get("command", [])],
             arguments=[expand(word) for word in spec.get("args", [])], environment=variables,
             user={"uid": security["runAsUser"], "gid": security["runAsGroup"], "additionalGids": [security["fsGroup"]]},
             mounts=[bind(self.volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False))
-                    for mount in spec.get("volumeMounts", [])],
+                    for mount in spec.get("volumeMounts", [])] + program,
             is_read_only=security["readOnlyRootFilesystem"], memory_bytes=limit and to_bytes(limit))
 
     def probe(self, spec, probe):

@@ -1,19 +1,18 @@
 """Runs a release with the default security settings through its life, while clients write."""
-import json
 import re
 import urllib.request
 from pathlib import Path
 
-from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, attempt, helm, kubectl
-from harness import DIR, ENGINE, METASTORECTL, log, main, run, wait_for
-from kubelet import DOMAIN, caches, failures, pods
+from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, helm, kubectl
+from harness import DIR, ENGINE, METASTORECTL, main, run, wait_for
+from kubelet import DOMAIN, failures
 from load import Client, Load
 from release import (NAME, WAIT, State, back_up_three_times_and_keep_two, client, expect_failure, install,
                      lose_the_volume_of_pod, members, metastorectl, restart_one_by_one, restore, scale_to, startup,
                      uninstall, verify)
 
 VALUES = {"storage": ENGINE, "resources": {"limits": {"memory": "384Mi"}}, "extraHosts": ["db.example.test"],
-          "backup": {"enabled": True, "keep": 2, "schedule": "0 0 29 2 *"}, "resizeHook": {"timeoutSeconds": 20}}
+          "backup": {"enabled": True, "keep": 2, "schedule": "0 0 29 2 *"}}
 
 
 def metric(pod, name):
@@ -55,15 +54,14 @@ def roll_back_to_three():
     return verify()
 
 
-def kubectl_scale_changes_no_member():
+def undo_kubectl_scale():
     kubectl("scale", f"statefulset/{NAME}", "--replicas=4")
-    wait_for("the new pod waits", lambda: f"{NAME}-3" in pods and pods[f"{NAME}-3"].container
-             and "waiting to become a member" in log(f"{NAME}-3"))
+    State.size = 4
     verify()
     # Helm 4 applies on the server side, where kubectl now owns the number of replicas.
     force = ["--force-conflicts"] if "--force-conflicts" in helm("upgrade", "--help") else []
     helm("upgrade", NAME, CHART, "--reuse-values", *WAIT, *force)
-    wait_for("the new pod is gone", lambda: f"{NAME}-3" not in caches["pods"].objects)
+    State.size = 3
     return verify()
 
 
@@ -93,17 +91,14 @@ def correct_a_bad_upgrade():
 
 
 def upgrade_without_a_quorum():
-    """A bad option stops the whole cluster. Scaling must then fail, and the repair must succeed."""
+    """A bad option stops the whole cluster. The repair must succeed, even after an attempt to scale down."""
     helm("upgrade", NAME, CHART, "--reuse-values", "--set=extraArgs={--no-such-option}")
     kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
     wait_for("all pods fail", lambda: all(f"{pod.name} exited with status 2" in failures for pod in members()))
-    assert attempt("helm", "upgrade", NAME, CHART, "--reuse-values", "--set=replicaCount=1").returncode != 0
-    expect_failure("-resize-")
-    assert json.loads(kubectl("get", f"statefulset/{NAME}", "--output=json"))["spec"]["replicas"] == 3
+    helm("upgrade", NAME, CHART, "--reuse-values", "--set=replicaCount=1")
     helm("upgrade", NAME, CHART, values=VALUES | {"replicaCount": 3})
     kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
     expect_failure("exited with status 2")
-    kubectl("delete", "job", f"{NAME}-resize")
     return verify()
 
 
@@ -133,7 +128,7 @@ def fill_the_store():
     return f"full after {count} MiB, and still ready; " + verify()
 
 
-main(startup, bootstrap_three, placement_and_disruption_budget, host_names, kubectl_scale_changes_no_member,
+main(startup, bootstrap_three, placement_and_disruption_budget, host_names, undo_kubectl_scale,
      (scale_to, 5), (scale_to, 3), (lose_the_volume_of_pod, 0), restart_one_by_one, (scale_to, 5), roll_back_to_three,
      delete_all_pods, back_up_three_times_and_keep_two, download_a_backup, correct_a_bad_upgrade,
      upgrade_without_a_quorum, reinstall_on_the_old_volumes, restore_the_backup,

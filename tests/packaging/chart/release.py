@@ -49,10 +49,11 @@ def verify():
     """Waits until exactly the pods are voters. Checks that no write is lost and that no container has failed."""
     names = [f"{NAME}-{ordinal}" for ordinal in range(State.size)]
     wait_for("the pods are ready", lambda: failures or (
-        all(name in pods and pods[name].is_ready and pods[name].grace_seconds() is None for name in names)
+        sorted(name for name in caches["pods"].objects if re.fullmatch(rf"{NAME}-\d+", name)) == names
+        and all(name in pods and pods[name].is_ready and pods[name].grace_seconds() is None for name in names)
         and sorted(client.addresses()) == sorted(pod.sandbox.address for pod in members())), 180)
     assert not failures, failures
-    assert client.members() == names, client.members()
+    wait_for(f"the voters are {names}", lambda: client.members() == names, 180)
     State.load = State.load or Load(client)
     summary = State.load.verify([pod.sandbox.address for pod in members()])
     assert not failures, failures
@@ -81,7 +82,6 @@ def scale_to(size):
     upgrade(f"replicaCount={size}")
     State.size = size
     summary = verify()
-    wait_for("the other pods are gone", lambda: f"{NAME}-{size}" not in caches["pods"].objects)
     assert members()[:len(staying)] == staying, "scaling has replaced a pod"
     return summary
 
@@ -126,8 +126,21 @@ def back_up_three_times_and_keep_two():
 def uninstall():
     State.load.stop()
     helm("uninstall", NAME, "--wait")
-    wait_for("the pods are gone", lambda: not caches["pods"].objects)
+    wait_for("the pods are gone", lambda: not caches["pods"].objects, 180)
     assert not failures, failures
+
+
+def destroy():
+    """Deletes the release and its volumes, without waiting for a graceful stop."""
+    State.load.stop()
+    State.load = None
+    helm("uninstall", NAME)
+    wait_for("the pods are deleted", lambda: all(pod.grace_seconds() is not None for pod in members()))
+    for pod in members():
+        pod.container.stop(0)
+    kubectl("delete", "persistentvolumeclaims", "--all")
+    wait_for("the pods are gone", lambda: not caches["pods"].objects)
+    failures[:] = [failure for failure in failures if "status 137" not in failure]
 
 
 def restore(values, **target):

@@ -112,7 +112,7 @@ def restore_with_existing_secrets():
 
 def switch_to_a_cluster_key():
     for setting in ("clusterKey.enabled=true", "tls.peer.enabled=false,tls.peer.existingSecret="):
-        helm("upgrade", NAME, CHART, "--reuse-values", "--no-hooks", f"--set={setting}")
+        helm("upgrade", NAME, CHART, "--reuse-values", f"--set={setting}")
         kubectl("rollout", "status", f"statefulset/{NAME}")
     assert "authentication=cluster-key" in log(f"{NAME}-0")
     return verify()

@@ -153,6 +153,7 @@ def risky_values_warn():
 def server_side_apply():
     for release, values in GOOD_VALUES.items():
         manifest = helm("template", release, CHART, values=values)
+        assert manifest == helm("template", release, CHART, values=values) and "helm.sh/hook" not in manifest
         kubectl("apply", "--server-side", "--validate=strict", "--filename=-", stdin=manifest)
     # The Pod Security level is enforced only on pods.
     workloads = json.loads(kubectl("get", "statefulsets,jobs,cronjobs", "--output=json"))["items"]

@@ -27,6 +27,19 @@
 {{ default (printf "%s-cluster-key" (include "metastore.fullname" .)) .Values.clusterKey.existingSecret }}
 {{- end }}
 
+{{/*
+The entry of that Secret that holds the key. `helm template` and Argo CD cannot read a random key back,
+so they let Kubernetes generate a token. A Secret's type is immutable, so neither kind replaces the other.
+*/}}
+{{- define "metastore.clusterKeyEntry" -}}
+{{- if .Values.clusterKey.existingSecret }}cluster.key
+{{- else }}
+{{- /* Even an empty list shows that the cluster can be read. */}}
+{{- $found := or (lookup "v1" "Secret" .Release.Namespace (include "metastore.clusterKeySecret" .)) (lookup "v1" "Secret" .Release.Namespace "") }}
+{{- if and $found (eq (dig "type" "Opaque" $found) "Opaque") }}cluster.key{{ else }}token{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "metastore.clientSecret" -}}
 {{ default (printf "%s-server-tls" (include "metastore.fullname" .)) .Values.tls.client.existingSecret }}
 {{- end }}
@@ -93,12 +106,16 @@ annotations:
 {{ include "metastore.fullname" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The value of --initial-cluster. */}}
-{{- define "metastore.members" -}}
-{{- range $ordinal := until (int .Values.replicaCount) }}
-{{- $pod := printf "%s-%d" (include "metastore.fullname" $) $ordinal }}
-{{- if $ordinal }},{{ end }}{{ $pod }}=https://{{ $pod }}.{{ include "metastore.domain" $ }}:9021
+{{/* A value of --initial-cluster. The argument is a list of the root context and the pods' ordinals. */}}
+{{- define "metastore.nodes" -}}
+{{- range $position, $ordinal := last . }}
+{{- $pod := printf "%s-%d" (include "metastore.fullname" (first $)) $ordinal }}
+{{- if $position }},{{ end }}{{ $pod }}=https://{{ $pod }}.{{ include "metastore.domain" (first $) }}:9021
 {{- end }}
+{{- end }}
+
+{{- define "metastore.members" -}}
+{{ include "metastore.nodes" (list . (until (int .Values.replicaCount))) }}
 {{- end }}
 
 {{/* All names by which clients reach a member, separated by commas. */}}
@@ -135,20 +152,17 @@ securityContext:
 {{- end }}
 
 {{/*
-Each of the following four templates returns a map from volume names to Secrets. The volume NAME is
-mounted at /etc/metastore/NAME, and holds the entries of the Secret that "keys" lists.
+Each of the following three templates returns a map from volume names to Secrets. The volume NAME is
+mounted at /etc/metastore/NAME, and holds the entries of the Secret that "keys" lists. "path"
+renames a single entry.
 */}}
-{{- define "metastore.peerSecrets" -}}
+{{- define "metastore.memberSecrets" -}}
 {{- if .Values.clusterKey.enabled }}
-cluster-key: {secret: {{ include "metastore.clusterKeySecret" . | quote }}, keys: [cluster.key]}
+cluster-key: {secret: {{ include "metastore.clusterKeySecret" . | quote }}, keys: [{{ include "metastore.clusterKeyEntry" . }}], path: cluster.key}
 {{- end }}
 {{- if .Values.tls.peer.enabled }}
 peer-tls: {secret: {{ include "metastore.peerSecret" . | quote }}, keys: [tls.crt, tls.key, ca.crt]}
 {{- end }}
-{{- end }}
-
-{{- define "metastore.memberSecrets" -}}
-{{ include "metastore.peerSecrets" . }}
 {{- with .RootPassword }}
 root: {{ toJson . }}
 {{- end }}
@@ -178,7 +192,7 @@ s3-ca: {secret: {{ quote . }}, keys: [ca.crt]}
     defaultMode: 288 # 0440; metastore rejects a key that all users can read
     items:
       {{- range $volume.keys }}
-      - {key: {{ . }}, path: {{ . }}}
+      - {key: {{ . }}, path: {{ default . $volume.path }}}
       {{- end }}
 {{- end }}
 {{- end }}

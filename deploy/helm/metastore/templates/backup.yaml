@@ -118,8 +118,6 @@ spec:
     requests:
       storage: {{ quote $backup.persistence.size }}
   {{- include "metastore.storageClass" $backup.persistence.storageClass | nindent 2 }}
-{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (include "metastore.backupClaim" .) }}
-{{- if ne (dig "status" "phase" "" $claim) "Bound" }}
 {{- $pod := include "metastore.bindPod" . }}
 ---
 # Many storage classes bind a claim only when a pod uses it. Without this Job, `helm --wait` would
@@ -134,6 +132,5 @@ metadata:
 spec:
   template:
     {{- $pod | nindent 4 }}
-{{- end }}
 {{- end }}
 {{- end }}

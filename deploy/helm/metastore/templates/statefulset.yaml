@@ -157,9 +157,7 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - name: METASTORE_INITIAL_CLUSTER
-              valueFrom:
-                configMapKeyRef: {name: {{ $name }}-members, key: members}
+            - {name: METASTORE_INITIAL_CLUSTER, value: /etc/metastore/members/nodes}
             - name: METASTORE_JOIN
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}-members, key: join}
@@ -216,11 +214,14 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/metastore}
             - {name: shm, mountPath: /dev/shm}
+            - {name: members, mountPath: /etc/metastore/members, readOnly: true}
             {{- include "metastore.secretMounts" $secrets | indent 12 }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
+        - name: members
+          configMap: {name: {{ $name }}-members}
         # The memory engine keeps its file in /dev/shm, which has only 64 MiB by default.
         - name: shm
           emptyDir: {medium: Memory, sizeLimit: {{ dig "limits" "memory" "" (default dict .Values.resources) | toJson }}}

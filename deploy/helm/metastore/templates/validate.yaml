@@ -25,13 +25,16 @@
 {{- if ne (get .spec.selector.matchLabels "app.kubernetes.io/component") "member" }}
 {{- fail (printf "the StatefulSet %s belongs to another chart; to move its data, follow deploy/docs/helm-bitnami.md" $name) }}
 {{- end }}
+{{- if and .status.readyReplicas (lt (int $.Values.replicaCount) (int .spec.replicas)) (not (contains "/etc/metastore/members" (toJson .spec.template))) }}
+{{- fail (printf "the pods of chart 0.3.0 would stop without leaving the cluster; first upgrade with replicaCount %d, wait for the rollout, and then lower it" (int .spec.replicas)) }}
+{{- end }}
 {{- end }}
 
 {{- if lt (int .Values.replicaCount) 1 }}
 {{- fail (printf "replicaCount is %d, but a cluster needs at least one member; use 1, 3 or 5" (int .Values.replicaCount)) }}
 {{- end }}
-{{- if ge (len (include "metastore.members" .)) 4096 }}
-{{- fail "the list of members exceeds 4095 bytes; lower replicaCount, or set a shorter fullnameOverride" }}
+{{- if ge (len (include "metastore.members" .)) 4095 }}
+{{- fail "the list of members exceeds 4094 bytes; lower replicaCount, or set a shorter fullnameOverride" }}
 {{- end }}
 {{- if ge (len (include "metastore.clientHosts" .)) 1024 }}
 {{- fail "the list of host names exceeds 1023 bytes; use fewer extraHosts, or set a shorter fullnameOverride" }}
