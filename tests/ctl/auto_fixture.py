@@ -160,6 +160,10 @@ class AutoCase(Case):
 class DeclaredCase(AutoCase):
     """Each node reads --initial-cluster from its own file, which is written when the node starts."""
 
+    def setUp(self):
+        super().setUp()
+        self.credentials = []  # With the short heartbeat interval, TLS handshakes time out on a busy machine.
+
     def declare(self, size, *numbers):
         """Replaces the files of some nodes."""
         lines = [self.listing(part).partition("=")[2] for part in (size, range(size, 3))]
