@@ -58,7 +58,6 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         state.is_learner = store.raft.is_learner != 0;
         state.log_stalled = store.raft.log_stalled != 0;
         state.quorum_stalled = store.raft.quorum_stalled != 0;
-        state.commit = store.raft.commit;
         state.catch_up_index = store.raft.catch_up_index;
     }
     return state;

@@ -11,7 +11,7 @@
 static struct health_state healthy_state(void)
 {
     return (struct health_state){
-        .has_leader = true, .store_open = true, .commit = 10, .applied = 10, .down_limit_ms = 1000};
+        .has_leader = true, .store_open = true, .applied = 10, .down_limit_ms = 1000};
 }
 
 static void expect(struct response response, int status, const char *body)
@@ -79,11 +79,6 @@ Test(health, readyz_requires_commit_ability_and_catch_up)
     struct health_state state = healthy_state();
 
     expect(readyz_response(&state), 200, "ok\n");
-    state.commit = state.applied + HEALTH_LAG_MAX;
-    expect(readyz_response(&state), 200, "ok\n");
-    state.commit++;
-    expect(readyz_response(&state), 503, "catching up\n");
-    state.commit = state.applied;
     state.catch_up_index = state.applied;
     expect(readyz_response(&state), 200, "ok\n");
     state.catch_up_index++; /* This node has not yet reached the leader's commit index. */
@@ -148,6 +143,6 @@ Test(health, full_node_is_ready_if_nospace_is_excluded_and_its_data_is_current)
     state.outage = MS_OUTAGE_NO_SPACE;
     cr_assert_eq(health_probe_response(&state, &probe, text).status, 503);
     state.outage = healthy_state().outage;
-    state.commit = state.applied + HEALTH_LAG_MAX + 1;
+    state.catch_up_index = state.applied + 1;
     cr_assert_eq(health_probe_response(&state, &probe, text).status, 503);
 }
