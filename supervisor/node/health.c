@@ -111,17 +111,17 @@ static void check_start(struct supervisor *s, struct worker *worker)
 }
 
 /*
- * Extends the ping deadline while storaged is busy rather than hung. One command, such as a delete
- * of millions of keys, can take a long time. A restart would not help, because the new process
- * would apply the same command again.
+ * Extends the ping deadline while storaged or apid is busy rather than hung. A restart would not
+ * help. A new storaged would apply the same slow command again, such as a delete of millions of
+ * keys. A new apid would get the same flood of requests, after all clients have had to reconnect.
  *
- * storaged counts as busy if its main thread is runnable. It also counts as busy while RocksDB
- * flushes or compacts, because the main thread might be waiting for RocksDB. storaged's
- * own background threads do not count, because they can keep working while the main thread hangs.
+ * A worker counts as busy if its main thread is runnable. It also counts as busy while RocksDB
+ * flushes or compacts, because the main thread might be waiting for RocksDB. The worker's own
+ * background threads do not count, because they can keep working while the main thread hangs.
  */
 static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {
-    if (worker->role->role == MS_ROLE_STORAGED && !liveness_ping_due(&worker->liveness) &&
+    if (worker->role->role != MS_ROLE_RAFTD && !liveness_ping_due(&worker->liveness) &&
         process_is_busy(worker->pid)) {
         liveness_extend(&worker->liveness, now);
     }

@@ -13,8 +13,8 @@ import {eventually, freePort} from './nodes.mjs';
 
 const {MS_CONSOLE_DIR, MS_SLOW_SYNC, HEALTHY_SECONDS, ONLY} = process.env;
 const CULPRIT = '127.0.0.77';
-/** On a small machine, the overload must not cause elections, restarts of workers or outages. */
-const TIMEOUTS = ['--election-timeout', '3s', '--liveness-deadline', '30s', '--request-timeout', '60s'];
+/** On a small machine, the overload must not cause elections or outages. */
+const TIMEOUTS = ['--election-timeout', '3s', '--request-timeout', '60s'];
 const DEFAULT_THRESHOLD = ['--slow-request-threshold', '500'];
 const CLIENTS_MAX = 3000;
 const DIAGNOSIS = {timeoutMs: 90000, pollMs: 1000};

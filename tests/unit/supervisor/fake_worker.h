@@ -7,6 +7,7 @@
  *
  *   exit:N             Exits with status N before READY.
  *   busy:F             Uses CPU and delays READY until file F exists.
+ *   overloaded:F       Uses CPU after READY, and does not respond until file F exists.
  *   picky              Rejects every reload.
  *   dies-of-reload     Dies when it receives RELOAD.
  *   freeze             Suspends itself before READY, on its first start only.

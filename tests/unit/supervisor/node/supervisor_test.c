@@ -219,6 +219,25 @@ Test(supervisor, unresponsive_worker_is_aborted_and_counts_as_crash)
               fake_node_log(&node));
 }
 
+Test(supervisor, overloaded_apid_is_not_replaced)
+{
+    char variable[128];
+    char file[96];
+
+    (void)snprintf(file, sizeof(file), "%s/done", node.base);
+    (void)snprintf(variable, sizeof(variable), "FAKE_APID=overloaded:%s", file);
+    start_ready(ARGUMENTS("--liveness-deadline", "500"), ARGUMENTS(variable));
+    /* Each of these replacements shows that a whole deadline has passed. */
+    kill_worker("raftd", SIGSTOP);
+    fake_node_wait_restarts(&node, "raftd", 1);
+    kill_worker("storaged", SIGSTOP);
+    fake_node_wait_restarts(&node, "storaged", 1);
+    cr_assert_not(fake_node_log_has(&node, "killing it\" worker=apid"), "%s", fake_node_log(&node));
+    cr_assert(fake_node_log_has(&node, "killing it\" worker=raftd"), "%s", fake_node_log(&node));
+    cr_assert_eq(mkdir(file, 0700), 0);
+    stop();
+}
+
 Test(supervisor, worker_reported_by_sibling_is_replaced)
 {
     start_ready(NULL, ARGUMENTS("FAKE_APID=accuse"));
