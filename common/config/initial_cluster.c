@@ -190,6 +190,12 @@ static int parse_file(const struct ms_config *config, char text[static MS_CONFIG
         return ms_err_set(err, MS_EUSAGE, cause, "option --initial-cluster: cannot read %.256s",
                           path);
     }
+    /* A part of a list is often a valid list, which would remove members or allow a bootstrap. */
+    if (len_bytes > 0 && text[len_bytes - 1] != '\n') {
+        return ms_err_set(
+            err, MS_EUSAGE, 0,
+            "option --initial-cluster: %.256s may be incomplete; end it with a newline", path);
+    }
     text[len_bytes] = '\0';
     MS_TRY(parse(config, strsep(&rest, "\n"), out, err));
     out->declared_count = out->count;

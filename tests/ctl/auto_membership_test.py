@@ -52,8 +52,8 @@ class DeclaredMembers(DeclaredCase):
     def test_invalid_files(self):
         own = f"db-0={self.peer[0]}"
         for text, message in ((None, "cannot read"), ("," * 5000, "cannot read"), ("", "first line"),
-                              (f"\n{own}", "first line"), (f"{own}\n\nx", "two lines"), (f"{own}\n{own}", "twice"),
-                              ("db-0", "must have the form")):
+                              (f"\n{own}\n", "first line"), (f"{own}\n\nx\n", "two lines"), (own, "incomplete"),
+                              (f"{own}\n{own}\n", "twice"), ("db-0\n", "must have the form")):
             if text is not None:
                 with open(f"{self.dir}/list", "w") as file:
                     file.write(text)
