@@ -105,7 +105,10 @@ static void on_membership(uv_timer_t *timer)
         return;
     }
     auto_membership_follow(s);
-    if (s->stop_signal_at.ns != 0 && ms_status_get(&s->status_page->raftd.may_stop) != 0) {
+    /* A raftd that keeps failing is of no use to the quorum, and would never allow the stop. */
+    if (s->stop_signal_at.ns != 0 &&
+        (ms_status_get(&s->status_page->raftd.may_stop) != 0 ||
+         !worker_is_alive(worker_table_by_role(&s->workers, MS_ROLE_RAFTD, 0)))) {
         stop_begin(s, MS_EXIT_OK, "SIGTERM");
     }
 }
