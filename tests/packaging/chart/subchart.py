@@ -46,6 +46,7 @@ HONORED = (
     ("auth.client.secureTransport=false,tls.client.enabled=true,tls.client.existingSecret=server", "--tls-cert"),
     ("containerSecurityContext.runAsUser=1001", "readOnlyRootFilesystem: true runAsUser: 1001"),
     ("podSecurityContext.enabled=false", "OnRootMismatch runAsNonRoot: true seccompProfile"),
+    ("livenessProbe.periodSeconds=7", "periodSeconds: 7 terminationGracePeriodSeconds: 30"),
     ("podAntiAffinityPreset=hard", "requiredDuringScheduling"),
     ("pdb.maxUnavailable=2", "maxUnavailable: 2"),
     ("metrics.enabled=true", 'prometheus.io/port: "9122"'),

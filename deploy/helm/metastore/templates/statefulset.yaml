@@ -5,6 +5,8 @@
 {{- $scheme := include "metastore.scheme" . }}
 {{- $host := printf "$(POD_NAME).%s" (include "metastore.domain" .) }}
 {{- $nodeDir := "/var/lib/metastore/data" }}
+{{- /* A hung node ignores SIGTERM, so a failed probe must not wait for the pod's long grace period. */}}
+{{- $probeGrace := dict "terminationGracePeriodSeconds" 30 }}
 
 {{- $restore := .Values.restore }}
 {{- $restoresFromS3 := hasPrefix "s3://" (default "" $restore.file) }}
@@ -195,11 +197,11 @@ spec:
             {{- merge (dict "timeoutSeconds" 60 "failureThreshold" 2147483647) $.Values.startupProbe | toYaml | nindent 12 }}
             {{- else }}
             tcpSocket: {port: metrics}
-            {{- toYaml .Values.startupProbe | nindent 12 }}
+            {{- merge (dict) (default dict .Values.startupProbe) $probeGrace | toYaml | nindent 12 }}
             {{- end }}
           livenessProbe:
             tcpSocket: {port: metrics}
-            {{- toYaml .Values.livenessProbe | nindent 12 }}
+            {{- merge (dict) (default dict .Values.livenessProbe) $probeGrace | toYaml | nindent 12 }}
           # A full store or an alarm affects all members. Clients must still reach them to clear it.
           readinessProbe:
             httpGet: {port: metrics, path: "/readyz?exclude=NOSPACE&exclude=data_corruption"}
