@@ -13,6 +13,7 @@ metadata:
 type: kubernetes.io/service-account-token
 ---
 # No pod runs as this account, and it has no role. Its token is the cluster key.
+# It must not list the Secret under `secrets`, or Kubernetes could clean the token up as unused.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
