@@ -101,6 +101,14 @@ def a_sibling_keeps_its_library():
     return "common.names.fullname is not replaced"
 
 
+def authentication_is_not_off_by_default():
+    parent = shutil.copytree(PARENT, f"{DIR}/silent-parent")
+    write(f"{parent}/values.yaml", json.dumps({"etcd": DEFAULTS | {"auth": {}}}))
+    assert helm("template", "app", parent).count("set-a-root-password") == 1
+    assert "auth.rbac.rootPassword" in attempt("helm", "install", "app", parent).stderr
+    return "Helm fails, and rendered pods wait"
+
+
 def config():
     return api.call("GET", f"{CORE}/configmaps/app")["data"]
 
@@ -160,4 +168,4 @@ def etcd_is_not_overwritten():
 
 
 main(create_the_parent, values_are_honored_or_rejected, a_sibling_keeps_its_library, startup,
-     install_with_a_password, change_to_a_secret, etcd_is_not_overwritten)
+     authentication_is_not_off_by_default, install_with_a_password, change_to_a_secret, etcd_is_not_overwritten)

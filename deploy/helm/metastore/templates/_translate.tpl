@@ -60,6 +60,12 @@ this chart's own. All templates share their context, so only the first call has 
   {{- $_ := set . "RootPassword" (dict "secret" (default (include "metastore.fullname" .) $rbac.existingSecret) "keys" (list $key)) }}
 {{- else if or $rbac.create $rbac.enabled (not (dig "allowNoneAuthentication" true $rbac)) }}
   {{- fail "create, enabled or allowNoneAuthentication in auth.rbac asks for authentication, but the chart generates no password; set auth.rbac.rootPassword or auth.rbac.existingSecret" }}
+{{- else if and (eq .Chart.Name "etcd") (not (or (hasKey $rbac "create") (hasKey $rbac "enabled") .Values.tls.client.requireCertificate)) }}
+  {{- /* A parent's defaults must still render offline. The pods then wait for a Secret whose name says why. */}}
+  {{- if lookup "v1" "Secret" .Release.Namespace "" }}
+    {{- fail "Bitnami's chart enables authentication by default, but this one generates no password; set auth.rbac.rootPassword or auth.rbac.existingSecret, or set auth.rbac.create to false" }}
+  {{- end }}
+  {{- $_ := set . "RootPassword" (dict "secret" "set-a-root-password-or-set-auth.rbac.create-to-false" "keys" (list "etcd-root-password")) }}
 {{- end }}
 {{- $client := dig "auth" "client" dict .Values }}
 {{- if and $client.existingSecret (not (and $client.certFilename $client.certKeyFilename)) }}

@@ -1,5 +1,5 @@
 {{- include "metastore.translate" . -}}
-{{- if and .RootPassword (not .Values.auth.rbac.existingSecret) -}}
+{{- if and .RootPassword ((.Values.auth).rbac).rootPassword (not .Values.auth.rbac.existingSecret) -}}
 # The name and the entry are those that the parents of Bitnami's chart read.
 apiVersion: v1
 kind: Secret
