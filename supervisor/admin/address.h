@@ -13,4 +13,11 @@ int admin_address_bind(int fd, const char *path);
 /* Connects the socket fd to `path`. Returns 0, or -1 with errno set. */
 int admin_address_connect(int fd, const char *path);
 
+/*
+ * This file in the data directory tells `metastorectl auth ensure` that the running node has
+ * created the cluster, which is yet to be secured. Only a node that follows a file of members
+ * creates it.
+ */
+#define NEW_CLUSTER_FILE_NAME "new-cluster"
+
 #endif

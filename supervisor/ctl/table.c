@@ -257,11 +257,14 @@ const struct ctl_command ctl_commands[] = {
      "The user root must exist. It is granted the role root if necessary.\n"
      "  metastorectl user add root && metastorectl auth enable\n",
      .run_data = ctl_auth_enable},
-    {{"auth", "ensure", 0, 0, "auth ensure --user root", .options = OPTIONS_DATA | OPTION(SOCKET)},
+    {{"auth", "ensure", 0, 0, "auth ensure --user root",
+      .options = OPTIONS_DATA | OPTION(SOCKET) | OPTION(NODE_DIR)},
      "require authentication, with this password for root",
      "Creates root and enables authentication, unless that has been done. If root has\n"
      "another password, replaces it through the admin socket, which must belong to\n"
-     "the cluster at --endpoints. It is safe to run this at every start of a node.\n",
+     "the cluster at --endpoints. It is safe to run this at every start of a node.\n"
+     "If the node in --node-dir created the cluster from a file of members, and has not\n"
+     "restarted since, the first successful run deletes all other users and roles.\n",
      .run_data = ctl_auth_ensure},
     {{"auth", "disable", 0, 0, "auth disable", .options = OPTIONS_DATA},
      "give all clients full access",

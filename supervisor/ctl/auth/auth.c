@@ -1,12 +1,16 @@
 /*
  * The `metastorectl auth` subcommands, and the helpers for the `user` and `role` subcommands.
  */
+#include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/utf8.h"
+#include "supervisor/admin/address.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/auth/private.h"
@@ -14,7 +18,8 @@
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/quote.h"
 
-#define ROOT "root"
+#define ROOT              "root"
+#define SECURE_PASSES_MAX 3
 
 int auth_check_names(const struct command_context *ctx, size_t count, struct ms_err *err)
 {
@@ -146,6 +151,66 @@ static int ensure_root_exists(struct client *client, struct ms_err *err)
     return rc == MS_EEXIST ? MS_OK : rc;
 }
 
+static int delete_one(struct command_context *ctx, bool is_user, struct ms_bytes name,
+                      struct ms_err *err)
+{
+    const struct v3_auth_user_delete_request user = {.name = name};
+    const struct v3_auth_role_delete_request role = {.role = name};
+
+    return is_user ? auth_change(ctx, V3_CALL_USER_DELETE, &user, "User % deleted", &name, err)
+                   : auth_change(ctx, V3_CALL_ROLE_DELETE, &role, "Role % deleted", &name, err);
+}
+
+/* Deletes all users or all roles except root. Clears *is_clean if there were any. */
+static int delete_others(struct command_context *ctx, bool is_user, bool *is_clean,
+                         struct ms_err *err)
+{
+    struct client_names names;
+    int rc;
+
+    MS_TRY_GOTO(out, client_auth_list(&ctx->client, is_user, &names, err));
+    for (size_t i = 0; i < names.count; i++) {
+        if (strcmp(names.at[i], ROOT) != 0) {
+            *is_clean = false;
+            MS_TRY_GOTO(out, delete_one(ctx, is_user, ms_bytes_of_text(names.at[i]), err));
+        }
+    }
+out:
+    client_names_fini(&names);
+    return rc;
+}
+
+/*
+ * Deletes the accounts that anyone could create while a new cluster was open. Their owner can act
+ * until the last one is gone, so only a pass during which nothing changes proves success.
+ */
+static int secure_new_cluster(struct command_context *ctx, const char *node_dir, struct ms_err *err)
+{
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof(path), "%s/" NEW_CLUSTER_FILE_NAME, node_dir);
+    if (access(path, F_OK) != 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot access %s", path);
+    }
+    for (int pass = 0; pass < SECURE_PASSES_MAX; pass++) {
+        struct v3_auth_status_response before;
+        struct v3_auth_status_response after;
+        bool is_clean = true;
+
+        MS_TRY(client_auth_status(&ctx->client, &before, err));
+        MS_TRY(delete_others(ctx, true, &is_clean, err));
+        MS_TRY(delete_others(ctx, false, &is_clean, err));
+        MS_TRY(client_auth_status(&ctx->client, &after, err));
+        if (is_clean && before.enabled && after.enabled &&
+            before.auth_revision == after.auth_revision) {
+            return unlink(path) == 0 ? MS_OK
+                                     : ms_err_set(err, MS_EIO, errno, "cannot delete %s", path);
+        }
+    }
+    return ms_err_set(err, MS_EPERM, 0,
+                      "another client keeps changing the users of the new cluster; try again");
+}
+
 int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
 {
     const struct client_options *login = &ctx->client.options;
@@ -164,7 +229,10 @@ int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
         MS_TRY(ctl_auth_enable(ctx, err));
     }
     /* The first check proved nothing if authentication was still disabled. */
-    return ensure_password(ctx, err);
+    MS_TRY(ensure_password(ctx, err));
+    return arguments_has(ctx->arguments, OPTION_NODE_DIR)
+               ? secure_new_cluster(ctx, ctx->arguments->text[OPTION_NODE_DIR], err)
+               : MS_OK;
 }
 
 int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)

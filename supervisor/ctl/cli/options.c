@@ -76,7 +76,7 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_ID] = {"--id", "N", .help = "the new node's position in --cluster"},
     [OPTION_CLUSTER] = {"--cluster", "URLS", .help = "peer URLs of all members of the new cluster"},
     [OPTION_NODE_DIR] = {"--node-dir", "DIR",
-                         .help = "the new node's directory itself, without N/ below",
+                         .help = "the node's directory itself, without N/ below",
                          .excludes = OPTION(DATA_DIR)},
     [OPTION_NAME] = {"--name", "NAME", .help = "the new node's name in --initial-cluster"},
     [OPTION_INITIAL_CLUSTER] = {"--initial-cluster", "MEMBERS",

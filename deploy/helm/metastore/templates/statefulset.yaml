@@ -193,7 +193,7 @@ spec:
             {{- with .RootPassword }}
             # The pod stays out of the Service until this succeeds. It needs a quorum, so it never gives up.
             exec:
-              command: [/usr/local/bin/metastorectl, auth, ensure, --user=root, --password-file=/etc/metastore/root/{{ first .keys }}]
+              command: [/usr/local/bin/metastorectl, auth, ensure, --node-dir={{ $nodeDir }}, --user=root, --password-file=/etc/metastore/root/{{ first .keys }}]
             {{- merge (dict "timeoutSeconds" 60 "failureThreshold" 2147483647) $.Values.startupProbe | toYaml | nindent 12 }}
             {{- else }}
             tcpSocket: {port: metrics}
