@@ -308,8 +308,8 @@ static struct comparison compare(const struct step *step)
 }
 
 /*
- * Removes one voter that is not in the list. Does nothing unless a majority
- * of the listed members is reachable and none of them is still a learner.
+ * Removes one voter that is not in the list. Does nothing unless a majority of the listed members
+ * is reachable and none of them is still a learner.
  */
 static void shrink(const struct step *step, const struct comparison *found)
 {
