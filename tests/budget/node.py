@@ -23,6 +23,9 @@ MESSAGE = struct.Struct("q")
 TIMEOUT_S = 1800
 ALLOCATORS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc", "memalign"}
 COUNTS = ("instructions", "system calls", "allocations")
+# RocksDB's memtables draw the heights of their nodes at random. One more write anywhere shifts all later
+# draws, and with them the length of a search, by several percent of a request's instructions.
+SKIP_LIST = "rocksdb::InlineSkipList<"
 
 
 @contextlib.contextmanager
@@ -147,7 +150,9 @@ def count(profiles):
             elif line.startswith("cfn="):
                 callee = line[4:]
             elif line.startswith("calls="):
-                next(lines)  # the inclusive cost of the call
+                inclusive = next(lines).split()
+                if SKIP_LIST in callee and SKIP_LIST not in function:
+                    instructions[f"{worker} (searches in skip lists, not counted)"] -= int(inclusive[1])
                 if callee in ALLOCATORS and function not in ALLOCATORS:
                     allocations[f"{worker} {function}"] += int(line[6:].split()[0])
             elif line and line[0] in "0123456789+-*" and "uncounted_" not in function:
