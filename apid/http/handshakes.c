@@ -4,6 +4,7 @@
  */
 #include "apid/http/handshakes.h"
 
+#include <poll.h>
 #include <sys/param.h>
 
 /*
@@ -54,14 +55,26 @@ static void on_written(h2o_socket_t *socket, const char *error)
     run_step(socket, error);
 }
 
+/*
+ * Returns true if a TLS client has disconnected before the server's first write. If such clients
+ * took turns, a long backlog would stay so slow that every client in it gives up and tries again.
+ */
+static bool has_given_up(const struct http_connection *connection)
+{
+    struct pollfd end = {.fd = h2o_socket_get_fd(connection->socket), .events = POLLRDHUP};
+
+    return !connection->may_be_plain && !connection->awaits_handshake_reply &&
+           poll(&end, 1, 0) == 1;
+}
+
 static void on_readable(h2o_socket_t *socket, const char *error)
 {
     struct http_connection *connection = socket->data;
     struct http_handshakes *handshakes = &connection->server->handshakes;
 
     h2o_socket_dont_read(socket, 0);
-    if (error != NULL) {
-        run_step(socket, error);
+    if (error != NULL || has_given_up(connection)) {
+        run_step(socket, h2o_socket_error_closed);
         return;
     }
     h2o_socket_read_stop(socket);

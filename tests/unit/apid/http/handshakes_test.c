@@ -55,10 +55,10 @@ static void start(void)
     }
 }
 
-static void wait_for_input(void)
+static void wait_for_input(short events)
 {
     MS_QUEUE_FOR_EACH(at, &server->connections, struct http_connection, node) {
-        struct pollfd input = {.fd = h2o_socket_get_fd(at->socket), .events = POLLIN};
+        struct pollfd input = {.fd = h2o_socket_get_fd(at->socket), .events = events};
 
         cr_assert_eq(poll(&input, 1, FIXTURE_TIMEOUT_MS), 1);
     }
@@ -73,7 +73,7 @@ static void send_flights(void)
         cr_assert(SSL_in_before(clients[i]) || poll(&input, 1, FIXTURE_TIMEOUT_MS) == 1);
         (void)SSL_connect(clients[i]);
     }
-    wait_for_input();
+    wait_for_input(POLLIN);
 }
 
 /* Returns the number of flights that the server has processed. A handshake has two. */
@@ -141,7 +141,7 @@ Test(handshakes, the_rest_of_a_flight_starts_no_round)
         for (size_t i = 0; i < CLIENTS; i++) {
             fixture_send(SSL_get_fd(clients[i]), part == 0 ? "\x16\x03\x01\x3f\xff" : "x");
         }
-        wait_for_input();
+        wait_for_input(POLLIN);
         fixture_run_once();
         cr_assert_eq(server->handshakes.is_in_round, part == 0);
         while (server->has_responded) {
@@ -149,6 +149,18 @@ Test(handshakes, the_rest_of_a_flight_starts_no_round)
         }
     }
     cr_assert_eq(http_connections(server), CLIENTS);
+}
+
+Test(handshakes, a_client_that_has_given_up_takes_no_turn)
+{
+    start();
+    send_flights();
+    for (size_t i = 0; i < CLIENTS; i++) {
+        cr_assert_eq(close(SSL_get_fd(clients[i])), 0);
+    }
+    wait_for_input(POLLRDHUP);
+    fixture_run_once();
+    cr_assert_eq(http_connections(server), 0);
 }
 
 Test(handshakes, an_evicted_connection_does_not_wait_for_its_turn)
