@@ -22,10 +22,15 @@
 
 #define CHECKSUM_BYTES 8
 #define HEADER_BYTES   48
+#define RECORD_BYTES   (HEADER_BYTES + MS_CONF_STATE_BYTES_MAX)
+
+/* The offsets of the summary's two records. Release 0.3.0 uses only the first. */
+#define STATE_OFFSET    0
+#define RECEIVED_OFFSET RECORD_BYTES
 
 /* ---- the summary ---- */
 
-/* The file starts with an XXH3-64 of these fields. Any bytes after them are ignored. */
+/* A record starts with an XXH3-64 of these fields. Any bytes after them are ignored. */
 static void wire_summary(struct ms_wire *wire, struct engine_snapshot_info *info)
 {
     MS_WIRE_U64(wire, &info->meta.applied);
@@ -40,7 +45,7 @@ static void wire_summary(struct ms_wire *wire, struct engine_snapshot_info *info
 }
 
 static int write_summary(const struct ms_config *config, const uint8_t *data, size_t len_bytes,
-                         struct ms_err *err)
+                         off_t offset, struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     int rc = MS_OK;
@@ -49,22 +54,23 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
     MS_TRY(node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, err));
     /* Overwriting needs no free space. */
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
-    if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, 0)) {
+    if (fd < 0 || !ms_file_write_at(fd, data, len_bytes, offset)) {
         rc = DISK_IO_ERROR(err, "cannot write %s", path);
     }
     ms_file_close(fd);
     return rc;
 }
 
-static void write_info(const struct ms_config *config, struct engine_snapshot_info *info)
+static void write_info(const struct ms_config *config, struct engine_snapshot_info *info,
+                       off_t offset)
 {
-    uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
+    uint8_t data[RECORD_BYTES];
     struct ms_wire wire = ms_wire_writer(data + CHECKSUM_BYTES, sizeof(data) - CHECKSUM_BYTES);
     struct ms_err err;
 
     wire_summary(&wire, info);
     ms_le_put_u64(data, XXH3_64bits(wire.output, wire.used_bytes));
-    if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, &err) != MS_OK) {
+    if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, offset, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
     }
 }
@@ -79,15 +85,13 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
         return;
     }
     engine_meta(engine, &info.meta);
-    write_info(config, &info);
+    write_info(config, &info, STATE_OFFSET);
 }
 
 void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header)
 {
-    if (header->conf_bytes > 0) {
-        write_info(config, header);
-        node_dirs_sync_summary(config->node_dir);
-    }
+    write_info(config, header, RECEIVED_OFFSET);
+    node_dirs_sync_summary(config->node_dir);
 }
 
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
@@ -96,14 +100,15 @@ void placeholder_save_summary(const struct ms_config *config, struct engine *eng
     node_dirs_sync_summary(config->node_dir);
 }
 
-bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
+static bool read_info(const struct ms_config *config, struct engine_snapshot_info *out,
+                      off_t offset)
 {
-    uint8_t data[HEADER_BYTES + MS_CONF_STATE_BYTES_MAX];
+    uint8_t data[RECORD_BYTES];
     char path[MS_CONFIG_PATH_BYTES];
     const int fd = node_dirs_path(config, MS_NODE_FILE_SUMMARY, path, NULL) == MS_OK
                        ? ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW)
                        : -1;
-    const ssize_t got = fd < 0 ? -1 : ms_file_read_at(fd, data, sizeof(data), 0);
+    const ssize_t got = fd < 0 ? -1 : ms_file_read_at(fd, data, sizeof(data), offset);
     struct engine_snapshot_info info = {0};
     struct ms_wire wire;
 
@@ -120,6 +125,11 @@ bool placeholder_read_summary(const struct ms_config *config, struct engine_snap
     return true;
 }
 
+bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
+{
+    return read_info(config, out, STATE_OFFSET);
+}
+
 /* Returns false if neither the summary nor the newest snapshot fits the log. */
 static bool describe(const struct ms_config *config, struct log_store *log,
                      const struct snapshot_files *snapshots, struct engine_snapshot_info *out)
@@ -128,6 +138,13 @@ static bool describe(const struct ms_config *config, struct log_store *log,
 
     if (placeholder_read_summary(config, out) &&
         quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
+        return true;
+    }
+    if (read_info(config, out, RECEIVED_OFFSET) &&
+        quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
+        /* The repair's snapshot will overwrite that record, perhaps before the log reaches it. */
+        write_info(config, out, STATE_OFFSET);
+        node_dirs_sync_summary(config->node_dir);
         return true;
     }
     return snapshot_files_get(snapshots, 0, &file) == MS_OK &&

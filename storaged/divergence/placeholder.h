@@ -11,7 +11,8 @@
  * therefore has its own directory.
  *
  * A compacted log does not contain the membership. The file MS_NODE_FILE_SUMMARY therefore
- * describes the state at an index that the log has not compacted.
+ * describes the state at an index that the log has not compacted. It also describes the last
+ * received snapshot, because the log is reset to that snapshot before the state is replaced.
  */
 #ifndef METASTORE_STORAGED_DIVERGENCE_PLACEHOLDER_H
 #define METASTORE_STORAGED_DIVERGENCE_PLACEHOLDER_H
@@ -35,7 +36,7 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
 /* Like placeholder_write_summary(), but waits until the summary is durable. */
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine);
 
-/* Durably saves a snapshot's header as the summary, if it has a configuration. */
+/* Durably adds a received snapshot's header to the summary. Any thread may call it. */
 void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header);
 
 /* Reads the summary into *out. Returns false if it is missing or corrupt. */

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/config/memory_budget.h"
 #include "common/os/file.h"
+#include "storaged/divergence/placeholder.h"
 #include "storaged/node/engine_info.h"
 #include "storaged/node/events.h"
 #include "storaged/node/private.h"
@@ -86,6 +87,14 @@ static int create_archiver(struct store_node *node, struct ms_err *err)
     return node_events_watch(node->epoll_fd, archiver->thread.done_fd, NODE_EVENT_SEGMENT, err);
 }
 
+/* Once raftd has reset the log to a snapshot, the repair of a corrupt state needs its header. */
+static void save_received_header(void *ctx, struct engine_snapshot_info *header)
+{
+    const struct store_node *node = ctx;
+
+    placeholder_save_header(node->options.config, header);
+}
+
 static int create_parts(struct store_node *node, struct ms_err *err)
 {
     struct applier_options applier = {
@@ -111,6 +120,10 @@ static int create_parts(struct store_node *node, struct ms_err *err)
                                            .claim = claim_snapshot,
                                            .ctx = &node->parts,
                                            .node_dir = node->options.config->node_dir};
+    const struct snapshot_receiver_options receiver = {.files = node->parts.received,
+                                                       .state = node->parts.received_state,
+                                                       .on_verified = save_received_header,
+                                                       .ctx = node};
     const struct installer_options installer = {.state_dir = node->parts.state_dir,
                                                 .config = node->options.config,
                                                 .files = node->parts.files,
@@ -137,8 +150,7 @@ static int create_parts(struct store_node *node, struct ms_err *err)
     MS_TRY(snapshot_outgoing_create(node->parts.files, &node->out, err));
     MS_TRY(node_events_watch(node->epoll_fd, snapshot_outgoing_fd(node->out), NODE_EVENT_REVERIFY,
                              err));
-    MS_TRY(
-        snapshot_incoming_create(node->parts.received, node->parts.received_state, &node->in, err));
+    MS_TRY(snapshot_incoming_create(&receiver, &node->in, err));
     MS_TRY(node_events_watch(node->epoll_fd, snapshot_incoming_fd(node->in), NODE_EVENT_RECEIVED,
                              err));
     MS_TRY(installer_create(&installer, &node->installer, err));

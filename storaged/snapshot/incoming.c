@@ -11,7 +11,6 @@
 
 #include "common/base/log.h"
 #include "common/os/eventfd.h"
-#include "storaged/snapshot/receiver.h"
 
 /*
  * State for receiving snapshots. A transfer becomes active when SNAP_RECEIVE arrives. It ends when
@@ -24,8 +23,7 @@
  * canceled transfer, and continues if the next one brings the same checkpoint.
  */
 struct snapshot_incoming {
-    struct received_files *files; /* borrowed */
-    struct received_state *state; /* borrowed */
+    struct snapshot_receiver_options options;
     int event_fd;
     struct snapshot_receiver *receiver; /* NULL if no receiver thread is running. */
     /* True if the receiver thread was canceled and has not exited yet. */
@@ -43,7 +41,7 @@ struct snapshot_incoming {
     struct ms_snap_progress progress;
 };
 
-int snapshot_incoming_create(struct received_files *files, struct received_state *state,
+int snapshot_incoming_create(const struct snapshot_receiver_options *options,
                              struct snapshot_incoming **out, struct ms_err *err)
 {
     struct snapshot_incoming *in = calloc(1, sizeof(*in));
@@ -51,8 +49,7 @@ int snapshot_incoming_create(struct received_files *files, struct received_state
     if (in == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the state for receiving snapshots");
     }
-    in->files = files;
-    in->state = state;
+    in->options = *options;
     in->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (in->event_fd < 0) {
         int rc = ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for receiving snapshots");
@@ -100,8 +97,7 @@ static void start(struct snapshot_incoming *in)
                                        .term = in->transfer.term,
                                        .size_bytes = in->transfer.size_bytes};
     struct ms_err err = {.status = MS_OK};
-    int rc =
-        snapshot_receiver_start(in->files, in->state, &file, in->event_fd, &in->receiver, &err);
+    int rc = snapshot_receiver_start(&in->options, &file, in->event_fd, &in->receiver, &err);
 
     if (rc != MS_OK) {
         finish(in, rc, &err);

@@ -14,16 +14,12 @@
 
 #include "common/ipc/catalog.h"
 #include "common/ipc/link.h"
-#include "storaged/snapshot/received_files.h"
-#include "storaged/snapshot/received_state.h"
+#include "storaged/snapshot/receiver.h"
 
 struct snapshot_incoming;
 
-/*
- * Creates the handler for incoming snapshots. `files` and `state` are borrowed. Fails with
- * MS_ENOMEM or MS_EIO.
- */
-int snapshot_incoming_create(struct received_files *files, struct received_state *state,
+/* Creates the handler for incoming snapshots. Copies `options`. Fails with MS_ENOMEM or MS_EIO. */
+int snapshot_incoming_create(const struct snapshot_receiver_options *options,
                              struct snapshot_incoming **out, struct ms_err *err);
 
 /*

@@ -28,16 +28,15 @@ struct received_state {
     char partial_path[STATE_DIR_PATH_BYTES];
     char complete_path[STATE_DIR_PATH_BYTES];
     pthread_mutex_t lock; /* Protects the following fields, and the order of new epochs. */
-    /* The headers of the checkpoints in these stages. The applied index is 0 if there is none. */
-    struct engine_snapshot_info complete;
-    struct engine_snapshot_info claimed;
+    /* The checkpoints in these stages. The applied index is 0 if there is none. */
+    struct ms_store_meta complete;
+    struct ms_store_meta claimed;
     struct state_location claimed_location;
 };
 
-static bool matches(const struct engine_snapshot_info *header, const struct snapshot_file *file)
+static bool matches(const struct ms_store_meta *meta, const struct snapshot_file *file)
 {
-    return file->index != 0 && header->meta.applied == file->index &&
-           header->meta.applied_term == file->term;
+    return file->index != 0 && meta->applied == file->index && meta->applied_term == file->term;
 }
 
 static int move(const struct received_state *state, const char *from, const char *to,
@@ -130,7 +129,6 @@ int received_state_open(const struct received_state_options *options, struct rec
     }
     *out = state;
     state->options = *options;
-    state->complete.is_checkpoint = true;
     (void)pthread_mutex_init(&state->lock, NULL);
     (void)snprintf(state->partial_path, sizeof(state->partial_path), "%s/" STATE_GONE_FORMAT,
                    options->dir->directory, STATE_GONE_PARTIAL);
@@ -138,9 +136,9 @@ int received_state_open(const struct received_state_options *options, struct rec
                    options->dir->directory, STATE_GONE_RECEIVED);
     log_store_state(options->log, &log);
     MS_TRY(settle_claims(state, log.snapshot_index, err));
-    read_label(state->complete_path, &state->complete.meta, &run_id);
+    read_label(state->complete_path, &state->complete, &run_id);
     /* Between two runs, release 0.3.0 may have deleted some of the files. */
-    if (run_id != options->run_id || state->complete.meta.applied <= log.snapshot_index) {
+    if (run_id != options->run_id || state->complete.applied <= log.snapshot_index) {
         (void)received_state_discard(state, NULL); /* The disk may be read-only. */
     }
     return MS_OK;
@@ -200,17 +198,17 @@ void received_state_remove_partial(const struct received_state *state)
 }
 
 int received_state_complete(struct received_state *state, struct rocks_checkpoint_writer *writer,
-                            const struct engine_snapshot_info *header, struct ms_err *err)
+                            const struct snapshot_file *file, struct ms_err *err)
 {
     char label[LABEL_BYTES];
 
-    (void)snprintf(label, sizeof(label), LABEL_FORMAT, header->meta.applied,
-                   header->meta.applied_term, state->options.run_id);
+    (void)snprintf(label, sizeof(label), LABEL_FORMAT, file->index, file->term,
+                   state->options.run_id);
     MS_TRY(rocks_checkpoint_writer_append(writer, label, (const uint8_t *)"", 0, err));
     MS_TRY(rocks_checkpoint_writer_finish(writer, err));
     MS_TRY(move(state, state->partial_path, state->complete_path, err));
     (void)pthread_mutex_lock(&state->lock);
-    state->complete = *header;
+    state->complete = (struct ms_store_meta){.applied = file->index, .applied_term = file->term};
     (void)pthread_mutex_unlock(&state->lock);
     return MS_OK;
 }
@@ -221,7 +219,7 @@ int received_state_discard(struct received_state *state, struct ms_err *err)
         return MS_OK;
     }
     (void)pthread_mutex_lock(&state->lock);
-    state->complete.meta.applied = 0;
+    state->complete.applied = 0;
     (void)pthread_mutex_unlock(&state->lock);
     /* The label goes first, so that a partly deleted checkpoint never looks complete. */
     MS_TRY(received_state_unlabel(state->complete_path, err));
@@ -251,7 +249,7 @@ static int claim_complete(struct received_state *state, struct ms_err *err)
     MS_TRY(move(state, state->complete_path, location.path, err));
     state->claimed = state->complete;
     state->claimed_location = location;
-    state->complete.meta.applied = 0;
+    state->complete.applied = 0;
     return MS_OK;
 }
 
@@ -272,17 +270,16 @@ int received_state_claim(struct received_state *state, const struct snapshot_fil
 }
 
 int received_state_place(struct received_state *state, const struct snapshot_file *file,
-                         struct state_location *out, struct engine_snapshot_info *header,
-                         struct ms_err *err)
+                         struct state_location *out, bool *is_in_place, struct ms_err *err)
 {
     int rc = MS_EAGAIN;
 
     (void)pthread_mutex_lock(&state->lock);
     if (matches(&state->claimed, file)) {
         *out = state->claimed_location;
-        *header = state->claimed;
+        *is_in_place = true;
         rc = MS_OK;
-    } else if (state->claimed.meta.applied <= file->index) {
+    } else if (state->claimed.applied <= file->index) {
         rc = state_dir_new_epoch(state->options.dir, out, err);
     }
     (void)pthread_mutex_unlock(&state->lock);

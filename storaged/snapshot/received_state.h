@@ -57,7 +57,7 @@ void received_state_remove_partial(const struct received_state *state);
 
 /* Makes the partial directory the complete one. Discard the previous one first. */
 int received_state_complete(struct received_state *state, struct rocks_checkpoint_writer *writer,
-                            const struct engine_snapshot_info *header, struct ms_err *err);
+                            const struct snapshot_file *file, struct ms_err *err);
 
 /* Removes the complete directory, if any. */
 int received_state_discard(struct received_state *state, struct ms_err *err);
@@ -74,14 +74,13 @@ int received_state_claim(struct received_state *state, const struct snapshot_fil
                          struct ms_err *err);
 
 /*
- * Chooses the directory in which to install the log's snapshot. For a claimed checkpoint, also sets
- * *header, which has no configuration if storaged has restarted since the transfer. Other snapshots
- * get an empty directory. Returns MS_EAGAIN if a later checkpoint is claimed, which must remain the
- * newest state. Only for the main thread, and `state` must not be NULL.
+ * Chooses the directory in which to install the log's snapshot. Sets *is_in_place to true for a
+ * claimed checkpoint. Other snapshots get an empty directory. Returns MS_EAGAIN if a later
+ * checkpoint is claimed, which must remain the newest state. Only for the main thread, and `state`
+ * must not be NULL.
  */
 int received_state_place(struct received_state *state, const struct snapshot_file *file,
-                         struct state_location *out, struct engine_snapshot_info *header,
-                         struct ms_err *err);
+                         struct state_location *out, bool *is_in_place, struct ms_err *err);
 
 /* Returns true if the state in `path` has a label. */
 bool received_state_has_label(const char *path);

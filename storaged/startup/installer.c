@@ -61,8 +61,6 @@ static int open_in_place(struct installer *installer, struct ms_err *err)
     struct engine_stats stats;
     int rc;
 
-    /* If the state turns out to be corrupt, its repair needs a summary that fits the log. */
-    placeholder_save_header(options->config, &installer->info);
     MS_TRY(received_state_unlabel(path, err));
     rc = options->state_dir->ops->open_received(options->state_dir, path, &outcome->engine, err);
     if (rc != MS_ENOENT) {
@@ -161,15 +159,14 @@ int installer_start(struct installer *installer, raft_index index, raft_term ter
     installer->destroys_old = false;
     installer->keeps_file =
         installer->options.quarantine != NULL && installer->options.quarantine->is_active;
-    installer->info.is_checkpoint = false;
+    installer->is_in_place = false;
     if (installer->options.received_state == NULL) {
         MS_TRY(
             state_dir_new_epoch(installer->options.state_dir, &installer->outcome.location, err));
     } else {
         MS_TRY(received_state_place(installer->options.received_state, &installer->outcome.file,
-                                    &installer->outcome.location, &installer->info, err));
+                                    &installer->outcome.location, &installer->is_in_place, err));
     }
-    installer->is_in_place = installer->info.is_checkpoint;
     ms_work_thread_start(&installer->thread);
     return MS_OK;
 }

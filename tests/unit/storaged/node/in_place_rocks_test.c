@@ -103,6 +103,24 @@ static void install(void)
     cr_assert_eq(count(EPOCHS "/RECEIVED*"), 0);
 }
 
+static void corrupt_received_files(void)
+{
+    cr_assert_eq(count(GONE "/CURRENT"), 1);
+    cr_assert_eq(truncate(found, 1), 0);
+}
+
+/* Runs the node until it exits, and returns the reason. */
+static int run_until_exit(void)
+{
+    struct ms_err err;
+    int rc;
+
+    while ((rc = store_node_tick(node.node, ms_clock_now(), &err)) == MS_OK || rc == MS_EAGAIN) {
+        (void)poll(&(struct pollfd){.fd = store_node_fd(node.node), .events = POLLIN}, 1, 100);
+    }
+    return rc;
+}
+
 static void reject_corruption(void *ctx, enum ms_offline_state state, const char *part,
                               const char *name, const char *text)
 {
@@ -202,18 +220,54 @@ Test(in_place, a_log_that_reaches_the_checkpoint_gets_a_file)
 
 Test(in_place, a_checkpoint_that_cannot_be_opened_is_repaired)
 {
-    struct ms_err err;
-    int rc;
-
     transfer_all(&node, 1, &checkpoint);
-    cr_assert_eq(count(GONE "/CURRENT"), 1);
-    cr_assert_eq(truncate(found, 1), 0);
+    corrupt_received_files();
     reset_log_to_snapshot(&node, &checkpoint);
     send_apply_snapshot(&node, &checkpoint);
-    while ((rc = store_node_run(node.node, ms_clock_now(), &err)) == MS_OK || rc == MS_EAGAIN) {
-        (void)poll(&(struct pollfd){.fd = store_node_fd(node.node), .events = POLLIN}, 1, 100);
-    }
-    cr_assert_eq(rc, MS_ECORRUPT, "%s", err.text);
+    cr_assert_eq(run_until_exit(), MS_ECORRUPT);
     fixture_restart(&node, MS_END_CRASHED);
     cr_assert_eq(count(MS_NODE_FILE_QUARANTINE), 1);
+}
+
+Test(in_place, a_corrupt_checkpoint_is_repaired_after_a_restart_before_the_log_reset)
+{
+    transfer_all(&node, 1, &checkpoint);
+    corrupt_received_files();
+    fixture_restart(&node, MS_END_KILLED);
+    expect_states(&node, 1, 1, 1);
+    reset_log_to_snapshot(&node, &checkpoint);
+    send_apply_snapshot(&node, &checkpoint);
+    cr_assert_eq(run_until_exit(), MS_ECORRUPT);
+    fixture_restart(&node, MS_END_CRASHED);
+    cr_assert_eq(count(MS_NODE_FILE_QUARANTINE), 1);
+}
+
+Test(in_place, a_corrupt_checkpoint_is_repaired_after_a_crash_at_the_log_reset)
+{
+    static struct engine_snapshot_info later = {.meta.applied = INDEX + 1, .conf_bytes = 1};
+
+    transfer_all(&node, 1, &checkpoint);
+    corrupt_received_files();
+    reset_log_to_snapshot(&node, &checkpoint);
+    fixture_restart(&node, MS_END_NONE);
+    cr_assert_eq(count(MS_NODE_FILE_QUARANTINE), 1);
+    /* The repair's snapshot arrives, and the node crashes before the log reaches it. */
+    placeholder_save_header(&node.config, &later);
+    fixture_restart(&node, MS_END_NONE);
+    expect_states(&node, INDEX + 1, INDEX, INDEX);
+}
+
+Test(in_place, the_checkpoint_replaces_a_state_that_is_found_corrupt_at_the_log_reset)
+{
+    const struct quarantine unreadable = {
+        .is_active = true, .has_placeholder = true, .is_only_unreadable = true};
+
+    transfer_all(&node, 1, &checkpoint);
+    cr_assert_eq(quarantine_store(&node.config, &unreadable, NULL), MS_OK);
+    reset_log_to_snapshot(&node, &checkpoint); /* The log thread runs until storaged has exited. */
+    fixture_restart(&node, MS_END_CRASHED);
+    cr_assert_eq(run_until_exit(), MS_EUNAVAILABLE);
+    fixture_restart(&node, MS_END_CRASHED);
+    expect_states(&node, INDEX + 1, INDEX, INDEX);
+    cr_assert_eq(count(MS_NODE_FILE_QUARANTINE), 0);
 }

@@ -86,7 +86,8 @@ static void open_receiver(struct world *world, raft_index log_snapshot, raft_ter
 {
     MUST(received_files_open(world->receiver_dir, log_snapshot, log_snapshot_term, &world->files,
                              err));
-    MUST(snapshot_incoming_create(world->files, NULL, &world->in, err));
+    MUST(snapshot_incoming_create(&(struct snapshot_receiver_options){.files = world->files},
+                                  &world->in, err));
     link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->local_end, &world->remote_end);
 }
 
