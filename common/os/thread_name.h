@@ -2,9 +2,7 @@
  * Names for the background threads that metastore itself starts.
  *
  * The supervisor uses the names to tell these threads from RocksDB's threads
- * (supervisor/node/health.c). In the sandbox, RocksDB's threads inherit the name of the thread that
- * opens the first database. The main thread must open that database, or they would be mistaken for
- * metastore's background threads.
+ * (supervisor/node/health.c).
  */
 #ifndef METASTORE_COMMON_OS_THREAD_NAME_H
 #define METASTORE_COMMON_OS_THREAD_NAME_H

@@ -472,6 +472,7 @@ int rocks_open(const struct rocks_options *options, struct rocks **out, struct m
         MS_TRY_GOTO(out, check_space(options, err));
     }
     MS_TRY_GOTO(out, rocks_library_load(&db->lib, err));
+    rocks_library_start_threads(&db->lib, options->tuning.background_jobs);
     db->cache = create_block_cache(db, options->tuning.cache_bytes);
     MS_TRY_GOTO(out, database_options(db, options, err));
     if (options->wal_dir != NULL) {

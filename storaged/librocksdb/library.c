@@ -1,11 +1,14 @@
 /*
- * Loads RocksDB when the first database is opened, and converts its errors to status codes.
+ * Loads RocksDB when the first database is opened, starts its threads, and converts its errors to
+ * status codes.
  */
 #include "storaged/librocksdb/library.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
 
 #include "common/os/dynlib.h"
 
@@ -25,6 +28,44 @@ int rocks_library_load(struct rocks_library *out, struct ms_err *err)
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "RocksDB: %s", reason.text);
     }
     return MS_OK;
+}
+
+struct pools {
+    const struct rocks_library *lib;
+    rocksdb_env_t *env;
+    int flushes;
+    int compactions;
+};
+
+/* The threads that this starts inherit the priority and the name of the calling thread. */
+static void grow_pools(void *ctx)
+{
+    const struct pools *pools = ctx;
+
+    /* Without MS_THREAD_NAME_PREFIX, the supervisor counts storaged as busy while they run. */
+    (void)prctl(PR_SET_NAME, "rocksdb");
+    pools->lib->env_set_high_priority_background_threads(pools->env, pools->flushes);
+    pools->lib->env_set_background_threads(pools->env, pools->compactions);
+}
+
+/* RocksDB itself can lower their priority only to nice 19, which could starve a flush. */
+void rocks_library_start_threads(const struct rocks_library *lib, unsigned jobs)
+{
+    rocksdb_env_t *env = lib->create_default_env();
+    /* This is how DBImpl::GetBGJobLimits() divides the jobs. */
+    const int flushes = MAX((int)jobs / 4, 1);
+    struct pools pools = {lib, env, flushes, MAX((int)jobs - flushes, 1)};
+    const int existing =
+        lib->env_get_high_priority_background_threads(env) + lib->env_get_background_threads(env);
+    struct ms_work_thread starter;
+
+    /* All databases share the pools, so they must never shrink. */
+    if (pools.flushes + pools.compactions > existing &&
+        ms_work_thread_init(&starter, grow_pools, &pools, NULL) == MS_OK) {
+        ms_work_thread_start(&starter);
+        ms_work_thread_fini(&starter); /* Waits for the job, which cannot be canceled. */
+    }
+    lib->env_destroy(env);
 }
 
 /* Returns true if a RocksDB error message says that reading a file failed with this cause. */

@@ -40,7 +40,10 @@
     X(writeoptions_set_sync) X(disable_manual_compaction) X(enable_manual_compaction)              \
     X(delete_file_in_range_cf) X(writebatch_create_from) X(property_value_cf)                     \
     X(get_latest_sequence_number) X(options_set_wal_dir) X(checkpoint_object_create)             \
-    X(checkpoint_create) X(checkpoint_object_destroy) X(readoptions_set_ignore_range_deletions)
+    X(checkpoint_create) X(checkpoint_object_destroy) X(readoptions_set_ignore_range_deletions)   \
+    X(create_default_env) X(env_destroy) X(env_get_background_threads)                            \
+    X(env_set_background_threads) X(env_get_high_priority_background_threads)                     \
+    X(env_set_high_priority_background_threads)
 // clang-format on
 
 struct rocks_library {
@@ -96,6 +99,13 @@ struct rocks_iter {
  * RocksDB is not installed or has an incompatible version.
  */
 int rocks_library_load(struct rocks_library *out, struct ms_err *err);
+
+/*
+ * Grows RocksDB's thread pools for a database with that many background jobs, before RocksDB would.
+ * The new threads have the low priority of a work thread, so that flushes and compactions do not
+ * delay requests. If that fails, RocksDB starts them itself, with the caller's priority.
+ */
+void rocks_library_start_threads(const struct rocks_library *lib, unsigned jobs);
 
 /*
  * Converts the RocksDB error string `text` to a status, fills in `err`, and frees `text`. Returns

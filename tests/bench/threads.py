@@ -12,7 +12,7 @@ SHOWN_US_MIN = 0.1
 def cpu_ns_by_thread(node):
     """Returns the processor time by "PROCESS" or "PROCESS: THREAD". Threads with the same name are added up.
 
-    The threads that libraries start, such as RocksDB's flushes and compactions, have no names of their own.
+    A thread that a library starts may have no name of its own.
     """
     used = collections.Counter()
     for pid in node.pids():

@@ -5,8 +5,11 @@
 #include <glob.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/os/file.h"
 #include "storaged/librocksdb/db.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
@@ -96,6 +99,57 @@ Test(rocks, batches_views_and_flushes)
     MUST(open_db(dir, ROCKS_ATOMIC_FLUSHES, &db, err));
     cr_assert(has(db, NULL, DATA, "a1", "two!"));
     rocks_close(db);
+    fixture_remove_dir(dir);
+}
+
+/* Counts the threads of RocksDB's pools, and checks that they yield to this thread. */
+static size_t count_pool_threads(void)
+{
+    const int own_nice = getpriority(PRIO_PROCESS, 0);
+    glob_t paths;
+    size_t count = 0;
+
+    cr_assert_eq(glob("/proc/self/task/*/comm", 0, NULL, &paths), 0);
+    for (size_t i = 0; i < paths.gl_pathc; i++) {
+        const int fd = ms_file_open(AT_FDCWD, paths.gl_pathv[i], O_RDONLY);
+        const id_t thread = (id_t)atol(paths.gl_pathv[i] + strlen("/proc/self/task/"));
+        char name[sizeof("rocksdb")] = "";
+
+        if (ms_file_read(fd, name, sizeof(name) - 1) > 0 && strcmp(name, "rocksdb") == 0) {
+            const int nice_value = getpriority(PRIO_PROCESS, thread);
+
+            /* The thread that has started the pools may have ended just now. */
+            if (nice_value != -1) {
+                cr_assert_geq(nice_value, MIN(own_nice + 1, NZERO - 1));
+                count++;
+            }
+        }
+        ms_file_close(fd);
+    }
+    globfree(&paths);
+    return count;
+}
+
+Test(rocks, background_threads_have_a_low_priority_and_serve_the_most_demanding_database)
+{
+    static const unsigned jobs[] = {2, 8, 1};
+    unsigned most_jobs = 0;
+    struct rocks *db;
+    char dir[256];
+
+    fixture_make_dir(dir);
+    for (size_t i = 0; i < sizeof(jobs) / sizeof(jobs[0]); i++) {
+        const struct rocks_options options = {
+            .directory = dir,
+            .cfs = cfs,
+            .cf_count = CF_COUNT,
+            .tuning = {.write_buffer_bytes = 1 << 20, .background_jobs = jobs[i]}};
+
+        MUST(rocks_open(&options, &db, err));
+        most_jobs = MAX(most_jobs, jobs[i]);
+        cr_assert_geq(count_pool_threads(), most_jobs);
+        rocks_close(db);
+    }
     fixture_remove_dir(dir);
 }
 
