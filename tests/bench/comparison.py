@@ -53,8 +53,8 @@ def listing(title, time_taken=None):
     return Workload(title, {"seconds": time_taken, "first_us": None, "server_cpu_us": None, "client_cpu_us": None})
 
 
-def paced(title):
-    return Workload(title, {"p999_us": 3, "p50_us": None, "offered": None, "server_cpu_us": None,
+def paced(title, latency=3):
+    return Workload(title, {"p999_us": latency, "p50_us": None, "offered": None, "server_cpu_us": None,
                             "client_cpu_us": None})
 
 
@@ -69,7 +69,7 @@ LIGHT_WORKLOADS = {
     **{f"plain-{rate}": steady(f"Three nodes, no TLS, fast disk, {rate:,} requests/s", 0, goal)
        for rate, goal in LIGHT_CPU_GOALS.items()},
     "lone3": alone("Put, one client, three nodes", 1.5, sync_ms=0),
-    "put1": alone("Put, one client", 2, sync_ms=0),
+    "put1": alone("Put, one client", 1.3, sync_ms=0),
 }
 
 # In a title, {keys} is the value of --keys, and {sampled} is a note about --sample-pages.
@@ -81,14 +81,14 @@ WORKLOADS = {
     "storm": Workload(f"Production, {STORM_CLIENTS:,} clients connect and watch",
                       dict.fromkeys(["seconds", "server_cpu_us", "client_cpu_us", "memory_mb"])),
     "storm-others": Workload("Production, other requests meanwhile", {"p50_us": None, "p99_us": 5}, sync_ms=2),
-    "put": busy("Put, 64 in flight", 4, 5),
+    "put": busy("Put, 64 in flight", 4, 4.6),
     "put3": busy("Put, 64 in flight, three nodes", 4, 5),
     "kubernetes": busy("Kubernetes' write, 64 in flight", 3, 4),
-    "range": busy("Range of one key, 640 in flight", (6, 4), (10, 6)),
+    "range": busy("Range of one key, 640 in flight", (6, 4), (10, 7.5)),
     "list": listing("List of {keys:,} keys, pages of 500{sampled}", 20),
     "watchers": busy("Events for 1,000 watchers of one key", 5),
     "maintenance": paced("Put during maintenance, half of each server's maximum"),
-    "maintenance-equal": paced("Put during maintenance, the same load for all"),
+    "maintenance-equal": paced("Put during maintenance, the same load for all", (3, 2.5)),
     "go-put": busy("Go client: Put, 64 in flight"),
     "go-kubernetes": busy("Go client: Kubernetes' write, 64 in flight"),
     "go-range": busy("Go client: Range of one key, 64 in flight"),
