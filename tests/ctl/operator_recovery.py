@@ -5,7 +5,7 @@ import os
 
 from fixture import until
 from operator_base import OperatorCase, has_open
-from operator_fixture import Cluster, quorum
+from operator_fixture import Cluster, b64, quorum
 from operator_model import require
 
 DIVERGED = "the standby differs from the source"
@@ -183,6 +183,14 @@ class RecoverySteps(OperatorCase):
             self.finish(process)
         return self.insist(cluster, *args)
 
+    def compact_source(self):
+        """Tries to compact the source up to a new revision that the standby has copied."""
+        machine = self.cluster.running(self.cluster.voters())[0]
+        return (self.cluster.write(machine) and
+                self.run_ctl(*self.at_standby("--from", self.cluster.endpoints(), "--once")) and
+                (copied := self.standby.members[0].call("kv/range", key=b64("/"))) and
+                machine.call("kv/compaction", revision=copied["header"]["revision"]))
+
     def step_mirror(self):
         """Brings the standby up to date, and leaves a mirror running."""
         self.stop_mirror()
@@ -197,6 +205,9 @@ class RecoverySteps(OperatorCase):
             if DIVERGED in self.stderr:
                 self.crash(self.standby.members)
                 self.standby = None
+            else:
+                # The standby has discarded its history, so the source's would block a takeover.
+                self.cluster.wait_for("a compaction of the source", self.compact_source)
         if not self.standby:
             self.standby = self.bootstrap(self.random.choice([1, 1, 3]))
             for member in self.standby.members:
