@@ -176,10 +176,13 @@ bool disk_files_diverge(struct step *step)
     struct client client;
 
     list_files(step->host, "*/data.mdb", &files);
-    /* A leader could send its state to others. Without a clear majority, an operator must choose.
+    /*
+     * A leader, or the successor of one that is down, could send its state to others. Without a
+     * clear majority, an operator must choose.
      */
     if (!config.checks_state_often || !disk_files_may_lose(step->host) ||
-        step->host == monitor_leader() || files.count != 1 || !change_canary(files.paths[0])) {
+        step->host == monitor_leader() || machines[monitor_leader()].pid == 0 || files.count != 1 ||
+        !change_canary(files.paths[0])) {
         return false;
     }
     begin_corruption(step);
