@@ -65,6 +65,13 @@ static struct member member_at(int host)
     return found;
 }
 
+void procedure_await_promotion(int host)
+{
+    while (!member_at(host).is_voter) {
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+}
+
 static void add_by_command(struct step *step, int host)
 {
     const struct urls url = machine_urls(HOST_BIT(host), CONFIG_PEER_PORT);
@@ -93,9 +100,7 @@ static void add_member(struct step *step, int host)
         add_by_command(step, host);
     }
     rpc_await_serving(host);
-    while (!member_at(host).is_voter) {
-        task_sleep_ms(RPC_RETRY_MS);
-    }
+    procedure_await_promotion(host);
     machines[host].role = ROLE_VOTER;
 }
 

@@ -10,6 +10,9 @@
 /* Enables authentication. The user "tester" may access the keys below "~", and "guest" none. */
 void procedure_enable_auth(void);
 
+/* Waits until the host's member is a voter. */
+void procedure_await_promotion(int host);
+
 /* Adds a voter on an unused machine, directly or by way of a learner. */
 bool procedure_add(struct step *step);
 

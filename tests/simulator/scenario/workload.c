@@ -78,6 +78,10 @@ void workload_start(uint64_t random)
     FOR_EACH_HOST(host, machine_hosts(ROLE_VOTER)) {
         TASK_AWAIT(rest_get(host, "/readyz") == 200, CONFIG_RECOVERY_MS,
                    "the bootstrap failed: host %d", host);
+        /* A node that has joined is ready a moment before it counts toward the quorum. */
+        if (config.is_automatic) {
+            procedure_await_promotion(host);
+        }
     }
     if (config.has_auth) {
         procedure_enable_auth();
