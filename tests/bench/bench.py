@@ -116,8 +116,10 @@ def parse_arguments():
     parser.add_argument("--minutes", type=int, default=60, help="duration of the part small")
     args = parser.parse_args()
     args.parts = names if args.parts == "all" else args.parts.split(",")
-    if not set(args.parts) <= set(names) or min(args.rounds, args.seconds, args.keys, args.watches, args.minutes) < 1:
-        parser.error("unknown part, or a number that is not positive")
+    if unknown := [part for part in args.parts if part not in names]:
+        parser.error(f"there is no part {unknown[0]!r}; choose from {','.join(names)}")
+    if min(args.rounds, args.seconds, args.keys, args.watches, args.minutes) < 1:
+        parser.error("--rounds, --seconds, --keys, --watches and --minutes must be positive")
     if not 1 <= args.sample_pages <= max(1, args.keys // 5000):
         parser.error("--sample-pages must be positive, and must leave at least 10 pages of 500 keys")
     if os.environ.get("ETCD") and not ETCD:

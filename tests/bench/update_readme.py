@@ -59,13 +59,14 @@ def conditions(parts):
 
 
 def summary(rows, parts):
-    lines = [["Workload", "Figure", f"etcd {only(parts, 'etcd_version')}", "metastore", "With RocksDB"]]
+    lines = [["Workload", "Figure", f"etcd {only(parts, 'etcd_version')}", "Memory engine", "RocksDB"]]
     shown = [row for row in rows if row.goal(tables.MEMORY) or row.metric in SUMMARY_EXTRAS]
     for previous, row in zip([None, *shown], shown):
         lines.append([*row.labels(previous), row.value_text(tables.ETCD),
                       *(f"{row.value_text(engine)} ({row.factor_text(engine)})" for engine in tables.ENGINES)])
-    note = ("The figures are medians, and CPU time is per operation. A factor above 1 means that metastore "
-            f"is better. Machine: {only(parts, 'machine')}.")
+    note = ("A factor above 1 means that metastore is better, and CPU time is per operation. \"Production\" is "
+            "three nodes with mutual TLS and Kubernetes' requests. The list is a favorable case, and the "
+            f"factors are lower with etcd's Go client. Machine: {only(parts, 'machine')}.")
     return markdown(lines) + "\n\n" + textwrap.fill(note, 100)
 
 

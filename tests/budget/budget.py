@@ -121,6 +121,8 @@ def main():
         print(f"Wrote {args.record}. If a count has risen, give the reason in the commit message.")
     elif excess := [f"{name} ({kind})" for (name, kind), value in changes.items() if value > TOLERANCE]:
         sys.exit(f"FAILED: more than {TOLERANCE:.0%} above the record: {', '.join(excess)}.\n"
+                 "To find the cost, compare the counts of each function in build/budget/ with those of an earlier\n"
+                 "build, which `make budget PROGRAM=... ARGS=--profiles=DIR` writes to DIR.\n"
                  "Remove the cost, or run `make budget-record` and give the reason in the commit message.")
     elif min(changes.values()) < -TOLERANCE:
         print("Below the budget. Run `make budget-record`, so that later changes cannot use up the gain.")
