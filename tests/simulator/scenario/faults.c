@@ -177,6 +177,8 @@ static bool signal_worker(struct step *step, enum monitor_worker worker, int sig
     if (signal_number == SIGSTOP) {
         step_wait(step);
         (void)kill(pid, SIGCONT);
+    } else {
+        monitor_expect_death(step->host, worker, pid);
     }
     return true;
 }

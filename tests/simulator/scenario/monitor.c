@@ -50,6 +50,7 @@ static struct allowance {
 } allowances[HOSTS][SYMPTOMS];
 
 static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
+static pid_t killed[HOSTS][MONITOR_WORKERS]; /* The last worker of each kind that a step killed. */
 static int outages[HOSTS]; /* The present faults that can keep each node from starting. */
 static unsigned deaths[HOSTS];
 static uint64_t led_terms[HOSTS]; /* The last term in which each node was the leader. */
@@ -167,6 +168,23 @@ static void check_vote(int host, const char *message)
                "a member has forgotten its vote: host %d: %s", host, message);
 }
 
+void monitor_expect_death(int host, enum monitor_worker worker, pid_t pid)
+{
+    killed[host][worker] = pid;
+}
+
+static bool names_killed_worker(int host, const char *message)
+{
+    const char *field = strstr(message, " pid=");
+
+    for (size_t i = 0; field != NULL && i < MONITOR_WORKERS; i++) {
+        if (killed[host][i] != 0 && number_after(field, " pid=") == (uint64_t)killed[host][i]) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void examine(int host, const char *message)
 {
     for (size_t i = 0; i < COUNT_OF(worker_fields); i++) {
@@ -185,7 +203,8 @@ static void examine(int host, const char *message)
             continue;
         }
         messages[i].count++;
-        if (messages[i].symptom != 0) {
+        if (messages[i].symptom != 0 &&
+            !(messages[i].symptom == SYMPTOM_DEATH && names_killed_worker(host, message))) {
             monitor_report(host, messages[i].symptom, message);
         }
         if (messages[i].symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER) {

@@ -48,6 +48,9 @@ void monitor_allow(unsigned hosts, unsigned symptoms);
 /* Undoes one call of monitor_allow() after MONITOR_GRACE_MS. */
 void monitor_forbid(unsigned hosts, unsigned symptoms);
 
+/* Allows the death of one process without a time limit, because a paused node reports it late. */
+void monitor_expect_death(int host, enum monitor_worker worker, pid_t pid);
+
 /* Returns true if a fault would now explain the symptom on the host. */
 bool monitor_is_allowed(int host, enum symptom symptom);
 
