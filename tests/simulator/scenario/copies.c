@@ -128,6 +128,7 @@ bool copies_restore_member(struct step *step)
     const uint64_t revision = machine_newest_revision;
     const enum hold hold = task_one_in(&step->random, 2) ? HOLD_OFF : HOLD_KILLED;
     const char *dir = machines[step->host].dir;
+    const unsigned torn_findings = monitor_torn_findings();
     char path[FILES_PATH_BYTES];
 
     files_path(path, sizeof(path), SIM_ROOT "/member%u", step->number);
@@ -143,8 +144,11 @@ bool copies_restore_member(struct step *step)
     machine_hold(step->host, hold);
     files_copy_tree(dir, path);
     machine_release(step->host, hold);
-    check_that(process_ctl("check %s", path), "an intact directory is called corrupt: host %d",
-               step->host);
+    /* The check reports a torn write, because corruption can look the same. */
+    if (!process_ctl("check %s", path)) {
+        TASK_AWAIT(hold == HOLD_OFF && monitor_torn_findings() > torn_findings, RPC_RETRY_MS,
+                   "an intact directory is called corrupt: host %d", step->host);
+    }
     restore(path, task_one_in(&step->random, 2) ? "--salvage" : "", revision, true);
     check_that(files_remove_tree(path), "cannot remove %s", path);
     return true;

@@ -56,6 +56,7 @@ static unsigned deaths[HOSTS];
 static uint64_t led_terms[HOSTS]; /* The last term in which each node was the leader. */
 static int leader;
 static unsigned elections;
+static unsigned torn_findings;
 static pthread_t thread;
 static bool is_stopping;
 
@@ -253,6 +254,7 @@ static void *follow(void *ctx)
             } else if (strstr(line, MONITOR_ERASED) != NULL) {
                 led_terms[number_after(line, MONITOR_ERASED)] = 0;
             }
+            torn_findings += host == 0 && strstr(line, " looks torn, ") != NULL;
             /* An assertion of Debian's RocksDB fails after an error in its info log. */
             check_that(strstr(line, ": Assertion `") == NULL ||
                            strstr(line, "`sync_without_flush_called_'") != NULL,
@@ -294,6 +296,11 @@ int monitor_leader(void)
 bool monitor_has_led(int host)
 {
     return led_terms[host] != 0;
+}
+
+unsigned monitor_torn_findings(void)
+{
+    return torn_findings;
 }
 
 unsigned monitor_deaths(int host)

@@ -60,6 +60,9 @@ void monitor_report(int host, enum symptom symptom, const char *evidence);
 /* Returns the host of the member that was elected last. */
 int monitor_leader(void);
 
+/* Returns how often `metastorectl check` has found a torn write. */
+unsigned monitor_torn_findings(void);
+
 /* Returns true if the node on the host has ever been the leader. */
 bool monitor_has_led(int host);
 
