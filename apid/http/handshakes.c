@@ -6,6 +6,7 @@
 
 #include <poll.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 
 /*
  * An iteration gives one turn, and one more for each such time that it spent on other work. A step
@@ -58,13 +59,18 @@ static void on_written(h2o_socket_t *socket, const char *error)
 /*
  * Returns true if a TLS client has disconnected before the server's first write. If such clients
  * took turns, a long backlog would stay so slow that every client in it gives up and tries again.
+ * A client without TLS may shut down its side after a request, and still expect the response.
  */
 static bool has_given_up(const struct http_connection *connection)
 {
     struct pollfd end = {.fd = h2o_socket_get_fd(connection->socket), .events = POLLRDHUP};
+    uint8_t first = 0;
 
-    return !connection->may_be_plain && !connection->awaits_handshake_reply &&
-           poll(&end, 1, 0) == 1;
+    if (connection->awaits_handshake_reply || poll(&end, 1, 0) != 1) {
+        return false;
+    }
+    return !connection->may_be_plain || recv(end.fd, &first, 1, MSG_PEEK) != 1 ||
+           first == SSL3_RT_HANDSHAKE;
 }
 
 static void on_readable(h2o_socket_t *socket, const char *error)

@@ -38,7 +38,7 @@ static void wait_for_connections(size_t count)
 }
 
 /* Starts a server that has accepted all clients, none of which has sent anything. */
-static void start(void)
+static void start_with(enum ms_listener_security security)
 {
     const struct pki_identity own = pki_issue(NULL, "server", NULL);
     const struct test_credentials credentials = {
@@ -46,6 +46,7 @@ static void start(void)
 
     fixture_start_tls(FIXTURE_TIMEOUT_MS, test_bundle_create(&credentials));
     server = fixture.apid.http;
+    server->listeners[0].security = security;
     server->options.connections_max = CLIENTS + 2;
     server->options.arrival_timeout_ms = FIXTURE_TIMEOUT_MS;
     server->options.idle_timeout_ms = FIXTURE_TIMEOUT_MS;
@@ -53,6 +54,11 @@ static void start(void)
         connect_client(i);
         wait_for_connections(i + 1);
     }
+}
+
+static void start(void)
+{
+    start_with(MS_LISTENER_TLS);
 }
 
 static void wait_for_input(short events)
@@ -151,9 +157,8 @@ Test(handshakes, the_rest_of_a_flight_starts_no_round)
     cr_assert_eq(http_connections(server), CLIENTS);
 }
 
-Test(handshakes, a_client_that_has_given_up_takes_no_turn)
+static void assert_departed_clients_take_no_turn(void)
 {
-    start();
     send_flights();
     for (size_t i = 0; i < CLIENTS; i++) {
         cr_assert_eq(close(SSL_get_fd(clients[i])), 0);
@@ -161,6 +166,34 @@ Test(handshakes, a_client_that_has_given_up_takes_no_turn)
     wait_for_input(POLLRDHUP);
     fixture_run_once();
     cr_assert_eq(http_connections(server), 0);
+}
+
+Test(handshakes, a_client_that_has_given_up_takes_no_turn)
+{
+    start();
+    assert_departed_clients_take_no_turn();
+}
+
+Test(handshakes, a_client_that_has_given_up_takes_no_turn_on_a_port_that_accepts_plain_text)
+{
+    start_with(MS_LISTENER_TLS | MS_LISTENER_PLAIN);
+    assert_departed_clients_take_no_turn();
+}
+
+Test(handshakes, a_plain_request_is_answered_after_the_client_has_shut_down_its_side)
+{
+    static const char request[] = "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n";
+    struct pollfd response = {.events = POLLIN};
+    char version[sizeof("HTTP/1.1")] = "";
+
+    start_with(MS_LISTENER_TLS | MS_LISTENER_PLAIN);
+    response.fd = SSL_get_fd(clients[0]);
+    cr_assert_eq(write(response.fd, request, sizeof(request) - 1), sizeof(request) - 1);
+    cr_assert_eq(shutdown(response.fd, SHUT_WR), 0);
+    wait_for_connections(CLIENTS - 1);
+    cr_assert_eq(poll(&response, 1, FIXTURE_TIMEOUT_MS), 1);
+    cr_assert_eq(read(response.fd, version, sizeof(version) - 1), sizeof(version) - 1);
+    cr_assert_str_eq(version, "HTTP/1.1");
 }
 
 Test(handshakes, an_evicted_connection_does_not_wait_for_its_turn)
