@@ -89,6 +89,7 @@ struct checker {
      * had a majority
      */
     bool is_disputed;
+    raft_index logged_round; /* the last state check whose conflicting hashes were logged */
     bool has_alarms;
     unsigned failed_reads;        /* the number of checks in a row that could not read the state */
     struct ms_instant compare_at; /* time of the next comparison of the running hashes */
@@ -540,13 +541,17 @@ bool checker_evaluate(struct checker *checker, struct ms_instant now)
 static void publish_alarms(struct checker *checker)
 {
     const struct ms_check *latest = &latest_check(checker)->latest;
+    const bool has_conflict = latest_check(checker)->decision.has_conflict;
     size_t diverged = 0;
 
     for (size_t i = 0; i < latest->count; i++) {
         diverged += (latest->members[i].flags & MS_CHECK_DIVERGED) != 0;
     }
-    if (latest->disputed && !checker->is_disputed) {
+    /* A dispute can begin with a new check, whose hashes arrive later. */
+    if (latest->disputed &&
+        (!checker->is_disputed || (has_conflict && checker->logged_round != latest->round))) {
         log_dispute(latest);
+        checker->logged_round = has_conflict ? latest->round : 0;
     } else if (!latest->disputed && diverged == 0 && checker->has_alarms) {
         ms_log_plain(MS_LOG_INFO,
                      "the CORRUPT alarms are cleared: no member is considered diverged anymore");
