@@ -10,6 +10,7 @@
 
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
+#include "tests/simulator/scenario/procedures.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
@@ -172,14 +173,13 @@ static bool serves_canary(struct client *client)
 
 bool disk_files_diverge(struct step *step)
 {
+    const unsigned disputes = monitor_count(MONITOR_DISPUTE);
+    const unsigned copies = monitor_count(MONITOR_INSTALLED);
     struct listing files;
     struct client client;
 
     list_files(step->host, "*/data.mdb", &files);
-    /*
-     * A leader, or the successor of one that is down, could send its state to others. Without a
-     * clear majority, an operator must choose.
-     */
+    /* A leader, or the successor of one that is down, could send its state to the majority. */
     if (!config.checks_state_often || !disk_files_may_lose(step->host) ||
         step->host == monitor_leader() || machines[monitor_leader()].pid == 0 || files.count != 1 ||
         !change_canary(files.paths[0])) {
@@ -189,6 +189,16 @@ bool disk_files_diverge(struct step *step)
     monitor_allow(RPC_ANY_MEMBER, SYMPTOM_DIVERGENCE);
     rpc_init(&client, step->hosts, "tester");
     while (!serves_canary(&client)) {
+        /*
+         * A copy is no evidence, so the members cannot tell this case from one in which the sender
+         * is wrong. The operator must choose.
+         */
+        if (monitor_count(MONITOR_DISPUTE) > disputes &&
+            monitor_count(MONITOR_INSTALLED) > copies) {
+            task_note("count: 1 ties that the operator breaks");
+            procedure_replace_disk(step);
+            break;
+        }
         task_sleep_ms(RPC_RETRY_MS);
     }
     client_fini(&client);

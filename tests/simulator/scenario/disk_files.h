@@ -16,7 +16,10 @@ bool disk_files_corrupt(struct step *step);
  */
 bool disk_files_may_lose(int host);
 
-/* Changes a value in the memory of a follower, and waits until the follower has repaired itself. */
+/*
+ * Changes a value in the memory of a follower, and waits until the follower has repaired itself.
+ * Replaces the follower if another voter's snapshot leaves no clear majority.
+ */
 bool disk_files_diverge(struct step *step);
 
 /* Notes that a member has lost its whole disk, or that it has been replaced since. */

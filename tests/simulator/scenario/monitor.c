@@ -35,12 +35,12 @@ static struct {
     {"found a corrupt file", SYMPTOM_CORRUPTION, 0},
     {"this member's state has diverged", SYMPTOM_CORRUPTION, 0},
     {"this member's state differs", SYMPTOM_DIVERGENCE, 0},
-    {"the members have different states", SYMPTOM_DIVERGENCE, 0},
+    {MONITOR_DISPUTE, SYMPTOM_DIVERGENCE, 0},
     {"another worker violated the IPC protocol", SYMPTOM_BUG, 0},
     {"IPC protocol violation by worker", SYMPTOM_BUG, 0},
     {RECOVERED, 0, 0},
     {"snapshot written", 0, 0},
-    {"snapshot installed", 0, 0},
+    {MONITOR_INSTALLED, 0, 0},
     {"the last write to the Raft log is invalid", 0, 0},
 };
 
@@ -311,6 +311,16 @@ unsigned monitor_deaths(int host)
 unsigned monitor_elections(void)
 {
     return elections;
+}
+
+unsigned monitor_count(const char *text)
+{
+    size_t i = 0;
+
+    while (strcmp(messages[i].text, text) != 0) {
+        check_that(++i < COUNT_OF(messages), "the monitor does not follow a message: %s", text);
+    }
+    return messages[i].count;
 }
 
 pid_t monitor_worker(int host, enum monitor_worker worker)

@@ -31,6 +31,9 @@ enum monitor_worker {
     MONITOR_WORKERS
 };
 
+#define MONITOR_DISPUTE   "the members have different states"
+#define MONITOR_INSTALLED "snapshot installed"
+
 /* The monitor forgets what a node has done when the scenario notes this, followed by the host. */
 #define MONITOR_ERASED "erased host "
 
@@ -68,6 +71,9 @@ bool monitor_has_led(int host);
 
 /* Returns how many elections the members have held. */
 unsigned monitor_elections(void);
+
+/* Returns how often the members have logged a message that the monitor follows. */
+unsigned monitor_count(const char *text);
 
 /* Returns how many workers have died on the host. */
 unsigned monitor_deaths(int host);

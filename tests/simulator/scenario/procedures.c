@@ -146,11 +146,8 @@ bool procedure_remove(struct step *step)
     return true;
 }
 
-bool procedure_replace(struct step *step)
+void procedure_replace_disk(struct step *step)
 {
-    if (task_one_in(&step->random, 2) || !disk_files_may_lose(step->host)) {
-        return procedure_remove(step) && procedure_add(step);
-    }
     task_note("host %d loses its disk", step->host);
     disk_files_set_lost(step->host, true);
     machine_erase(step->host);
@@ -159,6 +156,14 @@ bool procedure_replace(struct step *step)
     }
     add_member(step, step->host);
     disk_files_set_lost(step->host, false);
+}
+
+bool procedure_replace(struct step *step)
+{
+    if (task_one_in(&step->random, 2) || !disk_files_may_lose(step->host)) {
+        return procedure_remove(step) && procedure_add(step);
+    }
+    procedure_replace_disk(step);
     return true;
 }
 

@@ -19,6 +19,9 @@ bool procedure_add(struct step *step);
 /* Removes a voter, and erases its machine. */
 bool procedure_remove(struct step *step);
 
+/* Erases a voter's machine, and replaces its member with a new one there. */
+void procedure_replace_disk(struct step *step);
+
 /* Removes a voter, which may have lost its disk, and adds a new one. */
 bool procedure_replace(struct step *step);
 
