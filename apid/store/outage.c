@@ -43,11 +43,12 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         return;
     }
     /*
-     * Restart the lag timer with a new target: the member must now apply the log up to the
-     * cluster's current commit index. The timer also restarts while there is no leader. The member
-     * cannot receive entries then, so that time must not count as lag.
+     * Restart the lag timer with a new target: the member must now apply what another voter has
+     * applied. A backlog that all voters share is not lag, because clients have nowhere better to
+     * go. The timer also restarts while there is no leader. The member cannot receive entries then,
+     * so that time must not count as lag.
      */
-    detector->target = health->raft.cluster_commit;
+    detector->target = health->raft.others_applied;
     detector->target_since = now;
 }
 

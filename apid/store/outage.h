@@ -41,7 +41,7 @@ struct outage_detector {
  * this function at short intervals, and only if health->has_raft is true. The function does not
  * detect a halt, in which storaged stops applying entries.
  *
- * A member is lagging if it does not apply committed entries within a time limit. The limit is
+ * A member is lagging if it stays behind another voter for longer than a time limit. The limit is
  * OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout, whichever is longer.
  */
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,

@@ -92,6 +92,8 @@ struct ms_raft_status {
      * last_index.
      */
     raft_index cluster_commit;
+    /* The highest index that another voter has applied, according to the current reports. */
+    raft_index others_applied;
     uint64_t lease_end_ns; /* end of the leader lease on CLOCK_BOOTTIME; 0 if none */
     /* time on CLOCK_BOOTTIME since which no leader has been known; 0 while a leader is known */
     uint64_t leaderless_since_ns;

@@ -558,6 +558,7 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
     const bool has_confirmation = get_confirmation(reports, now, &confirmed);
     const uint64_t left_out = has_confirmation ? ~confirmed : 0;
 
+    status->others_applied = 0;
     for (uint32_t i = 0; i < status->member_count; i++) {
         struct ms_status_member *member = &status->members[i];
         const struct observed_member *observed = find(reports, member->id);
@@ -565,6 +566,9 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
         if (observed != NULL) {
             member->health = health_of(reports, observed, now);
             apply_confirmation(&member->health, (left_out & observed->voter_bit) != 0);
+            if (observed->voter_bit != 0) {
+                status->others_applied = MAX(status->others_applied, member->health.report.applied);
+            }
         } else if (member->id == reports->self) {
             member->health = own;
             apply_confirmation(&member->health, (left_out & reports->own_voter_bit) != 0);

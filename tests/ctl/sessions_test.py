@@ -1,10 +1,12 @@
 """Tests of leases and lock waiters in a cluster whose leader changes or whose members fall behind."""
 import base64
+import contextlib
 import http.client
 import json
 import os
 import select
 import signal
+import time
 
 from fixture import TIMEOUT_S, Case, suspend, until
 
@@ -105,3 +107,25 @@ class Sessions(Case):
         until(lambda: b"lagging" in self.begin(follower, "/readyz").getresponse().read())
         os.kill(pid, signal.SIGCONT)
         until(lambda: self.begin(follower, "/readyz").getresponse().status == 200)
+
+    def test_a_backlog_that_all_members_share_leaves_one_of_them_ready(self):
+        nodes = self.start_cluster(3, "--liveness-deadline=10m", "--request-timeout=1s", "--api-workers=4")
+        for batch in range(400):
+            keys = (base64.b64encode(b"%06d" % (100 * batch + i)).decode() for i in range(100))
+            self.call(nodes[0], "kv/txn", success=[{"request_put": {"key": key}} for key in keys])
+        scan = {"compare": [{"key": "AA==", "range_end": "AA==", "target": "MOD", "result": "GREATER"}] * 4,
+                "success": [{"request_put": {"key": "aw=="}}]}
+        began = time.monotonic()
+        self.call(nodes[0], "kv/txn", **scan)
+        for i in range(min(400, int(8 / (time.monotonic() - began)) + 1)):
+            self.begin(nodes[i % 3], "/v3/kv/txn", scan)
+
+        def is_lagging(node):
+            with contextlib.closing(self.begin(node, "/readyz")) as connection:
+                return b"lagging" in connection.getresponse().read()
+
+        def has_passed():
+            self.assertFalse(all(map(is_lagging, nodes)))
+            return "error" not in self.attempt(nodes[0], "kv/put", key="aw==")
+
+        until(has_passed)

@@ -14,9 +14,11 @@ static struct ms_instant at_ms(uint64_t ms)
     return ms_clock_add_ms((struct ms_instant){.ns = 1}, ms);
 }
 
+/* Another voter has applied all committed entries. */
 static enum ms_outage detect(uint64_t ms, raft_index cluster_commit, raft_index applied)
 {
     health.raft.cluster_commit = cluster_commit;
+    health.raft.others_applied = cluster_commit;
     health.applied = applied;
     return outage_detect(&detector, &health, at_ms(ms));
 }
@@ -45,6 +47,16 @@ Test(outage, a_member_that_applies_too_slowly_stays_lagging)
         const enum ms_outage outage = detect(100 * i, 10 * i, i);
 
         cr_assert(i < 200 || outage == MS_OUTAGE_LAGGING);
+    }
+}
+
+Test(outage, a_backlog_that_all_voters_share_is_not_lag)
+{
+    health.raft.cluster_commit = 100000;
+    for (uint64_t i = 0; i < 1000; i++) {
+        health.applied = i;
+        health.raft.others_applied = i + 10;
+        cr_assert_eq(outage_detect(&detector, &health, at_ms(100 * i)), MS_OUTAGE_NONE);
     }
 }
 

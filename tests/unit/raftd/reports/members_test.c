@@ -294,6 +294,18 @@ Test(member_reports, leader_confirms_only_a_voter_that_stores_its_entries)
 }
 
 /* Receives a leader's report, and returns what this node then publishes about itself. */
+Test(member_reports, only_a_current_report_of_a_voter_says_what_others_have_applied)
+{
+    run_for(TICK_MS, both);
+    receive(&sample);
+    cr_assert(peer()->has_report && status.others_applied == 0, "member 2 is a learner");
+    start_voters();
+    receive(&sample);
+    cr_assert(peer()->has_report && status.others_applied == sample.applied);
+    run_for(SILENCE_MS + TICK_MS, both);
+    cr_assert(!peer()->has_report && status.others_applied == 0);
+}
+
 static uint32_t follow(uint64_t voters_hash, uint64_t voter_set)
 {
     receive(&(struct ms_member_report){
