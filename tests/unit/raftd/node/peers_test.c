@@ -245,6 +245,10 @@ Test(node_peers, malformed_control_messages_are_ignored)
             cluster->events[1].control_message(cluster->events[1].ctx, 2, kinds[i], garbage,
                                                len_bytes);
         }
+        for (unsigned value = 0; value <= UINT8_MAX; value++) {
+            cluster->events[1].control_message(cluster->events[1].ctx, 2, kinds[i],
+                                               &(uint8_t){(uint8_t)value}, 1);
+        }
     }
     world_run_ok(cluster->worlds[1]);
     after = core_of(cluster, 1);
