@@ -14,9 +14,6 @@
  */
 #define SUMMARY_REASONS_MAX 3
 
-/* The problems that keep a voter from contributing to a quorum for writes. */
-#define CANNOT_STORE (MS_PROBLEM_OUT_OF_SPACE | MS_PROBLEM_STALLED | MS_PROBLEM_STORAGE_DOWN)
-
 void ms_node_status_read(struct ms_node_status *node, const struct ms_status_page *page)
 {
     const struct ms_storaged_status *storaged = &page->storaged;
@@ -117,7 +114,7 @@ struct tally {
     uint32_t quorum;
     uint32_t unknown;
     uint32_t unreachable;
-    uint32_t cannot_store; /* reachable voters with a problem in CANNOT_STORE */
+    uint32_t cannot_store; /* reachable voters with a problem in MS_PROBLEMS_CANNOT_STORE */
 };
 
 /*
@@ -190,7 +187,7 @@ static void count_members(const struct ms_raft_status *raft, struct tally *tally
         if (member->reachability == MS_REACHABLE ||
             member->reachability == MS_REACHABLE_UNCONFIRMED) {
             out->voters_healthy += is_healthy(member, tally);
-            tally->cannot_store += (problems & CANNOT_STORE) != 0;
+            tally->cannot_store += (problems & MS_PROBLEMS_CANNOT_STORE) != 0;
         } else if (is_unreachable(member)) {
             tally->unreachable++;
         } else {

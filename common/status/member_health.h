@@ -39,6 +39,10 @@ enum ms_problem {
 #undef MS_PROBLEM_ENUM
 };
 
+/* The problems that keep a voter from contributing to a quorum for writes. */
+#define MS_PROBLEMS_CANNOT_STORE \
+    (MS_PROBLEM_OUT_OF_SPACE | MS_PROBLEM_STALLED | MS_PROBLEM_STORAGE_DOWN)
+
 enum ms_reachability {
     MS_REACHABILITY_UNKNOWN, /* the member has not been observed for long enough */
     MS_REACHABLE,

@@ -10,10 +10,16 @@
 /* A new node learns of further voters from those that its options list. */
 #define CONTACTS_MAX 9
 
+/* Returns true if a name is safe to paste into a shell, as any that would be a valid zone is. */
+static bool is_plain(const char *name)
+{
+    return name[0] != '\0' && ms_zone_is_valid(name, strlen(name));
+}
+
 /*
  * Prints the value of --cluster, or that of --initial-cluster if `name` is not NULL. In --cluster,
- * a node expects its own URL at the position of its id, or else last. The others get their default
- * names, because the real ones need not be unique.
+ * a node expects its own URL at the position of its id, or else last. Another member gets its
+ * default name if its real one is not unique.
  */
 static void print_list(const struct ms_raft_status *raft, const struct ms_status_member *member,
                        const char *name, FILE *out)
@@ -35,7 +41,10 @@ static void print_list(const struct ms_raft_status *raft, const struct ms_status
         const char *rest = listed[i]->peer_url;
         struct ms_peer_url url;
 
-        (void)snprintf(other, sizeof(other), "node%" PRIu64, listed[i]->id);
+        (void)snprintf(other, sizeof(other), "%s", listed[i]->name);
+        if (!is_plain(other) || strcmp(other, MS_MEMBER(listed[i]->id)) != 0) {
+            (void)snprintf(other, sizeof(other), "node%" PRIu64, listed[i]->id);
+        }
         if (name == NULL && ms_peer_urls_next(&rest, &url)) {
             (void)fprintf(out, "%s%s", i > 0 ? "," : "", url.text);
         }
@@ -51,10 +60,7 @@ static void print_start(const struct ms_raft_status *raft, const struct ms_statu
                         FILE *out)
 {
     const struct ms_placement *placement = &member->placement;
-    /* A name that would be a valid zone is safe to paste into a shell. */
-    const bool is_plain =
-        member->name[0] != '\0' && ms_zone_is_valid(member->name, strlen(member->name));
-    const char *name = is_plain ? member->name : "NAME";
+    const char *name = is_plain(member->name) ? member->name : "NAME";
     char start[2 * MS_ZONE_BYTES] = "";
 
     /* etcd's command line has no flags for these options. */

@@ -43,6 +43,13 @@ static bool peer_is_active(void *ctx, node_id peer)
     return departures_is_present(changes->departures, peer);
 }
 
+static bool can_store(void *ctx, node_id id)
+{
+    const struct raftd_changes *changes = ctx;
+
+    return member_reports_can_store(changes->reports, id, changes->env->now);
+}
+
 static bool is_stopping(void *ctx, node_id id)
 {
     const struct raftd_changes *changes = ctx;
@@ -194,6 +201,7 @@ int raftd_changes_create_service(struct raftd_changes *changes)
         .calls = {.status = core_status,
                   .membership = applied_membership,
                   .is_connected = peer_is_active,
+                  .can_store = can_store,
                   .is_stopping = is_stopping,
                   .is_established = is_established,
                   .data_id = advertised_data_id,

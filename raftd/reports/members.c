@@ -443,6 +443,14 @@ const struct ms_member_report *member_reports_of(const struct member_reports *re
     return &reports->members[at].report;
 }
 
+bool member_reports_can_store(const struct member_reports *reports, node_id id,
+                              struct ms_instant now)
+{
+    const struct ms_member_report *report = member_reports_of(reports, id, now);
+
+    return report == NULL || (report->problems & MS_PROBLEMS_CANNOT_STORE) == 0;
+}
+
 uint32_t member_reports_reach(const struct member_reports *reports, node_id id,
                               struct ms_instant now, uint32_t *voters)
 {

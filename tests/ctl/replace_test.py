@@ -1,5 +1,8 @@
 """The main paths of `member replace`. replace_slow.py has the rest, and the rules have unit tests."""
-from fixture import until
+import os
+import signal
+
+from fixture import suspend, until
 from replace_fixture import WITH_NAME, ReplaceCase
 
 
@@ -40,3 +43,23 @@ class Replace(ReplaceCase):
         self.settle()
         self.assertNotIn(self.ids()[0], canceled.advice)
         self.assertEqual(self.raw("-e", self.node.url, "get", "/key"), "kept")
+
+    def test_a_repetition_spares_a_replacement_that_is_down(self):
+        self.begin(3)
+        self.lose(self.nodes[2])
+        url = self.new_url()
+        command = self.replace("db3", url, style=WITH_NAME)
+        self.assertRegex(command.advice[-1], "^db1=.*,db2=.*,db3=")
+        self.lose(self.finish(command))
+        self.assert_rejected("may be the replacement already", "replace", "db3", url)
+
+    def test_a_voter_stays_while_another_cannot_store(self):
+        self.begin(3)
+        self.ctl("leader", "transfer", "db1")
+        for pid in self.nodes[2].pid, self.worker(self.nodes[2], "storaged"):
+            suspend(pid)
+            self.addCleanup(os.kill, pid, signal.SIGCONT)
+        self.ctl("put", "/key", "pending")
+        until(lambda: "stalled" in self.members()[2]["problems"])
+        self.assert_rejected("the quorum needs member db2", "remove", "db2")
+        self.assert_rejected("the quorum needs member db2", "replace", "2")

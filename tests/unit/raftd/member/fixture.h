@@ -130,6 +130,14 @@ static inline bool fixture_is_connected(void *ctx, node_id peer)
     return peer > NODES || !node->world->unreachable[peer];
 }
 
+/* Lets every member store entries. */
+static inline bool fixture_can_store(void *ctx, node_id id)
+{
+    (void)ctx;
+    (void)id;
+    return true;
+}
+
 /* Returns a fixed data directory id for each simulated node, and 0 for any other node id. */
 static inline uint64_t fixture_data_id(void *ctx, node_id peer)
 {
@@ -260,6 +268,7 @@ static inline void world_init(struct world *world, bool registered)
             .calls = {.status = fixture_status,
                       .membership = fixture_membership,
                       .is_connected = fixture_is_connected,
+                      .can_store = fixture_can_store,
                       .is_established = fixture_is_established,
                       .data_id = fixture_data_id,
                       .client_urls = fixture_client_urls,

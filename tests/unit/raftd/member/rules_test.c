@@ -16,6 +16,7 @@ struct world {
     struct ms_conf_state conf;
     struct raft_status status;
     bool down[MEMBERS_MAX + 1];
+    unsigned stalled; /* One bit for each id that cannot store entries. */
     node_id started_successor;
     uint32_t ranks[MEMBERS_MAX + 1];
     bool is_new; /* True if the leader was elected recently. */
@@ -30,6 +31,13 @@ static bool is_connected(void *ctx, node_id peer)
     const struct world *world = ctx;
 
     return peer <= MEMBERS_MAX ? !world->down[peer] : peer == world->started_successor;
+}
+
+static bool can_store(void *ctx, node_id id)
+{
+    const struct world *world = ctx;
+
+    return id > MEMBERS_MAX || (world->stalled >> id & 1) == 0;
 }
 
 static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
@@ -73,7 +81,9 @@ static struct member_rules_inputs inputs_of(struct world *world)
                                         .allows_quorum_loss = world->allows_quorum_loss,
                                         .cluster_version = world->cluster_version,
                                         .round_index = world->round_index,
+                                        .is_member_down = !world->is_new,
                                         .is_connected = is_connected,
+                                        .can_store = can_store,
                                         .transfer_rank = transfer_rank,
                                         .ctx = world};
 }
@@ -484,6 +494,37 @@ Test(member_rules, every_replacement_keeps_the_quorum_and_can_be_repeated)
     }
 }
 
+static void check_stalled(node_id voters, unsigned stalled, node_id id)
+{
+    const node_id storing = voters - (node_id)__builtin_popcount(stalled);
+    const bool is_needed =
+        2 * storing > voters && 2 * (storing - (~stalled >> id & 1)) <= voters - 1;
+    const enum ms_member_code expected = is_needed ? MS_MEMBER_NOT_READY : MS_MEMBER_OK;
+    struct world world;
+
+    init_started(&world, voters, 0);
+    world.stalled = stalled;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, ""), expected);
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, id, ""), MS_MEMBER_OK);
+    world.allows_quorum_loss = false;
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, id, ""), expected);
+    world.stalled = 0;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, ""), MS_MEMBER_OK);
+    world.stalled = stalled;
+    cr_assert_eq(may_retire(&world, id, add_successor(&world, "")), !is_needed);
+}
+
+Test(member_rules, no_removal_or_replacement_leaves_too_few_voters_that_can_store)
+{
+    for (node_id voters = 2; voters <= 5; voters++) {
+        for (unsigned stalled = 0; stalled < 2u << voters; stalled += 2) {
+            for (node_id id = 1; id <= voters; id++) {
+                check_stalled(voters, stalled, id);
+            }
+        }
+    }
+}
+
 Test(member_rules, only_stopped_voters_are_replaced_together)
 {
     struct world world;
@@ -522,6 +563,7 @@ Test(member_rules, read_replica_stays_until_a_learner_has_caught_up)
     cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, NEW_URL), MS_MEMBER_OK);
     successor = add_successor(&world, NEW_URL);
     cr_assert_eq(successor->flags, MS_CONF_LEARNER);
+    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 2, ""), MS_MEMBER_CONFLICT);
     successor->data_id = 99;
     world.started_successor = successor->id;
     world.round_index = 101;
