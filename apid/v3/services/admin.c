@@ -46,13 +46,19 @@ static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *resp
     return true;
 }
 
-/* As in Top, only root sees clients. A prefix needs the permission to read all of its keys. */
-static void hide_slow_sources(const struct rpc *rpc, struct ms_raft_status *raft)
+/*
+ * As in Top, only root sees clients. A prefix needs the permission to read all of its keys. A
+ * member that is behind shows neither, because the others' reports can be newer than its
+ * permissions.
+ */
+static void hide_slow_sources(const struct rpc *rpc, struct ms_node_status *node)
 {
     const struct ms_auth_request root = {.need = MS_NEED_ROOT};
+    const bool is_behind = node->outage != MS_OUTAGE_NONE;
+    struct ms_raft_status *raft = &node->raft;
     struct store_result denial;
 
-    if (store_authorize(rpc->v3->store, rpc->user, &root, &denial)) {
+    if (!is_behind && store_authorize(rpc->v3->store, rpc->user, &root, &denial)) {
         return;
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
@@ -65,7 +71,7 @@ static void hide_slow_sources(const struct rpc *rpc, struct ms_raft_status *raft
         range.end_bytes = ms_key_prefix_end(range.key, range.key_bytes, end);
         source->client[0] = '\0';
         if (range.key_bytes > 0 &&
-            !store_authorize_range(rpc->v3->store, rpc->user, &range, &denial)) {
+            (is_behind || !store_authorize_range(rpc->v3->store, rpc->user, &range, &denial))) {
             source->prefix[0] = '\0';
         }
     }
@@ -80,7 +86,7 @@ void v3_admin_cluster_status(struct rpc *rpc)
         return;
     }
     store_get_node_status(rpc->v3->store, ms_clock_now(), node);
-    hide_slow_sources(rpc, &node->raft);
+    hide_slow_sources(rpc, node);
     if (ms_cluster_status_build(node, &rpc->arena, &response) != MS_OK ||
         !add_options(rpc, &response)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
