@@ -85,8 +85,8 @@ const struct ctl_command ctl_commands[] = {
      .run_data = ctl_deleted},
     {{"undo", NULL, 1, 2, "undo REVISION [PREFIX]", .options = REVERT_OPTIONS},
      "take back a put, a deletion or a transaction",
-     "Exits with status 4 if that would discard a later change. PREFIX selects some\n"
-     "of the keys, and is needed if you may not read all keys of the store.\n" REVERT_HELP
+     "Exits with status 4 if a key now differs from what that change left. PREFIX\n"
+     "selects some of the keys, and is needed if you may not read all of the store.\n" REVERT_HELP
      "  n=$(metastorectl undo 8127 --dry-run -o raw)\n"
      "  metastorectl undo 8127 --confirm \"$n\"\n",
      .run_data = ctl_undo},

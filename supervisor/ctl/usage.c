@@ -423,7 +423,7 @@ static int list_members(struct client *client, struct tally *tally, struct ms_er
     for (size_t i = 0; i < list->members.count; i++) {
         ms_member_names_add(list->members.items[i].id, list->members.items[i].name, "");
         tally->members[tally->member_count++] = (struct tally_member){
-            .id = list->members.items[i].id, .why_not.text = "it did not respond at --endpoints"};
+            .id = list->members.items[i].id, .why_not.text = "no URL in --endpoints reached it"};
     }
     return MS_OK;
 }

@@ -80,8 +80,9 @@ int ctl_history(struct command_context *ctx, struct ms_err *err)
         goto out;
     }
     if (listing.shown == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "key %s has not changed since revision %" PRIu64,
-                        ctx->arguments->operands[0], oldest);
+        rc = ms_err_set(err, MS_ENOENT, 0, "key %s has not existed since revision %" PRIu64 "%s",
+                        ctx->arguments->operands[0], oldest,
+                        oldest > 1 ? ", and the earlier history is compacted" : "");
     }
 out:
     message_fini(&listing.times.page);

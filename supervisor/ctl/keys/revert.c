@@ -21,12 +21,16 @@ struct revert {
     char options[80]; /* The options that apply this preview in another run. */
 };
 
-static int check_revision(uint64_t revision, uint64_t last, struct ms_err *err)
+static int check_revision(const struct revert *revert, uint64_t revision, struct ms_err *err)
 {
-    if (revision > last) {
+    if (revision > revert->plan.history.last) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "revision %" PRIu64 " is in the future; expected at most %" PRIu64,
-                          revision, last);
+                          revision, revert->plan.history.last);
+    }
+    if (revision > revert->preview) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "--confirm names a preview from before revision %" PRIu64, revision);
     }
     return MS_OK;
 }
@@ -46,7 +50,7 @@ static int begin(struct revert *revert, struct command_context *ctx, struct ms_b
                  .progress = &ctx->progress}};
     MS_TRY(client_history_extend(&revert->plan.history, err));
     revert->preview = confirmed != 0 ? confirmed : revert->plan.history.last;
-    return check_revision(confirmed, revert->plan.history.last, err);
+    return check_revision(revert, confirmed, err);
 }
 
 static size_t count_steps(const struct revert_plan *plan, enum revert_action action)
@@ -184,7 +188,7 @@ int ctl_undo(struct command_context *ctx, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0, "REVISION must be a number above 1");
     }
     MS_TRY(begin(&revert, ctx, arguments_operand(ctx->arguments, 1), err));
-    MS_TRY(check_revision(revision, revert.preview, err));
+    MS_TRY(check_revision(&revert, revision, err));
     revert.target = revision - 1;
     (void)snprintf(revert.options, sizeof(revert.options), "--confirm %" PRIu64, revert.preview);
     return run(&revert, revision, err);
@@ -214,7 +218,7 @@ int ctl_revert(struct command_context *ctx, struct ms_err *err)
         message_fini(&times.page);
         MS_TRY(rc);
     }
-    MS_TRY(check_revision(revert.target, revert.preview, err));
+    MS_TRY(check_revision(&revert, revert.target, err));
     (void)snprintf(revert.options, sizeof(revert.options),
                    "--to-revision %" PRIu64 " --confirm %" PRIu64, revert.target, revert.preview);
     return run(&revert, revert.preview, err);
