@@ -293,7 +293,9 @@ static struct comparison compare(const struct step *step)
                 found.unlisted = member;
             }
         } else if (!is_voter(member)) {
-            found.learner = member;
+            /* Stopping voters cannot wait for a learner that is down. */
+            found.learner =
+                step->request != NULL || is_running(step, member) ? member : found.learner;
         } else {
             found.voters++;
             if (is_reachable(step, member)) {

@@ -135,7 +135,8 @@ void departures_tick(struct departures *departures)
 /* The members other than the one that wants to stop. */
 struct others {
     size_t voters;
-    size_t working_voters; /* Those that are present and can acknowledge entries. */
+    size_t working_voters; /* Those that are present and are not waiting for a snapshot. */
+    size_t storing_voters; /* The working voters whose disks accept entries. */
     size_t joining;        /* The learners that are about to become voters. */
     node_id successor;     /* A working voter that is not stopping, or 0. */
     bool does_any_stay;
@@ -161,20 +162,28 @@ static struct others count_others(const struct departures *departures,
         others.joining += other->is_learner && stays;
         if (!other->is_learner && is_present && other->state != RAFT_PROGRESS_SNAPSHOT) {
             others.working_voters++;
+            others.storing_voters +=
+                member_reports_can_store(departures->reports, other->id, departures->env->now);
             others.successor = stays ? other->id : others.successor;
         }
     }
     return others;
 }
 
-static enum message decide(const struct ms_conf_member *member, const struct others *others,
-                           const char *declared)
+static enum message decide(const struct departures *departures, const struct ms_conf_member *member,
+                           const struct others *others)
 {
     const size_t future_voters = 1 + others->voters + others->joining;
+    const size_t quorum = (1 + others->voters) / 2 + 1;
+    /* A cluster that is stalled anyway must not hold up the restarts that may repair it. */
+    const bool tips_writes =
+        others->storing_voters + 1 == quorum &&
+        member_reports_can_store(departures->reports, member->id, departures->env->now);
+    const char *declared = departures->env->config.declared;
     char first[MS_PEER_URL_BYTES];
 
     if ((member->flags & MS_CONF_VOTER) == 0 || future_voters == 1 ||
-        others->working_voters > (1 + others->voters) / 2) {
+        (others->working_voters >= quorum && !tips_writes)) {
         return RESPOND_RELEASED;
     }
     if (others->does_any_stay && future_voters > 2) {
@@ -197,7 +206,7 @@ static void respond(struct departures *departures, const struct ms_conf_member *
 
     raft_status(env->raft, &status);
     others = count_others(departures, &status, member->id);
-    response = decide(member, &others, env->config.declared);
+    response = decide(departures, member, &others);
     is_busy =
         status.basic.pending_conf_index > status.basic.applied || status.basic.lead_transferee != 0;
     if (departure->is_released || (response == RESPOND_RELEASED && !is_busy)) {

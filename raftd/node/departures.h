@@ -11,6 +11,7 @@
 
 #include "raftd/node/env.h"
 #include "raftd/reports/health.h"
+#include "raftd/reports/members.h"
 
 struct departure {
     node_id id;
@@ -23,6 +24,7 @@ struct departures {
     struct raftd_env *env;
     const struct ms_conf_state *conf;
     const struct health *health;
+    const struct member_reports *reports;
 
     uint64_t tick;
     uint64_t needed_tick;   /* When this member last had a reason to keep running. */

@@ -151,8 +151,10 @@ static void init_queues(struct raftd_node *node)
                                          .snapshots = &node->snapshots};
     commit_coalescer_init(&node->outbox.coalescer, &node->env.options.alloc,
                           node->env.options.commit_delay_ms);
-    node->departures = (struct departures){
-        .env = &node->env, .conf = &node->members.membership.conf, .health = &node->health};
+    node->departures = (struct departures){.env = &node->env,
+                                           .conf = &node->members.membership.conf,
+                                           .health = &node->health,
+                                           .reports = &node->reports};
     node->changes = (struct raftd_changes){.env = &node->env,
                                            .membership = &node->members.membership,
                                            .admission = &node->admission,

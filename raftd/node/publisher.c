@@ -109,6 +109,9 @@ static uint32_t own_problems(const struct raftd_publisher *publisher,
         publisher->env->basic.lead != 0 &&
         !member_reports_is_cut_off(publisher->reports, publisher->env->basic.lead,
                                    publisher->env->now);
+    const bool is_stopping =
+        publisher->requests->draining || inputs->removed ||
+        ms_status_get(&publisher->env->options.page->supervisor.wants_to_stop) != 0;
 
     return publisher->sampled_problems |
            problem_if(publisher->transfer->is_quarantined, MS_PROBLEM_QUARANTINED) |
@@ -120,7 +123,7 @@ static uint32_t own_problems(const struct raftd_publisher *publisher,
                       MS_PROBLEM_STORAGE_DOWN) |
            problem_if(publisher->env->basic.is_repairing, MS_PROBLEM_LOG_CORRUPT) |
            problem_if(!has_apid(publisher), MS_PROBLEM_API_DOWN) |
-           problem_if(publisher->requests->draining || inputs->removed, MS_PROBLEM_STOPPING) |
+           problem_if(is_stopping, MS_PROBLEM_STOPPING) |
            problem_if(!has_leader, MS_PROBLEM_NO_LEADER) |
            problem_if(has_leader && publisher->storage->apply.applied < inputs->catch_up_index,
                       MS_PROBLEM_CATCHING_UP);

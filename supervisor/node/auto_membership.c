@@ -143,7 +143,14 @@ static int run_helper(struct wait *wait, struct ms_err *err)
     int rc;
 
     wait->request.config.id = 0;
-    MS_TRY(ms_initial_cluster_resolve(&wait->request.config, err));
+    /* The file was valid when the node started. read_declared() logs that it is not any more. */
+    while (ms_initial_cluster_resolve(&wait->request.config, err) != MS_OK) {
+        if (!ms_initial_cluster_is_file(&wait->request.config)) {
+            return err->status;
+        }
+        (void)read_declared(wait->s);
+        MS_TRY(tick(wait, err));
+    }
     MS_TRY(offline_start_helper(wait->s->program_fd, "lookup", &helper, err));
     wait->fds[POLL_HELPER] = (struct pollfd){.fd = helper.fd, .events = POLLIN};
     MS_TRY_GOTO(out, send_request(wait, helper.fd, err));
@@ -334,6 +341,7 @@ int auto_membership_wait(struct supervisor *s, struct ms_err *err)
     signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
     wait->s = s;
     wait->fds[POLL_SIGNAL] = (struct pollfd){.fd = signal_fd, .events = POLLIN};
+    wait->fds[POLL_HELPER].fd = -1;
     wait->fd_count = POLL_LISTENERS;
     watch_listeners(wait, &s->listeners.api);
     watch_listeners(wait, &s->listeners.metrics);

@@ -64,6 +64,8 @@ struct supervisor {
 
     uv_loop_t loop;
     struct ms_instant stop_signal_at; /* Time of the first SIGTERM or SIGINT, or 0. */
+    /* Last time at which raftd was seen running, or at which no stop was waiting for it. */
+    struct ms_instant raftd_seen_at;
     uv_signal_t on_term;
     uv_signal_t on_int;
     uv_signal_t on_hup;

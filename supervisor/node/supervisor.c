@@ -100,15 +100,20 @@ static void on_stop_signal(uv_signal_t *handle, int signo)
 static void on_membership(uv_timer_t *timer)
 {
     struct supervisor *s = timer->data;
+    const struct ms_instant now = ms_clock_now();
 
     if (s->state >= NODE_STOPPING) {
         return;
     }
     auto_membership_follow(s);
+    if (s->stop_signal_at.ns == 0 || s->raftd_seen_at.ns == 0 ||
+        worker_is_alive(worker_table_by_role(&s->workers, MS_ROLE_RAFTD, 0))) {
+        s->raftd_seen_at = now;
+    }
     /* A raftd that keeps failing is of no use to the quorum, and would never allow the stop. */
     if (s->stop_signal_at.ns != 0 &&
         (ms_status_get(&s->status_page->raftd.may_stop) != 0 ||
-         !worker_is_alive(worker_table_by_role(&s->workers, MS_ROLE_RAFTD, 0)))) {
+         ms_clock_elapsed_ms(s->raftd_seen_at, now) >= RESTART_DELAY_MAX_MS / 2)) {
         stop_begin(s, MS_EXIT_OK, "SIGTERM");
     }
 }

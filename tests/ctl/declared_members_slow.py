@@ -1,7 +1,10 @@
 """Members that follow the file in --initial-cluster. As in Kubernetes, a stopping node never gets a new file."""
 import os
+import signal
+import time
 
 from auto_fixture import DeclaredCase
+from fixture import suspend
 
 
 class Shrinking(DeclaredCase):
@@ -63,6 +66,26 @@ class Shrinking(DeclaredCase):
         self.start(3)
         self.assertEqual(self.settle(3), ids)
 
+    def test_a_removed_node_waits_for_a_valid_list(self):
+        ids = self.create(3)
+        os.truncate(f"{self.dir}/db-2.list", 0)
+        self.wait_for_log(2, "ignoring the list of members")
+        self.ctl("-S", "db-0/admin.sock", "member", "remove", ids[2])
+        self.eventually(lambda: self.log(2).count("ignoring the list of members") > 1)
+        self.declare(3, 2)
+        self.assertNotIn(self.settle(3)[2], ids)
+
+    def test_a_listed_learner_that_is_down_does_not_block_it(self):
+        self.create(5)
+        self.wipe(1)
+        self.start(5, 1)
+        self.wait_for_log(1, "joined the cluster as a learner")
+        self.crash(1)
+        self.terminate(3, 4)
+        self.declare(3, 0, 2)
+        self.reap(3, 4)
+        self.assert_nothing_lost()
+
     def test_resize_cluster_overrides_the_list(self):
         self.create(2)
         self.resize(1)
@@ -118,6 +141,47 @@ class Stopping(DeclaredCase):
         self.start(3)
         self.assertEqual(self.settle(3), ids)
         self.assert_nothing_lost()
+
+    def worker_of(self, number, name):
+        self.nodes[number].socket = f"db-{number}/admin.sock"
+        return self.worker(self.nodes[number], name)
+
+    def test_a_member_waits_while_another_cannot_store(self):
+        self.create(3)
+        for pid in (stalled := (self.worker_of(2, "storaged"), self.nodes[2].pid)):
+            suspend(pid)
+        self.eventually(lambda: "stalled" in self.ctl("-S", "db-0/admin.sock", "member", "list"))
+        self.terminate(1)
+        self.assert_holds(1)
+        for pid in stalled:
+            os.kill(pid, signal.SIGCONT)
+        self.reap(1)
+
+    def assert_holds(self, number):
+        """Checks that writes succeed and the node runs for several election timeouts."""
+        end = time.monotonic() + 2
+        while time.monotonic() < end:
+            self.eventually(lambda: self.request(0, "PUT", "/held", "x")[0] == 204)
+        self.assertIsNone(self.nodes[number].poll())
+
+    def test_crashes_of_raftd_do_not_end_the_wait(self):
+        self.hold_second_node()
+        for crashes in range(1, 8):  # The last restart is delayed for longer than the supervisor's tick.
+            os.kill(self.worker_of(1, "raftd"), signal.SIGSEGV)
+            self.eventually(lambda: self.log(1).count('"worker ready" worker=raftd') > crashes)
+        self.assert_holds(1)
+
+    def test_leadership_does_not_return_to_a_preferred_member_that_is_stopping(self):
+        self.start(3, 1, options=["--leader-priority=100"])
+        self.create(3)
+        self.wait_for_log(1, "became leader")
+        self.crash(2)
+        self.wait_for_writes()
+        self.terminate(1)
+        self.eventually(lambda: "stopping" in self.ctl("-S", "db-0/admin.sock", "member", "list"))
+        for _ in range(3):
+            self.assert_holds(1)
+        self.assertEqual(self.log(1).count("became leader"), 1)
 
     def test_a_second_signal_ends_the_wait(self):
         self.hold_second_node()
