@@ -1,5 +1,6 @@
 # What becomes of the values of Bitnami's etcd chart, versions 8 to 12. templates/_translate.tpl
 # applies the first row that matches a value. An empty value counts as not set.
+# An image.repository that ends in "etcd" counts as not set too, because parents have such defaults.
 
 # These replace a value of this chart, or extend it if it is a list. The value false changes nothing.
 renamed:

@@ -31,6 +31,8 @@ def upgrade_from_the_previous_release():
 
 def a_rejected_upgrade_removes_nobody():
     before = members()
+    assert "change only replicaCount" in attempt(
+        "helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=2,image.tag=other").stderr
     assert attempt("helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=1,persistence.size=9Gi").returncode
     # The log quotes every list with more than one URL.
     wait_for("the list arrives", lambda: all('members" urls=https' in log(pod.name) for pod in before))

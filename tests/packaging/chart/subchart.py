@@ -47,8 +47,12 @@ HONORED = (
     ("containerSecurityContext.runAsUser=1001", "readOnlyRootFilesystem: true runAsUser: 1001"),
     ("podSecurityContext.enabled=false", "OnRootMismatch runAsNonRoot: true seccompProfile"),
     ("livenessProbe.periodSeconds=7", "periodSeconds: 7 terminationGracePeriodSeconds: 30"),
+    ("resources.requests.memory=1024Mi", "memory: 1024Mi"),
     ("podAntiAffinityPreset=hard", "requiredDuringScheduling"),
     ("pdb.maxUnavailable=2", "maxUnavailable: 2"),
+    ("pdb.maxUnavailable=0", "maxUnavailable: 0"),
+    ("podAnnotations.owner=of-{{ .Release.Name }}", "owner: of-app"),
+    ("service.clusterIP=,service.nodePorts.client=", "kind: StatefulSet"),
     ("metrics.enabled=true", 'prometheus.io/port: "9122"'),
     ("disasterRecovery.enabled=false,disasterRecovery.pvc.size=2Gi", "kind: StatefulSet"),
 )
@@ -63,6 +67,7 @@ REJECTED = (
     "startFromSnapshot.enabled=true", "persistence.selector=disk", "persistence.accessMode=ReadWriteMany",
     "persistence.sise=1Gi", "readinessProbe.enabled=false", "pdb.maxUnavailable=30%", "autoCompactionMode=revision",
     "extraEnvVars[0].name=ETCD_CIPHER_SUITES", "fullnameOverride=" + "x" * 46,
+    "resources.requests.memory=2Gi", "resources.limits.cpu=100m", "service.nodePorts.client=30000",
 )
 
 
@@ -105,6 +110,8 @@ def authentication_is_not_off_by_default():
     parent = shutil.copytree(PARENT, f"{DIR}/silent-parent")
     write(f"{parent}/values.yaml", json.dumps({"etcd": DEFAULTS | {"auth": {}}}))
     assert helm("template", "app", parent).count("set-a-root-password") == 1
+    for settings in "auth.rbac.enabled=false", f"{TLS},auth.client.enableAuthentication=true":
+        assert "set-a-root-password" in helm("template", "app", parent, *options(settings)), settings
     assert "auth.rbac.rootPassword" in attempt("helm", "install", "app", parent).stderr
     return "Helm fails, and rendered pods wait"
 

@@ -239,3 +239,9 @@ envFrom:
 {{- define "metastore.storageClass" -}}
 {{- if . }}storageClassName: {{ ternary "" . (eq . "-") | quote }}{{ end }}
 {{- end }}
+
+{{/* Changes if an upgrade may restart the pods. It has no secret in it, because anyone may read it. */}}
+{{- define "metastore.valuesChecksum" -}}
+{{- $values := omit .Values "auth" "bootstrap" "global" "pdb" "persistence" "podDisruptionBudget" "replicaCount" "resizeHook" -}}
+{{- list .Chart.Version $values .RootPassword ((.Values.global).imageRegistry) | toJson | sha256sum -}}
+{{- end }}

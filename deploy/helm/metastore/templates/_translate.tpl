@@ -7,6 +7,13 @@ this chart's own. All templates share their context, so only the first call has 
   {{- $given := .Values }}
   {{- $_ := set . "Bitnami" (.Files.Get "bitnami.yaml" | fromYaml) }}
   {{- $_ := set . "Values" (deepCopy $given.AsMap) }}
+  {{- if eq .Chart.Name "etcd" }}
+    {{- $templates := pick $given.AsMap "affinity" "commonLabels" "extraEnvVars" "extraVolumeMounts" "extraVolumes" "nodeSelector" "podAnnotations" "podLabels" "tolerations" "topologySpreadConstraints" | toYaml }}
+    {{- /* Bitnami's chart evaluates templates in these values. */}}
+    {{- if contains "{{" $templates }}
+      {{- range $key, $value := tpl $templates . | fromYaml }}{{ $_ := set $.Values $key $value }}{{ end }}
+    {{- end }}
+  {{- end }}
   {{- range $key, $value := $given }}
     {{- include "metastore.translateValue" (list $ $key $value) }}
   {{- end }}
@@ -26,7 +33,7 @@ this chart's own. All templates share their context, so only the first call has 
 {{- $value := last . }}
 {{- $table := $root.Bitnami }}
 {{- if or (has $value (list nil "")) (has $path $table.converted) (has $path $table.ignored) }}
-{{- else if and $value (hasKey $table.renamed $path) }}
+{{- else if and (not (deepEqual $value false)) (hasKey $table.renamed $path) }}
   {{- $keys := get $table.renamed $path | splitList "." }}
   {{- $section := $root.Values }}
   {{- range initial $keys }}{{ $section = get $section . }}{{ end }}
@@ -60,7 +67,7 @@ this chart's own. All templates share their context, so only the first call has 
   {{- $_ := set . "RootPassword" (dict "secret" (default (include "metastore.fullname" .) $rbac.existingSecret) "keys" (list $key)) }}
 {{- else if or $rbac.create $rbac.enabled (not (dig "allowNoneAuthentication" true $rbac)) }}
   {{- fail "create, enabled or allowNoneAuthentication in auth.rbac asks for authentication, but the chart generates no password; set auth.rbac.rootPassword or auth.rbac.existingSecret" }}
-{{- else if and (eq .Chart.Name "etcd") (not (or (hasKey $rbac "create") (hasKey $rbac "enabled") .Values.tls.client.requireCertificate)) }}
+{{- else if and (eq .Chart.Name "etcd") (not (hasKey $rbac "create")) }}
   {{- /* A parent's defaults must still render offline. The pods then wait for a Secret whose name says why. */}}
   {{- if lookup "v1" "Secret" .Release.Namespace "" }}
     {{- fail "Bitnami's chart enables authentication by default, but this one generates no password; set auth.rbac.rootPassword or auth.rbac.existingSecret, or set auth.rbac.create to false" }}
@@ -89,7 +96,7 @@ this chart's own. All templates share their context, so only the first call has 
   {{- $amount := toJson . | trimAll `"` }}
   {{- $mode := default "periodic" $.Values.autoCompactionMode }}
   {{- if not (regexMatch `^(periodic \d+[hms]?|revision \d+)$` (print $mode " " $amount)) }}
-    {{- fail "autoCompactionRetention must be a time such as 90m if autoCompactionMode is periodic, or a number if it is revision" }}
+    {{- fail "autoCompactionRetention must be a time with one unit, such as 90m, if autoCompactionMode is periodic, or a number if it is revision" }}
   {{- end }}
   {{- if regexMatch `^0+\D?$` $amount }}
     {{- $amount = "9223372036854775807" }}

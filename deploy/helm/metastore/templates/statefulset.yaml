@@ -43,6 +43,8 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "metastore.labels" (list . "member") | nindent 4 }}
+  annotations:
+    checksum/values: {{ include "metastore.valuesChecksum" . | quote }}
 spec:
   replicas: {{ int .Values.replicaCount }}
   serviceName: {{ $name }}-headless

@@ -28,6 +28,14 @@
 {{- if and .status.readyReplicas (lt (int $.Values.replicaCount) (int .spec.replicas)) (not (contains "/etc/metastore/members" (toJson .spec.template))) }}
 {{- fail (printf "the pods of chart 0.3.0 would stop without leaving the cluster; first upgrade with replicaCount %d, wait for the rollout, and then lower it" (int .spec.replicas)) }}
 {{- end }}
+{{- /* The surplus pods hold the quorum until a remaining pod has the new list, and they cannot wait for long. */}}
+{{- if and .status.readyReplicas (le (mul 2 $.Values.replicaCount) (int .spec.replicas)) }}
+{{- if ne (dig "annotations" "checksum/values" "" .metadata) (include "metastore.valuesChecksum" $) }}
+{{- fail (printf "the cluster could lose its quorum if pods restart while it shrinks by half or more; first upgrade with replicaCount %d, and then change only replicaCount" (int .spec.replicas)) }}
+{{- else if lt (int $.Values.terminationGracePeriodSeconds) 120 }}
+{{- fail "the cluster could lose its quorum while it shrinks by half or more; first upgrade with a terminationGracePeriodSeconds of at least 120" }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- if lt (int .Values.replicaCount) 1 }}
@@ -51,6 +59,17 @@
 {{- $unit := regexFind "[A-Za-z]*$" (toString $limit) }}
 {{- if or (not (hasKey $units $unit)) (lt (mulf (trimSuffix $unit (toString $limit)) (default 0 (get $units $unit))) 134217728.0) }}
 {{- fail (printf "resources.limits.memory is %v, but it must be a size of at least 128Mi" $limit) }}
+{{- end }}
+{{- /* One side may be this chart's default. */}}
+{{- range $resource, $request := .Values.resources.requests }}
+{{- $amounts := list }}
+{{- range list $request (dig "limits" $resource $request $.Values.resources) | toStrings }}
+{{- $suffix := regexFind "[A-Za-z]*$" . }}
+{{- $amounts = append $amounts (mulf (trimSuffix $suffix .) (default 0 (get $units $suffix))) }}
+{{- end }}
+{{- if and (last $amounts) (gt (first $amounts) (last $amounts)) }}
+{{- fail (printf "resources.requests.%s is %v, which is more than resources.limits.%s; set both" $resource $request $resource) }}
+{{- end }}
 {{- end }}
 {{- if le (int .Values.terminationGracePeriodSeconds) (int .Values.shutdownDelaySeconds) }}
 {{- fail "terminationGracePeriodSeconds must be greater than shutdownDelaySeconds, or the members cannot stop gracefully" }}
