@@ -180,7 +180,7 @@ Test(handshakes, a_client_that_has_given_up_takes_no_turn_on_a_port_that_accepts
     assert_departed_clients_take_no_turn();
 }
 
-Test(handshakes, a_plain_request_is_answered_after_the_client_has_shut_down_its_side)
+Test(handshakes, a_plain_request_gets_its_response_after_the_client_has_shut_down_its_side)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n";
     struct pollfd response = {.events = POLLIN};
