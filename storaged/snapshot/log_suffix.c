@@ -226,7 +226,8 @@ out:
     return before.truncations == after.truncations ? rc : overwritten(err);
 }
 
-int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err *err)
+int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_op_tree **scratch,
+                                    struct ms_err *err)
 {
     uint32_t required = MS_COMMAND_VERSION_UNKNOWN;
     struct ms_command command;
@@ -235,14 +236,13 @@ int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err
         return MS_OK;
     }
     if (ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK) {
-        const bool is_op = command.kind == MS_COMMAND_OP; /* Others need no tree, which is large. */
-        struct ms_op_tree *scratch = is_op ? malloc(sizeof(*scratch)) : NULL;
-
-        if (is_op && scratch == NULL) {
-            return ms_err_set(err, MS_ENOMEM, 0, "out of memory while checking a log entry");
+        if (command.kind == MS_COMMAND_OP && *scratch == NULL) {
+            *scratch = malloc(sizeof(**scratch));
+            if (*scratch == NULL) {
+                return ms_err_set(err, MS_ENOMEM, 0, "out of memory while checking a log entry");
+            }
         }
-        required = ms_command_required_version(&command, scratch);
-        free(scratch);
+        required = ms_command_required_version(&command, *scratch);
     }
     if (required > ms_version_cluster_max()) {
         return ms_err_set(err, MS_EVERSION, 0,

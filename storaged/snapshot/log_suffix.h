@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/kv/op.h"
 #include "storaged/engine/engine.h"
 #include "storaged/log/store.h"
 
@@ -71,8 +72,12 @@ static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 /*
  * Checks that this build can apply the log entry. Returns MS_EVERSION if the entry requires a later
  * cluster version than this build supports. Can also fail with MS_ENOMEM.
+ *
+ * *scratch must be NULL at first. It takes megabytes, so the first call that needs it allocates it
+ * for the later ones. The caller frees it.
  */
-int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err *err);
+int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_op_tree **scratch,
+                                    struct ms_err *err);
 
 /* Decodes a log suffix record. Fails with MS_ECORRUPT. */
 int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
