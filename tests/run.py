@@ -30,7 +30,6 @@ import tempfile
 import time
 
 IS_LONG = bool(os.environ.get("MS_LONG"))
-TIMEOUT_S = int(os.environ.get("MS_TEST_TIMEOUT_S", 3600 if IS_LONG else 600))
 JOBS_PER_CORE_MAX = 4
 IDLE_INTERVAL_S = 0.25  # over which the runner measures whether the cores have time for another job
 PROGRESS_INTERVAL_S = 30  # when the output is not a terminal
@@ -39,6 +38,7 @@ MAKE = ["make", "--no-print-directory"]
 
 BUILD = os.environ.get("BUILD", "build")
 SANITIZERS = os.environ.get("SAN", "")
+TIMEOUT_S = int(os.environ.get("MS_TEST_TIMEOUT_S", 3600 if IS_LONG or SANITIZERS else 600))
 WITH_ROCKSDB = os.environ.get("ROCKSDB", "1") == "1"
 REPORTS = f"{BUILD}/reports"
 
