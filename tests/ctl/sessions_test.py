@@ -2,6 +2,7 @@
 import base64
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import select
@@ -110,14 +111,20 @@ class Sessions(Case):
 
     def test_a_backlog_that_all_members_share_leaves_one_of_them_ready(self):
         nodes = self.start_cluster(3, "--liveness-deadline=10m", "--request-timeout=1s", "--api-workers=4")
-        for batch in range(400):
-            keys = (base64.b64encode(b"%06d" % (100 * batch + i)).decode() for i in range(100))
-            self.call(nodes[0], "kv/txn", success=[{"request_put": {"key": key}} for key in keys])
         scan = {"compare": [{"key": "AA==", "range_end": "AA==", "target": "MOD", "result": "GREATER"}] * 4,
                 "success": [{"request_put": {"key": "aw=="}}]}
-        began = time.monotonic()
-        self.call(nodes[0], "kv/txn", **scan)
-        for i in range(min(400, int(8 / (time.monotonic() - began)) + 1)):
+        scans_s = []
+        # Adds keys until several scans in a row are slow, which takes fewer on a slow machine.
+        for batch in itertools.count():
+            keys = (base64.b64encode(b"%06d" % (100 * batch + i)).decode() for i in range(100))
+            self.call(nodes[0], "kv/txn", success=[{"request_put": {"key": key}} for key in keys])
+            if batch % 20 == 0:
+                began = time.monotonic()
+                self.call(nodes[0], "kv/txn", **scan)
+                scans_s.append(time.monotonic() - began)
+                if batch > 40 and min(scans_s[-3:]) > 0.04:
+                    break
+        for i in range(int(6 / min(scans_s[-3:]))):
             self.begin(nodes[i % 3], "/v3/kv/txn", scan)
 
         def is_lagging(node):
