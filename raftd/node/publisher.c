@@ -43,6 +43,7 @@ static void sample_status_page(struct raftd_publisher *publisher)
         problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_STORAGED]) != 0,
                    MS_PROBLEM_HUNG | MS_PROBLEM_STORAGE_DOWN) |
         problem_if(ms_status_get(&page->supervisor.is_hung[MS_ROLE_APID]) != 0, MS_PROBLEM_HUNG) |
+        problem_if(ms_status_get(&page->supervisor.wants_to_stop) != 0, MS_PROBLEM_STOPPING) |
         problem_if(outage == MS_OUTAGE_CORRUPT, MS_PROBLEM_QUARANTINED) |
         problem_if(outage == MS_OUTAGE_LAGGING, MS_PROBLEM_LAGGING);
 }
@@ -109,9 +110,7 @@ static uint32_t own_problems(const struct raftd_publisher *publisher,
         publisher->env->basic.lead != 0 &&
         !member_reports_is_cut_off(publisher->reports, publisher->env->basic.lead,
                                    publisher->env->now);
-    const bool is_stopping =
-        publisher->requests->draining || inputs->removed ||
-        ms_status_get(&publisher->env->options.page->supervisor.wants_to_stop) != 0;
+    const bool is_stopping = publisher->requests->draining || inputs->removed;
 
     return publisher->sampled_problems |
            problem_if(publisher->transfer->is_quarantined, MS_PROBLEM_QUARANTINED) |
