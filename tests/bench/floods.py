@@ -37,8 +37,10 @@ FLOODS = {
 
 def floods(results, directory, args):
     lines = [["flood", "server", "flood, per second", "other client: p50, ms", "p99, ms"]]
+    # etcd takes no part, because it rejects writes when more than 5,000 are waiting to be applied.
+    names = [name for name, contender in args.contenders.items() if contender]
     for title, flood in FLOODS.items():
-        for name in interleaved(list(args.contenders), args.rounds):
+        for name in interleaved(names, args.rounds):
             with maintenance_server(directory, args, name) as server:
                 fill(server, args, 10000, 128)
                 with Run(server, args, "paced", rate=PUTS_PER_S) as other:
@@ -47,7 +49,7 @@ def floods(results, directory, args):
                     for figure in ("p50", "p99"):
                         results.add(f"flood of {title}, {figure}", name, other.wait()[f"{figure}_us"] / 1000)
         lines += [[title, name, *(f"{results.median(f'flood of {title}, {figure}', name):,.0f}"
-                                  for figure in ("rate", "p50", "p99"))] for name in args.contenders]
+                                  for figure in ("rate", "p50", "p99"))] for name in names]
     print_columns(lines, left=(0, 1))
 
 
