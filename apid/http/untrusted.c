@@ -3,6 +3,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <xxhash.h>
 
@@ -32,6 +33,7 @@ struct candidate {
     struct http_connection *connection;
     size_t bucket;
     double cost;
+    bool is_too_young;
 };
 
 /* 0 restores the default. On a Unix-domain socket, setsockopt() fails harmlessly. */
@@ -140,8 +142,8 @@ static int compare_costs(const void *a, const void *b)
     return (first < second) - (first > second);
 }
 
-/* Lists the connections that are at least min_age_ms old, costliest first. Returns their number. */
-static size_t rank(const struct http_server *server, uint64_t min_age_ms, struct candidate *dst)
+/* Lists all connections, costliest first. One younger than min_age_ms is ranked as that old. */
+static void rank(const struct http_server *server, uint64_t min_age_ms, struct candidate *dst)
 {
     const struct ms_instant now = ms_clock_now();
     unsigned same_address[ADDRESS_BUCKETS] = {0};
@@ -153,35 +155,36 @@ static size_t rank(const struct http_server *server, uint64_t min_age_ms, struct
         const uint64_t age_ms = ms_clock_elapsed_ms(at->accepted_at, now);
 
         same_address[bucket]++;
-        if (age_ms >= min_age_ms) {
-            dst[count++] = (struct candidate){
-                .connection = at,
-                .bucket = bucket,
-                .cost = (double)(at->charged_bytes + CONNECTION_BYTES) * (double)(age_ms + 1)};
-        }
+        dst[count++] = (struct candidate){.connection = at,
+                                          .bucket = bucket,
+                                          .cost = (double)(at->charged_bytes + CONNECTION_BYTES) *
+                                                  (double)(MAX(age_ms, min_age_ms) + 1),
+                                          .is_too_young = age_ms < min_age_ms};
     }
     for (size_t i = 0; i < count; i++) {
         dst[i].cost *= same_address[dst[i].bucket];
     }
     qsort(dst, count, sizeof(*dst), compare_costs);
-    return count;
 }
 
-/* Closes connections until at most count_max remain, and they hold at most bytes_max. */
-static void evict(struct http_server *server, size_t count_max, size_t bytes_max,
+/*
+ * Closes connections until at most count_max remain, and they hold at most bytes_max. Considers
+ * only the `costliest` connections, and spares those younger than min_age_ms.
+ */
+static void evict(struct http_server *server, size_t count_max, size_t bytes_max, size_t costliest,
                   uint64_t min_age_ms)
 {
     /* Reset the connection, so that the kernel frees its unsent data at once. */
     static const struct linger reset = {.l_onoff = 1};
     struct http_untrusted *untrusted = &server->untrusted;
     struct candidate *candidates = h2o_mem_alloc(untrusted->count * sizeof(*candidates));
-    const size_t count = rank(server, min_age_ms, candidates);
 
-    for (size_t i = 0; i < count && (untrusted->count > count_max || untrusted->bytes > bytes_max);
-         i++) {
+    rank(server, min_age_ms, candidates);
+    for (size_t i = 0;
+         i < costliest && (untrusted->count > count_max || untrusted->bytes > bytes_max); i++) {
         struct http_connection *connection = candidates[i].connection;
 
-        if (becomes_trusted(connection)) {
+        if (candidates[i].is_too_young || becomes_trusted(connection)) {
             continue;
         }
         untrusted_remove(connection);
@@ -198,8 +201,12 @@ void untrusted_evict_for_new(struct http_server *server)
 {
     const size_t count = server->untrusted.count;
 
+    /*
+     * Spare the cheaper half. A flood that reconnects at once has only young connections, so a slow
+     * client would otherwise be closed as soon as its grace period ends, whatever its rank.
+     */
     if (count > 0) {
-        evict(server, count - count / EVICTED_SHARE - 1, SIZE_MAX, LOGIN_GRACE_MS);
+        evict(server, count - count / EVICTED_SHARE - 1, SIZE_MAX, (count + 1) / 2, LOGIN_GRACE_MS);
     }
 }
 
@@ -221,6 +228,6 @@ void untrusted_pump(struct http_server *server)
         }
     }
     if (untrusted->is_enforced && untrusted->bytes > bytes_max) {
-        evict(server, SIZE_MAX, bytes_max - bytes_max / EVICTED_SHARE, 0);
+        evict(server, SIZE_MAX, bytes_max - bytes_max / EVICTED_SHARE, untrusted->count, 0);
     }
 }

@@ -47,6 +47,11 @@ class Untrusted(ApiCase):
         self.assertEqual(status, 200, body)
         return json.loads(body)["token"]
 
+    def connect_from_another_address(self):
+        connection = super().connect()
+        connection.source_address = ("127.0.0.3", 0)
+        return connection
+
     def peak_bytes(self):
         with open(f"/proc/{self.apid}/status") as file:
             return int(re.search(r"VmHWM:\s*(\d+)", file.read())[1]) * 1024
@@ -118,8 +123,23 @@ class Untrusted(ApiCase):
         start_server = self.start_server
         self.start_server = lambda *args: start_server("prlimit", "--nofile=256", *args)
         self.start(f"--listen-metrics=http://{metrics_url}")
+        # So few descriptors are reused within one grace period, which a login can exceed on a busy machine.
+        self.connect = self.connect_from_another_address
         self.survive("silent", connections=300)
         self.survive("silent", "unread", connections=300, url=metrics_url)
+
+    def test_a_slow_client_outlasts_a_flood_from_another_address(self):
+        start_server = self.start_server
+        self.start_server = lambda *args: start_server("prlimit", "--nofile=256", *args)
+        self.start()
+        token = self.log_in(ROOT)
+        attacker = self.spawn(sys.executable, "-B", flood.__file__, self.node.url, "300", self.token, "silent")
+        self.assertEqual(attacker.line(), "ready")
+        slow = self.connect_from_another_address()
+        self.assertEqual(self.request(slow, "GET", "/livez")[0], 200)
+        evictions = self.metric(EVICTIONS)
+        until(lambda: self.metric(EVICTIONS) > evictions + 3 * 128)  # Every descriptor has been reused.
+        self.assertEqual(self.request(slow, "PUT", "/value", b"v", token)[0], 204)
 
     def test_tls_handshakes(self):
         port, = free_ports(1)
