@@ -41,6 +41,11 @@ class Untrusted(ApiCase):
         self.token = self.log_in(NOBODY)
         self.apid = self.worker(self.node, "apid")
 
+    def start_with_few_descriptors(self, *options):
+        start_server = self.start_server
+        self.start_server = lambda *args: start_server("prlimit", "--nofile=256", *args)
+        self.start(*options)
+
     def log_in(self, user):
         name, password = user.split(":")
         status, body = self.request_once("POST", "/v3/auth/authenticate", json.dumps({"name": name, "password": password}))
@@ -120,18 +125,14 @@ class Untrusted(ApiCase):
     def test_connections(self):
         """The node has 128 descriptors for clients, which the flood exceeds on the API port and the metrics port."""
         metrics_url = f"127.0.0.1:{free_ports(1)[0]}"
-        start_server = self.start_server
-        self.start_server = lambda *args: start_server("prlimit", "--nofile=256", *args)
-        self.start(f"--listen-metrics=http://{metrics_url}")
+        self.start_with_few_descriptors(f"--listen-metrics=http://{metrics_url}")
         # So few descriptors are reused within one grace period, which a login can exceed on a busy machine.
         self.connect = self.connect_from_another_address
         self.survive("silent", connections=300)
         self.survive("silent", "unread", connections=300, url=metrics_url)
 
     def test_a_slow_client_outlasts_a_flood_from_another_address(self):
-        start_server = self.start_server
-        self.start_server = lambda *args: start_server("prlimit", "--nofile=256", *args)
-        self.start()
+        self.start_with_few_descriptors()
         token = self.log_in(ROOT)
         attacker = self.spawn(sys.executable, "-B", flood.__file__, self.node.url, "300", self.token, "silent")
         self.assertEqual(attacker.line(), "ready")
