@@ -37,7 +37,7 @@ FLOODS = {
 
 def floods(results, directory, args):
     lines = [["flood", "server", "flood, per second", "other client: p50, ms", "p99, ms"]]
-    # etcd takes no part, because it rejects writes when more than 5,000 are waiting to be applied.
+    # etcd takes no part, because it rejects writes during a flood of 8,000 Puts.
     names = [name for name, contender in args.contenders.items() if contender]
     for title, flood in FLOODS.items():
         for name in interleaved(names, args.rounds):
