@@ -13,7 +13,7 @@ SHOP = "/api/v1/namespaces/shop"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
 COLLECTIONS = [DEPLOYMENTS, f"{SHOP}/pods", f"{SHOP}/configmaps"]
 ENDPOINT = "--endpoints=127.0.0.1:2379"
-PODS, FLOOD = 10, 400
+PODS, FLOOD = 10, 1000
 
 
 def ctl(*arguments):
@@ -88,11 +88,13 @@ def restore_deleted_namespace():
 def find_flood():
     resource = "/registry/secrets/"
     reports = [["du"], *(["top", f"--by={by}"] for by in ("requests", "bytes", "events"))]
+    # For 30 seconds after a namespace was deleted, kube-apiserver reads it with each write to it. So use another one.
+    secrets = "/api/v1/namespaces/default/secrets"
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda i: api.call("POST", f"{SHOP}/secrets", config_map(f"flood{i}", 4000)), range(FLOOD)))
+        list(pool.map(lambda i: api.call("POST", secrets, config_map(f"flood{i}", 4000)), range(FLOOD)))
     for report in reports:
         found = ctl(ENDPOINT, *report)["subprefixes"][0], ctl(ENDPOINT, *report, resource)["prefixes"][0]
-        assert [row["name"] for row in found] == [resource, f"{resource}shop/"], (report, found)
+        assert [row["name"] for row in found] == [resource, f"{resource}default/"], (report, found)
     assert ctl(ENDPOINT, "du", resource)["total"]["keys"] == FLOOD
     return f"du and top name {resource} first, and then the namespace"
 
