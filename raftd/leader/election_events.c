@@ -92,6 +92,9 @@ int election_events_handle_report(struct election_events *events, node_id from, 
 
 void election_events_on_message(struct election_events *events, const struct raft_message *message)
 {
+    if (message->type == RAFT_MSG_HEARTBEAT && message->term > events->heartbeat_term) {
+        events->heartbeat_term = message->term;
+    }
     if (message->type == RAFT_MSG_APP || message->type == RAFT_MSG_HEARTBEAT) {
         if (message->from == events->leader && message->term == events->term) {
             events->has_heard = true;
@@ -294,6 +297,18 @@ static void lose_leader(struct election_events *events, struct ms_instant now)
     }
 }
 
+/*
+ * Returns true if the new leader's report may still be on its way. Its entries use another
+ * connection and can overtake the report, but its heartbeats cannot.
+ */
+static bool awaits_report(const struct election_events *events)
+{
+    const struct raft_basic_status *basic = events->basic;
+
+    return basic->lead != events->config->id && basic->term != events->term &&
+           basic->term > events->elected.term && basic->term > events->heartbeat_term;
+}
+
 static void follow_leader(struct election_events *events, struct ms_instant now)
 {
     const struct raft_basic_status *basic = events->basic;
@@ -330,6 +345,9 @@ void election_events_update(struct election_events *events, struct ms_instant no
         lose_leader(events, now);
     }
     if (events->lost_at.ns != 0 && basic->lead != 0) {
+        if (awaits_report(events)) {
+            return;
+        }
         follow_leader(events, now);
     }
     if (basic->state == RAFT_STATE_LEADER) {

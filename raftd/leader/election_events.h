@@ -29,6 +29,7 @@ struct election_events {
     struct ms_instant heard_at;
     /* True if a message from the leader has arrived but heard_at is not updated yet. */
     bool has_heard;
+    raft_term heartbeat_term; /* the highest term of any heartbeat */
     /*
      * The likely cause of the next leader change, such as a lost connection to the leader. Reset to
      * LEADER_CAUSE_UNKNOWN when this member hears from the leader.
