@@ -477,6 +477,8 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
     if (send_with("POST", "/v3/kv/put", "{\"key\":\"L290aGVy\"}", "Grpc-Timeout: 1S") == 503) {
         (void)admin_wait_replaced(&node, "storaged", storaged);
         ASSERT_STATUS(http_get(client, "/k", &response), 200);
+        /* Reads resume a moment before raftd learns that it must reject writes. */
+        admin_wait_summary(&node, "is out of space");
     } else {
         ASSERT_STATUS(response.status, 429);
     }
