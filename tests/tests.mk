@@ -400,6 +400,8 @@ faults:
 test-disk-faults: $(BUILD)/faults
 	@$(BUILD)/faults --effort 0
 
+# The sweeps wait for a node to start at every point of interruption, which takes more than an hour.
+test-interruptions: export MS_TEST_TIMEOUT_S ?= 14400
 test-interruptions:
 	@MS_LONG=1 tests/run.py --only 'interruptions certificate_table $(if $(filter 1,$(ROCKSDB)),differential)'
 
