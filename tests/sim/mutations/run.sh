@@ -25,6 +25,7 @@
 #
 # The script prints a table. It exits with status 1 if a mutation is not detected, does not apply or
 # does not compile. A failing seed counts as a detection only if the unchanged code passes it.
+# The number of seeds limits the search. --timeout only ends a program that hangs.
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
@@ -64,7 +65,7 @@ if [ "${1:-}" = --check ]; then
     exit $status
 fi
 
-cc="" link="" libs="" from=$here args="" seeds=2000 timeout=120 only="" unit="" scenario=""
+cc="" link="" libs="" from=$here args="" seeds=2000 timeout=1800 only="" unit="" scenario=""
 while [ $# -gt 0 ]; do
     case $1 in
     --cc) cc=$2; shift 2 ;;
@@ -179,7 +180,7 @@ run_mutation() {
         state=caught
         passes_unchanged "$test_args" "${last##*seed=}" || state=always
         echo "$state ${last%% *} ${last##*seed=} $((elapsed / 10)).$((elapsed % 10))" >"$dir/result"
-    elif [ $status -eq 0 ] || [ $status -eq 124 ]; then
+    elif [ $status -eq 0 ]; then
         echo "missed - - $((elapsed / 10)).$((elapsed % 10))" >"$dir/result"
     else
         echo "unexpected status-$status - $((elapsed / 10)).$((elapsed % 10))" >"$dir/result"
