@@ -70,10 +70,13 @@ class OnMachine:
         self.addCleanup(self.stop_guest_node)
         self.machine.run(f"{BUILD}/metastore --data-dir=/data --port={self.port} "
                          f"--liveness-deadline={LIVENESS_DEADLINE} {shlex.join(options)} >/node.log 2>&1 &")
-        until(lambda: "is ready" in self.machine.run(
-            f"pidof metastore || {{ cat /node.log; exit 1; }}; "
-            f"! wget -qO- 127.0.0.1:{self.port}/readyz || echo is ready"),
-            "the arm64 node", pause_s=0.5)
+        try:
+            until(lambda: "is ready" in self.machine.run(
+                f"pidof metastore; ! wget -qO- 127.0.0.1:{self.port}/readyz || echo is ready"),
+                "the arm64 node", pause_s=0.5)
+        except AssertionError as error:
+            error.add_note(self.machine.run("cat /node.log"))
+            raise
         return f"--endpoints=127.0.0.1:{self.port}"
 
     def stop_guest_node(self):
