@@ -8,11 +8,12 @@
 #include <sys/wait.h>
 
 #include "common/memdb/memdb.h"
+#include "storaged/engine/memory/empty_file.h"
 #include "storaged/engine/memory/private.h"
 #include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
-/* Writes a byte to begun_fd, and then applies entries until the process is killed. */
+/* Applies entries until the process is killed, and writes a byte to begun_fd after the first. */
 static void write_until_killed(const char *dir, int begun_fd)
 {
     struct engine *engine;
@@ -21,6 +22,7 @@ static void write_until_killed(const char *dir, int begun_fd)
 
     MUST(memory_engine_open(dir, FIXTURE_LIMIT_BYTES, &engine, err));
     MUST(apply_create(engine, &apply, err));
+    apply_numbered(engine, apply);
     cr_assert_eq(write(begun_fd, "b", 1), 1);
     for (;;) {
         apply_numbered(engine, apply);
@@ -36,7 +38,6 @@ Test(memory, killed_writer_leaves_whole_commits)
 {
     struct store killed = {0};
     struct store reference = {0};
-    struct ms_store_meta meta = {0};
     int begun[2];
 
     cr_assert_eq(pipe(begun), 0);
@@ -45,6 +46,7 @@ Test(memory, killed_writer_leaves_whole_commits)
     store_init(&reference, &memory_kind, "killed_writer_leaves_whole_commits, undisturbed");
     for (size_t round = 0; round < 25; round++) {
         pid_t child = fork();
+        struct ms_store_meta meta;
         struct ms_store_meta now;
         uint64_t left = 0;
         uint64_t right = 1;
@@ -65,8 +67,9 @@ Test(memory, killed_writer_leaves_whole_commits)
         MUST(memory_engine_open(killed.dir, FIXTURE_LIMIT_BYTES, &killed.engine, err));
         MUST(apply_create(killed.engine, &killed.apply, err));
         engine_meta(killed.engine, &meta);
-        for (engine_meta(reference.engine, &now); now.applied < meta.applied;
-             engine_meta(reference.engine, &now)) {
+        engine_meta(reference.engine, &now);
+        cr_assert_gt(meta.applied, now.applied, "a commit of this round is lost");
+        for (; now.applied < meta.applied; engine_meta(reference.engine, &now)) {
             apply_numbered(reference.engine, reference.apply);
         }
         cr_assert_eq(memcmp(&now, &meta, sizeof(now)), 0);
@@ -78,7 +81,6 @@ Test(memory, killed_writer_leaves_whole_commits)
         (void)history_length(killed.engine);
         store_close(&killed);
     }
-    cr_assert_gt(meta.applied, 25, "the writer applied too few entries");
     (void)close(begun[0]);
     (void)close(begun[1]);
     store_fini(&reference);
@@ -562,7 +564,7 @@ Test(memory, running_out_of_space_within_a_batch_is_not_retried)
         env = ((struct memory_engine *)store.engine)->env;
         cr_assert_eq(mdb_env_info(env, &map), MDB_SUCCESS);
         spare_pages++;
-        cr_assert_eq(mdb_env_set_mapsize(env, (map.me_last_pgno + spare_pages) * getpagesize()),
+        cr_assert_eq(mdb_env_set_mapsize(env, (map.me_last_pgno + spare_pages) * MEMORY_PAGE_BYTES),
                      MDB_SUCCESS);
         rc = apply_entries(store.apply, &entry, 1, &result, &count, NULL);
         store_fini(&store);
