@@ -15,7 +15,7 @@ simulate:
 	@$(MAKE) $(BUILDING) all $(BUILD)/scenario
 	@tests/simulator/run.py $(BUILD)/scenario $(SEEDS) $(ARGS)
 
-# Plants one bug at a time in metastore. M="NAME..." selects mutations.
+# Plants one bug at a time in metastore. M="GLOB..." selects mutations.
 .PHONY: simulate-mutations
 simulate-mutations: all $(BUILD)/scenario
 	@tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) $(CFLAGS) -w" --link "$(CC) $(LDFLAGS)" --libs "$(LIBS_all)" \

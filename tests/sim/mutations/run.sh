@@ -2,7 +2,7 @@
 # Mutation testing: injects one bug at a time, and checks that a seeded test program detects it.
 #
 #   run.sh --cc "COMPILE" --link "LINK" [--libs "LIBS"] [--from DIR] [--args "ARGS"] [--seeds N]
-#          [--timeout S] [--only "NAME..."] [--unit DIR] [--scenario PROGRAM] OBJECT...
+#          [--timeout S] [--only "GLOB..."] [--unit DIR] [--scenario PROGRAM] OBJECT...
 #   run.sh --check MUTATION-FILE...
 #
 # With --check, the script only verifies that each mutation still applies. It builds nothing.
@@ -83,7 +83,7 @@ while [ $# -gt 0 ]; do
 done
 objects=("$@")
 if [ -z "$cc" ] || [ -z "$link" ] || [ ${#objects[@]} -eq 0 ]; then
-    echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only NAMES] [--unit DIR] [--scenario PROGRAM] OBJECT..." >&2
+    echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only GLOBS] [--unit DIR] [--scenario PROGRAM] OBJECT..." >&2
     exit 2
 fi
 work=$(mktemp -d)
@@ -188,12 +188,13 @@ run_mutation() {
 }
 
 names=()
-for path in "$from"/*.mutation; do
-    name=$(basename "$path" .mutation)
-    case " ${only:-$name} " in *" $name "*) names+=("$name") ;; esac
-done
-for name in $only; do
-    [ -f "$from/$name.mutation" ] || { echo "run.sh: no mutation $name" >&2; exit 2; }
+read -r -a patterns <<<"${only:-*}"
+for pattern in "${patterns[@]}"; do
+    for path in "$from"/$pattern.mutation; do
+        [ -f "$path" ] || { echo "run.sh: no mutation $pattern" >&2; exit 2; }
+        name=$(basename "$path" .mutation)
+        [[ " ${names[*]} " == *" $name "* ]] || names+=("$name")
+    done
 done
 
 # Link the unchanged program, for passes_unchanged().
