@@ -182,12 +182,20 @@ static void read_end(const struct backup_helper_request *request, const struct b
                      struct backup_helper_report *report)
 {
     const struct backup_name *last = backup_series_follow(dir, &report->file);
+    const struct backup_name *overtaken = backup_series_find_overtaken(dir, &report->file);
     struct ms_offline_response info;
+    struct ms_err unreadable;
 
     report->has_backup = read_file(request, dir, last, 0, &info, &report->end_err) == MS_OK;
-    if (report->has_backup) {
+    if (!report->has_backup) {
+        return;
+    }
+    report->end = (struct backup_position){info.cluster_id, info.index, info.end_hash};
+    report->end_time_s = last->time_s;
+    /* No restore can pass an unreadable file, so the entries after it would be of no use. */
+    if (overtaken != NULL && read_file(request, dir, overtaken, 0, &info, &unreadable) == MS_OK) {
+        report->ahead = report->end;
         report->end = (struct backup_position){info.cluster_id, info.index, info.end_hash};
-        report->end_time_s = last->time_s;
     }
 }
 
@@ -364,6 +372,7 @@ static int take_backup(const struct backup_helper_request *request, struct backu
         .is_segment = is_segment,
         .backup_bytes = is_segment ? request->newest.size_bytes : 0,
         .after = request->after,
+        .ahead = request->ahead,
         .time_s = request->local_time_s,
         .source = format_source(request, request->branch, source),
         .keep = is_segment ? 0 : config->backup_keep,

@@ -34,6 +34,7 @@ struct backup_chain {
 struct backup_helper_request {
     uint32_t work;                /* enum backup_helper_work */
     struct backup_position after; /* The end of the archive, or zeros if that is not known. */
+    struct backup_position ahead; /* See struct backup_options. */
     struct backup_name newest;    /* The newest backup, or zeros. */
     struct backup_chain verified; /* The files that a check need not read again. */
     /* If not 0, no leader confirms that the segment is current, and its name gets this time. */
@@ -48,8 +49,9 @@ struct backup_helper_report {
     uint32_t is_last;    /* 1 in the final report. Earlier reports set no fields. */
     uint32_t has_backup; /* 1 if the next fields describe a backup, even if `err` is set. */
     struct backup_name file;
-    struct backup_position end; /* Of the new file, or of the archive that was found. */
-    uint32_t branch;            /* Only for BACKUP_HELPER_FIND. */
+    struct backup_position end;   /* Of the new file, or of the archive that was found. */
+    struct backup_position ahead; /* Of the backup that was found, if the archive ends before it. */
+    uint32_t branch;              /* Only for BACKUP_HELPER_FIND. */
     uint32_t has_diverged;
     uint32_t has_leftover;
     uint64_t deleted;

@@ -127,6 +127,22 @@ int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_byt
     return backup_encoder_write(&job->encoder, data, len_bytes, err);
 }
 
+/* Rejects a verified segment that belongs to another history than the file that ends at `after`. */
+static int check_continuity(const struct backup_job *job, const struct backup_position *after,
+                            const struct ms_offline_response *info, struct ms_err *err)
+{
+    job->result->has_diverged =
+        job->options->is_segment && info->cluster_id == after->cluster_id &&
+        (info->index < after->index ||
+         (info->index - info->entries == after->index && info->start_hash != after->hash));
+    return job->result->has_diverged
+               ? ms_err_set(err, MS_ERANGE, 0,
+                            "the cluster lacks archived writes up to entry %" PRIu64
+                            ", so it runs on an older copy of its data",
+                            after->index)
+               : MS_OK;
+}
+
 /* ---- a node on this machine ------------------------------------------------------------------ */
 
 static bool shares_disk_with_node(const struct backup_job *job, int snapshot_fd)
@@ -176,13 +192,45 @@ static int check_space(const struct backup_job *job, const struct backup_snapsho
                       job->options->dir, disk.free_bytes, size_bytes, node_bytes);
 }
 
+/*
+ * Opens a segment while a backup is ahead of the archive. A segment reveals the timeline only at
+ * its ends, so the log is compared with the backup through a segment that starts there. That one is
+ * also the result if the log no longer reaches back to the archive. The caller closes out->fd.
+ */
+static int open_overtaken_segment(const struct backup_job *job, const struct backup_socket *node,
+                                  struct backup_snapshot *out, struct ms_err *err)
+{
+    static const struct ms_cluster_keys no_keys;
+    const struct backup_options *options = job->options;
+    struct verifier verifier = {
+        .name = job->label, .monitor = &options->monitor, .is_sandboxed = options->is_sandboxed};
+    struct backup_socket after_backup = *node;
+    struct backup_snapshot longer;
+
+    after_backup.after_index = options->ahead.index;
+    MS_TRY(backup_snapshot_open(&after_backup, &options->monitor, out, err));
+    MS_TRY(verifier_check_file(&verifier, out->fd, &no_keys, err));
+    MS_TRY(check_continuity(job, &options->ahead, &verifier.info, err));
+    MS_TRY(backup_snapshot_open(node, &options->monitor, &longer, err));
+    if (longer.first_index < out->first_index) {
+        ms_file_close(out->fd);
+        *out = longer;
+    } else {
+        ms_file_close(longer.fd);
+    }
+    return MS_OK;
+}
+
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)
 {
+    const struct backup_options *options = job->options;
     struct backup_snapshot snapshot = {.fd = -1};
     int rc;
 
-    MS_TRY(backup_snapshot_open(ctx, &job->options->monitor, &snapshot, err));
-    if (job->options->is_segment) {
+    MS_TRY_GOTO(out, options->is_segment && options->ahead.index > options->after.index
+                         ? open_overtaken_segment(job, ctx, &snapshot, err)
+                         : backup_snapshot_open(ctx, &options->monitor, &snapshot, err));
+    if (options->is_segment) {
         job->result->file.sequence = snapshot.first_index;
     }
     MS_TRY_GOTO(out, check_space(job, &snapshot, err));
@@ -288,30 +336,12 @@ static int open_destination(struct backup_job *job, struct ms_err *err)
     return backup_file_open(&job->file, path, err);
 }
 
-/* Rejects a verified segment that belongs to another history than the archive. */
-static int check_continuity(const struct backup_job *job, struct ms_err *err)
-{
-    const struct backup_position *after = &job->options->after;
-    const struct ms_offline_response *info = &job->verifier.info;
-
-    job->result->has_diverged =
-        job->options->is_segment && info->cluster_id == after->cluster_id &&
-        (info->index < after->index ||
-         (job->result->file.sequence == after->index + 1 && info->start_hash != after->hash));
-    return job->result->has_diverged
-               ? ms_err_set(err, MS_ERANGE, 0,
-                            "the cluster lacks archived writes up to entry %" PRIu64
-                            ", so it runs on an older copy of its data",
-                            after->index)
-               : MS_OK;
-}
-
 static int finish_stream(struct backup_job *job, struct ms_err *err)
 {
     int rc;
 
     MS_TRY(verifier_finish(&job->verifier, err));
-    MS_TRY(check_continuity(job, err));
+    MS_TRY(check_continuity(job, &job->options->after, &job->verifier.info, err));
     MS_TRY(backup_encoder_finish(&job->encoder, err));
     if (job->destination == TO_S3) {
         struct ms_err second_err;
@@ -338,7 +368,7 @@ static int finish_file(struct backup_job *job, struct ms_err *err)
     MS_TRY(backup_encoder_finish(&job->encoder, err));
     MS_TRY(backup_file_sync(&job->file, err));
     rc = verifier_check_file(&job->verifier, job->file.fd, job->options->keys, &cause);
-    return rc == MS_OK ? check_continuity(job, err)
+    return rc == MS_OK ? check_continuity(job, &job->options->after, &job->verifier.info, err)
                        : ms_err_set(err, rc, 0, "cannot verify the backup, so it is discarded: %s",
                                     cause.text);
 }

@@ -33,6 +33,8 @@ struct backup_options {
     const char *dir;
     bool is_segment;              /* With `dir`, true if the source supplies an archive segment. */
     struct backup_position after; /* For a segment, the end of the archive. */
+    /* For a segment, a backup that the log must continue too, if it is ahead of the archive. */
+    struct backup_position ahead;
     /* For a segment, the size of the last backup. The disk must keep space for the next one. */
     uint64_t backup_bytes;
     uint64_t time_s;    /* The TIME part of the file name, or 0 for the current time. */

@@ -51,6 +51,7 @@ struct archive {
     /* The archive has the entries after start_index, up to `end`. Both are 0 until known. */
     raft_index start_index;
     struct backup_position end;
+    struct backup_position ahead; /* A backup that was found beyond `end`, or zeros. */
     /* True until the log was compared with an archive that was found. Backups wait for that. */
     bool is_unchecked;
     struct ms_instant next_gap_backup_at;
@@ -91,6 +92,7 @@ static void start_helper(const struct backup_schedule *schedule, struct backup_t
     struct backup_helper_request request = {
         .work = work,
         .after = schedule->archive.end,
+        .ahead = schedule->archive.ahead,
         .data_id = (uint32_t)schedule->node.datadir->data_id,
         .branch = schedule->branch,
         .newest = schedule->newest,
@@ -216,10 +218,10 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
     }
     if (report->file.sequence != archive->end.index + 1) {
         archive->start_index = report->file.sequence - 1;
-        (void)ms_err_set(&gap, MS_ECOMPACTED, 0,
-                         "entries %" PRIu64 " to %" PRIu64
-                         " could not be kept; a full backup follows",
-                         archive->end.index + 1, archive->start_index);
+        (void)ms_err_set(
+            &gap, MS_ECOMPACTED, 0, "entries %" PRIu64 " to %" PRIu64 " could not be kept%s",
+            archive->end.index + 1, archive->start_index,
+            archive->start_index > schedule->newest.index ? "; a full backup follows" : "");
         record_failure("the archive has a gap", &gap);
     }
     archive->retry_ms = 0;
@@ -255,14 +257,16 @@ static void on_segment_due(void *ctx)
     }
 }
 
-/* Starts to archive after `end`, which the newest backup leads to, if not yet done. */
-static void begin_archive(struct backup_schedule *schedule, struct backup_position end)
+/* Starts to archive after the end in a report of the newest backup, if not yet done. */
+static void begin_archive(struct backup_schedule *schedule,
+                          const struct backup_helper_report *report)
 {
     struct archive *archive = &schedule->archive;
 
     if (archive->end.index == 0) {
         archive->start_index = schedule->newest.index;
-        set_archive_end(schedule, end);
+        archive->ahead = report->ahead;
+        set_archive_end(schedule, report->end);
         backup_task_schedule(archive->task, 0);
     }
 }
@@ -312,7 +316,7 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
      */
     if (report->has_backup && report->file.time_s <= now_ms / 1000) {
         set_newest(schedule, &report->file);
-        begin_archive(schedule, report->end);
+        begin_archive(schedule, report);
         schedule->archive.is_unchecked |=
             report->end.index != 0 && schedule->key.err.status == MS_OK;
         age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
@@ -332,7 +336,7 @@ static void on_written(struct backup_schedule *schedule, const struct backup_hel
 {
     schedule->retry_ms = 0;
     set_newest(schedule, &report->file);
-    begin_archive(schedule, report->end);
+    begin_archive(schedule, report);
     schedule->check.verified = report->verified;
     schedule->check.has_loss = false;
     schedule->check.is_unreachable = false;
@@ -567,9 +571,12 @@ bool backup_schedule_flush(struct backup_schedule *schedule)
         archive->flush_ends_at = ms_clock_add_ms(ms_clock_now(), FLUSH_MS);
     }
     if (!backup_task_is_running(archive->task) && !backup_task_is_running(schedule->task)) {
+        const raft_index applied = ms_status_get(&page->storaged.applied);
+
+        /* A member that has not applied its log again yet would look like an older copy. */
         if (archive->is_flushing || archive->interval_ms == 0 || archive->end.index == 0 ||
-            schedule->key.err.status != MS_OK ||
-            ms_status_get(&page->storaged.applied) <= archive->end.index) {
+            schedule->key.err.status != MS_OK || applied <= archive->end.index ||
+            applied < archive->ahead.index) {
             return true;
         }
         /* Other voters may have acknowledged later writes, which the name must not claim. */

@@ -283,6 +283,22 @@ const struct backup_name *backup_series_follow(const struct backup_dir *dir,
     return last;
 }
 
+const struct backup_name *backup_series_find_overtaken(const struct backup_dir *dir,
+                                                       const struct backup_name *backup)
+{
+    const struct backup_name *last = NULL;
+
+    for (size_t i = 0; i < dir->count; i++) {
+        const struct backup_name *file = &dir->files[i];
+
+        if (backup_name_same_series(file, backup) && file->index != 0 &&
+            (last == NULL || (file->is_segment && file->index > last->index))) {
+            last = file;
+        }
+    }
+    return last != NULL && last->index < backup->index ? last : NULL;
+}
+
 int backup_dir_delete(const struct backup_dir *dir, const struct backup_name *name,
                       struct ms_err *err)
 {

@@ -126,6 +126,13 @@ const struct backup_name *backup_series_follow(const struct backup_dir *dir,
                                                const struct backup_name *backup);
 
 /*
+ * If the archive of its series ends before `backup`, returns the file in the list at which it ends:
+ * the last segment, or the oldest backup if no segment follows that. Otherwise returns NULL.
+ */
+const struct backup_name *backup_series_find_overtaken(const struct backup_dir *dir,
+                                                       const struct backup_name *backup);
+
+/*
  * Deletes the oldest backups in the series of `newest`, so that `keep` remain, and then the
  * segments that precede all remaining backups. `keep` must be positive. *deleted receives the
  * number of deleted backups. If a deletion fails, the function returns MS_EIO.

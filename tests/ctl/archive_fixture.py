@@ -117,15 +117,9 @@ class Scenarios:
                 self.call("kv/compaction", revision=revision)
                 if worker:
                     os.kill(self.worker(self.node, worker), signal.SIGKILL)
-                    self.archived(revision)
-                    until(lambda: len(self.windows()) == 1, "the archive to reach the newest backup", 0.1)
-            self.kill(self.node)
-            # The archive resumes at the newest backup, which may have overtaken it.
-            first, *later = self.windows()
-            for skipped in range(first["to_revision"], later[-1]["from_revision"] if later else 0):
-                del model[skipped + 1]
-            self.node = self.restart(self.node)
-            self.archived(revision)
+                else:
+                    self.node = self.restart(self.node)
+                self.archived(revision)
             for wanted in self.random.sample(sorted(model)[1:], self.RESTORES):
                 self.restore(f"--to-revision={wanted}", storage=self.random.choice([storage, other]))
                 self.assertEqual(self.state()[1], model[wanted], f"SEED={SEED}, revision {wanted}")

@@ -36,6 +36,70 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual((len(self.files()), len(self.windows())), (1, 1))
         until(lambda: self.metric(LAG) < 3)
 
+    def crash_with_a_backup_ahead(self):
+        """Returns the revisions that the newest backup has, and the archive lacks."""
+        archive, away = self.backups / "archive", self.path("away")
+        self.kill(self.node)
+        archive.mkdir(exist_ok=True)
+        archive.rename(away)
+        self.node = self.restart(self.node, "--backup-archive-interval=0", "--backup-interval=1s", "--backup-keep=1000")
+        revisions = [self.put("k", str(number)) for number in range(3)]
+        until(lambda: any(name.endswith(f"-r{revisions[-1]}.backup") for name in self.files()), "a backup", 0.1)
+        self.kill(self.node)
+        away.rename(archive)
+        return revisions
+
+    def resume(self, *options):
+        self.node = self.restart(self.node, "--backup-archive-interval=1s", "--backup-interval=1h", *options)
+
+    def test_the_archive_catches_up_with_a_backup_that_overtook_it(self):
+        for has_segments in (False, True):
+            self.start(*[] if has_segments else ["--backup-archive-interval=0"])
+            if has_segments:
+                self.archived(self.put("k"))
+            revisions = self.crash_with_a_backup_ahead()
+            self.resume()
+            self.archived(self.put("k"))
+            self.assertEqual((len(self.windows()), self.has_event("gap"), self.has_event("new series")), (1, False, False))
+            self.assertEqual([self.plan(f"--to-revision={each}")["revision"] for each in revisions], revisions)
+            self.kill(self.node)
+            for name in self.stored():
+                self.remove(name)
+
+    def test_the_archive_resumes_at_the_backup_if_the_log_does_not_reach_further_back(self):
+        self.start("--snapshot-catch-up-entries=1", "--backup-archive-interval=0")
+        self.compact_log()
+        self.crash_with_a_backup_ahead()
+        self.resume("--backup-archive-interval=0")
+        revision, backups = self.put("k"), self.files()
+        self.resume()
+        self.archived(self.put("k"))
+        self.assertEqual((self.plan(f"--to-revision={revision}")["revision"], self.files()), (revision, backups))
+        until(lambda: self.has_event("the archive has a gap"))
+
+    def test_an_older_copy_that_matches_only_the_archive_begins_a_new_series(self):
+        # The first copy's log is shorter than the backup. The second has overtaken it.
+        for writes in (0, 20):
+            self.start()
+            data = self.path(self.node.socket).parent
+            self.archived(self.put("k"))
+            self.kill(self.node)
+            self.execute("cp", "-a", data, "older")
+            self.crash_with_a_backup_ahead()
+            before = self.segments()
+            shutil.rmtree(data)
+            shutil.move(self.path("older"), data)
+            self.resume(f"--backup-dir={self.dir}/not-mounted")
+            for _ in range(writes):
+                self.put("k", "another history")
+            self.resume(f"--backup-dir={self.store}")
+            until(lambda: self.has_event("older copy") and len({window["series"] for window in self.windows()}) == 2,
+                  "a new series", 0.1)
+            self.kill(self.node)
+            self.assertEqual([name for name in self.segments() if not re.search(r"-m1\.\w+\.1-", name)], before)
+            for name in self.stored():
+                self.remove(name)
+
     def test_a_full_backup_closes_a_gap(self):
         self.start("--snapshot-catch-up-entries=1")
         before = self.archived(self.put("k"))
