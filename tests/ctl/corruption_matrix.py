@@ -345,6 +345,10 @@ class DeadMemberTrial(Trial):
     """Runs one case while another member is dead. That is the former leader if possible, whose log is the longest."""
     variant = " with a dead member"
 
+    def setUp(self):
+        super().setUp()
+        self.may_give_up = False  # The same corruption was repaired with all members running.
+
     def find_excuse(self, survivors):
         """Returns the reason why no algorithm could let the survivors serve, or None."""
         if not any(map(self.reports_corruption, survivors)):
