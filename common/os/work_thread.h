@@ -43,7 +43,7 @@ int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), voi
 
 /*
  * Like ms_work_thread_init(), but does not lower the thread's priority. Use it for work that must
- * keep up with client requests even when all CPUs are busy.
+ * keep up with client requests even when all CPUs are busy, or that requests wait for.
  */
 int ms_work_thread_init_normal_priority(struct ms_work_thread *work, void (*run)(void *ctx),
                                         void *ctx, struct ms_err *err);

@@ -355,7 +355,7 @@ int repair_create(const struct repair_options *options, struct repair **out, str
         require_newer_snapshot(repair);
     }
     repair->serves_from = options->has_lost_entries ? UINT64_MAX : 0;
-    rc = ms_work_thread_init(&repair->thread, keep_state, repair, err);
+    rc = ms_work_thread_init_normal_priority(&repair->thread, keep_state, repair, err);
     if (rc != MS_OK) {
         free(repair);
         return rc;

@@ -131,7 +131,7 @@ int installer_create(const struct installer_options *options, struct installer *
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory creating the snapshot installer");
     }
     installer->options = *options;
-    rc = ms_work_thread_init(&installer->thread, run, installer, err);
+    rc = ms_work_thread_init_normal_priority(&installer->thread, run, installer, err);
     if (rc != MS_OK) {
         free(installer);
         return rc;
