@@ -474,14 +474,16 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
      * The first write that hits the file system error has an unknown outcome (status 503), so it
      * gets a short deadline. If the node already knows of the error, it rejects the write.
      */
-    if (send_with("POST", "/v3/kv/put", "{\"key\":\"L290aGVy\"}", "Grpc-Timeout: 1S") == 503) {
-        (void)admin_wait_replaced(&node, "storaged", storaged);
-        ASSERT_STATUS(http_get(client, "/k", &response), 200);
-        /* Reads resume a moment before raftd learns that it must reject writes. */
-        admin_wait_summary(&node, "is out of space");
-    } else {
+    if (send_with("POST", "/v3/kv/put", "{\"key\":\"L290aGVy\"}", "Grpc-Timeout: 1S") != 503) {
         ASSERT_STATUS(response.status, 429);
+        ASSERT_STATUS(http_get(client, "/k", &response), 200);
+        /* This storaged exits at its next write to the log, which may have happened already. */
+        cr_assert(kill(storaged, SIGKILL) == 0 || errno == ESRCH);
     }
+    (void)admin_wait_replaced(&node, "storaged", storaged);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
+    /* Reads resume a moment before raftd learns that it must reject writes. */
+    admin_wait_summary(&node, "is out of space");
     ASSERT_STATUS(http_put(client, "/other", "v", &response), 507);
     ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
