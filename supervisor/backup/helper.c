@@ -177,25 +177,39 @@ static int check_files(const struct backup_helper_request *request, struct backu
     return MS_OK;
 }
 
+static int read_position(const struct backup_helper_request *request, const struct backup_dir *dir,
+                         const struct backup_name *file, struct backup_position *out,
+                         struct ms_err *err)
+{
+    struct ms_offline_response info;
+
+    MS_TRY(read_file(request, dir, file, 0, &info, err));
+    *out = (struct backup_position){info.cluster_id, info.index, info.end_hash};
+    return MS_OK;
+}
+
 /* Reads the last file of the archive. If that fails, the archive needs a new backup. */
 static void read_end(const struct backup_helper_request *request, const struct backup_dir *dir,
                      struct backup_helper_report *report)
 {
     const struct backup_name *last = backup_series_follow(dir, &report->file);
     const struct backup_name *overtaken = backup_series_find_overtaken(dir, &report->file);
-    struct ms_offline_response info;
+    struct backup_position earlier;
     struct ms_err unreadable;
 
-    report->has_backup = read_file(request, dir, last, 0, &info, &report->end_err) == MS_OK;
+    report->has_backup = read_position(request, dir, last, &report->end, &report->end_err) == MS_OK;
     if (!report->has_backup) {
         return;
     }
-    report->end = (struct backup_position){info.cluster_id, info.index, info.end_hash};
     report->end_time_s = last->time_s;
-    /* No restore can pass an unreadable file, so the entries after it would be of no use. */
-    if (overtaken != NULL && read_file(request, dir, overtaken, 0, &info, &unreadable) == MS_OK) {
+    /*
+     * No restore can pass an unreadable file, so the entries after it would be of no use. Nor are
+     * they worth the disk space that the node needs for writes.
+     */
+    if (overtaken != NULL && has_space_to_read(request, dir, overtaken) &&
+        read_position(request, dir, overtaken, &earlier, &unreadable) == MS_OK) {
         report->ahead = report->end;
-        report->end = (struct backup_position){info.cluster_id, info.index, info.end_hash};
+        report->end = earlier;
     }
 }
 

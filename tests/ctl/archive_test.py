@@ -77,6 +77,19 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual((self.plan(f"--to-revision={revision}")["revision"], self.files()), (revision, backups))
         until(lambda: self.has_event("the archive has a gap"))
 
+    def test_the_archive_resumes_at_the_backup_if_the_overtaken_segment_is_unreadable(self):
+        self.start()
+        self.archived(self.put("k"))
+        backed_up = self.crash_with_a_backup_ahead()[-1]
+        for name in self.segments():
+            self.save(name, self.load(name)[:-1])
+        self.resume()
+        revision = self.archived(self.put("k", "after the crash"))
+        window, expected = self.windows()[-1], self.state()[1]
+        self.assertEqual((window["from_revision"], window["to_revision"]), (backed_up, revision))
+        self.restore(f"--to-revision={revision}")
+        self.assertEqual(self.state()[1], expected)
+
     def test_an_older_copy_that_matches_only_the_archive_begins_a_new_series(self):
         # The first copy's log is shorter than the backup. The second has overtaken it.
         for writes in (0, 20):
