@@ -188,6 +188,27 @@ static int read_position(const struct backup_helper_request *request, const stru
     return MS_OK;
 }
 
+/* Reads the file at which the archive ended, if segments can lead from there to `newest`. */
+static int read_overtaken(const struct backup_helper_request *request, const struct backup_dir *dir,
+                          const struct backup_name *overtaken, const struct backup_name *newest,
+                          struct backup_position *out, struct ms_err *err)
+{
+    /* The log is compared only with these two files, so a third could be of another history. */
+    for (size_t i = 0; i < dir->count; i++) {
+        const struct backup_name *file = &dir->files[i];
+
+        if (backup_name_same_series(file, newest) && file->index > overtaken->index &&
+            file->index < newest->index) {
+            return ms_err_set(err, MS_ERANGE, 0, "several backups were taken after entry %" PRIu64,
+                              overtaken->index);
+        }
+    }
+    if (!has_space_to_read(request, dir, overtaken)) {
+        return ms_err_set(err, MS_ENOSPC, 0, "no disk space to download its last file");
+    }
+    return read_position(request, dir, overtaken, out, err);
+}
+
 /* Reads the last file of the archive. If that fails, the archive needs a new backup. */
 static void read_end(const struct backup_helper_request *request, const struct backup_dir *dir,
                      struct backup_helper_report *report)
@@ -195,19 +216,14 @@ static void read_end(const struct backup_helper_request *request, const struct b
     const struct backup_name *last = backup_series_follow(dir, &report->file);
     const struct backup_name *overtaken = backup_series_find_overtaken(dir, &report->file);
     struct backup_position earlier;
-    struct ms_err unreadable;
 
     report->has_backup = read_position(request, dir, last, &report->end, &report->end_err) == MS_OK;
     if (!report->has_backup) {
         return;
     }
     report->end_time_s = last->time_s;
-    /*
-     * No restore can pass an unreadable file, so the entries after it would be of no use. Nor are
-     * they worth the disk space that the node needs for writes.
-     */
-    if (overtaken != NULL && has_space_to_read(request, dir, overtaken) &&
-        read_position(request, dir, overtaken, &earlier, &unreadable) == MS_OK) {
+    if (overtaken != NULL &&
+        read_overtaken(request, dir, overtaken, last, &earlier, &report->end_err) == MS_OK) {
         report->ahead = report->end;
         report->end = earlier;
     }

@@ -60,7 +60,8 @@ struct backup_helper_report {
     uint64_t end_time_s; /* The time of the last usable file that was found, or 0. */
     char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;
-    struct ms_err end_err; /* Why the files that were found cannot be restored. */
+    /* Why the files that were found cannot be restored. With `has_backup`, why they have a gap. */
+    struct ms_err end_err;
 };
 
 /* Entry point of the helper. Returns its exit status. */

@@ -307,7 +307,9 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
     schedule->must_find = false;
     schedule->retry_ms = 0;
     schedule->branch = report->branch;
-    if (report->end_err.status != MS_OK) {
+    if (report->end_err.status != MS_OK && report->has_backup) {
+        record_failure("the archive has a gap", &report->end_err);
+    } else if (report->end_err.status != MS_OK) {
         ms_log_err(MS_LOG_WARN, "the archive needs a new full backup", &report->end_err);
     }
     /*

@@ -37,15 +37,18 @@ class Directory(Scenarios, ArchiveCase):
         until(lambda: self.metric(LAG) < 3)
 
     def crash_with_a_backup_ahead(self):
-        """Returns the revisions that the newest backup has, and the archive lacks."""
+        """Adds exactly one backup, and returns the revisions that only it has."""
         archive, away = self.backups / "archive", self.path("away")
         self.kill(self.node)
+        before = self.files()
         archive.mkdir(exist_ok=True)
         archive.rename(away)
         self.node = self.restart(self.node, "--backup-archive-interval=0", "--backup-interval=1s", "--backup-keep=1000")
         revisions = [self.put("k", str(number)) for number in range(3)]
         until(lambda: any(name.endswith(f"-r{revisions[-1]}.backup") for name in self.files()), "a backup", 0.1)
         self.kill(self.node)
+        for name in sorted(set(self.files()) - set(before))[:-1]:
+            self.remove(name)
         away.rename(archive)
         return revisions
 
@@ -77,18 +80,26 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual((self.plan(f"--to-revision={revision}")["revision"], self.files()), (revision, backups))
         until(lambda: self.has_event("the archive has a gap"))
 
-    def test_the_archive_resumes_at_the_backup_if_the_overtaken_segment_is_unreadable(self):
-        self.start()
-        self.archived(self.put("k"))
-        backed_up = self.crash_with_a_backup_ahead()[-1]
-        for name in self.segments():
-            self.save(name, self.load(name)[:-1])
-        self.resume()
-        revision = self.archived(self.put("k", "after the crash"))
-        window, expected = self.windows()[-1], self.state()[1]
-        self.assertEqual((window["from_revision"], window["to_revision"]), (backed_up, revision))
-        self.restore(f"--to-revision={revision}")
-        self.assertEqual(self.state()[1], expected)
+    def test_the_archive_reports_a_gap_that_it_cannot_close(self):
+        def truncate_segments():
+            for name in self.segments():
+                self.save(name, self.load(name)[:-1])
+
+        for obstacle, cause in ((truncate_segments, "snapshot"), (self.crash_with_a_backup_ahead, "several backups")):
+            self.start()
+            self.archived(self.put("k"))
+            revisions = self.crash_with_a_backup_ahead()
+            backed_up = (obstacle() or revisions)[-1]
+            self.resume()
+            revision = self.archived(self.put("k", "after the crash"))
+            until(lambda: self.has_event(f"the archive has a gap: {cause}"), "the event")
+            window, expected = self.windows()[-1], self.state()[1]
+            self.assertEqual((window["from_revision"], window["to_revision"]), (backed_up, revision))
+            self.restore(f"--to-revision={revision}")
+            self.assertEqual(self.state()[1], expected)
+            self.kill(self.node)
+            for name in self.stored():
+                self.remove(name)
 
     def test_an_older_copy_that_matches_only_the_archive_begins_a_new_series(self):
         # The first copy's log is shorter than the backup. The second has overtaken it.
