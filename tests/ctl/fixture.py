@@ -20,7 +20,7 @@ import time
 import unittest
 
 CTL, NODE = os.environ["MS_CTL"], os.environ["MS_BINARY"]
-TIMEOUT_S = 60
+TIMEOUT_S = 240 if os.environ.get("SAN") else 60  # a sanitizer slows every program down several times
 LIVENESS_DEADLINE = "20s"  # a busy machine or a sanitizer slows the workers down
 FAILED, USAGE, NOT_FOUND, CONDITION, UNAVAILABLE, UNKNOWN, COMPACTED, LOST = range(1, 9)
 # Options that together cover both engines and both log stores.
