@@ -8,10 +8,12 @@
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
-#define RECOVERED "recovered Raft state"
+#define RECOVERED   "recovered Raft state"
+#define QUARANTINED "this member's state has diverged"
 
 enum {
-    SYMPTOMS = 8
+    SYMPTOMS = 8,
+    RELAPSE_PAUSE_MS = 13000 /* As in storaged/node/state_reread.c. */
 };
 
 static const char *const symptom_names[SYMPTOMS] = {
@@ -33,7 +35,7 @@ static struct {
     {"the Raft log is corrupt", SYMPTOM_CORRUPTION, 0},
     {"the Raft log has lost", SYMPTOM_CORRUPTION, 0},
     {"found a corrupt file", SYMPTOM_CORRUPTION, 0},
-    {"this member's state has diverged", SYMPTOM_CORRUPTION, 0},
+    {QUARANTINED, SYMPTOM_CORRUPTION, 0},
     {"this member's state differs", SYMPTOM_DIVERGENCE, 0},
     {MONITOR_DISPUTE, SYMPTOM_DIVERGENCE, 0},
     {"another worker violated the IPC protocol", SYMPTOM_BUG, 0},
@@ -65,13 +67,18 @@ static struct allowance *allowance_of(int host, unsigned symptom)
     return &allowances[host][ffs((int)symptom) - 1];
 }
 
+static void extend(struct allowance *allowance, uint64_t delay_ms)
+{
+    allowance->until_ms = MAX(allowance->until_ms, task_now_ms() + delay_ms + MONITOR_GRACE_MS);
+}
+
 static void count_fault(unsigned hosts, unsigned symptoms, int change)
 {
     FOR_EACH_HOST(host, hosts) {
         outages[host] += (symptoms & SYMPTOM_LOST_LEASE) != 0 ? change : 0;
         for (unsigned symptom = 1; symptom <= symptoms; symptom <<= 1) {
             if ((symptoms & symptom) != 0) {
-                allowance_of(host, symptom)->until_ms = task_now_ms() + MONITOR_GRACE_MS;
+                extend(allowance_of(host, symptom), 0);
                 allowance_of(host, symptom)->faults += change;
             }
         }
@@ -186,6 +193,17 @@ static bool names_killed_worker(int host, const char *message)
     return false;
 }
 
+/* If the leader is in quarantine too, a member may pause before it restarts with its own files. */
+static void allow_relapse_pause(int host)
+{
+    static const enum symptom symptoms[] = {SYMPTOM_ELECTION, SYMPTOM_DEATH, SYMPTOM_CORRUPTION,
+                                            SYMPTOM_LOST_LEASE, SYMPTOM_UNHEALTHY};
+
+    for (size_t i = 0; is_allowed_on(leader, SYMPTOM_CORRUPTION) && i < COUNT_OF(symptoms); i++) {
+        extend(allowance_of(host, symptoms[i]), RELAPSE_PAUSE_MS);
+    }
+}
+
 static void examine(int host, const char *message)
 {
     for (size_t i = 0; i < COUNT_OF(worker_fields); i++) {
@@ -212,6 +230,8 @@ static void examine(int host, const char *message)
             record_election(host, message);
         } else if (strcmp(messages[i].text, RECOVERED) == 0) {
             check_vote(host, message);
+        } else if (strcmp(messages[i].text, QUARANTINED) == 0) {
+            allow_relapse_pause(host);
         }
         deaths[host] += messages[i].symptom == SYMPTOM_DEATH;
     }
