@@ -198,7 +198,7 @@ static int read_overtaken(const struct backup_helper_request *request, const str
         const struct backup_name *file = &dir->files[i];
 
         if (backup_name_same_series(file, newest) && file->index > overtaken->index &&
-            file->index < newest->index) {
+            file->sequence != newest->sequence) {
             return ms_err_set(err, MS_ERANGE, 0, "several backups were taken after entry %" PRIu64,
                               overtaken->index);
         }

@@ -85,7 +85,14 @@ class Directory(Scenarios, ArchiveCase):
             for name in self.segments():
                 self.save(name, self.load(name)[:-1])
 
-        for obstacle, cause in ((truncate_segments, "snapshot"), (self.crash_with_a_backup_ahead, "several backups")):
+        def add_a_backup_of_the_same_entry():
+            newest = max(self.files())
+            fields = newest.split("-")
+            fields[3] = f"{int(fields[3]) + 1:0{len(fields[3])}}"
+            self.save("-".join(fields), self.load(newest))
+
+        for obstacle, cause in ((truncate_segments, "snapshot"), (self.crash_with_a_backup_ahead, "several backups"),
+                                (add_a_backup_of_the_same_entry, "several backups")):
             self.start()
             self.archived(self.put("k"))
             revisions = self.crash_with_a_backup_ahead()
