@@ -46,7 +46,7 @@ struct disk_faults disk_faults_for(const struct disk *disk, const struct thread 
 /* Draws whether a read of the thread fails. */
 bool disk_fails_read(const struct disk_file *file, const struct thread *thread);
 
-/* Draws whether a write or a sync of the thread fails. If so, its process may abort. */
+/* Draws whether a write or a sync of the thread fails. */
 bool disk_fails_write(const struct disk_file *file, const struct thread *thread);
 
 /* Makes the thread's call take as long as a sync. Returns true once that time has passed. */

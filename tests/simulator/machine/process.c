@@ -81,6 +81,16 @@ static void add_thread(struct process *process, pid_t tid)
     process->thread_count++;
 }
 
+/* Debian's RocksDB aborts with this assertion if it cannot write its info log. */
+static void tolerate_known_abort(struct process *process)
+{
+    static const char assertion[] = "Assertion `sync_without_flush_called_' failed";
+
+    if (memmem(process->line, process->line_bytes, assertion, strlen(assertion)) != NULL) {
+        process->sent_signals |= SIGNAL_BIT(SIGABRT);
+    }
+}
+
 void process_print(struct process *process, const char *text, size_t bytes)
 {
     for (size_t i = 0; i < bytes; i++) {
@@ -89,6 +99,7 @@ void process_print(struct process *process, const char *text, size_t bytes)
         }
         if (text[i] == '\n' || process->line_bytes == LINE_BYTES) {
             log_line(process->host, process->pid, process->line, process->line_bytes);
+            tolerate_known_abort(process);
             process->line_bytes = 0;
         }
     }

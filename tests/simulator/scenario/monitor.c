@@ -275,10 +275,6 @@ static void *follow(void *ctx)
                 led_terms[number_after(line, MONITOR_ERASED)] = 0;
             }
             torn_findings += host == 0 && strstr(line, " looks torn, ") != NULL;
-            /* An assertion of Debian's RocksDB fails after an error in its info log. */
-            check_that(strstr(line, ": Assertion `") == NULL ||
-                           strstr(line, "`sync_without_flush_called_'") != NULL,
-                       "an assertion failed: %s", line);
         }
     }
     free(line);
