@@ -398,7 +398,7 @@ faults:
 	@$(MAKE) --no-print-directory test-corruption
 
 test-disk-faults: $(BUILD)/faults
-	@$(BUILD)/faults --effort 0
+	@$(BUILD)/faults --effort 0 $(ARGS)
 
 # The sweeps wait for a node to start at every point of interruption, which takes more than an hour.
 test-interruptions: export MS_TEST_TIMEOUT_S ?= 14400
