@@ -71,6 +71,14 @@ static void put_number(struct ms_wire *wire, enum tag tag, uint64_t number)
     put_numbers(wire, tag, &number, sizeof(number));
 }
 
+/* A receiver reads a missing field as zero. */
+static void put_nonzero(struct ms_wire *wire, enum tag tag, uint64_t number)
+{
+    if (number != 0) {
+        put_number(wire, tag, number);
+    }
+}
+
 size_t report_codec_encode(const struct ms_member_report *report,
                            uint8_t dst[static REPORT_CODEC_BYTES_MAX])
 {
@@ -88,19 +96,11 @@ size_t report_codec_encode(const struct ms_member_report *report,
         put_bytes(&wire, TAG_PLACEMENT, placement,
                   ms_placement_encode(&report->placement, placement));
     }
-    if (report->is_unelectable != 0) {
-        put_number(&wire, TAG_IS_UNELECTABLE, 1);
-    }
-    if (report->voters_hash != 0) {
-        put_number(&wire, TAG_VOTERS_HASH, report->voters_hash);
-        put_number(&wire, TAG_VOTER_SET, report->voter_set);
-    }
-    if (report->wall_ms != 0) {
-        put_number(&wire, TAG_WALL_CLOCK, report->wall_ms);
-    }
-    if (report->checkpoint_format != 0) {
-        put_number(&wire, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
-    }
+    put_nonzero(&wire, TAG_IS_UNELECTABLE, report->is_unelectable);
+    put_nonzero(&wire, TAG_VOTERS_HASH, report->voters_hash);
+    put_nonzero(&wire, TAG_VOTER_SET, report->voter_set);
+    put_nonzero(&wire, TAG_WALL_CLOCK, report->wall_ms);
+    put_nonzero(&wire, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
     if (report->running_hash.round != 0) {
         put_numbers(&wire, TAG_RUNNING_HASH, &report->running_hash, sizeof(report->running_hash));
     }

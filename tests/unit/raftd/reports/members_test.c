@@ -229,6 +229,26 @@ Test(report_codec, placement_round_trips_and_slowness_are_preserved)
     cr_assert_arr_eq(&decoded, &report, sizeof(report));
 }
 
+Test(report_codec, each_field_is_preserved_without_the_others)
+{
+    for (unsigned int tag = 0; tag <= UINT8_MAX; tag++) {
+        for (size_t len_bytes = 0; len_bytes <= UINT8_MAX; len_bytes++) {
+            uint8_t field[2 + UINT8_MAX] = {(uint8_t)tag, (uint8_t)len_bytes};
+            uint8_t bytes[REPORT_CODEC_BYTES_MAX];
+            struct ms_member_report report;
+            struct ms_member_report decoded;
+
+            memset(field + 2, 'a', len_bytes);
+            if (report_codec_decode(field, 2 + len_bytes, &report) != MS_OK) {
+                continue;
+            }
+            cr_assert_eq(report_codec_decode(bytes, report_codec_encode(&report, bytes), &decoded),
+                         MS_OK);
+            cr_assert_arr_eq(&decoded, &report, sizeof(report), "tag %u", tag);
+        }
+    }
+}
+
 Test(report_codec, malformed_reports_are_rejected)
 {
     static const struct {
