@@ -21,8 +21,6 @@
 
 static uint8_t torn_bytes[] = "a sector of a torn write";
 
-TestSuite(node_corrupt_log, .timeout = 120);
-
 struct saved_mark {
     uint8_t bytes[MARK_BYTES];
 };

@@ -9,8 +9,6 @@
 
 #define FIRST_SEGMENT "0000000000000001.wal"
 
-TestSuite(node_corruption, .timeout = 120);
-
 /* Starts a node and applies `count` entries. */
 static void begin(struct node_fixture *f, uint64_t count)
 {

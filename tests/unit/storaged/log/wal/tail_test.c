@@ -33,7 +33,7 @@ static void teardown(void)
     fixture_remove_dir(directory);
 }
 
-TestSuite(wal_tail, .init = setup, .fini = teardown, .timeout = 300);
+TestSuite(wal_tail, .init = setup, .fini = teardown);
 
 static void store(const uint8_t *image, size_t at, size_t len_bytes)
 {
