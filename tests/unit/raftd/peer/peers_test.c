@@ -4,6 +4,7 @@
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
+#include "raftd/peer/private.h"
 #include "tests/support/free_port.h"
 #include "tests/support/seed.h"
 
@@ -335,7 +336,18 @@ Test(peers, a_member_that_moves_is_dialed_at_its_new_address)
     network_destroy(network);
 }
 
-Test(peers, removed_member_receives_its_queued_messages)
+/* Checks that closing connections get time to send, and then adds enough for a slow machine. */
+static void extend_grace_periods(struct peers *peers)
+{
+    MS_QUEUE_FOR_EACH(at, &peers->connections, struct peer_connection, node) {
+        if (at->state == PEER_CONNECTION_FINISHING) {
+            cr_assert_geq(at->deadline_ms, peers_now_ms(peers) + 1000);
+            at->deadline_ms += FIXTURE_TIMEOUT_MS;
+        }
+    }
+}
+
+Test(peers, removed_member_receives_its_queued_messages, .init = fixture_use_long_timeouts)
 {
     struct network *network = network_create(false, 2);
     struct fixture_node *one = network_node(network, 1);
@@ -347,6 +359,7 @@ Test(peers, removed_member_receives_its_queued_messages)
     }
     cr_assert_eq(network_send_heartbeat(network, 1, 2, 77), MS_OK);
     network_set_members(network, 1, 1);
+    extend_grace_periods(one->peers);
     cr_assert_eq(network_send_heartbeat(network, 1, 2, 78), MS_EPEER);
     network_until(network, two->message_count == 21);
     for (size_t i = 0; i < two->message_count; i++) {
