@@ -5,10 +5,10 @@ import ctypes
 import json
 import os
 import re
+import runpy
 import select
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -19,6 +19,7 @@ import urllib.request
 START_DEADLINE_S = 60
 NODES = 3
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+free_ports = runpy.run_path(os.path.join(TOP, "tests/conformance/free_ports.py"))["free_ports"]
 
 # The etcd to compare with, or None. `make bench` downloads the default.
 ETCD = shutil.which(os.environ.get("ETCD") or os.path.join(TOP, "build/etcd-reference/etcd"))
@@ -38,9 +39,7 @@ def cpu_ns_of(pid):
 
 
 def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
+    return free_ports(1)[0]
 
 
 def pss_mb_of(pid):

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict';
 import {execFile, spawn} from 'node:child_process';
 import {once} from 'node:events';
 import {mkdtempSync, rmSync} from 'node:fs';
-import {createServer} from 'node:net';
 import {tmpdir} from 'node:os';
 import {setTimeout as pause} from 'node:timers/promises';
+import {fileURLToPath} from 'node:url';
 import {promisify} from 'node:util';
 
 export const TIMEOUT_MS = 20000;
@@ -29,14 +29,11 @@ export async function eventually(check, {timeoutMs = TIMEOUT_MS, pollMs = POLL_M
     }
 }
 
+/** Reserves a port. A port that the kernel chooses could be chosen again before a node binds it. */
 export async function freePort() {
-    const server = createServer().listen(0, '127.0.0.1');
+    const program = fileURLToPath(new URL('../conformance/free_ports.py', import.meta.url));
 
-    await once(server, 'listening');
-    const {port} = server.address();
-
-    await once(server.close(), 'close');
-    return port;
+    return Number((await run(program, ['1'])).stdout);
 }
 
 class Node {

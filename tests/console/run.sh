@@ -10,7 +10,7 @@ export MS_CONSOLE_DIR
 # Neither package has dependencies. Newer Playwright versions do not run on Debian 12's Node.js.
 modules=(playwright-core@1.56.1 axe-core@4.14.1)
 
-packages=(fonts-inter openssl)
+packages=(fonts-inter openssl python3)
 command -v chromium >/dev/null || packages+=(chromium)
 command -v npm >/dev/null || packages+=(nodejs npm)
 "$here/../../deploy/install-deps.sh" "${packages[@]}"
