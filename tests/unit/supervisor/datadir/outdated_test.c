@@ -54,8 +54,9 @@ Test(outdated, a_failed_write_is_reported)
     struct ms_err err = {.status = MS_OK};
 
     cr_assert_eq(mkdirat(dir_fd, temporary, 0700), 0);
-    cr_assert_eq(outdated_write(dir, DATA_ID, &err), MS_EIO);
-    cr_assert_not_null(strstr(err.text, dir), "%s", err.text);
+    /* These go on after a failure, because teardown() removes no directories. */
+    cr_expect_eq(outdated_write(dir, DATA_ID, &err), MS_EIO);
+    cr_expect_not_null(strstr(err.text, dir), "%s", err.text);
     cr_assert_eq(unlinkat(dir_fd, temporary, AT_REMOVEDIR), 0);
     cr_assert_eq(outdated_write(dir, DATA_ID, NULL), MS_OK);
     cr_assert(is_marked(DATA_ID));
