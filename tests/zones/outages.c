@@ -1,6 +1,6 @@
 /*
  * The test alternates between a period without faults and one outage. The seed determines the order
- * and the lengths of the outages, and every kind occurs once before any kind is repeated.
+ * and the minimum lengths of the outages, and every kind occurs once before any kind is repeated.
  */
 #include "tests/zones/outages.h"
 
@@ -24,6 +24,11 @@ enum {
     PERIOD_MAX_MS = 12000,
     FLAPS = 3,
     FLAP_MS = 1500,
+    /*
+     * On a slow link, one large value delays up to 50 small writes, which is all that a short
+     * outage has time for. A median needs more than twice as many to describe the ordinary write.
+     */
+    SAMPLES_MIN = 128,
     /*
      * The leader waits twice as long before each further return to a zone that keeps failing. After
      * this many failovers, the test would spend most of its time waiting.
@@ -107,7 +112,7 @@ static void measure(size_t kind, uint64_t duration_ms)
 
     writes->zone = run.deployment.zones[run.leader][0];
     writes->quorum_rtt_ms = deployment_quorum_rtt_ms(&run.deployment, run.leader);
-    while (ms_clock_now().ns < end.ns) {
+    while (ms_clock_now().ns < end.ns || atomic_load(&writes->latency.count) < SAMPLES_MIN) {
         latency_measure(&writes->latency, &run.deployment.cluster.nodes[run.leader], LATENCY_WRITE,
                         FLAP_MS / 2);
         pause_briefly();

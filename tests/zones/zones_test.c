@@ -23,7 +23,7 @@ enum {
 
 enum {
     MEASURE_MS = 4000,
-    SLOW_LINK_SECONDS_MAX = 90,
+    SLOW_LINK_SECONDS_MAX = 120,
     STALE_S = 3
 };
 
