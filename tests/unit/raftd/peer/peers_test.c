@@ -339,12 +339,16 @@ Test(peers, a_member_that_moves_is_dialed_at_its_new_address)
 /* Checks that closing connections get time to send, and then adds enough for a slow machine. */
 static void extend_grace_periods(struct peers *peers)
 {
+    size_t closing = 0;
+
     MS_QUEUE_FOR_EACH(at, &peers->connections, struct peer_connection, node) {
         if (at->state == PEER_CONNECTION_FINISHING) {
             cr_assert_geq(at->deadline_ms, peers_now_ms(peers) + 1000);
             at->deadline_ms += FIXTURE_TIMEOUT_MS;
+            closing++;
         }
     }
+    cr_assert_gt(closing, 0);
 }
 
 Test(peers, removed_member_receives_its_queued_messages, .init = fixture_use_long_timeouts)
