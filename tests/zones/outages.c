@@ -25,7 +25,7 @@ enum {
     FLAPS = 3,
     FLAP_MS = 1500,
     /*
-     * On a slow link, one large value delays up to 50 small writes, which is all that a short
+     * On a slow link, one large value can overlap about 50 small writes, which is all that a short
      * outage has time for. A median needs more than twice as many to describe the ordinary write.
      */
     SAMPLES_MIN = 128,
