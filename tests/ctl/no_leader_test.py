@@ -9,6 +9,7 @@ from fixture import STORAGES, UNAVAILABLE, ApiCase, b64, suspend, until
 TIMED_OUT, NO_LEADER = "etcdserver: request timed out", "etcdserver: no leader"
 PUT = {"key": b64("/key"), "value": b64("new")}
 LOCK_READS = 1  # While there are lock calls, a read of the next events is pending too.
+RENEWAL_FALLBACKS = 1  # From cluster version 3 on, a delayed renewal is also proposed as a command.
 
 
 class NoLeader(ApiCase):
@@ -66,6 +67,7 @@ class NoLeader(ApiCase):
             self.start("50s", *storage)
             for lease in 1, 2, 3:
                 self.call("lease/grant", ID=lease, TTL=600)
+            self.wait_for_cluster_version(3, self.node.socket)
             self.lose_leader()
             calls = {
                 "kv/put": PUT,
@@ -88,7 +90,7 @@ class NoLeader(ApiCase):
             waiting = {path: self.begin(path, request) for path, request in calls.items()}
             streams = [self.begin_grpc(method, b"\n\x05/grpc", "grpc-timeout: 1M")
                        for method in ("KV/Put", "KV/Range", "KV/RangeStream")]
-            self.assert_waiting(waiting.values(), len(waiting) + len(streams) + LOCK_READS)
+            self.assert_waiting(waiting.values(), len(waiting) + len(streams) + LOCK_READS + RENEWAL_FALLBACKS)
             self.resume()
             results = {path: self.result(connection) for path, connection in waiting.items()}
             self.assertEqual(results["lease/keepalive"]["result"]["TTL"], "600")
