@@ -41,6 +41,8 @@ SANITIZERS = os.environ.get("SAN", "")
 TIMEOUT_S = int(os.environ.get("MS_TEST_TIMEOUT_S", 3600 if IS_LONG or SANITIZERS else 600))
 WITH_ROCKSDB = os.environ.get("ROCKSDB", "1") == "1"
 REPORTS = f"{BUILD}/reports"
+# LeakSanitizer writes these lines if a test kills a process during the leak check at its exit.
+KILLED_LEAK_CHECK = re.compile(r"==\d+==(Unable to get registers from thread|Running thread \d+ was not suspended)")
 
 
 # ---- jobs ------------------------------------------------------------------------------------
@@ -448,11 +450,14 @@ def run(jobs, least, most, display):
 
 def print_sanitizer_reports(directory):
     """Prints the beginning of each report, and returns their number."""
-    paths = [path for path in sorted(glob.glob(f"{directory}/*")) if os.path.getsize(path) > 0]
-    for path in paths:
+    count = 0
+    for path in sorted(glob.glob(f"{directory}/*")):
         with open(path, errors="replace") as file:
-            print(f"sanitizer report {path}:\n" + "".join(file.readlines()[:60]).rstrip())
-    return len(paths)
+            lines = [line for line in file if not KILLED_LEAK_CHECK.match(line)]
+        if lines:
+            print(f"sanitizer report {path}:\n" + "".join(lines[:60]).rstrip())
+            count += 1
+    return count
 
 
 def summarize(jobs, display, reports_directory):

@@ -65,6 +65,17 @@ class Runner(unittest.TestCase):
         self.write(f"{self.reports}/asan.1", "heap-use-after-free\n")
         self.check(run.Step("step", "true"), False, "heap-use-after-free")
 
+    def test_a_killed_leak_check_is_not_a_report(self):
+        killed = ("==2==Unable to get registers from thread 1.\n"
+                  "==2==Running thread 3 was not suspended. False leaks are possible.\n")
+        for text in "", killed:
+            self.write(f"{self.reports}/asan.1", text)
+            self.check(run.Step("step", "true"), True)
+        leak = "==1==ERROR: LeakSanitizer: detected memory leaks\n"
+        for text in killed + leak, leak + killed, 100 * killed + leak:
+            self.write(f"{self.reports}/asan.1", text)
+            self.check(run.Step("step", "true"), False, "detected memory leaks")
+
     def test_unittest_results_are_counted(self):
         job = run.Unittest("sample", self.write(f"{self.dir}/sample_test.py", UNITTEST_SAMPLE))
         self.check(job, False, "skipped 1: needs root", "Passing: 1 | Failing: 1")

@@ -128,7 +128,7 @@ $(BUILD)/faults: $(FAULTS_OBJ) $(BUILD)/libmetastore.a
 include tests/simulator/machine.mk
 
 # Environment of the tests. Sanitizer reports go to files, because a test can pass even though a
-# child process reported an error. Any report file fails the run. The sanitizers' signal handlers are
+# child process reported an error. Any report fails the run. The sanitizers' signal handlers are
 # disabled, because tests send crash signals to workers and expect the default action.
 REPORTS := $(BUILD)/reports
 export MS_BINARY = $(abspath $(BUILD)/metastore)
