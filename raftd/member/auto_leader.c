@@ -147,8 +147,8 @@ static bool stays(const struct step *step, const struct ms_conf_member *member)
     return is_reachable(step, member) && !calls->is_stopping(calls->ctx, member->id);
 }
 
-/* Returns true if `counts` is true for a majority of the voters. */
-static bool has_quorum(const struct step *step,
+/* Returns true if `counts` is true for a majority of the voters. `excluded` may be NULL. */
+static bool has_quorum(const struct step *step, const struct ms_conf_member *excluded,
                        bool (*counts)(const struct step *, const struct ms_conf_member *))
 {
     size_t voters = 0;
@@ -157,8 +157,10 @@ static bool has_quorum(const struct step *step,
     for (uint32_t i = 0; i < step->conf->member_count; i++) {
         const struct ms_conf_member *member = &step->conf->members[i];
 
-        voters += is_voter(member);
-        counted += is_voter(member) && counts(step, member);
+        if (is_voter(member) && member != excluded) {
+            voters++;
+            counted += counts(step, member);
+        }
     }
     return counted > voters / 2;
 }
@@ -178,7 +180,7 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
      * remove a working member.
      */
     if (member_leader_absent_ms(step->leader, old) < step->leader->options->election_timeout_ms ||
-        !has_quorum(step, is_reachable)) {
+        !has_quorum(step, NULL, is_reachable)) {
         explain(step, "the leader is checking which members are reachable");
         return false;
     }
@@ -310,9 +312,17 @@ static struct comparison compare(const struct step *step)
 }
 
 /*
- * Removes one voter that is not in the list. Does nothing unless a majority of the listed members
- * is reachable and none of them is still a learner.
+ * Returns true if enough members are reachable to remove found->unlisted. A request can wait until
+ * it is sure to complete. Stopping voters cannot, so as many are removed as the quorum can spare.
+ * Otherwise the listed members might lack a quorum even after all of them have returned.
  */
+static bool can_shrink(const struct step *step, const struct comparison *found)
+{
+    return step->request != NULL ? found->reachable_voters > found->voters / 2
+                                 : has_quorum(step, found->unlisted, is_reachable);
+}
+
+/* Removes one voter that is not in the list, unless a listed member is still a learner. */
 static void shrink(const struct step *step, const struct comparison *found)
 {
     const struct member_service_options *options = step->leader->options;
@@ -321,7 +331,7 @@ static void shrink(const struct step *step, const struct comparison *found)
     if (found->learner != NULL) {
         explain(step, "%.120s is not a voter yet; start that node, or drop it from the list",
                 found->learner->peer_url);
-    } else if (found->successor == NULL || found->reachable_voters <= found->voters / 2) {
+    } else if (found->successor == NULL || !can_shrink(step, found)) {
         explain(step, "only %zu of the %zu listed members are reachable, which is not a quorum",
                 found->reachable_voters, found->voters);
     } else if (self == NULL || auto_codec_lists(step->list, self->peer_url)) {
@@ -403,7 +413,7 @@ void auto_leader_converge(struct member_leader *leader)
     const struct comparison found = compare(&step);
 
     if (found.unlisted == NULL || is_busy(leader) || leader->now.ns < leader->resized_until.ns ||
-        !has_quorum(&step, is_reachable)) {
+        !has_quorum(&step, NULL, is_reachable)) {
         return;
     }
     /*
@@ -412,7 +422,7 @@ void auto_leader_converge(struct member_leader *leader)
      */
     if (!is_voter(found.unlisted)) {
         (void)remove_member(&step, found.unlisted, "--initial-cluster does not list it");
-    } else if (!found.keeps_voter || !has_quorum(&step, stays)) {
+    } else if (!found.keeps_voter || !has_quorum(&step, NULL, stays)) {
         shrink(&step, &found);
     }
 }

@@ -49,6 +49,27 @@ class Shrinking(DeclaredCase):
         self.assertEqual(self.settle(1), ids[:1])
         self.assert_nothing_lost()
 
+    def outlast_the_grace_period(self, size):
+        """One of two remaining nodes stays down until the last surplus node has been killed."""
+        ids = self.create(size)
+        self.stop(1)
+        self.terminate(*range(2, size))
+        self.declare(2, 0)
+        self.eventually(lambda: len(self.members()) == 3)
+        self.wait_for_writes()
+        self.assertEqual(len(self.members()), 3)
+        self.crash(*range(2, size))
+        self.start(2)
+        self.assertEqual(self.settle(2), ids[:2])
+        self.assert_nothing_lost()
+
+    def test_four_to_two_while_a_remaining_node_is_down(self):
+        self.outlast_the_grace_period(4)
+
+    def test_five_to_two_while_a_remaining_node_is_down_and_nothing_checks_the_quorum(self):
+        self.options = ["--strict-reconfig-check=false"]
+        self.outlast_the_grace_period(5)
+
     def test_a_list_alone_removes_nobody(self):
         ids = self.create(3)
         self.declare(1, 0, 1, 2)
