@@ -14,10 +14,11 @@ int admin_address_bind(int fd, const char *path);
 int admin_address_connect(int fd, const char *path);
 
 /*
- * This file in the data directory tells `metastorectl auth ensure` that the running node has
- * created the cluster, which is yet to be secured. Only a node that follows a file of members
- * creates it.
+ * `metastorectl auth ensure` creates this link from the data directory to the file with root's
+ * password. If that file exists when a node starts, the node serves no other machine until
+ * authentication is enabled. The node never reads the file. The link has no effect once the file is
+ * gone, so it cannot lock the clients out after the password has been withdrawn.
  */
-#define NEW_CLUSTER_FILE_NAME "new-cluster"
+#define ROOT_PASSWORD_LINK_NAME "root-password"
 
 #endif

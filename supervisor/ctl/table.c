@@ -263,8 +263,10 @@ const struct ctl_command ctl_commands[] = {
      "Creates root and enables authentication, unless that has been done. If root has\n"
      "another password, replaces it through the admin socket, which must belong to\n"
      "the cluster at --endpoints. It is safe to run this at every start of a node.\n"
-     "If the node in --node-dir created the cluster from a file of members, and has\n"
-     "not restarted since, the first successful run deletes all other users and roles.\n",
+     "\n"
+     "With --node-dir, only prepares that node's next starts: while --password-file\n"
+     "exists, the node serves no other machine until authentication is enabled. Then\n"
+     "start it with a loopback or Unix socket, and run the command on that endpoint.\n",
      .run_data = ctl_auth_ensure},
     {{"auth", "disable", 0, 0, "auth disable", .options = OPTIONS_DATA},
      "give all clients full access",

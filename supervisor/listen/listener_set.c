@@ -314,12 +314,17 @@ void listener_set_finish(struct listener_set *set, uint32_t security)
     }
 }
 
+bool listener_set_is_exposed_at(const struct listener_set *set, size_t index)
+{
+    const union socket_address address = address_of(set->fds[index]);
+
+    return !is_local_only(&address);
+}
+
 bool listener_set_is_exposed(const struct listener_set *set, uint32_t security)
 {
     for (size_t i = 0; i < set->count; i++) {
-        const union socket_address address = address_of(set->fds[i]);
-
-        if ((set->security[i] & security) != 0 && !is_local_only(&address)) {
+        if ((set->security[i] & security) != 0 && listener_set_is_exposed_at(set, i)) {
             return true;
         }
     }

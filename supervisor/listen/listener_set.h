@@ -59,6 +59,9 @@ int listener_set_bind_path(struct listener_set *set, const char *path, uint32_t 
  */
 void listener_set_finish(struct listener_set *set, uint32_t security);
 
+/* Returns true if socket `index` of the set is reachable from other machines. */
+bool listener_set_is_exposed_at(const struct listener_set *set, size_t index);
+
 /*
  * Returns true if a socket in the set is reachable from other machines. Considers only sockets that
  * have at least one of the flags in `security`.

@@ -312,13 +312,23 @@ bool listeners_take_over(struct listeners *listeners, const struct ms_config *co
     return awaited[0] == '\0';
 }
 
-static int send_set(const struct listener_set *set, enum ms_listener_kind kind, int control_fd,
-                    struct ms_err *err)
+struct ms_control_listener listeners_describe(const struct listener_set *set, size_t index,
+                                              enum ms_listener_kind kind)
+{
+    return (struct ms_control_listener){.kind = set->is_http[index] ? MS_LISTENER_HTTP : kind,
+                                        .security = set->security[index]};
+}
+
+static int send_set(const struct listeners *listeners, const struct listener_set *set,
+                    enum ms_listener_kind kind, int control_fd, struct ms_err *err)
 {
     for (size_t i = 0; i < set->count; i++) {
-        const struct ms_control_listener listener = {
-            .kind = set->is_http[i] ? MS_LISTENER_HTTP : kind, .security = set->security[i]};
+        const struct ms_control_listener listener = listeners_describe(set, i, kind);
 
+        if (kind == MS_LISTENER_API && listeners->awaits_auth &&
+            listener_set_is_exposed_at(set, i)) {
+            continue;
+        }
         MS_TRY(ms_control_send(control_fd, MS_CONTROL_LISTENER, &listener, &set->fds[i], err));
     }
     return MS_OK;
@@ -328,10 +338,10 @@ int listeners_send(const struct listeners *listeners, enum ms_role role, int con
                    struct ms_err *err)
 {
     if (role == MS_ROLE_RAFTD) {
-        MS_TRY(send_set(&listeners->peer, MS_LISTENER_PEER, control_fd, err));
+        MS_TRY(send_set(listeners, &listeners->peer, MS_LISTENER_PEER, control_fd, err));
     } else if (role == MS_ROLE_APID) {
-        MS_TRY(send_set(&listeners->api, MS_LISTENER_API, control_fd, err));
-        MS_TRY(send_set(&listeners->metrics, MS_LISTENER_METRICS, control_fd, err));
+        MS_TRY(send_set(listeners, &listeners->api, MS_LISTENER_API, control_fd, err));
+        MS_TRY(send_set(listeners, &listeners->metrics, MS_LISTENER_METRICS, control_fd, err));
     }
     return MS_OK;
 }

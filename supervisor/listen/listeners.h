@@ -16,6 +16,8 @@ struct listeners {
     struct listener_set peer;
     struct listener_set metrics; /* Sockets for --listen-metrics. Empty if the option is not set. */
     bool is_activated;           /* True if systemd passed any of the sockets. */
+    bool
+        awaits_auth; /* While true, no worker gets a client socket that other machines can reach. */
     /* The URLs in --takeover-client-urls that the last attempt could not bind. */
     char awaited_urls[MS_CONFIG_LIST_BYTES];
 };
@@ -40,6 +42,10 @@ int listeners_open(const struct ms_config *config, struct listeners *out, struct
  * until it returns true, which means that all URLs are bound.
  */
 bool listeners_take_over(struct listeners *listeners, const struct ms_config *config);
+
+/* Returns the message with which a worker receives socket `index` of a set of the given kind. */
+struct ms_control_listener listeners_describe(const struct listener_set *set, size_t index,
+                                              enum ms_listener_kind kind);
 
 /*
  * Sends a worker the listening sockets for its role. They are sent over the worker's control

@@ -17,7 +17,6 @@
 #include "common/config/initial_cluster.h"
 #include "common/os/file.h"
 #include "common/status/member_names.h"
-#include "supervisor/admin/address.h"
 #include "supervisor/datadir/removal.h"
 #include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
@@ -225,13 +224,7 @@ static int bootstrap(struct supervisor *s, struct ms_err *err)
     config->id = self.id;
     ms_log_plain(MS_LOG_WARN,
                  "bootstrapping a new cluster, because no node in --initial-cluster has any data");
-    MS_TRY(record_member(s, err));
-    if (ms_initial_cluster_is_file(config) &&
-        !ms_file_replace(s->datadir.dir_fd, NEW_CLUSTER_FILE_NAME, "\n", 1)) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create %s/" NEW_CLUSTER_FILE_NAME,
-                          config->node_dir);
-    }
-    return MS_OK;
+    return record_member(s, err);
 }
 
 static int join(struct supervisor *s, const struct ms_offline_response *done, struct ms_err *err)
@@ -292,12 +285,6 @@ static int become_member(struct wait *wait, struct ms_err *err)
     struct supervisor *s = wait->s;
     struct removal removal;
 
-    /* The earlier run may have had no password, and then the operator has created the users. */
-    if (ms_initial_cluster_is_file(&s->config) &&
-        unlinkat(s->datadir.dir_fd, NEW_CLUSTER_FILE_NAME, 0) != 0 && errno != ENOENT) {
-        return ms_err_set(err, MS_EIO, errno, "cannot delete %s/" NEW_CLUSTER_FILE_NAME,
-                          s->config.node_dir);
-    }
     for (;;) {
         (void)read_declared(s);
         MS_TRY(removal_read(&s->datadir, &s->config, &removal, err));

@@ -68,7 +68,8 @@ void exposure_check(struct supervisor *s)
     if (!has_logins && !is_current && ms_clock_elapsed_ms(s->auth_seen_at, now) < CATCH_UP_MS) {
         return;
     }
-    report(s, &s->is_api_unprotected, MS_METRIC_API_UNPROTECTED, admits_anyone && !has_logins,
+    report(s, &s->is_api_unprotected, MS_METRIC_API_UNPROTECTED,
+           admits_anyone && !has_logins && !s->listeners.awaits_auth,
            "the client API listens beyond loopback without authentication, so anyone who can "
            "reach it can read and change all data; use TLS, and either enable authentication or "
            "set --tls-client-ca");

@@ -74,7 +74,7 @@ struct supervisor {
     uv_work_t first_work;
     uv_timer_t liveness_timer;
     uv_timer_t watchdog_timer;
-    uv_timer_t takeover_timer;
+    uv_timer_t late_sockets_timer;
     uv_timer_t announce_timer;
     uv_timer_t membership_timer;
 
@@ -168,12 +168,15 @@ void control_messages_receive(struct supervisor *s, struct worker *worker);
  */
 void exposure_check(struct supervisor *s);
 
-/* ---- takeover.c ---- */
+/* ---- late_sockets.c ---- */
 
-#define TAKEOVER_CHECK_MS 50
+#define LATE_SOCKETS_CHECK_MS 50
 
-/* The callback of takeover_timer. Stops the timer once all of --takeover-client-urls are bound. */
-void takeover_check(uv_timer_t *timer);
+/* Decides which client sockets must wait. Call this function once they are open. */
+void late_sockets_init(struct supervisor *s);
+
+/* The callback of late_sockets_timer. Stops the timer once all client sockets serve. */
+void late_sockets_check(uv_timer_t *timer);
 
 /* ---- health.c -------------------------------------------------------------------------------- */
 

@@ -287,11 +287,8 @@ static int start_handles(struct supervisor *s, struct ms_err *err)
     if (ms_initial_cluster_is_file(&s->config)) {
         start_timer(s, &s->membership_timer, on_membership, MEMBERSHIP_CHECK_MS);
     }
-    if (s->config.takeover_client_urls[0] != '\0') {
-        ms_log(MS_LOG_INFO,
-               "takeover addresses stay closed until the cluster is known to be promoted",
-               MS_F_STR("urls", s->config.takeover_client_urls));
-        start_timer(s, &s->takeover_timer, takeover_check, TAKEOVER_CHECK_MS);
+    if (s->listeners.awaits_auth || s->config.takeover_client_urls[0] != '\0') {
+        start_timer(s, &s->late_sockets_timer, late_sockets_check, LATE_SOCKETS_CHECK_MS);
     }
     MS_TRY(start_signal(s, &s->on_term, on_stop_signal, SIGTERM, err));
     MS_TRY(start_signal(s, &s->on_int, on_stop_signal, SIGINT, err));
@@ -343,6 +340,7 @@ static int set_up(struct supervisor *s, struct ms_err *err)
     MS_TRY(process_open_self(&s->program_fd, err));
     MS_TRY(privileges_open_datadir(&s->config, &s->user, &s->datadir, err));
     MS_TRY(open_listeners(s, err));
+    late_sockets_init(s);
     MS_TRY(make_pages(s, err));
     start = start_context_of(s);
     certificates_init_api(&s->api_certificates, &s->loop, &s->workers, s->metrics);

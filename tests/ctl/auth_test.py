@@ -1,4 +1,5 @@
 """Tests of the commands for users and roles, and of logging in."""
+import http.client
 import json
 import os
 import pty
@@ -8,7 +9,8 @@ import signal
 import subprocess
 import termios
 
-from fixture import CTL, FAILED, NOT_FOUND, STORAGES, TIMEOUT_S, USAGE, ApiCase, NodeCase, Process, b64
+from fixture import (CTL, FAILED, NOT_FOUND, STORAGES, TIMEOUT_S, USAGE, ApiCase, NodeCase, Process, b64, free_ports,
+                     until)
 
 ROOT = "--user=root:rootpw"
 
@@ -65,6 +67,63 @@ class Auth(NodeCase):
                 self.assertEqual(self.ctl(*ensure, ROOT), "")
                 self.assertEqual(self.json(ROOT, "auth", "status"), status)
                 self.run_lines("auth disable", "user delete root", "role delete root")
+
+    def start_prepared(self):
+        """Starts a node that listens on all addresses, after `auth ensure --node-dir`."""
+        with open(f"{self.dir}/password", "w") as file:
+            file.write("rootpw\n")
+        self.ensure = ("auth", "ensure", "--user=root", f"--password-file={self.dir}/password")
+        for _ in range(2):
+            self.ctl(*self.ensure, "--node-dir=prepared")
+        port, peer_port = free_ports(2)
+        self.env.update(METASTORE_ENDPOINTS=f"unix://{self.dir}/client.sock")
+        node = self.start_server(*self.node_command(
+            "--node-dir=prepared", f"--cluster=http://127.0.0.1:{peer_port}",
+            f"--listen-client-urls=http://0.0.0.0:{port},{self.env['METASTORE_ENDPOINTS']}"))
+        node.url, node.socket = f"127.0.0.1:{port}", "prepared/admin.sock"
+        self.wait_for_cluster_version(2, node.socket)
+        return node
+
+    def send_anonymous_put(self, node):
+        connection = http.client.HTTPConnection(node.url, timeout=TIMEOUT_S)
+        self.addCleanup(connection.close)
+        connection.request("PUT", "/early", "x")
+        return connection
+
+    def test_a_prepared_node_serves_no_other_machine_until_authentication_is_enabled(self):
+        node = self.start_prepared()
+        for state in "new", "disabled again":
+            with self.subTest(state):
+                early = self.send_anonymous_put(node)
+                old = self.worker(node, "apid")
+                os.kill(old, signal.SIGKILL)
+                until(lambda: self.worker(node, "apid") != old)
+                self.ctl(*self.ensure, "--socket", node.socket)
+                self.assertEqual(early.getresponse().status, 401)
+                self.ctl(ROOT, "get", "/early", status=NOT_FOUND)
+                self.run_lines("auth disable")
+                node = self.restart(node)
+        self.assertNotIn(b"without authentication", os.pread(node.log.fileno(), 1 << 20, 0))
+
+    def test_a_prepared_node_does_not_lock_its_clients_out(self):
+        node = self.start_prepared()
+        self.ctl(*self.ensure, "--socket", node.socket)
+        node = self.restart(node)
+        self.assertEqual(self.send_anonymous_put(node).getresponse().status, 401)
+        self.run_lines("auth disable")
+        self.assertEqual(self.send_anonymous_put(node).getresponse().status, 204)
+        os.remove(f"{self.dir}/password")
+        node = self.restart(node)
+        self.assertEqual(self.send_anonymous_put(node).getresponse().status, 204)
+        self.assertEqual(node.stop(), 0)
+        self.assertNotIn("root-password", self.ctl("check", "prepared"))
+
+    def test_a_node_is_prepared_only_with_a_lasting_password_file(self):
+        with open(f"{self.dir}/password", "w") as file:
+            file.write("rootpw\n")
+        for login in [ROOT], *(["--user=root", f"--password-file={path}"] for path in ("password", "-", "/missing")):
+            self.ctl("auth", "ensure", "--node-dir=prepared", *login, stdin="rootpw\n", status=USAGE)
+            self.assertFalse(os.path.exists(f"{self.dir}/prepared"))
 
     def test_ensure_succeeds_during_an_alarm(self):
         """Otherwise a restarted pod would stay out of the Service through which the alarm is cleared."""

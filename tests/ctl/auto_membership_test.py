@@ -49,34 +49,6 @@ class DeclaredMembers(DeclaredCase):
         self.assertEqual(set(self.settle(3)) & set(old), {old[0]})
         self.assert_nothing_lost()
 
-    def as_root(self, *words):
-        return self.ctl(f"--endpoints=127.0.0.1:{self.port[0]}", "--user=root:rootpw", *words)
-
-    def start_alone(self):
-        self.start(1)
-        self.settle(1)
-        self.eventually(lambda: self.call(0, "auth/role/add", name=f"role-{self.nodes[0].pid}"))
-
-    def users_after_ensure(self):
-        self.as_root("auth", "ensure", "--socket=db-0/admin.sock", "--node-dir=db-0")
-        return self.as_root("user", "list").split()
-
-    def test_auth_ensure_evicts_whoever_took_a_new_cluster_first(self):
-        self.start_alone()
-        for line in "user add root:evil", "user add eve:evil", "role add root", "user grant-role eve root", "auth enable":
-            self.as_root(*line.split())
-        self.assertEqual(self.users_after_ensure(), ["root"])
-        self.assertEqual(self.as_root("role", "list").split(), ["root"])
-        self.as_root("user", "add", "alice:s3cret")
-        self.assertEqual(self.users_after_ensure(), ["alice", "root"])
-
-    def test_auth_ensure_keeps_the_users_of_an_earlier_run(self):
-        self.start_alone()
-        self.as_root("user", "add", "alice:s3cret")
-        self.crash(0)
-        self.start_alone()
-        self.assertEqual(self.users_after_ensure(), ["alice", "root"])
-
     def test_invalid_files(self):
         own = f"db-0={self.peer[0]}"
         for text, message in ((None, "cannot read"), ("," * 5000, "cannot read"), ("", "first line"),

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/utf8.h"
@@ -18,8 +19,7 @@
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/quote.h"
 
-#define ROOT              "root"
-#define SECURE_PASSES_MAX 3
+#define ROOT "root"
 
 int auth_check_names(const struct command_context *ctx, size_t count, struct ms_err *err)
 {
@@ -151,74 +151,39 @@ static int ensure_root_exists(struct client *client, struct ms_err *err)
     return rc == MS_EEXIST ? MS_OK : rc;
 }
 
-static int delete_one(struct command_context *ctx, bool is_user, struct ms_bytes name,
-                      struct ms_err *err)
+/* Tells the next node that starts in node_dir to wait for authentication. */
+static int link_password(const char *node_dir, const char *password_file, struct ms_err *err)
 {
-    const struct v3_auth_user_delete_request user = {.name = name};
-    const struct v3_auth_role_delete_request role = {.role = name};
+    char link[PATH_MAX];
 
-    return is_user ? auth_change(ctx, V3_CALL_USER_DELETE, &user, "User % deleted", &name, err)
-                   : auth_change(ctx, V3_CALL_ROLE_DELETE, &role, "Role % deleted", &name, err);
-}
-
-/* Deletes all users or all roles except root. Clears *is_clean if there were any. */
-static int delete_others(struct command_context *ctx, bool is_user, bool *is_clean,
-                         struct ms_err *err)
-{
-    struct client_names names;
-    int rc;
-
-    MS_TRY_GOTO(out, client_auth_list(&ctx->client, is_user, &names, err));
-    for (size_t i = 0; i < names.count; i++) {
-        if (strcmp(names.at[i], ROOT) != 0) {
-            *is_clean = false;
-            MS_TRY_GOTO(out, delete_one(ctx, is_user, ms_bytes_of_text(names.at[i]), err));
-        }
+    if (password_file == NULL || password_file[0] != '/') {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "--node-dir requires an absolute path in --password-file");
     }
-out:
-    client_names_fini(&names);
-    return rc;
-}
-
-/*
- * Deletes the accounts that anyone could create while a new cluster was open. Their owner can act
- * until the last one is gone, so only a pass during which nothing changes proves success.
- */
-static int secure_new_cluster(struct command_context *ctx, const char *node_dir, struct ms_err *err)
-{
-    char path[PATH_MAX];
-
-    (void)snprintf(path, sizeof(path), "%s/" NEW_CLUSTER_FILE_NAME, node_dir);
-    if (access(path, F_OK) != 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot access %s", path);
+    if (snprintf(link, sizeof(link), "%s/" ROOT_PASSWORD_LINK_NAME, node_dir) >= PATH_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "--node-dir is too long");
     }
-    for (int pass = 0; pass < SECURE_PASSES_MAX; pass++) {
-        struct v3_auth_status_response before;
-        struct v3_auth_status_response after;
-        bool is_clean = true;
-
-        MS_TRY(client_auth_status(&ctx->client, &before, err));
-        MS_TRY(delete_others(ctx, true, &is_clean, err));
-        MS_TRY(delete_others(ctx, false, &is_clean, err));
-        MS_TRY(client_auth_status(&ctx->client, &after, err));
-        if (is_clean && before.enabled && after.enabled &&
-            before.auth_revision == after.auth_revision) {
-            return unlink(path) == 0 ? MS_OK
-                                     : ms_err_set(err, MS_EIO, errno, "cannot delete %s", path);
-        }
+    if (mkdir(node_dir, S_IRWXU) != 0 && errno != EEXIST) {
+        return ms_err_set(err, MS_EIO, errno, "cannot create %s", node_dir);
     }
-    return ms_err_set(err, MS_EPERM, 0,
-                      "another client keeps changing the users of the new cluster; try again");
+    if ((unlink(link) != 0 && errno != ENOENT) || symlink(password_file, link) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot create %s", link);
+    }
+    return MS_OK;
 }
 
 int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
 {
     const struct client_options *login = &ctx->client.options;
+    const char *node_dir = ctx->arguments->text[OPTION_NODE_DIR];
     struct v3_auth_status_response status;
 
     if (login->user == NULL || strcmp(login->user, ROOT) != 0 || login->password[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "auth ensure requires --user root, and a password that is not empty");
+    }
+    if (node_dir != NULL) {
+        return link_password(node_dir, ctx->arguments->text[OPTION_PASSWORD_FILE], err);
     }
     /* A token can need a write. If nothing is missing, the command must succeed without one. */
     ctx->client.sends_password = true;
@@ -229,10 +194,7 @@ int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
         MS_TRY(ctl_auth_enable(ctx, err));
     }
     /* The first check proved nothing if authentication was still disabled. */
-    MS_TRY(ensure_password(ctx, err));
-    return arguments_has(ctx->arguments, OPTION_NODE_DIR)
-               ? secure_new_cluster(ctx, ctx->arguments->text[OPTION_NODE_DIR], err)
-               : MS_OK;
+    return ensure_password(ctx, err);
 }
 
 int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)

@@ -105,6 +105,7 @@ def back_up_with_a_password():
 
 def restore_with_existing_secrets():
     return restore(VALUES | {
+        "auth": {"rbac": {"existingSecret": "root", "existingSecretPasswordKey": "password"}},
         "tls": {"client": {"enabled": True, "requireCertificate": True, "existingSecret": f"{NAME}-server-tls"},
                 "peer": {"enabled": True, "existingSecret": f"{NAME}-peer-tls"}},
         "backup": VALUES["backup"] | {"certificateSecret": f"{NAME}-backup-tls"}})

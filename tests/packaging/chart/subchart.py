@@ -1,4 +1,6 @@
 """Runs the chart in place of Bitnami's etcd chart, below parents that use it as APISIX and Milvus do."""
+import contextlib
+import http.client
 import json
 import shutil
 
@@ -143,14 +145,16 @@ def verify(password, wrong_password):
 
 def install_with_a_password():
     def is_complete():
-        ready = resolve(f"app-etcd.{DOMAIN}")
-        for address in ready:
-            assert Client("app-etcd", None).request("PUT", "/open", b"", address)[0] != 204, "the Service is open"
-        return len(ready) == 3
+        for address in set(resolve(f"app-etcd-headless.{DOMAIN}")):
+            with contextlib.suppress(OSError, http.client.HTTPException):  # The pod is not a member yet.
+                statuses.append(Client("app-etcd", None).request("PUT", "/open", b"", address)[0])
+        return len(resolve(f"app-etcd.{DOMAIN}")) == 3
 
+    statuses = []
     helm("install", "app", PARENT, *options(
         f"storage={ENGINE},auth.rbac.create=true,auth.rbac.rootPassword=first,backup.enabled=true,backup.suspend=true"))
     wait_for("all members are in the Service", is_complete, 180)
+    assert 401 in statuses and 204 not in statuses, f"a pod was open: {statuses}"
     return verify(read_secret(config()["secret"])["etcd-root-password"].decode(), "other")
 
 

@@ -5,6 +5,11 @@
 {{- $scheme := include "metastore.scheme" . }}
 {{- $host := printf "$(POD_NAME).%s" (include "metastore.domain" .) }}
 {{- $nodeDir := "/var/lib/metastore/data" }}
+{{- $localUrl := "unix:///dev/shm/client.sock" }}
+{{- $ensure := "" }}
+{{- with .RootPassword }}
+{{- $ensure = print "/usr/local/bin/metastorectl, auth, ensure, --user=root, --password-file=/etc/metastore/root/" (first .keys) }}
+{{- end }}
 {{- /* A hung node ignores SIGTERM, so a failed probe must not wait for the pod's long grace period. */}}
 {{- $probeGrace := dict "terminationGracePeriodSeconds" 30 }}
 
@@ -73,8 +78,10 @@ spec:
       topologySpreadConstraints:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if $restore.file }}
+      {{- if or $restore.file $ensure }}
       initContainers:
+      {{- end }}
+      {{- if $restore.file }}
         - name: restore
           {{- include "metastore.containerSettings" . | nindent 10 }}
           command: [/usr/local/bin/metastorectl]
@@ -119,6 +126,17 @@ spec:
             {{- end }}
             {{- include "metastore.secretMounts" $restoreSecrets | indent 12 }}
       {{- end }}
+      {{- if $ensure }}
+        # The node then keeps its clients waiting until authentication is enabled.
+        - name: expect-password
+          {{- include "metastore.containerSettings" . | nindent 10 }}
+          command: [{{ $ensure }}, --node-dir={{ $nodeDir }}]
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/metastore}
+            - {name: root, mountPath: /etc/metastore/root, readOnly: true}
+      {{- end }}
       containers:
         - name: metastore
           {{- include "metastore.containerSettings" . | nindent 10 }}
@@ -128,7 +146,7 @@ spec:
             - --name=$(POD_NAME)
             - --storage={{ .Values.storage }}
             - --listen-peer-urls=https://0.0.0.0:9021
-            - --listen-client-urls={{ $scheme }}://0.0.0.0:9121{{ range .ExtraPodPorts }},{{ $scheme }}://0.0.0.0:{{ . }}{{ end }}
+            - --listen-client-urls={{ $scheme }}://0.0.0.0:9121{{ range .ExtraPodPorts }},{{ $scheme }}://0.0.0.0:{{ . }}{{ end }}{{ if $ensure }},{{ $localUrl }}{{ end }}
             - --listen-metrics=http://0.0.0.0:9122
             - --advertise-peer-urls=https://{{ $host }}:9021
             - --advertise={{ $scheme }}://{{ $host }}:9121
@@ -192,11 +210,11 @@ spec:
           # A node that waits to become a member serves no HTTP, and a restart would not help it.
           # The node restarts hung workers itself.
           startupProbe:
-            {{- with .RootPassword }}
+            {{- if $ensure }}
             # The pod stays out of the Service until this succeeds. It needs a quorum, so it never gives up.
             exec:
-              command: [/usr/local/bin/metastorectl, auth, ensure, --node-dir={{ $nodeDir }}, --user=root, --password-file=/etc/metastore/root/{{ first .keys }}]
-            {{- merge (dict "timeoutSeconds" 60 "failureThreshold" 2147483647) $.Values.startupProbe | toYaml | nindent 12 }}
+              command: [{{ $ensure }}, "--endpoints={{ $localUrl }}"]
+            {{- merge (dict "timeoutSeconds" 60 "failureThreshold" 2147483647) .Values.startupProbe | toYaml | nindent 12 }}
             {{- else }}
             tcpSocket: {port: metrics}
             {{- merge (dict) (default dict .Values.startupProbe) $probeGrace | toYaml | nindent 12 }}
