@@ -264,9 +264,11 @@ const struct ctl_command ctl_commands[] = {
      "another password, replaces it through the admin socket, which must belong to\n"
      "the cluster at --endpoints. It is safe to run this at every start of a node.\n"
      "\n"
-     "With --node-dir, only prepares that node's next starts: while --password-file\n"
-     "exists, the node serves no other machine until authentication is enabled. Then\n"
-     "start it with a loopback or Unix socket, and run the command on that endpoint.\n",
+     "With --node-dir, only links that directory to --password-file, an absolute path.\n"
+     "A node that starts there serves only its loopback and Unix URLs until\n"
+     "authentication is enabled. Add such a URL to its --listen-client-urls, and run\n"
+     "the command there without --node-dir. To undo this, delete the link\n"
+     "root-password from the directory, and restart the node.\n",
      .run_data = ctl_auth_ensure},
     {{"auth", "disable", 0, 0, "auth disable", .options = OPTIONS_DATA},
      "give all clients full access",

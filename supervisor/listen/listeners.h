@@ -16,8 +16,8 @@ struct listeners {
     struct listener_set peer;
     struct listener_set metrics; /* Sockets for --listen-metrics. Empty if the option is not set. */
     bool is_activated;           /* True if systemd passed any of the sockets. */
-    bool
-        awaits_auth; /* While true, no worker gets a client socket that other machines can reach. */
+    /* While true, no worker gets a client socket that other machines can reach. */
+    bool awaits_auth;
     /* The URLs in --takeover-client-urls that the last attempt could not bind. */
     char awaited_urls[MS_CONFIG_LIST_BYTES];
 };

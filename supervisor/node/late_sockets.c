@@ -35,7 +35,8 @@ static void send_socket(struct supervisor *s, size_t index)
 
 static void release_exposed(struct supervisor *s)
 {
-    ms_log_plain(MS_LOG_INFO, "authentication is enabled; serving clients on other machines");
+    ms_log_plain(MS_LOG_INFO, "authentication is enabled; serving all client URLs");
+    s->has_seen_auth = true;
     s->listeners.awaits_auth = false;
     for (size_t i = 0; i < s->listeners.api.count; i++) {
         if (listener_set_is_exposed_at(&s->listeners.api, i)) {
@@ -59,10 +60,12 @@ static bool take_over(struct supervisor *s)
 void late_sockets_init(struct supervisor *s)
 {
     s->listeners.awaits_auth =
-        faccessat(s->datadir.dir_fd, ROOT_PASSWORD_LINK_NAME, F_OK, 0) == 0 || errno != ENOENT;
+        !s->has_seen_auth &&
+        (faccessat(s->datadir.dir_fd, ROOT_PASSWORD_LINK_NAME, F_OK, 0) == 0 || errno != ENOENT);
     if (s->listeners.awaits_auth) {
-        ms_log_plain(MS_LOG_INFO, "clients on other machines wait until authentication is enabled, "
-                                  "because the data directory has " ROOT_PASSWORD_LINK_NAME);
+        ms_log_plain(MS_LOG_INFO,
+                     "serving only loopback and Unix URLs until this node has caught up "
+                     "and authentication is enabled; see \"metastorectl auth ensure --help\"");
     }
     if (s->config.takeover_client_urls[0] != '\0') {
         ms_log(MS_LOG_INFO,

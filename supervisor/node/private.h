@@ -84,6 +84,11 @@ struct supervisor {
     struct certificates api_certificates;
     struct certificates peer_certificates; /* Includes the cluster keys. */
     struct listeners listeners;
+    /*
+     * True once the wait for authentication has ended. A removed node that joins again must not
+     * wait a second time, because only a new process makes its operator enable authentication.
+     */
+    bool has_seen_auth;
     int status_fds[MS_ROLE_COUNT];  /* Valid if status_page is not NULL. */
     int metrics_fds[MS_ROLE_COUNT]; /* Valid if metrics_page is not NULL. */
     struct ms_status_page *status_page;

@@ -463,10 +463,10 @@ static void run_loop(struct supervisor *s)
 /*
  * Runs the node until it stops. *config holds the initial configuration, and receives the final
  * one. Sets *runs_again if the node stopped because it was removed from the cluster and must now
- * wait to be added again.
+ * wait to be added again. *has_seen_auth carries supervisor.has_seen_auth from one run to the next.
  */
 static enum ms_exit run_once(const struct supervisor_options *options, struct ms_config *config,
-                             bool *runs_again)
+                             bool *has_seen_auth, bool *runs_again)
 {
     struct supervisor *s;
     struct ms_err err = {0};
@@ -486,6 +486,7 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
     }
     s->options = options;
     s->config = *config;
+    s->has_seen_auth = *has_seen_auth;
     s->program_fd = -1;
     s->api_certificates.bundle_fd = -1;
     s->peer_certificates.bundle_fd = -1;
@@ -523,6 +524,7 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
     exit_status = s->exit_status;
     tear_down(s);
     *config = s->config;
+    *has_seen_auth = s->has_seen_auth;
     *runs_again = s->waits_after_stop;
     free(s);
     return exit_status;
@@ -531,10 +533,11 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
 enum ms_exit supervisor_run(const struct supervisor_options *options)
 {
     struct ms_config config = options->config;
+    bool has_seen_auth = false;
 
     for (;;) {
         bool runs_again = false;
-        const enum ms_exit exit_status = run_once(options, &config, &runs_again);
+        const enum ms_exit exit_status = run_once(options, &config, &has_seen_auth, &runs_again);
 
         if (!runs_again) {
             return exit_status;

@@ -105,6 +105,11 @@ class Auth(NodeCase):
                 node = self.restart(node)
         self.assertNotIn(b"without authentication", os.pread(node.log.fileno(), 1 << 20, 0))
 
+    def test_ensure_replaces_an_old_password_before_it_enables_authentication(self):
+        self.run_lines("user add root:old")
+        self.ctl("auth", "ensure", ROOT, "--socket=missing")  # Afterwards, only the admin socket could do it.
+        self.ctl("--user=root:old", "user", "list", status=FAILED)
+
     def test_a_prepared_node_does_not_lock_its_clients_out(self):
         node = self.start_prepared()
         self.ctl(*self.ensure, "--socket", node.socket)

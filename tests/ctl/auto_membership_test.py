@@ -49,6 +49,19 @@ class DeclaredMembers(DeclaredCase):
         self.assertEqual(set(self.settle(3)) & set(old), {old[0]})
         self.assert_nothing_lost()
 
+    def test_a_node_that_joins_again_does_not_wait_for_authentication_again(self):
+        with open(f"{self.dir}/password", "w") as file:
+            file.write("secret")
+        self.ctl("auth", "ensure", "--user=root", f"--password-file={self.dir}/password", "--node-dir=db-1")
+        self.start(2, 1, options=["--listen=0.0.0.0"])
+        self.start(2)
+        self.enable_authentication()
+        ids = self.settle(2)
+        self.assertTrue(self.call(0, "auth/disable"))
+        self.headers = {}
+        self.ctl("-S", "db-0/admin.sock", "member", "remove", ids[1])
+        self.assertNotIn(self.settle(2)[1], ids)
+
     def test_invalid_files(self):
         own = f"db-0={self.peer[0]}"
         for text, message in ((None, "cannot read"), ("," * 5000, "cannot read"), ("", "first line"),

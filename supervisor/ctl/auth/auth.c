@@ -142,18 +142,25 @@ static int ensure_password(struct command_context *ctx, struct ms_err *err)
     return ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, err);
 }
 
+/* Sets the password before authentication is enabled, so that an older one never gets access. */
 static int ensure_root_exists(struct client *client, struct ms_err *err)
 {
-    const struct v3_auth_user_add_request request = {
+    const struct v3_auth_user_add_request add = {
         .name = MS_BYTES_LITERAL(ROOT), .password = ms_bytes_of_text(client->options.password)};
-    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_ADD, &request, err);
+    const struct v3_auth_user_change_password_request change = {.name = add.name,
+                                                                .password = add.password};
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_ADD, &add, err);
 
-    return rc == MS_EEXIST ? MS_OK : rc;
+    return rc == MS_EEXIST ? client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_CHANGE_PASSWORD,
+                                           &change, err)
+                           : rc;
 }
 
 /* Tells the next node that starts in node_dir to wait for authentication. */
-static int link_password(const char *node_dir, const char *password_file, struct ms_err *err)
+static int link_password(struct command_context *ctx, const char *node_dir, struct ms_err *err)
 {
+    const char *password_file = ctx->arguments->text[OPTION_PASSWORD_FILE];
+    const struct ms_bytes name = ms_bytes_of_text(node_dir);
     char link[PATH_MAX];
 
     if (password_file == NULL || password_file[0] != '/') {
@@ -164,12 +171,14 @@ static int link_password(const char *node_dir, const char *password_file, struct
         return ms_err_set(err, MS_EUSAGE, 0, "--node-dir is too long");
     }
     if (mkdir(node_dir, S_IRWXU) != 0 && errno != EEXIST) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create %s", node_dir);
+        return ms_err_set(err, MS_EIO, errno, "cannot create %s; its parent must exist", node_dir);
     }
     if ((unlink(link) != 0 && errno != ENOENT) || symlink(password_file, link) != 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create %s", link);
     }
-    return MS_OK;
+    return print_result(ctx,
+                        "From its next start, the node with --node-dir % waits for authentication",
+                        &name, err);
 }
 
 int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
@@ -183,7 +192,7 @@ int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
                           "auth ensure requires --user root, and a password that is not empty");
     }
     if (node_dir != NULL) {
-        return link_password(node_dir, ctx->arguments->text[OPTION_PASSWORD_FILE], err);
+        return link_password(ctx, node_dir, err);
     }
     /* A token can need a write. If nothing is missing, the command must succeed without one. */
     ctx->client.sends_password = true;
