@@ -340,7 +340,7 @@ OPERATOR_SECONDS ?= 300
 test-operator:
 	@$(MAKE) $(BUILDING) all
 ifeq ($(T),bucket)
-	@minio=$$(tests/backup/server.sh minio) && S3_SERVER=minio S3_PROGRAM=$$minio PYTHONPATH=tests/backup \
+	@minio=$$(tests/backup/server.sh minio) && S3_SERVER=minio MINIO=$$minio PYTHONPATH=tests/backup \
 	    python3 -B tests/ctl/operator_bucket.py $(OPERATOR_SECONDS)
 else
 	@MS_LONG=1 python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
