@@ -230,8 +230,8 @@ $(BUILD)/tests/ctl/resend_client $(BUILD)/tests/lifetimes/go_client $(BUILD)/tes
 	$(Q)sed '$(if $(wildcard $(GO_ETCD)/client/v3),s|etcd/clientv3|etcd/client/v3|)' $< >$@.go
 	$(Q)GO111MODULE=off GOFLAGS= GOPATH=/usr/share/gocode GOCACHE=$(abspath $(BUILD))/go-cache /usr/bin/go build -o $@ $@.go
 
-# Runs the slow tests of backups, standbys, automatic membership and client retries. T selects tests
-# by name. Root mounts file systems for them in a private namespace.
+# Runs the slow tests of backups, standbys, automatic membership, authentication and client retries.
+# T selects tests by name. Root mounts file systems for them in a private namespace.
 .PHONY: test-slow
 test-slow: deps
 	@deploy/install-deps.sh test golang-go golang-etcd-server-dev

@@ -10,10 +10,9 @@ import time
 import unittest
 
 from auto_fixture import AutoCase
-from fixture import FAILED
+from fixture import FAILED, requires_strace
 
 can_mount = subprocess.run(["unshare", "-m", "true"], capture_output=True).returncode == 0
-can_trace = shutil.which("strace") and subprocess.run(["strace", "true"], capture_output=True).returncode == 0
 
 
 class Cluster(AutoCase):
@@ -439,7 +438,7 @@ class Rejoining(Cluster):
         self.add_second_node()
         self.assertEqual(os.listdir(self.path("foreign")), ["file"])
 
-    @unittest.skipUnless(can_trace, "strace is not installed, or may not trace")
+    @requires_strace
     def test_a_stop_signal_right_after_the_removal_is_not_lost(self):
         # The supervisor removes the directory "locks" after its event loop has ended.
         self.wrapper = ["strace", "-D", "-o", "trace", "-P", "locks", "-e", "inject=unlinkat:signal=TERM:when=1"]

@@ -78,6 +78,11 @@ def as_export(pairs):
     return "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in pairs)
 
 
+def requires_strace(test):
+    can_trace = shutil.which("strace") and subprocess.run(["strace", "true"], capture_output=True).returncode == 0
+    return unittest.skipUnless(can_trace, "strace is not installed, or may not trace")(test)
+
+
 class Process(subprocess.Popen):
     children = ()  # a pidfd for each child that the process had when it was killed
 

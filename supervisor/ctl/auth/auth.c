@@ -1,23 +1,19 @@
 /*
  * The `metastorectl auth` subcommands, and the helpers for the `user` and `role` subcommands.
  */
-#include <errno.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/base/utf8.h"
-#include "supervisor/admin/address.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/auth/private.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/quote.h"
+#include "supervisor/ctl/offline/password_link.h"
 
 #define ROOT "root"
 
@@ -161,21 +157,12 @@ static int link_password(struct command_context *ctx, const char *node_dir, stru
 {
     const char *password_file = ctx->arguments->text[OPTION_PASSWORD_FILE];
     const struct ms_bytes name = ms_bytes_of_text(node_dir);
-    char link[PATH_MAX];
 
     if (password_file == NULL || password_file[0] != '/') {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "--node-dir requires an absolute path in --password-file");
     }
-    if (snprintf(link, sizeof(link), "%s/" ROOT_PASSWORD_LINK_NAME, node_dir) >= PATH_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "--node-dir is too long");
-    }
-    if (mkdir(node_dir, S_IRWXU) != 0 && errno != EEXIST) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create %s; its parent must exist", node_dir);
-    }
-    if ((unlink(link) != 0 && errno != ENOENT) || symlink(password_file, link) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create %s", link);
-    }
+    MS_TRY(password_link_create(node_dir, password_file, err));
     return print_result(ctx,
                         "From its next start, the node with --node-dir % waits for authentication",
                         &name, err);
