@@ -38,6 +38,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .alarms = store.alarms,
         .store_open = store.is_open,
         .draining = rest->draining || (gate_state & GATE_BIT(GATE_REMOVED)) != 0,
+        .awaits_auth = ms_status_get(&store_status_page(rest->store)->supervisor.awaits_auth) != 0,
         .applied = store.applied,
         .raftd_down_ms = store.raftd_down_ms,
         .storaged_down_ms = store.storaged_down_ms,

@@ -23,6 +23,15 @@
 #define MS_NODE_FILE_TOKENS        "token-expiry" /* the extended expiry times of tokens */
 
 /*
+ * `metastorectl auth ensure` creates this link to the file with root's password. If that file
+ * exists when a node starts, the node serves no other machine until authentication is enabled. The
+ * node never reads the file. The link has no effect once the file is gone, so it cannot lock the
+ * clients out after the password has been withdrawn.
+ */
+#define MS_NODE_PASSWORD_LINK     "root-password"
+#define MS_NODE_PASSWORD_LINK_NEW MS_NODE_PASSWORD_LINK ".new"
+
+/*
  * The directory in which etcd keeps a member's data. In a data directory of metastore, it is either
  * the node's directory (supervisor/datadir/layout.h), or a file that keeps etcd from starting.
  */

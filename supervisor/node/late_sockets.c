@@ -1,7 +1,7 @@
 /*
  * Gives the API workers the client sockets that must not serve as soon as the node starts.
  *
- *   - If the data directory expects a password (supervisor/admin/address.h), the sockets that other
+ *   - If the data directory expects a password (MS_NODE_PASSWORD_LINK), the sockets that other
  *     machines can reach wait until authentication is enabled. Their clients wait in the backlog.
  *   - The addresses in --takeover-client-urls are bound once the cluster is promoted and they are
  *     free.
@@ -10,11 +10,13 @@
  * switchover still reads from the demoted cluster.
  */
 #include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/stat.h>
 
 #include "common/base/log.h"
-#include "supervisor/admin/address.h"
+#include "common/node/files.h"
+#include "supervisor/datadir/layout.h"
 #include "supervisor/node/private.h"
 
 /* Sends a client socket to the current API workers. Later ones receive it when they start. */
@@ -33,11 +35,16 @@ static void send_socket(struct supervisor *s, size_t index)
     }
 }
 
+static void set_awaits_auth(struct supervisor *s, bool awaits_auth)
+{
+    s->listeners.awaits_auth = awaits_auth;
+    ms_status_set(&s->status_page->supervisor.awaits_auth, awaits_auth);
+}
+
 static void release_exposed(struct supervisor *s)
 {
     ms_log_plain(MS_LOG_INFO, "authentication is enabled; serving all client URLs");
-    s->has_seen_auth = true;
-    s->listeners.awaits_auth = false;
+    set_awaits_auth(s, false);
     for (size_t i = 0; i < s->listeners.api.count; i++) {
         if (listener_set_is_exposed_at(&s->listeners.api, i)) {
             send_socket(s, i);
@@ -57,11 +64,42 @@ static bool take_over(struct supervisor *s)
     return is_done;
 }
 
-void late_sockets_init(struct supervisor *s)
+/* Sets *is_expected if `dir` has the link, unless its target is known to be missing. */
+static int check_password_link(const char *dir, bool *is_expected, struct ms_err *err)
 {
-    s->listeners.awaits_auth =
-        !s->has_seen_auth &&
-        (faccessat(s->datadir.dir_fd, ROOT_PASSWORD_LINK_NAME, F_OK, 0) == 0 || errno != ENOENT);
+    char path[PATH_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_PASSWORD_LINK, dir);
+    if (lstat(path, &st) != 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot look up %s", path);
+    }
+    *is_expected = *is_expected || stat(path, &st) == 0 || errno != ENOENT;
+    return MS_OK;
+}
+
+/* The link is in the directory that the operator named, which can be above the node's files. */
+static int check_password_links(const struct ms_config *config, bool *is_expected,
+                                struct ms_err *err)
+{
+    char shared[MS_CONFIG_PATH_BYTES];
+
+    MS_TRY(check_password_link(config->node_dir, is_expected, err));
+    MS_TRY(check_password_link(config->top_dir, is_expected, err));
+    return layout_shared_dir(config, shared) ? check_password_link(shared, is_expected, err)
+                                             : MS_OK;
+}
+
+int late_sockets_init(struct supervisor *s, struct ms_err *err)
+{
+    bool expects_password = false;
+    int rc;
+
+    privileges_use_files_as(&s->user); /* Root itself may be unable to enter the directories. */
+    rc = check_password_links(&s->config, &expects_password, err);
+    privileges_use_files_as_self();
+    MS_TRY(rc);
+    set_awaits_auth(s, expects_password);
     if (s->listeners.awaits_auth) {
         ms_log_plain(MS_LOG_INFO,
                      "serving only loopback and Unix URLs until this node has caught up "
@@ -72,6 +110,7 @@ void late_sockets_init(struct supervisor *s)
                "takeover addresses stay closed until the cluster is known to be promoted",
                MS_F_STR("urls", s->config.takeover_client_urls));
     }
+    return MS_OK;
 }
 
 void late_sockets_check(uv_timer_t *timer)

@@ -84,11 +84,6 @@ struct supervisor {
     struct certificates api_certificates;
     struct certificates peer_certificates; /* Includes the cluster keys. */
     struct listeners listeners;
-    /*
-     * True once the wait for authentication has ended. A removed node that joins again must not
-     * wait a second time, because only a new process makes its operator enable authentication.
-     */
-    bool has_seen_auth;
     int status_fds[MS_ROLE_COUNT];  /* Valid if status_page is not NULL. */
     int metrics_fds[MS_ROLE_COUNT]; /* Valid if metrics_page is not NULL. */
     struct ms_status_page *status_page;
@@ -177,8 +172,11 @@ void exposure_check(struct supervisor *s);
 
 #define LATE_SOCKETS_CHECK_MS 50
 
-/* Decides which client sockets must wait. Call this function once they are open. */
-void late_sockets_init(struct supervisor *s);
+/*
+ * Decides which client sockets must wait. Needs the status page, and no worker may run yet. Returns
+ * MS_EIO if the data directory cannot be examined.
+ */
+int late_sockets_init(struct supervisor *s, struct ms_err *err);
 
 /* The callback of late_sockets_timer. Stops the timer once all client sockets serve. */
 void late_sockets_check(uv_timer_t *timer);

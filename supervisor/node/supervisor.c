@@ -340,8 +340,8 @@ static int set_up(struct supervisor *s, struct ms_err *err)
     MS_TRY(process_open_self(&s->program_fd, err));
     MS_TRY(privileges_open_datadir(&s->config, &s->user, &s->datadir, err));
     MS_TRY(open_listeners(s, err));
-    late_sockets_init(s);
     MS_TRY(make_pages(s, err));
+    MS_TRY(late_sockets_init(s, err));
     start = start_context_of(s);
     certificates_init_api(&s->api_certificates, &s->loop, &s->workers, s->metrics);
     certificates_init_peer(&s->peer_certificates, &s->loop, &s->workers, s->metrics);
@@ -463,10 +463,10 @@ static void run_loop(struct supervisor *s)
 /*
  * Runs the node until it stops. *config holds the initial configuration, and receives the final
  * one. Sets *runs_again if the node stopped because it was removed from the cluster and must now
- * wait to be added again. *has_seen_auth carries supervisor.has_seen_auth from one run to the next.
+ * wait to be added again.
  */
 static enum ms_exit run_once(const struct supervisor_options *options, struct ms_config *config,
-                             bool *has_seen_auth, bool *runs_again)
+                             bool *runs_again)
 {
     struct supervisor *s;
     struct ms_err err = {0};
@@ -486,7 +486,6 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
     }
     s->options = options;
     s->config = *config;
-    s->has_seen_auth = *has_seen_auth;
     s->program_fd = -1;
     s->api_certificates.bundle_fd = -1;
     s->peer_certificates.bundle_fd = -1;
@@ -524,7 +523,6 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
     exit_status = s->exit_status;
     tear_down(s);
     *config = s->config;
-    *has_seen_auth = s->has_seen_auth;
     *runs_again = s->waits_after_stop;
     free(s);
     return exit_status;
@@ -533,11 +531,10 @@ static enum ms_exit run_once(const struct supervisor_options *options, struct ms
 enum ms_exit supervisor_run(const struct supervisor_options *options)
 {
     struct ms_config config = options->config;
-    bool has_seen_auth = false;
 
     for (;;) {
         bool runs_again = false;
-        const enum ms_exit exit_status = run_once(options, &config, &has_seen_auth, &runs_again);
+        const enum ms_exit exit_status = run_once(options, &config, &runs_again);
 
         if (!runs_again) {
             return exit_status;

@@ -18,6 +18,7 @@
 
 #include "common/base/decimal.h"
 #include "common/base/log.h"
+#include "common/node/files.h"
 #include "common/os/file.h"
 #include "common/sandbox/paths.h"
 #include "common/sandbox/sandbox.h"
@@ -112,8 +113,12 @@ static int adopt_owner(const char *node_dir, struct privileges_user *user, struc
 
 static int visit_file(const char *path, const struct stat *st, int type, struct FTW *walk)
 {
+    const char *name = path + walk->base;
+
     (void)st;
-    if (strcmp(path + walk->base, "lost+found") == 0) {
+    /* No worker opens these. */
+    if (strcmp(name, "lost+found") == 0 || strcmp(name, MS_NODE_PASSWORD_LINK) == 0 ||
+        strcmp(name, MS_NODE_PASSWORD_LINK_NEW) == 0) {
         return FTW_SKIP_SUBTREE;
     }
     if (!ms_sandbox_needs_capability(path, type == FTW_D ? R_OK | W_OK | X_OK : R_OK)) {

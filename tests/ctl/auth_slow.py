@@ -5,7 +5,7 @@ import pathlib
 import re
 import signal
 
-from fixture import CTL, FAILED, Case, requires_strace
+from fixture import CTL, FAILED, Case, free_ports, requires_strace
 
 # Some architectures have only the variants that end in "at".
 CHANGES = "/^(mkdir|unlink|symlink|rename|fsync)"
@@ -42,3 +42,11 @@ class PasswordLink(Case):
                     self.prepare("new")
                     self.assertEqual(self.target(), "new")
                     self.assertEqual(os.listdir(f"{self.dir}/node"), ["root-password"])
+
+    def test_a_node_does_not_start_if_it_cannot_look_up_the_link(self):
+        """Otherwise it would have to guess, and either serve everyone or keep a healthy cluster's clients waiting."""
+        link = f"{os.path.realpath(self.dir)}/node/root-password"
+        port, peer_port = free_ports(2)
+        node = self.node_command("--node-dir=node", f"--port={port}", f"--cluster=http://127.0.0.1:{peer_port}")
+        self.execute("strace", "-D", "-o", "trace", "-P", link, "-e", "inject=%%stat:error=EIO:when=1", *node, status=FAILED)
+        self.assertIn(f"cannot look up {link}", self.stderr)

@@ -1,5 +1,7 @@
 """Tests of the commands for users and roles, and of logging in."""
+import contextlib
 import http.client
+import itertools
 import json
 import os
 import pty
@@ -9,8 +11,8 @@ import signal
 import subprocess
 import termios
 
-from fixture import (CTL, FAILED, NOT_FOUND, STORAGES, TIMEOUT_S, USAGE, ApiCase, NodeCase, Process, b64, free_ports,
-                     until)
+from fixture import (CTL, FAILED, LIVENESS_DEADLINE, NODE, NOT_FOUND, STORAGES, TIMEOUT_S, USAGE, ApiCase, NodeCase,
+                     Process, b64, free_ports, until)
 
 ROOT = "--user=root:rootpw"
 
@@ -68,13 +70,16 @@ class Auth(NodeCase):
                 self.assertEqual(self.json(ROOT, "auth", "status"), status)
                 self.run_lines("auth disable", "user delete root", "role delete root")
 
-    def start_prepared(self):
-        """Starts a node that listens on all addresses, after `auth ensure --node-dir`."""
+    def prepare(self, directory):
         with open(f"{self.dir}/password", "w") as file:
             file.write("rootpw\n")
         self.ensure = ("auth", "ensure", "--user=root", f"--password-file={self.dir}/password")
         for _ in range(2):
-            self.ctl(*self.ensure, "--node-dir=prepared")
+            self.ctl(*self.ensure, f"--node-dir={directory}")
+
+    def start_prepared(self):
+        """Starts a node that listens on all addresses, after `auth ensure --node-dir`."""
+        self.prepare("prepared")
         port, peer_port = free_ports(2)
         self.env.update(METASTORE_ENDPOINTS=f"unix://{self.dir}/client.sock")
         node = self.start_server(*self.node_command(
@@ -104,6 +109,36 @@ class Auth(NodeCase):
                 self.run_lines("auth disable")
                 node = self.restart(node)
         self.assertNotIn(b"without authentication", os.pread(node.log.fileno(), 1 << 20, 0))
+
+    def test_a_node_waits_in_every_layout_and_after_a_restore(self):
+        self.ctl("backup", "open.backup")
+        port, peer_port = free_ports(2)
+        peer, local = f"http://127.0.0.1:{peer_port}", f"unix://{self.dir}/client.sock"
+        numbered, named = [f"--cluster={peer}"], ["--name=one", f"--initial-cluster=one={peer}"]
+        self.env.update(METASTORE_ENDPOINTS=local, METASTORE_MEMORY_DIR=self.dir,
+                        METASTORE_LIVENESS_DEADLINE=LIVENESS_DEADLINE)
+        layouts = {"flat": ("--node-dir", numbered, self.node_command()),
+                   "numbered": ("--data-dir", numbered, self.node_command()),
+                   "member": ("--data-dir", named, (NODE, "etcd", f"--listen-peer-urls={peer}",
+                                                    f"--initial-advertise-peer-urls={peer}",
+                                                    f"--advertise-client-urls=http://127.0.0.1:{port}"))}
+        for (layout, (option, cluster, command)), steps in itertools.product(
+                layouts.items(), ("prepare", "prepare restore", "restore prepare")):
+            with self.subTest(layout, steps=steps), contextlib.ExitStack() as stack:
+                directory = f"{layout} {steps}".replace(" ", "-")
+                for step in steps.split():
+                    if step == "prepare":
+                        self.prepare(directory)
+                    else:
+                        self.ctl("restore", "open.backup", f"{option}={directory}", *cluster)
+                node = self.start_server(*command, f"{option}={directory}", *cluster,
+                                         f"--listen-client-urls=http://0.0.0.0:{port},{local}")
+                stack.callback(self.kill, node)
+                node.url = f"127.0.0.1:{port}"
+                self.wait_for_cluster_version(2, directory + "/1" * (layout == "numbered"))
+                early = self.send_anonymous_put(node)
+                self.ctl(*self.ensure)
+                self.assertEqual(early.getresponse().status, 401)
 
     def test_ensure_replaces_an_old_password_before_it_enables_authentication(self):
         self.run_lines("user add root:old")

@@ -49,18 +49,27 @@ class DeclaredMembers(DeclaredCase):
         self.assertEqual(set(self.settle(3)) & set(old), {old[0]})
         self.assert_nothing_lost()
 
-    def test_a_node_that_joins_again_does_not_wait_for_authentication_again(self):
+    def test_a_prepared_node_that_joins_again_serves_only_with_authentication(self):
+        """It cannot tell its old cluster from a new or restored one, which can have the same id."""
         with open(f"{self.dir}/password", "w") as file:
             file.write("secret")
         self.ctl("auth", "ensure", "--user=root", f"--password-file={self.dir}/password", "--node-dir=db-1")
-        self.start(2, 1, options=["--listen=0.0.0.0"])
+        probes = f"http://127.0.0.1:{self.port[2]}"
+        self.start(2, 1, options=["--listen=0.0.0.0", f"--listen-metrics={probes}"])
         self.start(2)
         self.enable_authentication()
+        ids = self.settle(2)
+        self.ctl("-S", "db-0/admin.sock", "member", "remove", ids[1])
+        self.assertNotIn(self.settle(2)[1], ids)
+
         ids = self.settle(2)
         self.assertTrue(self.call(0, "auth/disable"))
         self.headers = {}
         self.ctl("-S", "db-0/admin.sock", "member", "remove", ids[1])
-        self.assertNotIn(self.settle(2)[1], ids)
+        self.eventually(lambda: self.request(2, "GET", "/readyz") == (503, b"waiting for authentication to be enabled\n"))
+        self.assertTrue(self.call(0, "auth/enable"))
+        self.assertEqual(self.request(1, "PUT", "/early", "x")[0], 401)
+        self.eventually(lambda: self.request(2, "GET", "/readyz")[0] == 200)
 
     def test_invalid_files(self):
         own = f"db-0={self.peer[0]}"

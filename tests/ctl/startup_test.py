@@ -131,6 +131,22 @@ class Root(StartupCase):
         self.make_dir("data", OWNER)
         self.assert_workers(self.serve(prefix=("setpriv", "--bounding-set=-all,+dac_override")), 0, DAC_OVERRIDE)
 
+    def test_the_password_file_of_another_user_gives_the_workers_no_capability(self):
+        password = pathlib.Path(self.dir, "password")
+        password.write_text("secret")
+        password.chmod(0o600)
+        os.chown(password, OTHER, OTHER)
+        self.ctl("auth", "ensure", "--user=root", f"--password-file={password}", "--node-dir=data")
+        self.assert_workers(self.serve(), 0, 0)
+
+    def test_a_new_directory_that_root_cannot_enter_keeps_no_client_waiting(self):
+        node = self.spawn("setpriv", "--bounding-set=-dac_override,-dac_read_search", *self.command,
+                          f"--user={OWNER}", "--listen=0.0.0.0")
+        self.addCleanup(self.kill, node)
+        until(lambda: os.path.exists(f"{self.dir}/data/admin.sock"))
+        self.wait_for_cluster_version(2, "data")
+        self.ctl("put", "/k", "v")
+
     def test_files_that_only_root_may_use(self):
         def issue(name):
             self.execute("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",

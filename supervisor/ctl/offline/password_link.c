@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "supervisor/admin/address.h"
+#include "common/node/files.h"
 #include "supervisor/datadir/datadir.h"
 
 int password_link_create(const char *node_dir, const char *password_file, struct ms_err *err)
@@ -15,8 +15,9 @@ int password_link_create(const char *node_dir, const char *password_file, struct
     char new_link[PATH_MAX];
     char parent[PATH_MAX];
 
-    if (snprintf(link, sizeof(link), "%s/" ROOT_PASSWORD_LINK_NAME, node_dir) >= PATH_MAX ||
-        snprintf(new_link, sizeof(new_link), "%s.new", link) >= PATH_MAX ||
+    if (snprintf(link, sizeof(link), "%s/" MS_NODE_PASSWORD_LINK, node_dir) >= PATH_MAX ||
+        snprintf(new_link, sizeof(new_link), "%s/" MS_NODE_PASSWORD_LINK_NEW, node_dir) >=
+            PATH_MAX ||
         snprintf(parent, sizeof(parent), "%s/..", node_dir) >= PATH_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "--node-dir is too long");
     }

@@ -1,5 +1,5 @@
 /*
- * Creates the link that makes a node wait for authentication. See ROOT_PASSWORD_LINK_NAME.
+ * Creates the link that makes a node wait for authentication. See MS_NODE_PASSWORD_LINK.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_PASSWORD_LINK_H
 #define METASTORE_SUPERVISOR_CTL_OFFLINE_PASSWORD_LINK_H

@@ -58,7 +58,8 @@ static bool is_ignored(const struct restore_target *target, const char *name)
     const size_t len = strlen(path_of(target, name, path));
 
     return strcmp(name, "lost+found") == 0 || strcmp(name, LOCK_NAME) == 0 ||
-           strcmp(name, DATADIR_RESTORE_NAME) == 0 ||
+           strcmp(name, DATADIR_RESTORE_NAME) == 0 || strcmp(name, MS_NODE_PASSWORD_LINK) == 0 ||
+           strcmp(name, MS_NODE_PASSWORD_LINK_NEW) == 0 ||
            (target->is_repeated && strncmp(wal_dir, path, len) == 0 &&
             (wal_dir[len] == '\0' || wal_dir[len] == '/'));
 }

@@ -81,6 +81,8 @@ Test(health, readyz_requires_commit_ability_and_catch_up)
     expect(readyz_response(&state), 200, "ok\n");
     state.catch_up_index = state.applied;
     expect(readyz_response(&state), 200, "ok\n");
+    state.awaits_auth = true;
+    expect(readyz_response(&state), 503, "waiting for authentication to be enabled\n");
     state.catch_up_index++; /* This node has not yet reached the leader's commit index. */
     expect(readyz_response(&state), 503, "catching up\n");
     state.quorum_stalled = true;
