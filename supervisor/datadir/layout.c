@@ -109,32 +109,23 @@ out:
     return ms_dir_close(&dir, rc, path, err);
 }
 
-bool layout_shared_dir(const struct ms_config *config, char dst[static MS_CONFIG_PATH_BYTES])
-{
-    char number[32];
-    char *slash;
-
-    memcpy(dst, config->top_dir, MS_CONFIG_PATH_BYTES);
-    slash = strrchr(dst, '/');
-    (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
-    if (config->finds_id || slash == NULL || slash == dst || strcmp(slash, number) != 0) {
-        return false;
-    }
-    *slash = '\0';
-    return true;
-}
-
 int layout_check_no_other_data(const struct ms_config *config, struct ms_err *err)
 {
     char dir[MS_CONFIG_PATH_BYTES];
+    char number[32];
+    char *slash;
 
     if (layout_has_entry(config->node_dir, MS_IDENTITY_FILE_NAME) ||
         datadir_is_being_restored(config->node_dir)) {
         return MS_OK;
     }
-    if (!layout_shared_dir(config, dir)) {
-        return check_has_no_numbered_data(config->top_dir, err);
+    memcpy(dir, config->top_dir, sizeof(dir));
+    slash = strrchr(dir, '/');
+    (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
+    if (config->finds_id || slash == NULL || slash == dir || strcmp(slash, number) != 0) {
+        return check_has_no_numbered_data(dir, err);
     }
+    *slash = '\0';
     MS_TRY(check_has_no_data(dir, "", err));
     MS_TRY(check_has_no_data(dir, MS_NODE_ETCD_MEMBER, err));
     /* Without --id and --cluster, the node does not belong to the others. */

@@ -31,12 +31,6 @@ const char *layout_node_dir(const char *dir, char buffer[static MS_CONFIG_PATH_B
 int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err);
 
 /*
- * Returns true if config->top_dir is named after the node's id, as it is below --data-dir. `dst`
- * then holds the directory above it, which numbered nodes may share.
- */
-bool layout_shared_dir(const struct ms_config *config, char dst[static MS_CONFIG_PATH_BYTES]);
-
-/*
  * Fails with MS_EEXIST if config->node_dir is new, but --data-dir or --node-dir already holds data
  * in another layout. The node would hide that data behind an empty store, and so would a restore.
  * Only numbered nodes may share a directory. Call this function after layout_select().

@@ -12,11 +12,12 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/base/log.h"
 #include "common/node/files.h"
-#include "supervisor/datadir/layout.h"
 #include "supervisor/node/private.h"
 
 /* Sends a client socket to the current API workers. Later ones receive it when they start. */
@@ -64,47 +65,74 @@ static bool take_over(struct supervisor *s)
     return is_done;
 }
 
-/* Sets *is_expected if `dir` has the link, unless its target is known to be missing. */
-static int check_password_link(const char *dir, bool *is_expected, struct ms_err *err)
+/*
+ * Returns MS_OK if the link at `path`, in `dir`, exists and the operator can have created it.
+ * Otherwise returns MS_ENOENT, or MS_EIO if that is unknown.
+ */
+static int find_link(const struct supervisor *s, const char *dir, const char *path,
+                     struct ms_err *err)
 {
-    char path[PATH_MAX];
-    struct stat st;
+    const uid_t user = s->user.must_switch ? s->user.uid : geteuid();
+    struct stat link;
+    struct stat parent;
+    int error;
 
-    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_PASSWORD_LINK, dir);
-    if (lstat(path, &st) != 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot look up %s", path);
+    privileges_use_files_as(&s->user); /* Root itself may be unable to enter the directory. */
+    error = lstat(path, &link) == 0 && stat(dir, &parent) == 0 ? 0 : errno;
+    privileges_use_files_as_self();
+    if (error != 0) {
+        return error == ENOENT ? MS_ENOENT
+                               : ms_err_set(err, MS_EIO, error, "cannot look up %s", path);
     }
-    *is_expected = *is_expected || stat(path, &st) == 0 || errno != ENOENT;
-    return MS_OK;
+    /* Anyone can create it in a directory such as /tmp. */
+    return (parent.st_mode & S_ISVTX) == 0 || link.st_uid == 0 || link.st_uid == user ? MS_OK
+                                                                                      : MS_ENOENT;
+}
+
+/* Removes the last part of `dir` if a node can have added it to the directory that it was given. */
+static bool leave_subdirectory(char *dir)
+{
+    char *name = strrchr(dir, '/') + 1;
+
+    if (name == dir + 1 ||
+        (strcmp(name, MS_NODE_ETCD_MEMBER) != 0 && name[strspn(name, "0123456789")] != '\0')) {
+        return false;
+    }
+    name[-1] = '\0';
+    return true;
 }
 
 /* The link is in the directory that the operator named, which can be above the node's files. */
-static int check_password_links(const struct ms_config *config, bool *is_expected,
-                                struct ms_err *err)
+static int check_password_link(struct supervisor *s, struct ms_err *err)
 {
-    char shared[MS_CONFIG_PATH_BYTES];
+    char dir[MS_CONFIG_PATH_BYTES];
+    char path[PATH_MAX];
+    struct stat target;
 
-    MS_TRY(check_password_link(config->node_dir, is_expected, err));
-    MS_TRY(check_password_link(config->top_dir, is_expected, err));
-    return layout_shared_dir(config, shared) ? check_password_link(shared, is_expected, err)
-                                             : MS_OK;
+    memcpy(dir, s->config.node_dir, sizeof(dir));
+    do {
+        int rc;
+
+        (void)snprintf(path, sizeof(path), "%s/" MS_NODE_PASSWORD_LINK, dir);
+        rc = find_link(s, dir, path, err);
+        if (rc != MS_OK && rc != MS_ENOENT) {
+            return rc;
+        }
+        if (rc == MS_OK && (stat(path, &target) == 0 || errno != ENOENT)) {
+            ms_log(MS_LOG_INFO,
+                   "serving only loopback and Unix URLs until this node has caught up "
+                   "and authentication is enabled; see \"metastorectl auth ensure --help\"",
+                   MS_F_STR("link", path));
+            set_awaits_auth(s, true);
+            break;
+        }
+    } while (leave_subdirectory(dir));
+    return MS_OK;
 }
 
 int late_sockets_init(struct supervisor *s, struct ms_err *err)
 {
-    bool expects_password = false;
-    int rc;
-
-    privileges_use_files_as(&s->user); /* Root itself may be unable to enter the directories. */
-    rc = check_password_links(&s->config, &expects_password, err);
-    privileges_use_files_as_self();
-    MS_TRY(rc);
-    set_awaits_auth(s, expects_password);
-    if (s->listeners.awaits_auth) {
-        ms_log_plain(MS_LOG_INFO,
-                     "serving only loopback and Unix URLs until this node has caught up "
-                     "and authentication is enabled; see \"metastorectl auth ensure --help\"");
-    }
+    MS_TRY(check_password_link(s, err));
     if (s->config.takeover_client_urls[0] != '\0') {
         ms_log(MS_LOG_INFO,
                "takeover addresses stay closed until the cluster is known to be promoted",

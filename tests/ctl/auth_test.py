@@ -4,6 +4,7 @@ import http.client
 import itertools
 import json
 import os
+import pathlib
 import pty
 import select
 import shlex
@@ -117,28 +118,40 @@ class Auth(NodeCase):
         numbered, named = [f"--cluster={peer}"], ["--name=one", f"--initial-cluster=one={peer}"]
         self.env.update(METASTORE_ENDPOINTS=local, METASTORE_MEMORY_DIR=self.dir,
                         METASTORE_LIVENESS_DEADLINE=LIVENESS_DEADLINE)
-        layouts = {"flat": ("--node-dir", numbered, self.node_command()),
-                   "numbered": ("--data-dir", numbered, self.node_command()),
-                   "member": ("--data-dir", named, (NODE, "etcd", f"--listen-peer-urls={peer}",
-                                                    f"--initial-advertise-peer-urls={peer}",
-                                                    f"--advertise-client-urls=http://127.0.0.1:{port}"))}
-        for (layout, (option, cluster, command)), steps in itertools.product(
-                layouts.items(), ("prepare", "prepare restore", "restore prepare")):
+        native = self.node_command()
+        etcd = (NODE, "etcd", f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+                f"--advertise-client-urls=http://127.0.0.1:{port}")
+        # The options of a restore, and the node's command line. {} stands for the prepared directory.
+        layouts = [(["--node-dir={}", *numbered], [*native, "--node-dir={}", *numbered]),
+                   (["--data-dir={}", *numbered], [*native, "--data-dir={}", *numbered]),
+                   (["--node-dir={}/1", *named], [*native, "--node-dir={}/1", *named]),
+                   (["--data-dir={}", *named], [*etcd, "--data-dir={}", *named]),
+                   (["--data-dir={}", *named], [*native, "--node-dir={}/member", *named])]
+        cases = itertools.product(layouts, ("prepare", "prepare restore", "restore prepare"))
+        for number, (layout, steps) in enumerate(cases):
             with self.subTest(layout, steps=steps), contextlib.ExitStack() as stack:
-                directory = f"{layout} {steps}".replace(" ", "-")
+                directory = f"case-{number}"
+                restore, command = ([word.replace("{}", directory) for word in words] for words in layout)
                 for step in steps.split():
                     if step == "prepare":
                         self.prepare(directory)
                     else:
-                        self.ctl("restore", "open.backup", f"{option}={directory}", *cluster)
-                node = self.start_server(*command, f"{option}={directory}", *cluster,
-                                         f"--listen-client-urls=http://0.0.0.0:{port},{local}")
+                        self.ctl("restore", "open.backup", *restore)
+                node = self.start_server(*command, f"--listen-client-urls=http://0.0.0.0:{port},{local}")
                 stack.callback(self.kill, node)
                 node.url = f"127.0.0.1:{port}"
-                self.wait_for_cluster_version(2, directory + "/1" * (layout == "numbered"))
+                self.wait_for_cluster_version(2, *pathlib.Path(self.dir, directory).rglob("admin.sock"))
                 early = self.send_anonymous_put(node)
                 self.ctl(*self.ensure)
                 self.assertEqual(early.getresponse().status, 401)
+
+    def test_a_directory_of_etcd_must_be_converted_before_it_is_prepared(self):
+        self.prepare("prepared")
+        os.makedirs(f"{self.dir}/etcd/member/snap")
+        pathlib.Path(self.dir, "etcd/member/snap/db").touch()
+        self.ctl(*self.ensure, "--node-dir=etcd", status=FAILED)
+        self.assertIn("convert it first", self.stderr)
+        self.assertEqual(os.listdir(f"{self.dir}/etcd"), ["member"])
 
     def test_ensure_replaces_an_old_password_before_it_enables_authentication(self):
         self.run_lines("user add root:old")

@@ -81,6 +81,12 @@ class Root(StartupCase):
     def assert_workers(self, workers, user, capabilities):
         self.assertEqual(workers, {"raftd": (user, 0), "apid": (user, capabilities), "storaged": (user, capabilities)})
 
+    def assert_serves_all_addresses(self, directory, *command):
+        self.addCleanup(self.kill, self.spawn(*command, "--listen=0.0.0.0"))
+        until(lambda: os.path.exists(f"{self.dir}/{directory}/admin.sock"))
+        self.wait_for_cluster_version(2, directory)
+        self.ctl("put", "/k", "v")
+
     def test_the_node_runs_as_the_owner(self):
         for storage in STORAGES:
             with self.subTest(storage):
@@ -139,13 +145,20 @@ class Root(StartupCase):
         self.ctl("auth", "ensure", "--user=root", f"--password-file={password}", "--node-dir=data")
         self.assert_workers(self.serve(), 0, 0)
 
+    def test_a_password_that_is_withdrawn_from_a_private_directory_keeps_no_client_waiting(self):
+        self.make_dir("data", OWNER)
+        self.make_dir("private", 0)
+        os.symlink(f"{self.dir}/private/missing", f"{self.dir}/data/root-password")
+        self.assert_serves_all_addresses("data", *self.command, f"--user={OWNER}")
+
+    def test_another_user_cannot_keep_the_clients_waiting(self):
+        os.symlink("/", f"{self.dir}/memory/root-password")
+        os.lchown(f"{self.dir}/memory/root-password", OTHER, OTHER)
+        self.assert_serves_all_addresses("memory/1", *self.command, "--node-dir=memory/1")
+
     def test_a_new_directory_that_root_cannot_enter_keeps_no_client_waiting(self):
-        node = self.spawn("setpriv", "--bounding-set=-dac_override,-dac_read_search", *self.command,
-                          f"--user={OWNER}", "--listen=0.0.0.0")
-        self.addCleanup(self.kill, node)
-        until(lambda: os.path.exists(f"{self.dir}/data/admin.sock"))
-        self.wait_for_cluster_version(2, "data")
-        self.ctl("put", "/k", "v")
+        self.assert_serves_all_addresses("data", "setpriv", "--bounding-set=-dac_override,-dac_read_search",
+                                         *self.command, f"--user={OWNER}")
 
     def test_files_that_only_root_may_use(self):
         def issue(name):

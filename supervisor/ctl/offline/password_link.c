@@ -2,12 +2,23 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/node/files.h"
 #include "supervisor/datadir/datadir.h"
+
+static bool holds_etcd_data(const char *node_dir)
+{
+    char database[PATH_MAX];
+    struct stat st;
+
+    (void)snprintf(database, sizeof(database), "%s/" MS_NODE_ETCD_MEMBER "/" MS_NODE_DIR_ETCD_GUARD,
+                   node_dir);
+    return stat(database, &st) == 0 && S_ISREG(st.st_mode);
+}
 
 int password_link_create(const char *node_dir, const char *password_file, struct ms_err *err)
 {
@@ -20,6 +31,13 @@ int password_link_create(const char *node_dir, const char *password_file, struct
             PATH_MAX ||
         snprintf(parent, sizeof(parent), "%s/..", node_dir) >= PATH_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "--node-dir is too long");
+    }
+    /* The conversion replaces the directory, and the link would stay in the old one. */
+    if (holds_etcd_data(node_dir)) {
+        return ms_err_set(err, MS_EEXIST, 0,
+                          "%s holds data in etcd's format; convert it first, as the guide "
+                          "\"Migrating from etcd\" describes",
+                          node_dir);
     }
     if (mkdir(node_dir, S_IRWXU) != 0 && errno != EEXIST) {
         return ms_err_set(err, MS_EIO, errno, "cannot create %s; its parent must exist", node_dir);
