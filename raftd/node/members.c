@@ -137,6 +137,16 @@ enum peers_rejection raftd_members_check_hello(struct raftd_members *members,
                                  text_bytes);
 }
 
+/* Returns true if a peer's report of a removal may concern an earlier member with this id. */
+static bool may_mean_predecessor(const struct raftd_members *members,
+                                 const struct peers_hello *peer_hello)
+{
+    const raft_index join_index = members->env->config.join_index;
+
+    return (members->may_be_predecessor || admission_is_joining(members->admission)) &&
+           (join_index == 0 || peer_hello->conf_index < join_index);
+}
+
 void raftd_members_rejected(struct raftd_members *members, const struct peers_hello *peer_hello,
                             enum peers_rejection reason, const char *text)
 {
@@ -144,6 +154,9 @@ void raftd_members_rejected(struct raftd_members *members, const struct peers_he
         /* The transport is still using the connection, so its member list must not change yet. */
         members->has_new_contacts = true;
         return;
+    }
+    if (reason == PEERS_REJECTED_REMOVED && may_mean_predecessor(members, peer_hello)) {
+        reason = PEERS_REJECTED_UNKNOWN_PEER;
     }
     admission_handle_rejection(members->admission, peer_hello, reason, text, members->env->now);
     raftd_members_check_status(members);

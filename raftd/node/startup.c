@@ -310,9 +310,30 @@ static bool was_removed(const struct raftd_startup *startup)
            status.removed != 0;
 }
 
+/* Returns true if the log contains only the bootstrap entries that this node wrote. */
+static bool has_only_bootstrap_entries(const struct raftd_startup *startup)
+{
+    const struct ms_log_state *state = &startup->storage->log.state;
+
+    return startup->env->config.join == 0 && state->snapshot_index == 0 &&
+           state->last_term == MEMBERSHIP_BOOTSTRAP_TERM && state->loss.end.index == 0;
+}
+
+static bool is_in_membership(const struct raftd_startup *startup)
+{
+    return membership_find(&startup->members->membership.conf, startup->env->config.id) != NULL;
+}
+
+/* Makes a member whose state is older than its own addition catch up like a new one. */
+static void rejoin(struct raftd_startup *startup)
+{
+    startup->env->config.join = 1;
+    admission_rejoin(startup->admission);
+}
+
 /*
  * Returns true if the node is allowed to run with this data directory. Normally the node must be a
- * member or still be joining, so a removed node cannot start.
+ * member or still be joining, so a removed node cannot start. The log must have been loaded.
  *
  * A removed node may still run in two cases. The first is a restart of raftd alone, which lets the
  * node finish its graceful shutdown. The second is --auto-membership, where raftd must report the
@@ -324,8 +345,15 @@ static bool may_run(struct raftd_startup *startup)
     const bool has_joined = join_index != 0 && startup->members->membership.index >= join_index;
     const bool is_joining = startup->env->config.join != 0 && !has_joined && !was_removed(startup);
 
-    if (membership_find(&startup->members->membership.conf, startup->env->config.id) != NULL ||
-        is_joining || startup->members->membership.conf.member_count == 0) {
+    if (is_joining || has_only_bootstrap_entries(startup)) {
+        return true;
+    }
+    /* The member that entry 1 adds may be alone, and then need not listen for peers. */
+    if (startup->addition_index > 1) {
+        rejoin(startup);
+        return true;
+    }
+    if (is_in_membership(startup) || startup->members->membership.conf.member_count == 0) {
         return true;
     }
     if (!startup->env->options.first_start || startup->env->config.auto_membership) {
@@ -338,15 +366,6 @@ static bool may_run(struct raftd_startup *startup)
         "directory and --join. If the cluster has had no leader since the removal and has only one voter left, first start this member once with its current data directory and --join",
         MS_MEMBER(startup->env->config.id));
     return false;
-}
-
-/* Returns true if the log contains only the bootstrap entries that this node wrote. */
-static bool has_only_bootstrap_entries(const struct raftd_startup *startup)
-{
-    const struct ms_log_state *state = &startup->storage->log.state;
-
-    return startup->env->config.join == 0 && state->snapshot_index == 0 &&
-           state->last_term == MEMBERSHIP_BOOTSTRAP_TERM && state->loss.end.index == 0;
 }
 
 static void resume(struct raftd_startup *startup)
@@ -369,16 +388,19 @@ static void resume(struct raftd_startup *startup)
     entry_store_reset(&startup->storage->store, startup->storage->apply.applied,
                       startup->storage->apply.applied_term);
     log_reader_reset(&startup->storage->reader);
-    if (state->last_index == startup->storage->apply.applied) {
+    startup->is_member_in_log = is_in_membership(startup);
+    startup->addition_index = 0;
+    if (state->last_index != startup->storage->apply.applied) {
+        startup->phase = NODE_LOADING;
+    } else if (may_run(startup)) {
         create_core(startup);
-        return;
     }
-    startup->phase = NODE_LOADING;
 }
 
 void raftd_startup_begin(struct raftd_startup *startup)
 {
     const struct ms_log_state *state = &startup->storage->log.state;
+    const struct ms_conf_member *self;
     int rc;
 
     if (startup->phase != NODE_WAITING || !startup->storage->log.have_state ||
@@ -391,15 +413,14 @@ void raftd_startup_begin(struct raftd_startup *startup)
         (void)raftd_fail(startup->env, MS_ECORRUPT, "cannot decode the stored membership");
         return;
     }
+    self = membership_find(&startup->members->membership.conf, startup->env->config.id);
     if (state->loss.end.index != 0 &&
-        membership_find(&startup->members->membership.conf, startup->env->config.id) == NULL) {
-        /* The log has lost the entry that added this member. It catches up like a new one. */
-        startup->env->config.join = 1;
-        admission_rejoin(startup->admission);
+        (self == NULL || self->data_id != startup->env->options.data_id)) {
+        rejoin(startup); /* The log may have lost the entry that added this member. */
     }
     if (log_is_empty(startup)) {
         start_with_empty_log(startup);
-    } else if (may_run(startup) && check_consistency(startup) == MS_OK) {
+    } else if (check_consistency(startup) == MS_OK) {
         resume(startup);
     }
 }
@@ -431,6 +452,28 @@ static bool is_contiguous(const struct raftd_startup *startup, const struct raft
                                           last->term == startup->storage->log.state.last_term);
 }
 
+/* Follows the additions and removals of this node's id through an unapplied entry. */
+static void note_own_changes(struct raftd_startup *startup, const struct raft_entry *entry)
+{
+    struct raft_conf_change change;
+
+    if (entry->type == RAFT_ENTRY_NORMAL || raft_conf_change_decode(entry, &change) != MS_OK) {
+        return;
+    }
+    for (size_t i = 0; i < change.count; i++) {
+        const struct raft_change *one = &change.changes[i];
+
+        if (one->id == startup->env->config.id && one->type != RAFT_UPDATE_MEMBER) {
+            const bool was_member = startup->is_member_in_log;
+
+            startup->is_member_in_log = one->type != RAFT_REMOVE_MEMBER;
+            if (startup->is_member_in_log && !was_member) {
+                startup->addition_index = entry->index;
+            }
+        }
+    }
+}
+
 int raftd_startup_load(struct raftd_startup *startup)
 {
     const raft_index end = startup->storage->log.state.last_index + 1;
@@ -441,7 +484,9 @@ int raftd_startup_load(struct raftd_startup *startup)
         int rc;
 
         if (next == end) {
-            create_core(startup);
+            if (may_run(startup)) {
+                create_core(startup);
+            }
             break;
         }
         rc = log_reader_entries(&startup->storage->reader, next, end, RAFT_NO_LIMIT, &entries);
@@ -451,6 +496,9 @@ int raftd_startup_load(struct raftd_startup *startup)
         rc = is_contiguous(startup, &entries)
                  ? entry_store_append(&startup->storage->store, entries.entries, entries.count)
                  : MS_EPROTO;
+        for (size_t i = 0; i < entries.count; i++) {
+            note_own_changes(startup, &entries.entries[i]);
+        }
         raft_slice_release(&entries);
         MS_TRY(rc);
     }

@@ -29,6 +29,8 @@ struct raftd_startup {
     struct election_events *election_events;
 
     enum raftd_node_phase phase;
+    bool is_member_in_log;     /* True if this node's id is a member after the loaded entries. */
+    raft_index addition_index; /* The last loaded entry that adds this node's id, or 0. */
 };
 
 /*
