@@ -105,6 +105,11 @@ static const char *find_database(const char *dir)
                : NULL;
 }
 
+bool etcd_data_files_exist(const char *dir)
+{
+    return find_database(dir) != NULL;
+}
+
 /* Prints a space and a word, which is quoted for the shell if necessary. */
 __attribute__((format(printf, 2, 3))) static void print_word(FILE *out, const char *format, ...)
 {

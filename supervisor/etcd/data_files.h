@@ -10,6 +10,9 @@
 
 #include "common/config/config.h"
 
+/* Returns true if the directory `dir` holds any data of etcd. Modifies no file. */
+bool etcd_data_files_exist(const char *dir);
+
 /*
  * Returns true if the node must not start, because its data directory holds etcd's files, or
  * because `member` was copied or deleted although it does not hold the data. It then prints an

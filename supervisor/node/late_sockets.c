@@ -84,9 +84,14 @@ static int find_link(const struct supervisor *s, const char *dir, const char *pa
         return error == ENOENT ? MS_ENOENT
                                : ms_err_set(err, MS_EIO, error, "cannot look up %s", path);
     }
-    /* Anyone can create it in a directory such as /tmp. */
-    return (parent.st_mode & S_ISVTX) == 0 || link.st_uid == 0 || link.st_uid == user ? MS_OK
-                                                                                      : MS_ENOENT;
+    /* Anyone can create it in a shared directory above the node's own, such as /tmp. */
+    if (strlen(dir) < strlen(s->config.top_dir) && (parent.st_mode & S_ISVTX) != 0 &&
+        link.st_uid != 0 && link.st_uid != user) {
+        ms_log(MS_LOG_WARN, "ignoring a link that another user created in a shared directory",
+               MS_F_STR("link", path));
+        return MS_ENOENT;
+    }
+    return MS_OK;
 }
 
 /* Removes the last part of `dir` if a node can have added it to the directory that it was given. */

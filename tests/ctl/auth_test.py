@@ -147,11 +147,15 @@ class Auth(NodeCase):
 
     def test_a_directory_of_etcd_must_be_converted_before_it_is_prepared(self):
         self.prepare("prepared")
-        os.makedirs(f"{self.dir}/etcd/member/snap")
-        pathlib.Path(self.dir, "etcd/member/snap/db").touch()
-        self.ctl(*self.ensure, "--node-dir=etcd", status=FAILED)
-        self.assertIn("convert it first", self.stderr)
-        self.assertEqual(os.listdir(f"{self.dir}/etcd"), ["member"])
+        log = "wal/0000000000000000-0000000000000000.wal"
+        for number, name in enumerate(("member/snap/db", f"member/{log}", log)):
+            with self.subTest(name):
+                file = pathlib.Path(self.dir, f"etcd-{number}", name)
+                file.parent.mkdir(parents=True)
+                file.touch()
+                self.ctl(*self.ensure, f"--node-dir=etcd-{number}", status=FAILED)
+                self.assertIn("convert it first", self.stderr)
+                self.assertEqual(os.listdir(f"{self.dir}/etcd-{number}"), [name.partition("/")[0]])
 
     def test_ensure_replaces_an_old_password_before_it_enables_authentication(self):
         self.run_lines("user add root:old")

@@ -156,6 +156,13 @@ class Root(StartupCase):
         os.lchown(f"{self.dir}/memory/root-password", OTHER, OTHER)
         self.assert_serves_all_addresses("memory/1", *self.command, "--node-dir=memory/1")
 
+    def test_a_link_of_any_user_counts_in_the_directory_of_the_node(self):
+        self.execute("mkdir", "-m1777", "data")
+        os.symlink("/", f"{self.dir}/data/root-password")
+        os.lchown(f"{self.dir}/data/root-password", OTHER, OTHER)
+        node = self.start_server(*self.command)
+        self.assertIn(b"serving only loopback", os.pread(node.log.fileno(), 1 << 20, 0))
+
     def test_a_new_directory_that_root_cannot_enter_keeps_no_client_waiting(self):
         self.assert_serves_all_addresses("data", "setpriv", "--bounding-set=-dac_override,-dac_read_search",
                                          *self.command, f"--user={OWNER}")

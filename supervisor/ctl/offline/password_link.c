@@ -2,23 +2,13 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/node/files.h"
 #include "supervisor/datadir/datadir.h"
-
-static bool holds_etcd_data(const char *node_dir)
-{
-    char database[PATH_MAX];
-    struct stat st;
-
-    (void)snprintf(database, sizeof(database), "%s/" MS_NODE_ETCD_MEMBER "/" MS_NODE_DIR_ETCD_GUARD,
-                   node_dir);
-    return stat(database, &st) == 0 && S_ISREG(st.st_mode);
-}
+#include "supervisor/etcd/data_files.h"
 
 int password_link_create(const char *node_dir, const char *password_file, struct ms_err *err)
 {
@@ -33,7 +23,7 @@ int password_link_create(const char *node_dir, const char *password_file, struct
         return ms_err_set(err, MS_EUSAGE, 0, "--node-dir is too long");
     }
     /* The conversion replaces the directory, and the link would stay in the old one. */
-    if (holds_etcd_data(node_dir)) {
+    if (etcd_data_files_exist(node_dir)) {
         return ms_err_set(err, MS_EEXIST, 0,
                           "%s holds data in etcd's format; convert it first, as the guide "
                           "\"Migrating from etcd\" describes",
