@@ -7,7 +7,6 @@ import http.client
 import json
 import os
 import re
-import signal
 import time
 import unittest
 
@@ -145,8 +144,7 @@ class Other(LinkCase):
         raftd = self.worker(f"{self.dir}/{self.leader}", "raftd")
         self.in_background(self.request, self.leader, "PUT", "/large", os.urandom(LARGE_BYTES))
         until(lambda: self.sent_bytes(self.leader, self.followers[0]) > 200000)
-        suspend(raftd)
-        self.addCleanup(os.kill, raftd, signal.SIGKILL)
+        suspend(raftd)  # It dies with its supervisor, unless that replaces it first.
         started = time.monotonic()
         until(lambda: self.status(self.followers[0])["raftTerm"] != self.term)
         self.assertLess(time.monotonic() - started, 5, "the rest of the value would take 10 s")
