@@ -349,6 +349,10 @@ class DeadMemberTrial(Trial):
         super().setUp()
         self.may_give_up = False  # The same corruption was repaired with all members running.
 
+    def has_lost_its_only_state(self, machine):
+        return (os.path.exists(f"{machine.dir}/data/quarantine") and not os.listdir(f"{machine.dir}/data/snap")
+                and self.status(machine)["first_index"] > 1)
+
     def find_excuse(self, survivors):
         """Returns the reason why no algorithm could let the survivors serve, or None."""
         if not any(map(self.reports_corruption, survivors)):
@@ -362,6 +366,9 @@ class DeadMemberTrial(Trial):
                 return "only the dead member has an intact copy of a log entry"
             if os.path.exists(f"{victim.dir}/data/quarantine") and others["last_index"] + 1 < own["first_index"]:
                 return "only the dead member has an intact state that covers the compacted entries"
+        # The same corruption can spare one member, for example in a file that its database no longer reads.
+        if self.cell.placement == "all" and all(map(self.has_lost_its_only_state, survivors)):
+            return "only the dead member has an intact state"
         return None
 
     def find_outage(self, survivors):
