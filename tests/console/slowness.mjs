@@ -117,6 +117,7 @@ async function expectSlow({cluster, page, open, see, report, name}, member, fiel
         stdout.match(/^slow .*/gm).forEach(report);
     }, DIAGNOSIS);
     await open('', other);
+    await page.locator('.plot svg').first().waitFor();
     await eventually(async () => {
         await see(new RegExp(text, 'i'));
         await page.screenshot({path: `${MS_CONSOLE_DIR}/slow-${name}.png`, caret: 'initial'});
