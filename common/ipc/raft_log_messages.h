@@ -50,7 +50,9 @@ struct ms_log_state {
     raft_term snapshot_term;
     struct ms_log_loss loss;
     /* changes when storaged replaces a corrupt log; raftd must then start again */
-    uint64_t generation;
+    uint32_t generation;
+    /* ms_conf_state_cluster_tag() of the log's cluster, even if all entries are lost, or 0 */
+    uint32_t cluster_tag;
 };
 
 /*

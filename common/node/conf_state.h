@@ -54,6 +54,12 @@ struct ms_conf_state {
     struct ms_conf_member members[MS_STATUS_MEMBERS_MAX];
 };
 
+/* Returns the short form of a cluster id that the log mark stores. It is 0 only for the id 0. */
+static inline uint32_t ms_conf_state_cluster_tag(uint64_t cluster_id)
+{
+    return cluster_id != 0 ? (uint32_t)(cluster_id % UINT32_MAX) + 1 : 0;
+}
+
 /* Returns true if a member other than `self` votes, in either half of a joint configuration. */
 bool ms_conf_state_has_other_voter(const struct ms_conf_state *conf, node_id self);
 

@@ -50,10 +50,9 @@ static enum peers_rejection check_while_joining(struct admission *admission,
                        MS_MEMBER(admission->self));
         return PEERS_REJECTED_UNKNOWN_PEER;
     }
-    if (admission->adopted_cluster_id != 0 &&
-        peer_hello->cluster_id != admission->adopted_cluster_id) {
-        (void)snprintf(text, text_bytes, "member %s is joining cluster %016" PRIx64,
-                       MS_MEMBER(admission->self), admission->adopted_cluster_id);
+    if (!admission_may_join(admission, peer_hello->cluster_id)) {
+        (void)snprintf(text, text_bytes, "member %s is joining a cluster other than %016" PRIx64,
+                       MS_MEMBER(admission->self), peer_hello->cluster_id);
         return PEERS_REJECTED_CLUSTER;
     }
     if (admission->adopted_cluster_id == 0 && !admission->rejoins &&
@@ -78,8 +77,7 @@ bool admission_learn_id(struct admission *admission, const struct peers_hello *p
     if (!admission_is_joining(admission) || admission->finds_id || peer_hello->cluster_id == 0 ||
         dialed == admission->listed_count || dialed == taken || peer_hello->from == 0 ||
         peer_hello->from == admission->self ||
-        (admission->adopted_cluster_id != 0 &&
-         peer_hello->cluster_id != admission->adopted_cluster_id)) {
+        !admission_may_join(admission, peer_hello->cluster_id)) {
         return false;
     }
     /* Keep the ids unique. The URL that had this id gets its real one in the same way. */

@@ -328,7 +328,7 @@ static bool is_in_membership(const struct raftd_startup *startup)
 static void rejoin(struct raftd_startup *startup)
 {
     startup->env->config.join = 1;
-    admission_rejoin(startup->admission);
+    admission_rejoin(startup->admission, startup->storage->log.state.cluster_tag);
 }
 
 /*

@@ -25,6 +25,8 @@
 #define LOSS_NAME MS_NODE_FILE_LOG_LOSS
 #define MAGIC     UINT64_C(0x314b4d474f4c534d) /* "MSLOGMK1" */
 #define SLOTS     2
+#define TAG_SHIFT 32
+#define TAG_MASK  (UINT64_MAX << TAG_SHIFT)
 
 static MS_WIRE_INLINE void wire_record(struct ms_wire *wire, struct log_mark_record *record)
 {
@@ -103,7 +105,7 @@ static void choose_slot(struct log_mark *mark, const struct disk_content *conten
     mark->is_intact = valid == SLOTS;
 }
 
-/* Adds the loss in the copy of the mark, in case the mark itself has lost it. */
+/* Adds the loss and the cluster tag in the copy of the mark, in case the mark has lost them. */
 static int load_loss(struct log_mark *mark, int dir_fd, uint64_t data_id, struct ms_err *err)
 {
     struct log_mark_record *record = &mark->record;
@@ -118,6 +120,9 @@ static int load_loss(struct log_mark *mark, int dir_fd, uint64_t data_id, struct
         record->loss.end = ms_log_position_max(record->loss.end, copy.loss.end);
         record->loss.uncertain_term = MAX(record->loss.uncertain_term, copy.loss.uncertain_term);
         record->generation = MAX(record->generation, copy.generation);
+        if (log_mark_cluster_tag(mark) == 0) {
+            record->flags |= copy.flags & TAG_MASK;
+        }
     } else if (!mark->is_known && !is_valid) {
         return ms_err_set(err, MS_EIO, 0,
                           "cannot read %s/" NAME " or " LOSS_NAME
@@ -268,7 +273,7 @@ int log_mark_start(struct log_mark *mark, const struct log_state *log, struct ms
 
     (void)follow(&mark->record, log);
     mark->record.boot = current_boot();
-    mark->record.flags &= LOG_MARK_HAS_PEERS;
+    mark->record.flags &= LOG_MARK_HAS_PEERS | TAG_MASK;
     rc = log_mark_sync(mark, &cause);
     if (rc == MS_ENOSPC && (!mark->is_known || cause.sys_errno == EROFS)) {
         ms_log_err(MS_LOG_WARN, "a corrupt log cannot be repaired until the next start", &cause);
@@ -340,10 +345,18 @@ void log_mark_set_conf(struct log_mark *mark, node_id self, const uint8_t *conf,
     struct ms_conf_state decoded;
 
     if (ms_conf_state_decode(conf, conf_bytes, &decoded) == MS_OK && decoded.member_count > 0) {
+        const uint64_t tag = ms_conf_state_cluster_tag(decoded.cluster_id);
+
+        mark->record.flags = (mark->record.flags & ~TAG_MASK) | tag << TAG_SHIFT;
         log_mark_set_flag(mark, LOG_MARK_HAS_PEERS,
                           mark->record.loss.end.index != 0 ||
                               ms_conf_state_has_other_voter(&decoded, self));
     }
+}
+
+uint32_t log_mark_cluster_tag(const struct log_mark *mark)
+{
+    return (uint32_t)(mark->record.flags >> TAG_SHIFT);
 }
 
 void log_mark_set_flag(struct log_mark *mark, enum log_mark_flag flag, bool is_set)

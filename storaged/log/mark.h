@@ -4,8 +4,8 @@
  * From the log alone, a corrupt last record can look like a torn write, and a lost one looks like
  * no write at all ("Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018,
  * section 3.3.3). The mark tells them apart. It is updated after each sync of the log and before
- * the acknowledgment, so a log that ends before the mark has lost entries. It also keeps the term
- * and the vote safe while the log is corrupt.
+ * the acknowledgment, so a log that ends before the mark has lost entries. It also keeps the term,
+ * the vote and the identity of the cluster safe while the log is corrupt.
  *
  * A new term or vote is synced. A new end of the log is not, so a write still costs one sync. After
  * a power failure the mark may therefore be behind the log, but it is never ahead.
@@ -46,6 +46,7 @@ struct log_mark_record {
     struct ms_log_position end; /* The log is at least this up to date. */
     struct ms_log_loss loss;    /* What the log lacks until a leader has repaired it. */
     uint64_t generation; /* Number of times that files of the log were set aside or put back. */
+    /* The high half is the cluster tag. Release 0.3.0 ignores it, and clears it when it starts. */
     uint64_t flags;
     uint64_t boot; /* Hash of the boot id. */
 };
@@ -105,10 +106,13 @@ int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct 
 int log_mark_end_repair(struct log_mark *mark, const struct log_state *log, struct ms_err *err);
 
 /*
- * Sets or clears LOG_MARK_HAS_PEERS according to an encoded configuration. An empty or invalid one
- * changes nothing, and neither do the old ones that a repair replays.
+ * Updates the cluster tag and LOG_MARK_HAS_PEERS from an encoded configuration. An empty or invalid
+ * one changes nothing, and the old ones that a repair replays do not clear the flag.
  */
 void log_mark_set_conf(struct log_mark *mark, node_id self, const uint8_t *conf, size_t conf_bytes);
+
+/* Returns ms_conf_state_cluster_tag() of the log's cluster, or 0 if the mark does not have it. */
+uint32_t log_mark_cluster_tag(const struct log_mark *mark);
 
 /* Sets or clears a flag in mark->record. */
 void log_mark_set_flag(struct log_mark *mark, enum log_mark_flag flag, bool is_set);

@@ -1,15 +1,18 @@
 """A sample of the corruption matrix, which MS_SEED chooses, and the cases that need more steps than the matrix has."""
 import contextlib
 import glob
+import itertools
 import os
 import random
+import re
 import signal
+import subprocess
 import tempfile
 import unittest
 
 import corruption
 import corruption_matrix
-from fixture import FAILED, b64, until
+from fixture import FAILED, STORAGES, TIMEOUT_S, UNAVAILABLE, Case, b64, free_ports, until
 
 CASES_PER_SCENARIO = 6
 
@@ -312,3 +315,57 @@ class Logs(unittest.TestCase):
         trial.stop([node], "killed")
         trial.start([node])
         self.assertTrue(trial.recovers())
+
+
+class ReusedAddresses(Case):
+    """An old machine comes back without its log and state, and another cluster uses the peer URLs."""
+
+    def start_foreign(self, node):
+        """Starts a member of the other cluster with the id and the peers of `node`."""
+        directory, (port,) = tempfile.mkdtemp(dir=self.dir), free_ports(1)
+        member = self.start_server(*node.args, "--cluster-token=other", f"--port={port}",
+                                   f"--data-dir={directory}", f"--memory-dir={directory}")
+        member.url = f"127.0.0.1:{port}"
+        return member
+
+    def once_ready(self, node, *args):
+        """Waits until a node serves, and returns the output of a command that is sent to it."""
+        until(lambda: subprocess.run(["curl", "-fs", "--noproxy", "*", f"{node.url}/readyz"],
+                                     capture_output=True, timeout=TIMEOUT_S).returncode == 0)
+        return self.raw(*args, METASTORE_ENDPOINTS=node.url)
+
+    def check(self, storage, is_id_taken):
+        *others, victim = nodes = self.start_cluster(3, *storage)
+        self.once_ready(victim, "put", "key", "ours")
+        for node in nodes:
+            self.kill(node)
+        for name in ("wal", "snap", "*-rocksdb"):
+            for path in glob.glob(f"{os.path.dirname(victim.socket)}/{name}"):
+                corruption.remove(path)
+
+        foreign = [self.start_foreign(node) for node in (nodes if is_id_taken else others)]
+        self.once_ready(foreign[-1], "put", "key", "theirs")
+        if is_id_taken:
+            self.kill(foreign.pop())
+        for _ in range(2):  # The second start finds a valid, empty log.
+            victim = self.restart(victim)
+            until(lambda: re.search(b"another cluster|a cluster other than", os.pread(victim.log.fileno(), 1 << 20, 0)))
+            # A node exits two election timeouts after a peer has rejected its data directory.
+            self.assertRaises(subprocess.TimeoutExpired, victim.wait, 1.5)
+            self.ctl("get", "key", status=UNAVAILABLE, METASTORE_ENDPOINTS=victim.url, METASTORE_TIMEOUT="1")
+        if not is_id_taken:
+            self.kill(victim)
+            foreign.append(self.start_foreign(victim))
+            self.assertEqual(self.once_ready(foreign[-1], "get", "key"), "theirs")
+
+        for node in foreign:
+            self.kill(node)
+        nodes = [self.restart(node) for node in (*others, victim)]
+        self.assertEqual(self.once_ready(nodes[-1], "get", "key"), "ours")
+        for node in nodes:
+            self.kill(node)
+
+    def test_the_member_waits_for_its_own_cluster(self):
+        for storage, is_id_taken in itertools.product(STORAGES, (False, True)):
+            with self.subTest(storage=storage, is_id_taken=is_id_taken):
+                self.check(storage, is_id_taken)

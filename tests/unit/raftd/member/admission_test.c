@@ -619,7 +619,7 @@ Test(admission, member_without_its_log_admits_the_successors_of_the_listed_membe
 
     init_member(&a, 1, true, 7);
     init(&c, 3, THREE, false);
-    admission_rejoin(&c);
+    admission_rejoin(&c, 0);
     admission_set_membership(&c, &none, 0);
     hello = hello_to(&a, 3);
     hello.from = 9;

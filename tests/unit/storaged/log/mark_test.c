@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+#include "common/node/conf_state.h"
 #include "common/node/files.h"
 #include "storaged/disk/io.h"
 #include "storaged/log/mark.h"
@@ -70,6 +71,35 @@ Test(log_mark, follows_the_log_and_belongs_to_one_data_directory)
     cr_assert_eq(load(DATA_ID).record.end.index, 11);
     cr_assert(load(DATA_ID).is_exact);
     cr_assert_not(load(DATA_ID + 1).is_known);
+}
+
+Test(log_mark, keeps_the_cluster_while_the_log_is_empty)
+{
+    const struct ms_conf_state conf = {.cluster_id = UINT64_MAX,
+                                       .member_count = 1,
+                                       .members = {{.id = 2, .flags = MS_CONF_VOTER}}};
+    const uint32_t tag = ms_conf_state_cluster_tag(conf.cluster_id);
+    const struct log_state empty = log_at(4, 0);
+    uint8_t bytes[MS_CONF_STATE_BYTES_MAX];
+    struct log_mark mark;
+
+    cr_assert_neq(tag, 0);
+    ms_conf_state_encode(&conf, bytes);
+    log_mark_set_conf(&running, 1, bytes, ms_conf_state_encoded_bytes(&conf));
+    log_mark_close(&running);
+
+    running = load(DATA_ID);
+    running.record.loss.end = running.record.end;
+    log_mark_set_conf(&running, 1, bytes, 0);
+    cr_assert_eq(log_mark_start(&running, &empty, NULL), MS_OK);
+    mark = load(DATA_ID);
+    cr_assert_eq(log_mark_cluster_tag(&mark), tag);
+
+    flip(MS_NODE_FILE_LOG_MARK, 0);
+    flip(MS_NODE_FILE_LOG_MARK, DISK_BLOCK_BYTES);
+    mark = load(DATA_ID);
+    cr_assert_not(mark.is_known);
+    cr_assert_eq(log_mark_cluster_tag(&mark), tag);
 }
 
 Test(log_mark, any_corrupt_byte_leaves_the_vote_but_ends_exactness)
