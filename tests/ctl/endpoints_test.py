@@ -1,14 +1,28 @@
 """Tests of connecting to nodes: TLS, dead or hung nodes, loss of the leader, and lost responses."""
 import contextlib
+import fcntl
+import socket
+import termios
+import time
 
-from fixture import CONDITION, CTL, DEAD_URL, UNAVAILABLE, UNKNOWN, Case, free_ports, until
+from fixture import CONDITION, CTL, DEAD_URL, UNAVAILABLE, UNKNOWN, Case, NodeCase, free_ports, until
 from gate_client import Relay
 from proxy import grpc_error, proxy
+
+TCP_REPAIR = 19  # A socket in this mode is closed without a segment to its peer.
 
 
 class RebootingRelay(Relay):
     """After `boots` is incremented, the old connections stay open but deliver nothing."""
     boots = 0
+
+    def __init__(self, port, target):
+        self.clients = []
+        super().__init__(port, target)
+
+    def serve(self, near):
+        self.clients.append(near)
+        super().serve(near)
 
     def copy(self, source, target):
         boots = self.boots
@@ -65,17 +79,6 @@ class Endpoints(Case):
         self.assertEqual(self.raw("put", "k", "2"), "3")
         self.assertEqual(watch.line(), "2")
 
-    def test_watch_reconnects_to_a_node_that_lost_its_connections_silently(self):
-        node, = self.start_cluster(1)
-        self.ctl("put", "k", "1")
-        port, = free_ports(1)
-        with RebootingRelay(port, int(node.url.rpartition(":")[2])) as relay:
-            watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw", "-e", f"{DEAD_URL},127.0.0.1:{port}")
-            self.assertEqual(watch.line(), "1")
-            relay.boots += 1
-            self.ctl("put", "k", "2")
-            self.assertEqual(watch.line(), "2")
-
     def test_server_and_client_certificates_are_verified(self):
         for name in ("node", "user"):
             self.execute("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}",
@@ -91,3 +94,49 @@ class Endpoints(Case):
         for invalid in ("--cacert=user.pem", "--endpoints=https://" + node.url.replace("127.0.0.1", "localhost")):
             self.ctl("get", "k", invalid, status=UNAVAILABLE)
             self.assertIn("certificate", self.stderr)
+
+
+class LostConnections(NodeCase):
+    def start_watch(self, *other_endpoints):
+        """Watches the key k through a relay, until its first value has arrived."""
+        self.ctl("put", "k", "1")
+        port, = free_ports(1)
+        self.relay = self.enterContext(RebootingRelay(port, int(self.node.url.rpartition(":")[2])))
+        endpoints = ",".join([*other_endpoints, f"127.0.0.1:{port}"])
+        self.watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw", "-e", endpoints)
+        self.assertEqual(self.watch.line(), "1")
+        *_, self.for_requests, self.for_watch = self.relay.clients
+
+    def assert_watch_delivers(self):
+        self.ctl("put", "k", "2")
+        self.assertEqual(self.watch.line(), "2")
+
+    def test_watch_reconnects_to_a_node_that_lost_its_connections_silently(self):
+        self.start_watch(DEAD_URL)
+        self.relay.boots += 1
+        self.assert_watch_delivers()
+
+    def test_watch_notices_a_restarted_machine_although_no_request_fails(self):
+        self.start_watch()
+        # A delayed acknowledgment would reveal the restart.
+        until(lambda: fcntl.ioctl(self.for_watch, termios.TIOCOUTQ, bytes(4)) == bytes(4), "an idle connection")
+        try:
+            self.for_watch.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
+        except PermissionError:
+            self.skipTest("closing a connection silently needs CAP_NET_ADMIN")
+        self.relay.boots += 1
+        self.for_watch.shutdown(socket.SHUT_RD)  # Otherwise the relay's thread keeps the socket open.
+        self.for_watch.close()
+        self.for_requests.shutdown(socket.SHUT_RDWR)
+        start = time.monotonic()
+        self.assert_watch_delivers()
+        self.assertLess(time.monotonic() - start, 45, "the watch waited for the default keepalive of 60 s")
+
+    def test_quiet_watch_survives_compaction_and_a_new_connection_for_requests(self):
+        self.start_watch()  # With a second endpoint, one slow response would cause a failover.
+        self.ctl("put", "other", "1")
+        self.compact(int(self.raw("put", "other", "2")))
+        connections = len(self.relay.clients)
+        self.for_requests.shutdown(socket.SHUT_RDWR)
+        until(lambda: len(self.relay.clients) > connections, "the next check of the node")
+        self.assert_watch_delivers()

@@ -28,8 +28,7 @@
 #include "common/tls/names.h"
 #include "common/tls/verify.h"
 
-/* TCP keepalive probes start after this much idle time, and are repeated at the same interval. */
-#define KEEPALIVE_S 60
+#define KEEPALIVE_S_DEFAULT 60
 
 struct address {
     char host[NI_MAXHOST];
@@ -191,12 +190,16 @@ static bool set_option(int fd, int level, int name, int value)
     return setsockopt(fd, level, name, &value, sizeof(value)) == 0;
 }
 
-static bool set_tcp_options(int fd)
+static bool set_tcp_options(const struct connection *connection)
 {
+    const int fd = connection->fd;
+    const int keepalive_s =
+        connection->keepalive_s != 0 ? connection->keepalive_s : KEEPALIVE_S_DEFAULT;
+
     return set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1) &&
            set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1) &&
-           set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S) &&
-           set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_S);
+           set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, keepalive_s) &&
+           set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, keepalive_s);
 }
 
 static int connect_to(struct connection *connection, const struct addrinfo *to,
@@ -207,7 +210,7 @@ static int connect_to(struct connection *connection, const struct addrinfo *to,
     socklen_t error_bytes = sizeof(error);
 
     connection->fd = fd;
-    if (fd < 0 || (to->ai_family != AF_UNIX && !set_tcp_options(fd)) ||
+    if (fd < 0 || (to->ai_family != AF_UNIX && !set_tcp_options(connection)) ||
         (connect(fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS)) {
         return ms_err_set(err, MS_EUNAVAILABLE, errno, "cannot connect");
     }
@@ -477,7 +480,8 @@ void connection_close(struct connection *connection)
     SSL_CTX_free(connection->context);
     BIO_meth_free(connection->writer);
     ms_file_close(connection->fd);
-    *connection = (struct connection){.tls = connection->tls, .fd = -1};
+    *connection = (struct connection){
+        .tls = connection->tls, .keepalive_s = connection->keepalive_s, .fd = -1};
 }
 
 static int socket_status(ssize_t result, size_t *len_bytes, struct ms_err *err)

@@ -41,6 +41,7 @@ struct connection_wait {
 /* To initialize this struct, set `tls`, set `fd` to -1, and zero all other fields. */
 struct connection {
     struct connection_tls tls;
+    int keepalive_s;    /* Idle time before each TCP keepalive probe, or 0 for the default. */
     int fd;             /* -1 if the connection is closed. */
     bool is_identified; /* For the caller, who has checked the server. Closing clears it. */
     SSL_CTX *context;

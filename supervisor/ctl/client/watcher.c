@@ -85,6 +85,7 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
     watcher->failovers = watcher->client->failovers;
     if (watcher->channel == NULL) {
         MS_TRY(grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err));
+        grpc_connection(watcher->channel)->keepalive_s = IDLE_MS_MAX / 1000;
     }
     MS_TRY(add_watch(watcher, watcher->next_revision, err));
     return watcher->request_progress ? grpc_send(watcher->watches[0].call, &ask, err) : MS_OK;

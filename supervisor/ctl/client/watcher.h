@@ -4,7 +4,8 @@
  *
  * If the connection breaks, the watch resumes after the last delivered revision. A hung node keeps
  * the connection open but sends nothing. To detect such a node, the watcher periodically sends it a
- * read.
+ * read. That read uses another connection, and succeeds on a machine that has restarted and
+ * forgotten the watch's. Frequent TCP keepalive probes reveal that case.
  *
  * etcd sends a watch that has fallen behind only one batch of revisions every 100 ms, which is less
  * than it can write. It reads the whole backlog each time, but only once for all watches. So the
