@@ -217,6 +217,11 @@ static void examine(int host, const char *message)
     if (strstr(message, "worker=apid") != NULL && strstr(message, "shutdown timed out") != NULL) {
         return;
     }
+    /* A worker that starts just before a long pause of its machine gives up, and is restarted. */
+    if (strstr(message, "did not complete the startup handshake") != NULL &&
+        is_allowed_on(host, SYMPTOM_LOST_LEASE)) {
+        extend(allowance_of(host, SYMPTOM_DEATH), 0);
+    }
     for (size_t i = 0; i < COUNT_OF(messages); i++) {
         if (strncmp(message, messages[i].text, strlen(messages[i].text)) != 0) {
             continue;
