@@ -458,14 +458,21 @@ static void settle_leadership(struct sim *sim)
 {
     /* A delayed or duplicated request from the time of the faults could still move leadership. */
     const uint64_t quiet_at = sim->now + 2 * sim->profile.delay_tail_us + election_us(sim);
-    const uint64_t deadline = quiet_at + backoff_us(sim) + RECOVERY_ELECTIONS * election_us(sim);
+    const uint64_t timeout_us = backoff_us(sim) + RECOVERY_ELECTIONS * election_us(sim);
+    uint64_t deadline = quiet_at + timeout_us;
     const struct sim_node *node;
+    uint32_t priority = 0;
     raft_term term;
 
     while (sim->now < quiet_at) {
         next_event(sim);
     }
     while ((node = leader(sim)) == NULL || !priorities_is_preferred(sim, node)) {
+        /* A node looks unhealthy during an election, so each step up can restart its backoff. */
+        if (node != NULL && sim->priorities[node->id - 1] > priority) {
+            priority = sim->priorities[node->id - 1];
+            deadline = sim->now + timeout_us;
+        }
         if (sim->now > deadline) {
             report_fail("preferred-leader", "node %lu leads, but a voter has a higher priority",
                         node == NULL ? 0 : node->id);
