@@ -8,13 +8,16 @@
  *
  * 1. The member votes as if it still had the lost entries, and campaigns only if it could vote for
  *    itself.
- * 2. If it does not know how many entries it has lost, its vote is *conditional*: it counts only in
- *    an election that every voter supports. The winner then has every entry of which an intact copy
- *    exists. This takes corruption as well as a power failure: a torn write alone is not a loss.
+ * 2. If it does not know how many entries it has lost, it assumes that it had all entries of its
+ *    term. This takes corruption as well as a power failure: a torn write alone is not a loss.
  * 3. The member names its repair in each heartbeat response. The leader then forgets the member's
  *    acknowledgments, and probes its log again. Until the repair ends, the member ignores the
  *    heartbeats' commit index, which relies on those acknowledgments.
  * 4. The repair ends when the member has every entry that may have been committed with its help.
+ *
+ * Release 0.3.0 also records a torn write as a loss, with an uncertain term but no end. Rule 2
+ * would stop a cluster after a mere power failure, so the vote of such a member is *conditional*:
+ * it counts in an election that every voter supports.
  */
 #include "raftd/core/core.h"
 
@@ -32,9 +35,10 @@ enum quorum_vote core_repair_vote(const struct raft *raft, struct entry_id last)
     if (ms_log_position_before(theirs, loss->end)) {
         return QUORUM_VOTE_NO;
     }
-    return loss->uncertain_term != 0 && theirs.term <= loss->uncertain_term
-               ? QUORUM_VOTE_CONDITIONAL
-               : QUORUM_VOTE_YES;
+    if (loss->uncertain_term != 0 && theirs.term <= loss->uncertain_term) {
+        return loss->end.index != 0 ? QUORUM_VOTE_NO : QUORUM_VOTE_CONDITIONAL;
+    }
+    return QUORUM_VOTE_YES;
 }
 
 /* A conditional vote is sent as a rejection, so that earlier releases do not count it. */

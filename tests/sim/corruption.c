@@ -1,10 +1,10 @@
 /*
  * Corrupts the logs of simulated nodes, and records the loss as storaged's recovery does.
  *
- * Corruption of a known extent can hit any number of nodes at any time, and must never break
- * safety. Corruption of an unknown extent is safe only while an intact copy of each entry remains,
- * so it is limited to a minority of a fixed membership. A corrupt write that was never acknowledged
- * looks the same but loses nothing, so it can hit all nodes.
+ * Corruption can hit any number of nodes at any time, and must never break safety, whether its
+ * extent is known or not. Release 0.3.0 records an invalid last write without an end. That is safe
+ * only while an intact copy of each entry remains, so such a loss is limited to a minority of a
+ * fixed membership. A torn write looks the same but loses nothing, so it can hit all nodes.
  */
 #include <sys/param.h>
 
@@ -67,10 +67,14 @@ void corruption_inject(struct sim *sim, struct sim_node *node)
     if (draw(sim, 2) == 0 && (is_minority || draw(sim, 16) == 0)) {
         loss->end = ms_log_position_max(loss->end, end_of(&node->disk));
         erase(sim, node, 0);
+    } else if (draw(sim, 2) == 0 && (is_minority || draw(sim, 16) == 0)) {
+        loss->uncertain_term = node->disk.hard.term;
+        /* The mark is synced with the first term, so it always covers the bootstrap entries. */
+        erase(sim, node, sim->profile.nodes);
+        loss->end = ms_log_position_max(loss->end, end_of(&node->disk));
     } else {
         loss->uncertain_term = node->disk.hard.term;
         if (is_minority && !sim->profile.changes_members) {
-            /* The mark is synced with the first term, so it always covers the bootstrap entries. */
             erase(sim, node, sim->profile.nodes);
         }
     }

@@ -45,7 +45,9 @@ static const uint64_t regressions[] = {
     109,
     229,
     324,
+    689,
     709,
+    1399,
     143, /* A node installed an outdated snapshot. */
     /*
      * A node overwrote log entries, and treated the new entries as durable when only the old ones
