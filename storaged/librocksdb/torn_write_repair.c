@@ -298,6 +298,7 @@ struct log_files {
     uint64_t *numbers;
     size_t count;
     size_t capacity;
+    bool has_empty; /* True if there is also an empty one. */
 };
 
 static void log_name(uint64_t number, char name[NAME_BYTES])
@@ -317,8 +318,11 @@ static int list_logs(int dir_fd, struct log_files *files, struct ms_err *err)
         struct stat st;
 
         log_name(number, name);
-        if (strcmp(name, dir.name) != 0 ||
-            (fstatat(dir_fd, name, &st, 0) == 0 && st.st_size == 0)) {
+        if (strcmp(name, dir.name) != 0) {
+            continue;
+        }
+        if (fstatat(dir_fd, name, &st, 0) == 0 && st.st_size == 0) {
+            files->has_empty = true;
             continue;
         }
         if (MS_ARRAY_RESERVE(&files->numbers, &files->capacity, files->count + 1) != MS_OK) {
@@ -348,7 +352,7 @@ static int visit_file(int dir_fd, uint64_t number, rocks_wal_file_visit *visit, 
 }
 
 int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, void *ctx,
-                         struct ms_err *err)
+                         bool *has_files, struct ms_err *err)
 {
     const int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct log_files files = {0};
@@ -358,6 +362,7 @@ int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, voi
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
     }
     MS_TRY_GOTO(out, list_logs(dir_fd, &files, err));
+    *has_files = files.count > 0 || files.has_empty;
     for (size_t i = 0; i < files.count; i++) {
         MS_TRY_GOTO(out, visit_file(dir_fd, files.numbers[i], visit, ctx, err));
     }

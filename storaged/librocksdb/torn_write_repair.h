@@ -102,10 +102,11 @@ typedef int rocks_wal_file_visit(void *ctx, const char *name, const struct disk_
                                  struct ms_err *err);
 
 /*
- * Calls `visit` for each write-ahead log file in `directory`, oldest first. Returns the errors of
+ * Calls `visit` for each non-empty write-ahead log file in `directory`, oldest first. *has_files
+ * tells whether there is any such file, even an empty one. Returns the errors of
  * disk_io_read_readable() and of `visit`.
  */
 int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, void *ctx,
-                         struct ms_err *err);
+                         bool *has_files, struct ms_err *err);
 
 #endif

@@ -124,14 +124,16 @@ int log_salvage_conf(struct log_salvage *salvage, raft_index index, const uint8_
 void log_salvage_hard_state(struct log_salvage *salvage, const struct ms_hard_state *hard_state)
 {
     struct ms_hard_state *newest = &salvage->result.hard_state;
+    const raft_index commit = MIN(hard_state->commit, salvage->source_end.index);
 
     if (hard_state->term >= newest->term) {
         newest->term = hard_state->term;
         newest->vote = hard_state->vote;
     }
     if (salvage->is_attached) {
-        newest->commit = MAX(newest->commit, MIN(hard_state->commit, salvage->source_end.index));
+        newest->commit = MAX(newest->commit, commit);
     }
+    salvage->result.source_commit = MAX(salvage->result.source_commit, commit);
     salvage->result.ends_with_gap = false;
 }
 
@@ -187,6 +189,7 @@ static int try_source(const struct log_salvage *salvage, const struct log_salvag
 static void summarize(struct log_salvage_result *summary, const struct log_salvage_result *trial)
 {
     summary->source_end = ms_log_position_max(summary->source_end, trial->source_end);
+    summary->source_commit = MAX(summary->source_commit, trial->source_commit);
     if (trial->hard_state.term >= summary->hard_state.term) {
         summary->hard_state = trial->hard_state;
     }

@@ -46,6 +46,7 @@ struct log_salvage_result {
     struct ms_hard_state hard_state;
     /* The most up-to-date position at which the readable records of a source end. */
     struct ms_log_position source_end;
+    raft_index source_commit; /* The highest commit index in any readable hard state. */
     bool ends_with_gap;       /* True if records may be missing after the last one of a source. */
     struct ms_err corruption; /* Cause of the first gap. Its status is MS_OK if there is no gap. */
 };

@@ -159,7 +159,7 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
     int rc;
 
     MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));
-    if (!ms_log_loss_is_pending(&mark->record.loss)) {
+    if (mark->record.loss.end.index == 0) {
         corrupt_log_discard(config);
     }
     MS_TRY(disk_dir_open(path, NULL, err));

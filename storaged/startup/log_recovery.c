@@ -200,7 +200,7 @@ static int handle_torn_write(const struct ms_config *config, const char *path,
     } else if (rc != MS_OK) {
         return rc;
     }
-    if (!is_in_rocks(config) && !mark->is_exact) {
+    if (!is_in_rocks(config)) {
         MS_TRY(wal_tail_correct(path, found->tail_file, found->tail_offset, &is_corrected, err));
     }
     (void)snprintf(event.cause, sizeof(event.cause), "%s",
@@ -357,6 +357,13 @@ static int reject(bool is_vote_safe, const struct log_salvage_result *salvaged,
             " is missing or outdated; replace this member, or if it is the only one,");
 }
 
+/* Returns true if lost entries may follow `end`. */
+static bool may_end_before(struct ms_log_position end, const struct ms_log_loss *loss)
+{
+    return loss->uncertain_term != 0 ? !ms_log_position_before(loss->end, end)
+                                     : ms_log_position_before(end, loss->end);
+}
+
 /* Fills an empty log. `options` describes the salvage, whose result is `salvaged`. */
 static int fill_store(const struct log_mark *mark, const struct engine_snapshot_info *base,
                       struct log_salvage_options *options,
@@ -377,7 +384,7 @@ static int fill_store(const struct log_mark *mark, const struct engine_snapshot_
      * After a loss, the salvaged entries may include some that the lost ones had overwritten. Keep
      * only those that are known to be committed, because shared memory may call the rest committed.
      */
-    options->target_index_max = ms_log_position_before(salvaged->end, mark->record.loss.end)
+    options->target_index_max = may_end_before(salvaged->end, &mark->record.loss)
                                     ? salvaged->hard_state.commit
                                     : UINT64_MAX;
     MS_TRY(log_salvage_run(options, &result, err));

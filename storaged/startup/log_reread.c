@@ -14,27 +14,52 @@
 /* An attempt reads a whole log, so the next one waits this many times as long as it took. */
 #define PAUSE_FACTOR 4
 
-/* Returns true if the log in `source` has the entry at `position`, and so all that precede it. */
+/*
+ * Returns true if the log in `source` has the entry at `position`, and so all that precede it, or
+ * has committed that index. The entry may then be compacted.
+ */
 static bool includes(const struct log_salvage_source *source, struct ms_log_position position)
 {
     const struct log_salvage_options options = {
         .sources = source, .source_count = 1, .base = position};
     struct log_salvage_result result;
 
-    return position.index == 0 || (log_salvage_run(&options, &result, NULL) == MS_OK &&
-                                   result.end.index == result.source_end.index &&
-                                   result.end.term == result.source_end.term);
+    return log_salvage_run(&options, &result, NULL) == MS_OK &&
+           (position.index <= result.source_commit ||
+            (result.end.index == result.source_end.index &&
+             result.end.term == result.source_end.term));
 }
 
-/* Returns true if the logs in `sources` are known to end at or before `end`. */
-static bool end_by(const struct log_salvage_source *sources, size_t count,
-                   struct ms_log_position end)
+/* Returns true if the log in `source` is intact and has no entries. */
+static bool is_empty(const struct log_salvage_source *source)
 {
-    const struct log_salvage_options options = {.sources = sources, .source_count = count};
+    const struct log_salvage_options options = {.sources = source, .source_count = 1};
     struct log_salvage_result result;
 
-    return log_salvage_run(&options, &result, NULL) == MS_OK && !result.ends_with_gap &&
-           !ms_log_position_before(end, result.source_end);
+    return log_salvage_run(&options, &result, NULL) == MS_OK && result.corruption.status == MS_OK &&
+           result.source_end.index == 0;
+}
+
+/* Returns true if the oldest of `logs` includes each log that was rebuilt and then lost again. */
+static bool includes_lost_rebuilds(const struct ms_config *config, raft_term term,
+                                   const struct corrupt_log_sources *logs)
+{
+    const struct log_salvage_source *oldest = &logs->items[logs->count - 1];
+    const struct log_mark unknown = {.record.term = term};
+
+    for (const struct log_salvage_source *log = logs->items + 1; log < oldest; log++) {
+        struct log_verification found;
+        struct ms_err ignored;
+
+        if (log_recovery_verify(config, log->directory, &unknown, &found, &ignored) != MS_OK) {
+            return false;
+        }
+        /* A log also seems to end at 0 if it was deleted, or if its MANIFEST is torn. */
+        if (found.end.index == 0 ? !is_empty(log) : !includes(oldest, found.end)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /*
@@ -58,13 +83,15 @@ static const char *find_intact(const struct ms_config *config, const struct log_
     }
     oldest = &logs->items[logs->count - 1];
     if (log_recovery_verify(config, oldest->directory, &original, found, &ignored) != MS_OK ||
-        !includes(oldest, loss->end) || !includes(oldest, mark->record.end)) {
+        !includes(oldest, mark->record.end)) {
         return NULL;
     }
-    /* The uncertainty may also come from a log that was rebuilt and lost again in between. */
-    return original.is_exact || end_by(logs->items + 1, logs->count - 2, found->end)
-               ? oldest->directory
-               : NULL;
+    /* An uncertain loss may end too early, or at an entry that was overwritten before the loss. */
+    if (original.is_exact ? !includes(oldest, loss->end)
+                          : !includes_lost_rebuilds(config, mark->record.term, logs)) {
+        return NULL;
+    }
+    return oldest->directory;
 }
 
 static int put_back(const struct ms_config *config, struct log_mark *mark, const char *kept,

@@ -15,6 +15,7 @@ import subprocess
 
 BACKENDS = ("memory+wal", "rocksdb+wal", "memory+rocksdb", "rocksdb+rocksdb")  # engine+log store
 STOPS = ("clean", "killed")
+POWER = "power"  # see lose_power()
 PLACEMENTS = ("single", "follower", "leader", "holder", "all")
 REGIONS = ("header", "middle", "last", "trailer")
 SECTOR, BLOCK = 512, 4096
@@ -133,13 +134,20 @@ class Cell:
 def corruptions(kind, placement):
     """Returns the pairs of corruption and region that apply."""
     if placement == "all":
-        return [("delete", "whole")] + [(corruption, "spread") for corruption in ("flip", "zero", "eio") if not kind.is_directory]
+        regions = () if kind.is_directory else ("spread", "last") if kind.holds == "log" else ("spread",)
+        return [("delete", "whole"), *itertools.product(("flip", "zero", "eio"), regions)]
     whole = [("delete", "whole"), ("older", "run")] + ([("older", "write")] if kind.holds == "log" else [])
     if kind.is_directory:
         return whole + [("empty", "whole")]
     if kind.is_small:
         return whole + [("flip", "middle"), ("zero", "header"), ("truncate", "middle"), ("eio", "header")]
     return whole + list(itertools.product(("flip", "zero", "truncate", "eio"), REGIONS))
+
+
+def stops(kind, placement, corruption):
+    """After a power failure, zeros and a missing end can be a torn write, which no algorithm can tell from a loss."""
+    is_detectable = kind.holds == "log" and corruption in ("flip", "eio", "delete")
+    return (*kind.stops, POWER) if is_detectable and placement in ("single", "holder", "all") else kind.stops
 
 
 def cells(seed=None):
@@ -154,7 +162,7 @@ def cells(seed=None):
                     and (os.environ.get("ROCKSDB") != "0" or "rocksdb" not in backend)]
         for placement in kind.placements if backends else ():
             for corruption, region in corruptions(kind, placement):
-                for stop in kind.stops if seed is None or kind.holds else [choose(kind.stops)]:
+                for stop in stops(kind, placement, corruption) if seed is None or kind.holds else [choose(kind.stops)]:
                     for backend in backends if seed is None else [choose(backends)]:
                         yield Cell(backend, stop, placement, kind, corruption, region)
 
@@ -211,6 +219,24 @@ def change_boot_id(mark):
         for slot in (0, BLOCK):
             record = os.pread(file.fileno(), 96, slot) + b"new boot"
             os.pwrite(file.fileno(), record + checksum(record, len(record)).to_bytes(8, "little"), slot)
+
+
+def lose_power(machine):
+    """Takes from a killed member its shared memory, and all updates of its log mark since the last sync."""
+    remove(f"{machine}/memory")
+    with open(f"{machine}/data/log-mark", "r+b") as file:
+        slots = [os.pread(file.fileno(), 112, slot) for slot in (0, BLOCK)]
+        synced = min(slots, key=lambda record: int.from_bytes(record[8:16], "little"))
+        for slot in (0, BLOCK):
+            os.pwrite(file.fileno(), synced, slot)
+    change_boot_id(f"{machine}/data/log-mark")
+
+
+def is_loss_unbounded(machine):
+    """Returns true if a member has recorded that it does not know how many entries it has lost."""
+    with contextlib.suppress(FileNotFoundError), open(f"{machine}/data/log-loss", "rb") as file:
+        return any(os.pread(file.fileno(), 8, 72))
+    return False
 
 
 def add_torn_write(path):

@@ -178,6 +178,8 @@ class Scenario(Cluster):
         self.put(self.leader, "last", corruption.LAST_VALUE)
         until(lambda: all(each.call("kv/range", key=b64("a")) for each in running))
         self.stop(running, self.how_stopped)
+        for machine in self.machines if self.how_stopped == corruption.POWER else ():
+            corruption.lose_power(machine.dir)
         if self.layout == "repairing":
             self.interrupt_repair(self.follower)
         self.copy(self.live, f"{self.dir}/intact")
@@ -364,6 +366,8 @@ class DeadMemberTrial(Trial):
             lost = max(map(int, re.findall(r"lost_index=(\d+)", victim.warnings())), default=0)
             if lost > max(own["last_index"], others["last_index"]):
                 return "only the dead member has an intact copy of a log entry"
+            if self.cell.stop == corruption.POWER and corruption.is_loss_unbounded(victim.dir):
+                return "only the dead member knows where the log ended"
             if os.path.exists(f"{victim.dir}/data/quarantine") and others["last_index"] + 1 < own["first_index"]:
                 return "only the dead member has an intact state that covers the compacted entries"
         # The same corruption can spare one member, for example in a file that its database no longer reads.

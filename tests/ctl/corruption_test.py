@@ -24,8 +24,9 @@ class Sample(unittest.TestCase):
         for layout in ("single", "three", "holder"):
             scenario = rng.choice(sorted({each for each in map(corruption_matrix.layout_of, cells) if each[2] == layout}))
             for holds_data, count in ((True, CASES_PER_SCENARIO * 2 // 3), (False, CASES_PER_SCENARIO // 3)):
-                sample += rng.sample([cell for cell in cells if corruption_matrix.layout_of(cell) == scenario
-                                      and bool(cell.kind.holds) == holds_data], count)
+                found = [cell for cell in cells if corruption_matrix.layout_of(cell) == scenario
+                         and bool(cell.kind.holds) == holds_data]
+                sample += rng.sample(found, min(count, len(found)))  # After a power failure, only logs are corrupted.
         self.assertEqual(corruption_matrix.run(sample), [])
 
 
@@ -256,11 +257,8 @@ class Logs(unittest.TestCase):
         return scenario, self.enterContext(corruption_matrix.Trial(scenario, cell))
 
     def tear_last_write_of_all(self, backend, kind):
-        """After a power failure, the mark does not even cover the last complete write."""
-        scenario, trial = self.build(backend, "killed", "three", f"follower/{kind}/zero-last")
+        scenario, trial = self.build(backend, corruption.POWER, "three", f"all/{kind}/flip-last")
         for machine in scenario.machines:
-            scenario.copy(f"{scenario.dir}/write/{machine.name}/data/log-mark", f"{machine.dir}/data/log-mark")
-            corruption.change_boot_id(f"{machine.dir}/data/log-mark")
             corruption.add_torn_write(f"{machine.dir}/{scenario.files['intact', machine][kind][-1]}")
         return trial
 
@@ -315,6 +313,77 @@ class Logs(unittest.TestCase):
         trial.stop([node], "killed")
         trial.start([node])
         self.assertTrue(trial.recovers())
+
+
+class PowerFailures(unittest.TestCase):
+    """Members cannot read their logs for a while after a power failure, so they do not know where the logs end."""
+
+    def build(self, layout):
+        scenario = self.enterContext(corruption_matrix.Scenario("memory+wal", corruption.POWER, layout))
+        scenario.build()
+        return scenario, self.enterContext(corruption_matrix.Trial(scenario, next(corruption.cells())))
+
+    def lose_power_again(self, scenario, work):
+        scenario.start(scenario.machines, "--snapshot-count=20")
+        work(scenario.write("again", 1))
+        until(lambda: all(each.call("kv/range", key=b64("a")) for each in scenario.machines))
+        scenario.stop(scenario.machines, "killed")
+        for each in scenario.machines:
+            corruption.lose_power(each.dir)
+
+    def find_last_write(self, machine):
+        """Returns the segment and the offset of the last value."""
+        path = f"{machine.dir}/{corruption.discover(machine.dir)['wal-last'][0]}"
+        return path, corruption.used_bytes(path).rindex(corruption.LAST_VALUE.encode())
+
+    def hide_last_write(self, machine, skipped_sectors=0):
+        path, offset = self.find_last_write(machine)
+        return corruption.overwritten(path, offset=(offset // corruption.SECTOR + skipped_sectors) * corruption.SECTOR)
+
+    def check_waits_for(self, trial, faults):
+        """The cluster must serve nothing during the faults, and every write afterwards."""
+        with contextlib.ExitStack() as stack:
+            for fault in faults:
+                stack.enter_context(fault)
+            trial.start(trial.machines, **corruption_matrix.FAULTY_DISK)
+            trial.may_give_up = True
+            self.assertFalse(trial.recovers())
+        trial.may_give_up = False
+        self.assertTrue(trial.recovers())
+
+    def test_no_member_can_read_the_last_write(self):
+        scenario, trial = self.build("three")
+        self.check_waits_for(trial, map(self.hide_last_write, scenario.machines))
+
+    def test_the_only_intact_member_never_received_the_last_write(self):
+        scenario, trial = self.build("holder")
+        self.check_waits_for(trial, map(self.hide_last_write, (scenario.leader, scenario.follower)))
+
+    def test_the_marks_and_the_readable_snapshots_are_older_than_the_logs(self):
+        def compact(_):
+            for _ in range(3):
+                scenario.fill_segment()
+                scenario.write("later", 40)
+
+        scenario, trial = self.build("three")
+        old = {each: max(glob.glob(f"{each.dir}/data/snap/*.snap")) for each in scenario.machines}
+        for each, path in old.items():
+            corruption.copy(path, f"{each.dir}/old-snapshot")
+        self.lose_power_again(scenario, compact)
+        faults = [corruption.overwritten(f"{scenario.live}/*/data/{files}") for files in ("wal/*.wal", "snap/*.snap")]
+        for each, path in old.items():
+            corruption.copy(f"{each.dir}/old-snapshot", path)
+        self.check_waits_for(trial, faults)
+
+    def test_a_flipped_bit_that_looks_like_a_torn_write_is_still_corrected(self):
+        scenario, trial = self.build("three")
+        value = corruption.LAST_VALUE + "\0" * 3 * corruption.SECTOR + "end"
+        self.lose_power_again(scenario, lambda leader: scenario.put(leader, "last", value))
+        faults = [self.hide_last_write(each, skipped_sectors=1) for each in scenario.machines]
+        for path, offset in map(self.find_last_write, scenario.machines):
+            with open(path, "r+b") as file:
+                os.pwrite(file.fileno(), bytes([ord(value[0]) ^ 1]), offset)
+        self.check_waits_for(trial, faults)
 
 
 class ReusedAddresses(Case):

@@ -160,6 +160,22 @@ static int on_file(void *ctx, const char *name, const struct disk_content *conte
     return rocks_wal_read_writes(content->data, content->len_bytes, on_write, reader, err);
 }
 
+/*
+ * Passes on the write-ahead log files. RocksDB durably creates the next one before it deletes one,
+ * so it is a gap if there is none.
+ */
+static int read_files(struct salvage_reader *reader, struct ms_err *err)
+{
+    bool has_files = false;
+
+    MS_TRY(rocks_wal_read_files(reader->directory, on_file, reader, &has_files, err));
+    if (!has_files) {
+        reader->file = "*.log";
+        report_gap(reader, "the file is missing");
+    }
+    return MS_OK;
+}
+
 /* ---- SST files ---- */
 
 /*
@@ -285,9 +301,9 @@ int rocks_log_salvage_read(const char *directory, struct log_salvage *salvage, s
         log_salvage_gap(salvage, &cause);
         return MS_OK;
     }
-    MS_TRY(rocks_wal_read_files(directory, on_file, &reader, err));
+    MS_TRY(read_files(&reader, err));
     reader.salvage = salvage;
     reader.next_sequence = 0;
     MS_TRY(read_tables(&reader, err));
-    return rocks_wal_read_files(directory, on_file, &reader, err);
+    return read_files(&reader, err);
 }

@@ -1,6 +1,7 @@
 /*
  * Tests how storaged starts with a corrupt Raft log, and what it then tells raftd.
  */
+#include <glob.h>
 #include <xxhash.h>
 
 #include "common/base/le.h"
@@ -137,19 +138,19 @@ static bool has_flipped_entry(const struct node_fixture *f, const char *director
     return find_bytes(f, directory, data, len_bytes, false) > 0;
 }
 
-/* Returns the directory of the files that were kept aside first. */
-static const char *kept_directory(const struct node_fixture *f)
+/* Returns the directory of files that were kept aside. The first generation is 1. */
+static const char *kept_directory(const struct node_fixture *f, int generation)
 {
     static char directory[64];
 
-    (void)snprintf(directory, sizeof(directory), MS_NODE_DIR_CORRUPT_LOG "/%s-1",
-                   corrupt_log_store_name(&f->config));
+    (void)snprintf(directory, sizeof(directory), MS_NODE_DIR_CORRUPT_LOG "/%s-%d",
+                   corrupt_log_store_name(&f->config), generation);
     return directory;
 }
 
 static bool is_kept_aside(const struct node_fixture *f, raft_index index)
 {
-    return has_flipped_entry(f, kept_directory(f), index);
+    return has_flipped_entry(f, kept_directory(f, 1), index);
 }
 
 static void save_mark(const struct node_fixture *f, struct saved_mark *out)
@@ -260,7 +261,18 @@ Test(node_corrupt_log, a_deleted_log_keeps_its_term_and_vote)
     fixture_fini(&f);
 }
 
-/* Stores ENTRIES entries, and leaves the mark as a power failure can: behind, and not exact. */
+/* Stops the node, and leaves the mark as a power failure can: as it was saved, and not exact. */
+static void lose_power(struct node_fixture *f, struct saved_mark saved)
+{
+    stop(f);
+    for (uint8_t *slot = saved.bytes; slot < saved.bytes + MARK_BYTES; slot += DISK_BLOCK_BYTES) {
+        slot[MARK_BOOT_AT] ^= 1;
+        ms_le_put_u64(slot + MARK_BOOT_AT + 8, XXH3_64bits(slot, MARK_BOOT_AT + 8));
+    }
+    restore_mark(f, &saved);
+}
+
+/* Stores ENTRIES entries, of which the mark does not cover the last. */
 static void lose_power_after_last_write(struct node_fixture *f, uint32_t voters)
 {
     struct saved_mark saved;
@@ -268,12 +280,7 @@ static void lose_power_after_last_write(struct node_fixture *f, uint32_t voters)
     begin(f, voters, ENTRIES - 1);
     save_mark(f, &saved);
     fixture_append(f, ENTRIES);
-    stop(f);
-    for (uint8_t *slot = saved.bytes; slot < saved.bytes + MARK_BYTES; slot += DISK_BLOCK_BYTES) {
-        slot[MARK_BOOT_AT] ^= 1;
-        ms_le_put_u64(slot + MARK_BOOT_AT + 8, XXH3_64bits(slot, MARK_BOOT_AT + 8));
-    }
-    restore_mark(f, &saved);
+    lose_power(f, saved);
 }
 
 /* Adds a write after the last one, of which only a late sector has reached the disk. */
@@ -316,7 +323,7 @@ Test(node_corrupt_log, a_torn_write_is_kept_aside_and_is_no_loss)
         cr_assert_not(ms_log_loss_is_pending(&log.loss));
         stop(&f);
         cr_assert_eq(find_bytes(&f,
-                                FIXTURE_RAFT_LOG == MS_RAFT_LOG_WAL ? kept_directory(&f)
+                                FIXTURE_RAFT_LOG == MS_RAFT_LOG_WAL ? kept_directory(&f, 1)
                                                                     : NODE_DIR_ROCKS_LOG,
                                 torn_bytes, sizeof(torn_bytes), false),
                      1);
@@ -337,7 +344,8 @@ Test(node_corrupt_log, a_corrupt_write_beyond_the_mark_leaves_uncertainty)
         for (int attempt = 0; attempt < 2; attempt++) {
             const struct ms_log_state log = start(&f);
 
-            cr_assert_eq(log.last_index, ENTRIES - 1);
+            cr_assert_eq(log.last_index, ENTRIES - 2, "only committed entries are kept");
+            cr_assert_eq(log.loss.end.index, ENTRIES - 1);
             cr_assert_eq(log.loss.uncertain_term, 1);
             stop(&f);
             cr_assert(is_kept_aside(&f, ENTRIES));
@@ -361,13 +369,13 @@ Test(node_corrupt_log, a_corrupt_write_beyond_the_mark_stops_the_only_voter)
 }
 
 /* Undoes flip_entry() in the kept files, as if the disk had only returned wrong data. */
-static void end_fault(const struct node_fixture *f, raft_index index)
+static void end_fault(const struct node_fixture *f, int generation, raft_index index)
 {
     uint8_t data[256];
     const size_t len_bytes = fixture_encode_put(index, data);
 
     data[len_bytes - 1] ^= 1;
-    cr_assert_eq(find_bytes(f, kept_directory(f), data, len_bytes, true), 1);
+    cr_assert_eq(find_bytes(f, kept_directory(f, generation), data, len_bytes, true), 1);
 }
 
 static void await_restart(struct node_fixture *f)
@@ -397,7 +405,7 @@ Test(node_corrupt_log, a_loss_is_taken_back_once_the_fault_has_passed)
             flip_entry(&f, index);
             lost = start(&f);
             cr_assert(ms_log_loss_is_pending(&lost.loss));
-            end_fault(&f, index);
+            end_fault(&f, 1, index);
             await_restart(&f);
             if (is_next_torn) { /* Also let a first attempt crash after it has deleted the log. */
                 cr_assert_eq(corrupt_log_replace(&f.config, NULL, NULL), MS_OK);
@@ -414,6 +422,33 @@ Test(node_corrupt_log, a_loss_is_taken_back_once_the_fault_has_passed)
     }
 }
 
+Test(node_corrupt_log, a_loss_is_taken_back_if_the_mark_names_an_overwritten_entry)
+{
+    struct ms_log_append vote = {.has_hard_state = 1,
+                                 .hard_state = {.term = 2, .vote = 1, .commit = ENTRIES - 2}};
+    struct saved_mark saved;
+    struct ms_log_state log;
+    struct node_fixture f;
+
+    begin(&f, 3, ENTRIES - 1);
+    vote.seq = ++f.seq;
+    fixture_send(&f.log, MS_IPC_LOG_APPEND, &vote);
+    await_durable(&f);
+    save_mark(&f, &saved);
+    f.term = 2;
+    f.index--;
+    fixture_append(&f, ENTRIES);
+    lose_power(&f, saved);
+    flip_entry(&f, ENTRIES);
+    cr_assert_eq(start(&f).loss.end.term, 1);
+    stop(&f);
+    end_fault(&f, 1, ENTRIES);
+    log = start(&f);
+    cr_assert_eq(log.last_term, 2);
+    cr_assert_not(ms_log_loss_is_pending(&log.loss));
+    fixture_fini(&f);
+}
+
 Test(node_corrupt_log, kept_files_do_not_replace_later_entries)
 {
     struct node_fixture f;
@@ -426,8 +461,83 @@ Test(node_corrupt_log, kept_files_do_not_replace_later_entries)
         fixture_append(&f, f.index + 1);
     }
     stop(&f);
-    end_fault(&f, 3);
+    end_fault(&f, 1, 3);
     cr_assert_eq(start(&f).last_index, ENTRIES + 1);
+    fixture_fini(&f);
+}
+
+/* A second power failure hides the rebuilt log's last write, which the first log may lack. */
+Test(node_corrupt_log, kept_files_replace_a_lost_rebuild_only_if_they_include_it)
+{
+    for (raft_index last = ENTRIES; last <= ENTRIES + 1; last++) {
+        struct saved_mark saved;
+        struct ms_log_state log;
+        struct node_fixture f;
+
+        lose_power_after_last_write(&f, 3);
+        flip_entry(&f, ENTRIES);
+        (void)start(&f);
+        save_mark(&f, &saved);
+        while (f.index < last) {
+            fixture_append(&f, f.index + 1);
+        }
+        lose_power(&f, saved);
+        flip_entry(&f, last);
+        (void)start(&f);
+        stop(&f);
+        end_fault(&f, 1, ENTRIES);
+        log = start(&f);
+        cr_assert(ms_log_loss_is_pending(&log.loss), "the second log is still unreadable");
+        stop(&f);
+        end_fault(&f, 2, last);
+        log = start(&f);
+        cr_assert_eq(ms_log_loss_is_pending(&log.loss), last > ENTRIES);
+        fixture_fini(&f);
+    }
+}
+
+Test(node_corrupt_log, kept_files_do_not_replace_a_rebuild_that_was_deleted)
+{
+    struct saved_mark saved;
+    struct node_fixture f;
+
+    lose_power_after_last_write(&f, 3);
+    flip_entry(&f, ENTRIES);
+    (void)start(&f);
+    save_mark(&f, &saved);
+    while (f.index <= ENTRIES) {
+        fixture_append(&f, f.index + 1);
+    }
+    lose_power(&f, saved);
+    cr_assert_eq(corrupt_log_replace(&f.config, NULL, NULL), MS_OK);
+    (void)start(&f);
+    stop(&f);
+    end_fault(&f, 1, ENTRIES);
+    cr_assert_eq(start(&f).loss.uncertain_term, 1);
+    fixture_fini(&f);
+}
+
+Test(node_corrupt_log, a_torn_write_in_the_rebuilt_log_does_not_make_a_loss_final)
+{
+    struct saved_mark saved;
+    struct ms_log_state log;
+    struct node_fixture f;
+
+    lose_power_after_last_write(&f, 3);
+    flip_entry(&f, ENTRIES);
+    (void)start(&f);
+    save_mark(&f, &saved);
+    while (f.index < ENTRIES) {
+        fixture_append(&f, f.index + 1);
+    }
+    lose_power(&f, saved);
+    add_torn_write(&f);
+    (void)start(&f);
+    stop(&f);
+    end_fault(&f, 1, ENTRIES);
+    log = start(&f);
+    cr_assert_eq(log.last_index, ENTRIES);
+    cr_assert_not(ms_log_loss_is_pending(&log.loss));
     fixture_fini(&f);
 }
 
@@ -462,6 +572,31 @@ Test(node_corrupt_log, without_a_mark_the_vote_is_not_safe)
 }
 
 #ifndef WITHOUT_WAL_TESTS
+Test(node_corrupt_log, a_torn_write_that_the_previous_release_kept_is_not_taken_for_the_log)
+{
+    struct ms_log_state log;
+    struct node_fixture f;
+    struct log_mark mark;
+
+    lose_power_after_last_write(&f, 3);
+    add_torn_write(&f);
+    (void)start(&f);
+    fixture_append(&f, ENTRIES + 1);
+    stop(&f);
+    cr_assert_eq(log_mark_load(f.config.node_dir, 0, &mark, NULL), MS_OK);
+    mark.record.loss.uncertain_term = 1;
+    cr_assert_eq(log_mark_sync(&mark, NULL), MS_OK);
+    log_mark_close(&mark);
+    flip_entry(&f, 3);
+    (void)start(&f);
+    stop(&f);
+    end_fault(&f, 2, 3);
+    log = start(&f);
+    cr_assert_eq(log.last_index, ENTRIES + 1);
+    cr_assert_not(ms_log_loss_is_pending(&log.loss));
+    fixture_fini(&f);
+}
+
 /* After a crash of storaged, opening the WAL does not read its older segments. */
 Test(node_corrupt_log, corruption_that_only_the_replay_finds_is_repaired)
 {
@@ -506,6 +641,27 @@ static void flip_manifest(const struct node_fixture *f, const char *directory)
     }
     (void)ms_dir_close(&dir, MS_OK, directory, NULL);
     (void)close(dir_fd);
+}
+
+Test(node_corrupt_log, a_log_file_that_is_missing_beyond_the_mark_is_noticed)
+{
+    char pattern[MS_CONFIG_PATH_BYTES];
+    struct saved_mark saved;
+    struct node_fixture f;
+    glob_t files;
+
+    begin(&f, 3, ENTRIES - 1);
+    stop(&f);
+    (void)start(&f); /* This flushes the entries, and begins a new file. */
+    save_mark(&f, &saved);
+    fixture_append(&f, ENTRIES);
+    lose_power(&f, saved);
+    cr_assert_eq(node_dirs_path(&f.config, NODE_DIR_ROCKS_LOG "/*.log", pattern, NULL), MS_OK);
+    cr_assert_eq(glob(pattern, 0, NULL, &files), 0);
+    cr_assert(files.gl_pathc == 1 && unlink(files.gl_pathv[0]) == 0);
+    globfree(&files);
+    cr_assert_eq(start(&f).loss.uncertain_term, 1);
+    fixture_fini(&f);
 }
 
 Test(node_corrupt_log, a_manifest_is_not_truncated_at_the_cost_of_entries)

@@ -44,6 +44,7 @@ struct node_fixture {
     struct ms_link api;
     uint64_t seq;      /* sequence number of the last LOG_APPEND */
     raft_index index;  /* index of the last entry */
+    raft_term term;    /* term of the next entry */
     unsigned reports;  /* number of protocol violations reported */
     uint32_t reported; /* kind of IPC link on which storaged last reported a protocol violation */
     unsigned taken;    /* number of snapshot requests that succeeded */
@@ -122,6 +123,7 @@ static inline void fixture_init(struct node_fixture *f)
 
     memset(f, 0, sizeof(*f));
     f->taken_fd = -1;
+    f->term = 1;
     ms_log_init("test", MS_LOG_TEXT, MS_LOG_ERROR);
     fixture_make_dir(f->root);
     f->config = (struct ms_config){.id = 1,
@@ -336,9 +338,9 @@ static inline void fixture_append(struct node_fixture *f, uint64_t number)
                                     .first_index = f->index + 1,
                                     .count = 1,
                                     .has_hard_state = 1,
-                                    .hard_state = {.term = 1, .vote = 1, .commit = f->index}};
+                                    .hard_state = {.term = f->term, .vote = 1, .commit = f->index}};
     uint8_t data[256];
-    struct log_entry entry = {.term = 1, .data = data};
+    struct log_entry entry = {.term = f->term, .data = data};
     struct ms_log_durable durable;
 
     f->seq++;
