@@ -192,9 +192,10 @@ static void advance_progress(struct raft *raft, struct progress *progress, raft_
 
 static void append_accepted(struct raft *raft, struct progress *progress, raft_index index)
 {
+    const bool is_news = index > progress->match;
     bool own = progress->id == raft->id;
 
-    if (progress->is_probe_sent && index <= progress->match && !raft->options.etcd_rules_only) {
+    if (progress->is_probe_sent && !is_news && !raft->options.etcd_rules_only) {
         /*
          * The peer responds, but has not accepted the entries that were sent to probe it, perhaps
          * because it is out of disk space. Stay in the probe state and resend those entries,
@@ -227,6 +228,14 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
         core_log(raft, INFO, "%lx sent MsgTimeoutNow to %lx after received MsgAppResp", raft->id,
                  progress->id);
         core_replicate_timeout_now(raft, progress->id);
+        /*
+         * If proposals resumed before the target's vote requests arrive, it would lose. A longer
+         * pause could hold up the renewal of a short lease.
+         */
+        if (is_news && raft->election_elapsed > raft->options.election_ticks / 2 &&
+            !raft->options.etcd_rules_only) {
+            raft->election_elapsed = raft->options.election_ticks / 2;
+        }
     }
 }
 

@@ -279,3 +279,35 @@ Test(raft_votes, 5_2_a_candidate_leads_only_with_its_own_vote_on_disk)
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
     fixture_fini(&f);
 }
+
+/* Starts a transfer to node 2, which catches up after `ticks`. The request to campaign is lost. */
+static void catch_up_after(unsigned ticks)
+{
+    fixture_prepare(&f, 3);
+    fixture_start_all(&f);
+    fixture_elect(&f, 1);
+    cr_assert_eq(fixture_propose(&f, 1, "x"), MS_OK);
+    cr_assert_eq(raft_transfer_leader(fixture_node(&f, 1)->raft, 2), MS_OK);
+    for (unsigned i = 0; i < ticks; i++) {
+        cr_assert_eq(raft_tick(fixture_node(&f, 1)->raft), MS_OK);
+    }
+    while (fixture_progress(&f, 1, 2).match < fixture_status(&f, 1).last_index) {
+        for (node_id id = 1; id <= 3; id++) {
+            fixture_flush(&f, id);
+        }
+        cr_assert_eq(fixture_deliver(&f, 0), MS_OK);
+    }
+    fixture_isolate(&f, 2, true);
+}
+
+Test(raft_votes, the_target_of_a_transfer_has_half_an_election_timeout_to_campaign)
+{
+    for (unsigned ticks = 0; ticks < 10; ticks++) {
+        catch_up_after(ticks);
+        fixture_tick(&f, 1, ticks < 5 ? 9 - ticks : 4);
+        cr_assert_neq(fixture_propose(&f, 1, "y"), MS_OK, "caught up after %u ticks", ticks);
+        fixture_tick(&f, 1, 1);
+        cr_assert_eq(fixture_propose(&f, 1, "y"), MS_OK);
+        fixture_fini(&f);
+    }
+}
