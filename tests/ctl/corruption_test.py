@@ -323,22 +323,10 @@ class PowerFailures(unittest.TestCase):
         scenario.build()
         return scenario, self.enterContext(corruption_matrix.Trial(scenario, next(corruption.cells())))
 
-    def lose_power_again(self, scenario, work):
-        scenario.start(scenario.machines, "--snapshot-count=20")
-        work(scenario.write("again", 1))
-        until(lambda: all(each.call("kv/range", key=b64("a")) for each in scenario.machines))
-        scenario.stop(scenario.machines, "killed")
-        for each in scenario.machines:
-            corruption.lose_power(each.dir)
-
-    def find_last_write(self, machine):
-        """Returns the segment and the offset of the last value."""
+    def hide_last_write(self, machine):
         path = f"{machine.dir}/{corruption.discover(machine.dir)['wal-last'][0]}"
-        return path, corruption.used_bytes(path).rindex(corruption.LAST_VALUE.encode())
-
-    def hide_last_write(self, machine, skipped_sectors=0):
-        path, offset = self.find_last_write(machine)
-        return corruption.overwritten(path, offset=(offset // corruption.SECTOR + skipped_sectors) * corruption.SECTOR)
+        offset = corruption.used_bytes(path).rindex(corruption.LAST_VALUE.encode())
+        return corruption.overwritten(path, offset=offset - offset % corruption.SECTOR)
 
     def check_waits_for(self, trial, faults):
         """The cluster must serve nothing during the faults, and every write afterwards."""
@@ -360,29 +348,20 @@ class PowerFailures(unittest.TestCase):
         self.check_waits_for(trial, map(self.hide_last_write, (scenario.leader, scenario.follower)))
 
     def test_the_marks_and_the_readable_snapshots_are_older_than_the_logs(self):
-        def compact(_):
-            for _ in range(3):
-                scenario.fill_segment()
-                scenario.write("later", 40)
-
         scenario, trial = self.build("three")
         old = {each: max(glob.glob(f"{each.dir}/data/snap/*.snap")) for each in scenario.machines}
         for each, path in old.items():
             corruption.copy(path, f"{each.dir}/old-snapshot")
-        self.lose_power_again(scenario, compact)
+        scenario.start(scenario.machines, "--snapshot-count=20")
+        for _ in range(3):
+            scenario.fill_segment()
+            scenario.write("later", 40)
+        scenario.stop(scenario.machines, "killed")
+        for each in scenario.machines:
+            corruption.lose_power(each.dir)
         faults = [corruption.overwritten(f"{scenario.live}/*/data/{files}") for files in ("wal/*.wal", "snap/*.snap")]
         for each, path in old.items():
             corruption.copy(f"{each.dir}/old-snapshot", path)
-        self.check_waits_for(trial, faults)
-
-    def test_a_flipped_bit_that_looks_like_a_torn_write_is_still_corrected(self):
-        scenario, trial = self.build("three")
-        value = corruption.LAST_VALUE + "\0" * 3 * corruption.SECTOR + "end"
-        self.lose_power_again(scenario, lambda leader: scenario.put(leader, "last", value))
-        faults = [self.hide_last_write(each, skipped_sectors=1) for each in scenario.machines]
-        for path, offset in map(self.find_last_write, scenario.machines):
-            with open(path, "r+b") as file:
-                os.pwrite(file.fileno(), bytes([ord(value[0]) ^ 1]), offset)
         self.check_waits_for(trial, faults)
 
 

@@ -572,6 +572,33 @@ Test(node_corrupt_log, without_a_mark_the_vote_is_not_safe)
 }
 
 #ifndef WITHOUT_WAL_TESTS
+/* A sector of zeros makes any invalid write look torn. */
+Test(node_corrupt_log, a_flipped_bit_is_corrected_in_a_log_that_is_put_back)
+{
+    struct ms_log_append append = {.first_index = ENTRIES, .count = 1};
+    uint8_t data[3 * DISK_SECTOR_BYTES] = {0};
+    const struct log_entry entry = {.term = 1, .data = data, .data_bytes = sizeof(data)};
+    struct saved_mark saved;
+    struct node_fixture f;
+
+    begin(&f, 3, ENTRIES - 1);
+    save_mark(&f, &saved);
+    (void)fixture_encode_put(ENTRIES, data);
+    append.seq = ++f.seq;
+    cr_assert_eq(link_fixture_entries(&f.log, MS_IPC_LOG_APPEND, &append, sizeof(append), ENTRIES,
+                                      1, &entry),
+                 MS_OK);
+    await_durable(&f);
+    lose_power(&f, saved);
+    flip_entry(&f, ENTRIES);
+    flip_entry(&f, 3);
+    cr_assert_eq(start(&f).loss.uncertain_term, 1);
+    stop(&f);
+    end_fault(&f, 1, 3);
+    cr_assert_eq(start(&f).last_index, ENTRIES);
+    fixture_fini(&f);
+}
+
 Test(node_corrupt_log, a_torn_write_that_the_previous_release_kept_is_not_taken_for_the_log)
 {
     struct ms_log_state log;
