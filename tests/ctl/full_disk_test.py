@@ -77,6 +77,8 @@ class FullDisk(Case):
         node.fill(left_bytes)
         node.start()
         self.assertEqual((node.get("/flushed"), node.get("/last")), ("1", "2"))
+        # The free space is checked in the background. Until then, a write fits in the preallocated WAL segment.
+        until(lambda: "out_of_space" in self.local_status(node.socket)["members"][0]["problems"], "the full disk")
         self.assertEqual(node.send("PUT", "/rejected", "x")[0], 507)
         os.kill(self.worker(node, "storaged"), signal.SIGKILL)
         self.assertEqual(node.get("/last"), "2")
