@@ -89,6 +89,17 @@ static int recover_last_commit(MDB_env *env, struct ms_err *err)
     return MS_OK;
 }
 
+/*
+ * Frees the reader slots of processes that have died. They keep old pages from being reused, and
+ * there are only MS_MEMDB_READERS_MAX slots.
+ */
+static int clear_stale_readers(MDB_env *env, struct ms_err *err)
+{
+    const int code = mdb_reader_check(env, NULL);
+
+    return code == MDB_SUCCESS ? MS_OK : memory_fail(code, "cannot check for stale readers", err);
+}
+
 static const struct engine_ops memory_ops;
 
 /* Returns an LMDB error code. The caller closes *env even after a failure. */
@@ -119,6 +130,7 @@ static int open_env(const char *directory, uint64_t limit_bytes, bool create, st
                         directory, mdb_strerror(code));
         goto fail;
     }
+    MS_TRY_GOTO(fail, clear_stale_readers(engine->env, err));
     MS_TRY_GOTO(fail, memory_space_init(&engine->space, engine->env, limit_bytes, map_bytes, err));
     MS_TRY_GOTO(fail,
                 create ? create_store(engine->env, err) : recover_last_commit(engine->env, err));
@@ -407,18 +419,13 @@ static void memory_stats(const struct engine *base, struct engine_stats *out)
 static int memory_tick(struct engine *base, struct ms_err *err)
 {
     struct memory_engine *engine = (struct memory_engine *)base;
-    int dead = 0;
-    int code;
 
     assert(engine->txn == NULL);
     if (!ms_memdb_is_in_place(engine->db)) {
         return ms_err_set(err, MS_ENOENT, 0,
                           "the memory engine's files were removed externally and will be rebuilt");
     }
-    code = mdb_reader_check(engine->env, &dead);
-    if (code != MDB_SUCCESS) {
-        return memory_fail(code, "cannot check for stale readers", err);
-    }
+    MS_TRY(clear_stale_readers(engine->env, err));
     return memory_space_measure(&engine->space, err);
 }
 

@@ -162,6 +162,26 @@ Test(memory, open_sees_a_commit_that_a_killed_writer_did_not_publish)
     store_fini(&store);
 }
 
+/* The test keeps the store open, as apid does, so LMDB does not reset its table of readers. */
+Test(memory, writers_that_die_before_their_first_tick_do_not_use_up_the_reader_slots)
+{
+    struct store store = {0};
+    struct ms_store_meta meta;
+
+    store_init(&store, &memory_kind, "writers_that_die_before_their_first_tick");
+    apply_numbered(store.engine, store.apply);
+    engine_meta(store.engine, &meta);
+    for (size_t i = 0; i < MS_MEMDB_READERS_MAX; i++) {
+        const pid_t child = fork();
+
+        if (child == 0) {
+            exit_with_applied_index(store.dir);
+        }
+        cr_assert_eq(exit_status_of(child), (int)meta.applied, "start %zu failed", i);
+    }
+    store_fini(&store);
+}
+
 /* A reader in another process, such as apid, never sees part of an LMDB transaction. */
 Test(memory, readers_in_other_processes_see_whole_commits)
 {
