@@ -70,8 +70,9 @@ class Tokens(ApiCase):
     def test_use_on_one_member_extends_a_token_on_all_without_a_log_entry(self):
         self.start(3, "--state-check-interval=0")
         first, second, third = self.nodes
-        idle = self.call("auth/authenticate", name="root", password="root-secret")["token"]
+        idle = self.token
         self.assertEqual(self.status_at(second, idle), 200)
+        self.log_in()  # Once this token is old, the idle one has expired.
         before = self.call("maintenance/status", ROOT)
         self.expect_to_survive(lambda: None, first, second)
         after = self.call("maintenance/status", ROOT)
@@ -95,7 +96,8 @@ class Tokens(ApiCase):
 
     def test_a_single_node_keeps_extensions_and_expiry_across_restarts(self):
         self.start(1, "--api-workers=2")
-        idle = self.call("auth/authenticate", name="root", password="root-secret")["token"]
+        idle = self.token
+        self.log_in()  # Once this token is old, the idle one has expired.
         self.expect_to_survive(lambda: self.kill_workers("apid", "raftd"), self.node, self.node)
         self.expect_to_survive(lambda: self.nodes.append(self.restart(self.nodes.pop())), self.node, self.node)
         self.assertEqual(self.status_at(self.node, idle), 401)

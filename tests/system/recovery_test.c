@@ -170,8 +170,8 @@ Test(recovery, log_is_compacted_after_a_snapshot)
         put_numbers(i * 50, i * 50 + 50);
     }
     wait_status_above("first_index", 1);
-    cr_assert_leq(admin_status_number(&node, "first_index"),
-                  admin_status_number(&node, "snapshot_index") + 1);
+    /* A snapshot covers the removed entries. Another thread publishes its index a moment later. */
+    wait_status_above("snapshot_index", admin_status_number(&node, "first_index") - 2);
     node_finish(&node);
 }
 
