@@ -3,6 +3,7 @@
 Each node is in a zone of its own, behind tests/zones/link_emulator.c. The client has no delay.
 """
 import concurrent.futures
+import glob
 import http.client
 import json
 import os
@@ -106,6 +107,20 @@ class Plaintext(LinkCase):
         self.assertLess(self.sent_bytes(self.leader, self.followers[0]), LARGE_BYTES * 1.3)
         self.assertLess(self.sent_bytes(self.followers[0], self.leader), LARGE_BYTES * 1.3)
 
+    def has_compacted_large(self):
+        """Returns true if a snapshot with the large value has replaced the leader's log entries.
+
+        That snapshot is the last one, because the next is due only after as many bytes have been written again.
+        It need not include the entries that the members appended right after the value.
+        """
+        directory = f"{self.dir}/{self.leader}"
+        first_index = self.local_status(directory)["node"]["first_index"]
+        try:
+            return any(os.path.getsize(path) > LARGE_BYTES
+                       for path in glob.glob(f"{directory}/snap/{first_index - 1:020}-*.snap"))
+        except FileNotFoundError:  # A newer snapshot has replaced it.
+            return False
+
     def test_large_write_at_the_leader(self):
         self.start(SLOW, tls=self.tls)
         round_trip_s = self.metric(self.leader, f'metastore_peer_round_trip_seconds{{To="{self.followers[0]}"}}')
@@ -122,10 +137,7 @@ class Plaintext(LinkCase):
         self.kill(self.nodes[behind])
         value = os.urandom(LARGE_BYTES)
         self.assertEqual(self.request(self.leader, "PUT", "/large", value)[0], 204)
-        admin_socket = f"{self.dir}/{self.leader}/admin.sock"
-        compacted_after = int(self.status(self.leader)["raftIndex"])
-        until(lambda: self.request(self.leader, "PUT", "/small", "value")[0] == 204 and
-              self.local_status(admin_socket)["node"]["first_index"] > compacted_after)
+        until(lambda: self.request(self.leader, "PUT", "/small", "value")[0] == 204 and self.has_compacted_large())
         self.set_links(SLOW)
         self.nodes[behind] = self.start_member(behind)
         until(lambda: self.sent_bytes(self.leader, behind) > 100000)
