@@ -44,12 +44,12 @@ static void check_heartbeat_overtakes(bool has_key)
     network_destroy(network);
 }
 
-Test(peer_bulk, heartbeat_overtakes_entries)
+Test(peer_bulk, heartbeat_overtakes_entries, .init = fixture_use_short_timeouts)
 {
     check_heartbeat_overtakes(false);
 }
 
-Test(peer_bulk, heartbeat_overtakes_entries_with_tls)
+Test(peer_bulk, heartbeat_overtakes_entries_with_tls, .init = fixture_use_short_timeouts)
 {
     check_heartbeat_overtakes(true);
 }

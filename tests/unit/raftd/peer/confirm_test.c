@@ -67,7 +67,8 @@ static void expect_only_the_original(void)
     }
 }
 
-Test(peer_confirm, only_the_original_is_heard_in_every_order_of_starts)
+Test(peer_confirm, only_the_original_is_heard_in_every_order_of_starts,
+     .init = fixture_use_short_timeouts)
 {
     static const node_id orders[][3] = {{1, 2, 3}, {1, 3, 2}, {2, 1, 3},
                                         {2, 3, 1}, {3, 1, 2}, {3, 2, 1}};
@@ -90,7 +91,8 @@ Test(peer_confirm, only_the_original_is_heard_in_every_order_of_starts)
     }
 }
 
-Test(peer_confirm, copy_cannot_report_a_removal_while_the_original_is_down)
+Test(peer_confirm, copy_cannot_report_a_removal_while_the_original_is_down,
+     .init = fixture_use_short_timeouts)
 {
     create(false);
     network_stop(network, ORIGINAL);
@@ -101,7 +103,8 @@ Test(peer_confirm, copy_cannot_report_a_removal_while_the_original_is_down)
     cr_assert_eq(node(OBSERVER)->rejections, 0);
 }
 
-Test(peer_confirm, clone_of_a_running_process_gives_up_the_run_id)
+Test(peer_confirm, clone_of_a_running_process_gives_up_the_run_id,
+     .init = fixture_use_short_timeouts)
 {
     create(false);
     start(COPY);
@@ -125,8 +128,7 @@ Test(peer_confirm, member_is_heard_once_its_url_leads_to_it)
     cr_assert_eq(node(ORIGINAL)->rejections, 0);
 }
 
-Test(peer_confirm, ignored_member_repeats_its_address_when_its_membership_changes,
-     .init = fixture_use_long_timeouts)
+Test(peer_confirm, ignored_member_repeats_its_address_when_its_membership_changes)
 {
     create(false);
     network_stop(network, ORIGINAL);
@@ -138,7 +140,7 @@ Test(peer_confirm, ignored_member_repeats_its_address_when_its_membership_change
     network_until(network, node(OBSERVER)->claims == 2);
 }
 
-Test(peer_confirm, restarted_member_loses_no_message, .init = fixture_use_long_timeouts)
+Test(peer_confirm, restarted_member_loses_no_message)
 {
     create(true);
     network_stop(network, ORIGINAL);
@@ -148,8 +150,7 @@ Test(peer_confirm, restarted_member_loses_no_message, .init = fixture_use_long_t
     cr_assert_eq(node(OBSERVER)->claims, 0);
 }
 
-Test(peer_confirm, copy_at_a_fallback_url_does_not_displace_a_connected_member,
-     .init = fixture_use_long_timeouts)
+Test(peer_confirm, copy_at_a_fallback_url_does_not_displace_a_connected_member)
 {
     struct peers_member member = {.id = 2, .url = "http://127.0.0.1:1"};
 

@@ -334,15 +334,16 @@ static inline bool network_linked(struct network *network, node_id a, node_id b)
            peers_is_connected(network_node(network, b)->peers, a);
 }
 
-static uint32_t fixture_heartbeat_ms = FIXTURE_HEARTBEAT_MS;
-
 /*
- * Gives later networks the transport's longest timeouts and ping interval. This is the `.init` of a
- * test whose result a timeout or a ping would change on a slow machine.
+ * By default, networks have the transport's longest timeouts and ping interval. Otherwise a slow
+ * machine could time out a connection, which drops its queued messages.
  */
-static inline void fixture_use_long_timeouts(void)
+static uint32_t fixture_heartbeat_ms = FIXTURE_TIMEOUT_MS;
+
+/* This is the `.init` of a test that needs timeouts, pings or repeated dials to happen soon. */
+static inline void fixture_use_short_timeouts(void)
 {
-    fixture_heartbeat_ms = FIXTURE_TIMEOUT_MS;
+    fixture_heartbeat_ms = FIXTURE_HEARTBEAT_MS;
 }
 
 /* Creates a network whose nodes are configured but not started. */

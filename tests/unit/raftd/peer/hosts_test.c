@@ -118,12 +118,14 @@ static void check_introduction(size_t known_members)
     network_destroy(network);
 }
 
-Test(peer_hosts, new_member_is_admitted_once_another_member_introduces_it)
+Test(peer_hosts, new_member_is_admitted_once_another_member_introduces_it,
+     .init = fixture_use_short_timeouts)
 {
     check_introduction(2);
 }
 
-Test(peer_hosts, moved_member_is_admitted_once_another_member_introduces_it)
+Test(peer_hosts, moved_member_is_admitted_once_another_member_introduces_it,
+     .init = fixture_use_short_timeouts)
 {
     check_introduction(3);
 }

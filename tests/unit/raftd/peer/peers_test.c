@@ -226,7 +226,8 @@ Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
     network_destroy(network);
 }
 
-Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down)
+Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down,
+     .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -249,7 +250,7 @@ Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down)
 }
 
 /* If the local process is paused, its connections to peers must not time out when it resumes. */
-Test(peers, local_pause_does_not_time_out_peers)
+Test(peers, local_pause_does_not_time_out_peers, .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create(true, 2);
 
@@ -283,7 +284,7 @@ Test(peers, restarted_node_is_reconnected)
 }
 
 /* Attempts to reconnect to a member that is down use exponential backoff. */
-Test(peers, redial_uses_exponential_backoff)
+Test(peers, redial_uses_exponential_backoff, .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create(false, 1);
     const struct fixture_node *node = network_node(network, 1);
@@ -351,7 +352,7 @@ static void extend_grace_periods(struct peers *peers)
     cr_assert_gt(closing, 0);
 }
 
-Test(peers, removed_member_receives_its_queued_messages, .init = fixture_use_long_timeouts)
+Test(peers, removed_member_receives_its_queued_messages)
 {
     struct network *network = network_create(false, 2);
     struct fixture_node *one = network_node(network, 1);
@@ -397,7 +398,7 @@ Test(peers, closing_at_any_time_leaks_nothing)
 
 /* ---- admission ---- */
 
-Test(peers, rejected_node_receives_the_reason)
+Test(peers, rejected_node_receives_the_reason, .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create_idle(true);
     struct fixture_node *one = network_node(network, 1);
@@ -563,7 +564,7 @@ Test(peers, another_key_keeps_nodes_apart)
     network_destroy(network);
 }
 
-Test(peers, a_key_on_one_side_only_keeps_nodes_apart)
+Test(peers, a_key_on_one_side_only_keeps_nodes_apart, .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create_idle(true);
     struct fixture_node *one = network_node(network, 1);

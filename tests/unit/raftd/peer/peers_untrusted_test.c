@@ -252,7 +252,7 @@ Test(peers_untrusted, a_truncated_message_is_dropped)
 
 /* ---- idle and abusive connections ---- */
 
-Test(peers_untrusted, handshake_times_out)
+Test(peers_untrusted, handshake_times_out, .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create(true, 2);
     int fd = fixture_dial(network_node(network, 1)->port);
@@ -264,7 +264,7 @@ Test(peers_untrusted, handshake_times_out)
     network_destroy(network);
 }
 
-Test(peers_untrusted, idle_connection_times_out)
+Test(peers_untrusted, idle_connection_times_out, .init = fixture_use_short_timeouts)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -279,8 +279,7 @@ Test(peers_untrusted, idle_connection_times_out)
     network_destroy(network);
 }
 
-Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected,
-     .init = fixture_use_long_timeouts)
+Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -313,7 +312,7 @@ Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected,
     network_destroy(network);
 }
 
-Test(peers_untrusted, connection_flood_does_not_lock_out_members, .init = fixture_use_long_timeouts)
+Test(peers_untrusted, connection_flood_does_not_lock_out_members)
 {
     enum {
         CROWD = 200
@@ -422,7 +421,7 @@ static bool is_unchecked(const uint8_t *stream, size_t at)
 }
 
 /* Flipping a bit anywhere else in the stream must be detected. */
-Test(peers_untrusted, a_changed_byte_ends_the_connection, .init = fixture_use_long_timeouts)
+Test(peers_untrusted, a_changed_byte_ends_the_connection)
 {
     static uint8_t unmodified[WIRE_BYTES_MAX];
     size_t length = 0;
@@ -482,7 +481,7 @@ Test(peers_untrusted, nothing_readable_is_on_the_wire)
 }
 
 /* The proxy stops forwarding but keeps both connections open. */
-Test(peers_untrusted, stalled_connection_times_out)
+Test(peers_untrusted, stalled_connection_times_out, .init = fixture_use_short_timeouts)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
@@ -499,7 +498,7 @@ Test(peers_untrusted, stalled_connection_times_out)
 }
 
 /* No PONG arrives for several seconds, because the PING is queued behind a large message. */
-Test(peers_untrusted, slow_connection_does_not_time_out)
+Test(peers_untrusted, slow_connection_does_not_time_out, .init = fixture_use_short_timeouts)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
