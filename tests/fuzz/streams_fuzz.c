@@ -24,6 +24,14 @@ enum step {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+/* Prints a failed assertion of the fixture. Criterion can report one only to its test runner. */
+void criterion_send_assert(struct criterion_assert_stats *stats)
+{
+    (void)fprintf(stderr, "ERROR: %s:%u: %s (errno %d)\n", stats->file, stats->line, stats->message,
+                  errno);
+    abort();
+}
+
 /*
  * Sends a frame on stream 1 (RFC 9113 4.1). Errors are ignored, because the server may have closed
  * the connection.
