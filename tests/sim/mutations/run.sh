@@ -86,8 +86,18 @@ if [ -z "$cc" ] || [ -z "$link" ] || [ ${#objects[@]} -eq 0 ]; then
     echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only GLOBS] [--unit DIR] [--scenario PROGRAM] OBJECT..." >&2
     exit 2
 fi
+
+# Ctrl+C reaches neither a background job nor the process group that its timeout command creates.
+stop_jobs() {
+    local job
+    for job in $(jobs -rp); do
+        # shellcheck disable=SC2046 # Each process ID is a word.
+        kill "$job" $(pgrep -P "$job")
+    done
+}
+
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'stop_jobs; rm -rf "$work"' EXIT
 cd "$root" || exit 2
 first=${MS_SEED:-1} # Use the same seeds in every run, unless MS_SEED is set.
 
