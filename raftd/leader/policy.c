@@ -131,6 +131,7 @@ node_id leader_policy_tick(struct leader_policy *policy, const struct leader_pol
     node_id failed;
 
     update_voters(policy, inputs);
+    policy->is_leader_by_request = inputs->is_leader_by_request;
     if (basic->lead == 0) {
         return 0;
     }
@@ -179,7 +180,12 @@ static bool has_healthy_voter_above(const struct leader_policy *policy, uint32_t
 static bool is_stable(const struct leader_policy *policy, const struct leader_policy_record *record,
                       uint32_t own)
 {
-    uint64_t ticks = own > 0 ? stable_ticks(policy) : 0;
+    /*
+     * A leader with priority 0 hands over at once, unless it has just been elected by request. It
+     * may need that time to remove the previous leader.
+     */
+    const bool is_held = policy->is_leader_by_request && policy->lead_ticks < stable_ticks(policy);
+    uint64_t ticks = own > 0 || is_held ? stable_ticks(policy) : 0;
 
     /*
      * Wait twice as long if a healthy voter has an even higher priority. Leadership can then go

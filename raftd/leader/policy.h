@@ -42,8 +42,9 @@ struct leader_policy_inputs {
     const struct leader_policy_voter *voters;
     size_t voter_count;
     /*
-     * True if an operator requested the last leader change. Such a change does not count as a
-     * failure of the previous leader.
+     * True if an operator requested the last leader change, or the removal of the last leader. Such
+     * a change does not count as a failure of the previous leader, and lasts for a stability
+     * period.
      */
     bool is_leader_by_request;
 };
@@ -57,10 +58,11 @@ struct leader_policy_record {
 
 struct leader_policy {
     uint32_t election_ticks;
-    node_id leader;      /* The last known leader, or 0. */
-    raft_term term;      /* The term of that leader. */
-    uint64_t lead_ticks; /* Ticks since this member learned of `leader`. */
-    node_id target;      /* The target of this member's unfinished transfer, or 0. */
+    node_id leader;            /* The last known leader, or 0. */
+    raft_term term;            /* The term of that leader. */
+    uint64_t lead_ticks;       /* Ticks since this member learned of `leader`. */
+    node_id target;            /* The target of this member's unfinished transfer, or 0. */
+    bool is_leader_by_request; /* From the inputs of the last tick. */
     /*
      * The commit index is sampled three times per election timeout, and these are the last two
      * values. A voter counts as caught up if it has stored the log up to older_commit.

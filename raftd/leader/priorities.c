@@ -72,11 +72,12 @@ static void observe(struct leader_priorities *priorities, const struct raft_stat
                     struct ms_instant now)
 {
     const struct ms_conf_state *conf = priorities->conf;
+    const enum leader_cause cause = priorities->election_events->cause;
     struct leader_policy_voter voters[MS_STATUS_MEMBERS_MAX];
-    struct leader_policy_inputs inputs = {
-        .status = status,
-        .voters = voters,
-        .is_leader_by_request = priorities->election_events->cause == LEADER_CAUSE_OPERATOR};
+    struct leader_policy_inputs inputs = {.status = status,
+                                          .voters = voters,
+                                          .is_leader_by_request = cause == LEADER_CAUSE_OPERATOR ||
+                                                                  cause == LEADER_CAUSE_REMOVAL};
     node_id failed;
 
     for (uint32_t i = 0; i < conf->member_count; i++) {

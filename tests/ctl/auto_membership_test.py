@@ -36,6 +36,31 @@ class AutoMembership(AutoCase):
         self.assertIn("no member in --initial-cluster responded", self.stderr)
 
 
+class SuccessorWithPriority0(AutoCase):
+    """It must lead until it has removed the old leader, instead of handing leadership back."""
+
+    def setUp(self):
+        super().setUp()
+        self.options = ["--election-timeout=1500"]  # A busy machine must not cause an election.
+        self.start(2, 0)
+        self.start(2, 1, options=["--leader-priority=0"])
+        self.ids = self.settle(2)
+        self.eventually(lambda: b"\nmetastore_leader_priority 0\n" in self.request(1, "GET", "/metrics")[1])
+        self.elections = self.log(1).count("became leader")
+
+    def assert_elected_once(self):
+        self.assertEqual(self.settle([1]), self.ids[1:])
+        self.assertEqual(self.log(1).count("became leader"), self.elections + 1)
+
+    def test_resize(self):
+        self.resize([1])
+        self.assert_elected_once()
+
+    def test_member_remove(self):
+        self.ctl("-S", "db-0/admin.sock", "member", "remove", self.ids[0])
+        self.assert_elected_once()
+
+
 class DeclaredMembers(DeclaredCase):
     def test_nodes_stop_before_the_shorter_list_arrives_and_return_before_the_longer_one(self):
         old = self.create(3)

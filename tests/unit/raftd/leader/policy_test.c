@@ -206,6 +206,20 @@ Test(leader_policy, requested_transfer_is_not_a_failure_and_lasts_one_period)
     }
 }
 
+Test(leader_policy, requested_transfer_to_priority_0_also_lasts_one_period)
+{
+    start(0, 50, 0);
+    is_by_request = true;
+    elect(2);
+    (void)wait_for_choice(STABLE);
+    elect(1);
+    cr_assert_eq(wait_for_choice(NEVER) + 1, STABLE);
+    voters[1].is_healthy = false;
+    (void)tick();
+    voters[1].is_healthy = true;
+    cr_assert_eq(wait_for_choice(NEVER), 0);
+}
+
 Test(leader_policy, priority_0_hands_over_at_once_but_not_to_a_flapping_voter)
 {
     start(0, 1, 0);
