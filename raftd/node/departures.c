@@ -138,7 +138,7 @@ struct others {
     size_t working_voters; /* Those that are present and are not waiting for a snapshot. */
     size_t storing_voters; /* The working voters whose disks accept entries. */
     size_t joining;        /* The learners that are about to become voters. */
-    node_id successor;     /* A working voter that is not stopping, or 0. */
+    node_id successor;     /* The best working voter that is not stopping, or 0. */
     bool does_any_stay;
 };
 
@@ -146,6 +146,7 @@ static struct others count_others(const struct departures *departures,
                                   const struct raft_status *status, node_id id)
 {
     struct others others = {0};
+    uint32_t best_rank = 0;
 
     for (size_t i = 0; i < status->progress_count; i++) {
         const struct raft_progress_status *other = &status->progress[i];
@@ -161,10 +162,15 @@ static struct others count_others(const struct departures *departures,
         others.voters += !other->is_learner;
         others.joining += other->is_learner && stays;
         if (!other->is_learner && is_present && other->state != RAFT_PROGRESS_SNAPSHOT) {
+            const uint32_t rank = leader_policy_rank(departures->policy, other);
+
             others.working_voters++;
             others.storing_voters +=
                 member_reports_can_store(departures->reports, other->id, departures->env->now);
-            others.successor = stays ? other->id : others.successor;
+            if (stays && rank >= best_rank) {
+                others.successor = other->id;
+                best_rank = rank;
+            }
         }
     }
     return others;

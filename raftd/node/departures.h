@@ -9,6 +9,7 @@
 #ifndef METASTORE_RAFTD_NODE_DEPARTURES_H
 #define METASTORE_RAFTD_NODE_DEPARTURES_H
 
+#include "raftd/leader/policy.h"
 #include "raftd/node/env.h"
 #include "raftd/reports/health.h"
 #include "raftd/reports/members.h"
@@ -25,6 +26,7 @@ struct departures {
     const struct ms_conf_state *conf;
     const struct health *health;
     const struct member_reports *reports;
+    const struct leader_policy *policy;
 
     uint64_t tick;
     uint64_t needed_tick;   /* When this member last had a reason to keep running. */

@@ -154,7 +154,8 @@ static void init_queues(struct raftd_node *node)
     node->departures = (struct departures){.env = &node->env,
                                            .conf = &node->members.membership.conf,
                                            .health = &node->health,
-                                           .reports = &node->reports};
+                                           .reports = &node->reports,
+                                           .policy = &node->priorities.policy};
     node->changes = (struct raftd_changes){.env = &node->env,
                                            .membership = &node->members.membership,
                                            .admission = &node->admission,

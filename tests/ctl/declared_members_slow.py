@@ -204,6 +204,23 @@ class Stopping(DeclaredCase):
             self.assert_holds(1)
         self.assertEqual(self.log(1).count("became leader"), 1)
 
+    def test_a_leader_that_is_stopping_hands_over_to_the_preferred_voter(self):
+        self.start(4, 0, options=["--leader-priority=100"])
+        self.start(4, 1, 2, options=["--leader-priority=0"])
+        ids = self.create(4)
+        # The leader lists its followers in the order of their ids. Prefer the one that comes first.
+        preferred, other = sorted((1, 2), key=lambda number: int(ids[number]))
+        self.stop(preferred)
+        self.start(4, preferred, options=["--leader-priority=50"])
+        self.eventually(lambda: b"\nmetastore_leader_priority 50\n" in self.request(preferred, "GET", "/metrics")[1])
+        self.settle(4)
+        self.crash(3)
+        self.wait_for_writes()
+        elections = self.log(other).count("became leader")
+        self.terminate(0)
+        self.wait_for_log(preferred, "became leader")
+        self.assertEqual(self.log(other).count("became leader"), elections)
+
     def test_a_second_signal_ends_the_wait(self):
         self.hold_second_node()
         self.stop(1)
