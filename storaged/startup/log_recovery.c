@@ -446,6 +446,18 @@ static void report(const struct ms_config *config, const struct log_mark *mark, 
                     outcome);
 }
 
+/* Returns true if the salvage has found no gap, or only a last write that may be truncated. */
+static bool is_intact(const struct ms_config *config, const char *path, const struct log_mark *mark,
+                      const struct log_salvage_result *salvaged)
+{
+    struct log_verification found;
+    struct ms_err ignored;
+
+    return salvaged->corruption.status == MS_OK ||
+           (log_recovery_verify(config, path, mark, &found, &ignored) == MS_OK &&
+            found.has_invalid_tail);
+}
+
 int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
                          const struct engine_snapshot_info *base, const struct ms_err *corruption,
                          struct ms_err *err)
@@ -467,8 +479,8 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     MS_TRY(log_salvage_run(&options, &salvaged, err));
     if (salvaged.corruption.status != MS_OK && (mark->record.flags & LOG_MARK_CORRUPT) != 0) {
         corruption = &salvaged.corruption;
-    } else if (salvaged.corruption.status == MS_OK && corruption->status == MS_EIO) {
-        /* Everything is readable, so this failure was not caused by corruption. */
+    } else if (corruption->status == MS_EIO && is_intact(config, path, mark, &salvaged)) {
+        /* A write has failed, or a read that succeeds now. */
         *err = *corruption;
         return err->status;
     }

@@ -2,6 +2,8 @@
  * Tests how storaged starts with a corrupt Raft log, and what it then tells raftd.
  */
 #include <glob.h>
+#include <stdatomic.h>
+#include <sys/syscall.h>
 #include <xxhash.h>
 
 #include "common/base/le.h"
@@ -572,6 +574,43 @@ Test(node_corrupt_log, without_a_mark_the_vote_is_not_safe)
 }
 
 #ifndef WITHOUT_WAL_TESTS
+static atomic_int writes_until_error = -1;
+
+/* Overrides pwrite() from libc, to fail one write. */
+ssize_t pwrite(int fd, const void *data, size_t len_bytes, off_t offset)
+{
+    if (writes_until_error-- == 0) {
+        errno = EIO;
+        return -1;
+    }
+    return syscall(SYS_pwrite64, fd, data, len_bytes, offset);
+}
+
+/* Fails each write of the start in turn. */
+Test(node_corrupt_log, a_write_error_does_not_turn_a_torn_write_into_a_loss)
+{
+    bool has_failed = true;
+    int writes;
+
+    for (writes = 0; has_failed; writes++) {
+        struct ms_err err = {.status = MS_OK};
+        struct ms_log_state log;
+        struct node_fixture f;
+
+        lose_power_after_last_write(&f, 3);
+        add_torn_write(&f);
+        writes_until_error = writes;
+        (void)fixture_try_start(&f, MS_END_NONE, &err);
+        has_failed = atomic_exchange(&writes_until_error, -1) < 0;
+        stop(&f);
+        log = start(&f);
+        cr_assert_eq(log.last_index, ENTRIES, "write %d", writes);
+        cr_assert_leq(log.generation, 1, "write %d: the log was rebuilt", writes);
+        fixture_fini(&f);
+    }
+    cr_assert_gt(writes, 2);
+}
+
 /* A sector of zeros makes any invalid write look torn. */
 Test(node_corrupt_log, a_flipped_bit_is_corrected_in_a_log_that_is_put_back)
 {
