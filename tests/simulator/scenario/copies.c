@@ -4,6 +4,7 @@
 
 #include "supervisor/ctl/client/download.h"
 #include "tests/simulator/scenario/bank.h"
+#include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
@@ -154,36 +155,55 @@ bool copies_restore_member(struct step *step)
     return true;
 }
 
+/*
+ * Runs a mirror, kills it, and lets another one catch up to *revision. Returns false if the mirror
+ * fails after it may have read from a diverged member. It may then reject the standby for good.
+ */
+static bool fill_standby(struct step *step, const struct urls *standby, uint64_t *revision)
+{
+    const uint64_t began_ms = task_now_ms();
+    char mirror[PROCESS_COMMAND_BYTES];
+    pid_t pid;
+
+    files_path(mirror, sizeof(mirror), "mirror -e %s --from %s %s", standby->text,
+               machine_urls(RPC_ANY_MEMBER, CONFIG_CLIENT_PORT).text,
+               config.has_auth ? "--user " RPC_ROOT_LOGIN " --from-user " RPC_ROOT_LOGIN : "");
+    pid = process_start(0, SIM_BIN_DIR "/metastorectl %s", mirror);
+    step_wait(step);
+    (void)kill(pid, SIGKILL);
+    check_that(process_wait(pid) == 128 + SIGKILL || disk_files_was_diverged(began_ms),
+               "the mirror gave up");
+    *revision = machine_newest_revision;
+    while (!process_ctl("%s --once", mirror)) {
+        if (disk_files_was_diverged(began_ms)) {
+            return false;
+        }
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+    return true;
+}
+
 bool copies_promote_standby(struct step *step)
 {
     static bool is_running;
     const struct urls standby = machine_urls(HOST_BIT(HOST_STANDBY), CONFIG_CLIENT_PORT);
-    char mirror[PROCESS_COMMAND_BYTES];
     uint64_t revision;
-    pid_t pid;
+    bool is_filled;
 
     if (is_running) {
         return false;
     }
     is_running = true;
     start_single_node(HOST_STANDBY);
-    files_path(mirror, sizeof(mirror), "mirror -e %s --from %s %s", standby.text,
-               machine_urls(RPC_ANY_MEMBER, CONFIG_CLIENT_PORT).text,
-               config.has_auth ? "--user " RPC_ROOT_LOGIN " --from-user " RPC_ROOT_LOGIN : "");
-    pid = process_start(0, SIM_BIN_DIR "/metastorectl %s", mirror);
-    step_wait(step);
-    (void)kill(pid, SIGKILL);
-    check_that(process_wait(pid) == 128 + SIGKILL, "the mirror gave up");
-    revision = machine_newest_revision;
-    while (!process_ctl("%s --once", mirror)) {
-        task_sleep_ms(RPC_RETRY_MS);
+    is_filled = fill_standby(step, &standby, &revision);
+    if (is_filled) {
+        check_that(process_ctl("mirror promote -e %s --user " RPC_ROOT_LOGIN, standby.text),
+                   "the promotion failed");
+        machine_restart(HOST_BIT(HOST_STANDBY), HOLD_OFF);
+        await_election(HOST_STANDBY);
+        bank_check_copy(HOST_STANDBY, revision, false);
     }
-    check_that(process_ctl("mirror promote -e %s --user " RPC_ROOT_LOGIN, standby.text),
-               "the promotion failed");
-    machine_restart(HOST_BIT(HOST_STANDBY), HOLD_OFF);
-    await_election(HOST_STANDBY);
-    bank_check_copy(HOST_STANDBY, revision, false);
     machine_erase(HOST_STANDBY);
     is_running = false;
-    return true;
+    return is_filled;
 }

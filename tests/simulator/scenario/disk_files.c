@@ -27,6 +27,7 @@ struct listing {
 
 static unsigned corrupted_hosts;
 static unsigned unrepaired_hosts;
+static uint64_t diverged_until_ms;
 
 static int by_name(const FTSENT **a, const FTSENT **b)
 {
@@ -186,6 +187,7 @@ bool disk_files_diverge(struct step *step)
         return false;
     }
     begin_corruption(step);
+    diverged_until_ms = UINT64_MAX;
     monitor_allow(RPC_ANY_MEMBER, SYMPTOM_DIVERGENCE);
     rpc_init(&client, step->hosts, "tester");
     while (!serves_canary(&client)) {
@@ -203,8 +205,14 @@ bool disk_files_diverge(struct step *step)
     }
     client_fini(&client);
     monitor_forbid(RPC_ANY_MEMBER, SYMPTOM_DIVERGENCE);
+    diverged_until_ms = task_now_ms();
     unrepaired_hosts &= ~step->hosts;
     return true;
+}
+
+bool disk_files_was_diverged(uint64_t since_ms)
+{
+    return diverged_until_ms > since_ms;
 }
 
 void disk_files_set_lost(int host, bool is_lost)

@@ -22,6 +22,9 @@ bool disk_files_may_lose(int host);
  */
 bool disk_files_diverge(struct step *step);
 
+/* Returns true if a member could serve that value at some time after since_ms (task_now_ms()). */
+bool disk_files_was_diverged(uint64_t since_ms);
+
 /* Notes that a member has lost its whole disk, or that it has been replaced since. */
 void disk_files_set_lost(int host, bool is_lost);
 
