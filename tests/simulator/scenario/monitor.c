@@ -242,10 +242,16 @@ static void examine(int host, const char *message)
     }
 }
 
-/* Another fault can postpone the report of a corruption, and the restart that ends its repair. */
+/*
+ * Another fault can postpone the end of a failed start, the report of a corruption, and the restart
+ * that ends its repair.
+ */
 static void extend_grace(void)
 {
     for (int host = 1; host < HOSTS; host++) {
+        if (outages[host] > 0 && is_allowed_on(host, SYMPTOM_EXIT)) {
+            count_fault(HOST_BIT(host), SYMPTOM_EXIT | SYMPTOM_DEATH, 0);
+        }
         if (outages[host] > 0 && monitor_is_allowed(host, SYMPTOM_CORRUPTION)) {
             count_fault(HOST_BIT(host), SYMPTOM_CORRUPTION, 0);
             allowance_of(host, SYMPTOM_DEATH)->until_ms =
