@@ -223,6 +223,11 @@ bool placeholder_is_used(const struct quarantine *quarantine)
     return quarantine->has_placeholder && quarantine->index == 0;
 }
 
+bool placeholder_hides_unreadable(const struct quarantine *quarantine)
+{
+    return placeholder_is_used(quarantine) && quarantine->is_only_unreadable;
+}
+
 bool placeholder_begin(const struct ms_config *config, struct log_store *log,
                        const struct snapshot_files *snapshots, struct quarantine *quarantine,
                        const struct ms_err *cause)

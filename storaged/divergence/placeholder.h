@@ -36,7 +36,10 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
 /* Like placeholder_write_summary(), but waits until the summary is durable. */
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine);
 
-/* Durably adds a received snapshot's header to the summary. Any thread may call it. */
+/*
+ * Durably adds to the summary a state at which the log is about to begin, such as a received
+ * snapshot. Any thread may call it.
+ */
 void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header);
 
 /* Reads the summary into *out. Returns false if it is missing or corrupt. */
@@ -82,6 +85,9 @@ bool placeholder_begin(const struct ms_config *config, struct log_store *log,
  * because the leader's snapshot has not arrived yet.
  */
 bool placeholder_is_used(const struct quarantine *quarantine);
+
+/* Returns true if a placeholder stands in for a state that is right if it is readable again. */
+bool placeholder_hides_unreadable(const struct quarantine *quarantine);
 
 /*
  * Removes the placeholder (the empty state that stands in for a corrupt one), if there is one. Its

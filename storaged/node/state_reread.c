@@ -93,8 +93,7 @@ int state_reread_init(struct state_reread *reread, const struct recovery_options
 {
     const struct quarantine *quarantine = &parts->quarantine;
 
-    if (!quarantine->is_unread &&
-        !(placeholder_is_used(quarantine) && quarantine->is_only_unreadable)) {
+    if (!quarantine->is_unread && !placeholder_hides_unreadable(quarantine)) {
         return MS_OK;
     }
     reread->parts = parts;

@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -361,28 +360,47 @@ static void close_state(struct recovered *recovered, bool stopped)
     recovered->state_dir = NULL;
 }
 
+/* Calls log_base_find() for the state that a member in this quarantine uses. */
+static int find_base(const struct recovery_options *options, const struct quarantine *quarantine,
+                     bool is_on_disk, struct engine_snapshot_info *out, struct ms_err *err)
+{
+    struct recovered parts = {.quarantine = *quarantine, .exceeds_memory = is_on_disk};
+    char path[MS_CONFIG_PATH_BYTES];
+    int rc;
+
+    MS_TRY(node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
+    MS_TRY(snapshot_files_open(path, &parts.files, err));
+    MS_TRY_GOTO(out, open_state_dir(options, &parts, err));
+    rc = log_base_find(parts.state_dir, parts.files, out, err);
+out:
+    close_state(&parts, false);
+    return rc;
+}
+
 /* Replaces the corrupt log, which must not be open. */
 static int rebuild_log(const struct recovery_options *options, struct recovered *recovered,
                        const struct ms_err *corruption, struct ms_err *err)
 {
-    struct engine_snapshot_info *base = malloc(sizeof(*base));
-    struct snapshot_files *files = NULL;
-    char path[MS_CONFIG_PATH_BYTES];
-    int rc;
+    struct quarantine *quarantine = &recovered->quarantine;
+    /* Such a state may be the last copy of the data, so the new log must continue from it. */
+    const bool is_state_needed = placeholder_hides_unreadable(quarantine);
+    struct engine_snapshot_info base;
 
-    if (base == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while rebuilding the log");
+    if (quarantine->is_unread) {
+        return ms_err_set(err, MS_EIO, 0,
+                          "%.200s; the file " NODE_FILE_QUARANTINE
+                          " is unreadable too; if that lasts, replace this member",
+                          corruption->text);
     }
-    MS_TRY_GOTO(out, node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
-    MS_TRY_GOTO(out, snapshot_files_open(path, &files, err));
-    MS_TRY_GOTO(out, open_state_dir(options, recovered, err));
-    MS_TRY_GOTO(out, log_base_find(recovered->state_dir, files, base, err));
-    rc = log_recovery_rebuild(options->config, &recovered->mark, base, corruption, err);
-out:
-    close_state(recovered, false);
-    snapshot_files_close(files);
-    free(base);
-    return rc;
+    MS_TRY(find_base(options, is_state_needed ? &(struct quarantine){0} : quarantine,
+                     recovered->exceeds_memory, &base, err));
+    if (is_state_needed && base.meta.applied == 0) {
+        /* An empty log has no placeholder. The state is instead kept aside with the old log. */
+        MS_TRY(quarantine_end(options->config, quarantine, err));
+    } else if (is_state_needed) {
+        placeholder_save_header(options->config, &base);
+    }
+    return log_recovery_rebuild(options->config, &recovered->mark, &base, corruption, err);
 }
 
 /* Opens the snapshots and the state, to match the log. */

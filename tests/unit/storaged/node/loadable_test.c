@@ -3,11 +3,13 @@
  * startup.
  */
 #include <fcntl.h>
+#include <glob.h>
 
 #include "common/node/conf_state.h"
 #include "common/node/version.h"
 #include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/placeholder.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/node/private.h"
 #include "storaged/snapshot/writer.h"
@@ -148,15 +150,158 @@ Test(node_loadable, corrupt_state_is_replaced_instead_of_published)
     }
 }
 
+/* Like start(), but the log no longer reaches back to the first entry. */
+static void start_with_snapshot(uint32_t voters)
+{
+    const struct log_thread_snapshot_done done = {
+        .snapshot_index = 1, .snapshot_term = 1, .compact_index = 1};
+
+    start(voters);
+    if (FIXTURE_ON_DISK) {
+        log_thread_snapshot_done(f.node->log, &done);
+    } else {
+        cr_assert_eq(back_up(false), MS_OK);
+    }
+    wait_for_log_compaction();
+}
+
+static void stop(void)
+{
+    store_node_destroy(f.node);
+    f.node = NULL;
+}
+
+static void toggle_byte(int fd, off_t offset)
+{
+    uint8_t byte;
+
+    cr_assert_eq(pread(fd, &byte, 1, offset), 1);
+    byte ^= 1;
+    cr_assert_eq(pwrite(fd, &byte, 1, offset), 1);
+}
+
+/* Makes the first matching file unreadable. Returns a descriptor, because the file may be moved. */
+static int begin_fault(const char *pattern)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    glob_t files;
+    int fd;
+
+    cr_assert_eq(node_dirs_path(&f.config, pattern, path, NULL), MS_OK);
+    cr_assert_eq(glob(path, 0, NULL, &files), 0, "%s", path);
+    fd = open(files.gl_pathv[0], O_RDWR | O_CLOEXEC);
+    globfree(&files);
+    toggle_byte(fd, 0);
+    return fd;
+}
+
+static void end_fault(int *fd)
+{
+    if (*fd >= 0) {
+        toggle_byte(*fd, 0);
+        ms_file_close(*fd);
+        *fd = -1;
+    }
+}
+
+/* Lets the node read its files again, and restarts it if it asks for that. */
+static bool leaves_quarantine(struct ms_instant now)
+{
+    struct pollfd done = {.fd = f.node->state_reread.thread.done_fd, .events = POLLIN};
+    struct ms_err err;
+    int rc = store_node_tick(f.node, now, &err);
+
+    if (f.node->state_reread.thread.busy) {
+        cr_assert_eq(poll(&done, 1, 60000), 1);
+        rc = store_node_tick(f.node, now, &err);
+    }
+    cr_assert_eq(f.node->api.halt, MS_OUTAGE_CORRUPT);
+    if (rc != MS_OK && rc != MS_EAGAIN) {
+        fixture_restart(&f, MS_END_CRASHED);
+    }
+    return !f.node->parts.quarantine.is_active;
+}
+
+/* The circumstances in which a member in quarantine cannot read its log. */
+enum {
+    WITH_READABLE_STATE = 1,
+    WITH_UNREADABLE_QUARANTINE = 2,
+    WITH_PLACEHOLDER_AHEAD = 4,
+    WITH_PLACEHOLDER_MISSING = 8,
+    WITH_END = WITH_PLACEHOLDER_AHEAD | WITH_PLACEHOLDER_MISSING,
+};
+
+/* If this happens to all members, no leader can repair them. */
+Test(node_loadable, state_in_quarantine_outlasts_an_unreadable_log)
+{
+    for (int with = 0; with < WITH_END; with++) {
+        struct ms_apply_state apply;
+        struct ms_log_state log;
+        struct ms_err err;
+        int quarantine_fd = -1;
+        int state_fd;
+        int log_fd;
+
+        start_with_snapshot(2);
+        stop();
+        state_fd = begin_fault(FIXTURE_ON_DISK ? NODE_DIR_ROCKS_STATE "/*/CURRENT"
+                                               : NODE_DIR_SNAPSHOTS "/*");
+        fixture_restart(&f, MS_END_CRASHED);
+        cr_assert(f.node->parts.quarantine.has_placeholder);
+        if ((with & WITH_PLACEHOLDER_AHEAD) != 0) {
+            fixture_connect_raftd(&f, &log, &apply);
+            fixture_send_apply(&f, KEYS + 1, KEYS + 1);
+            fixture_run_until_idle(&f);
+        }
+        stop();
+        if ((with & WITH_PLACEHOLDER_MISSING) != 0) {
+            cr_assert_eq(placeholder_remove(&f.config, NULL), MS_OK);
+        }
+
+        log_fd = begin_fault(FIXTURE_ON_DISK ? NODE_DIR_ROCKS_LOG "/CURRENT" : NODE_DIR_WAL "/*");
+        if ((with & WITH_READABLE_STATE) != 0) {
+            end_fault(&state_fd);
+        }
+        if ((with & WITH_UNREADABLE_QUARANTINE) != 0) {
+            quarantine_fd = begin_fault(NODE_FILE_QUARANTINE);
+        }
+        (void)fixture_try_start(&f, MS_END_NONE, &err);
+        stop();
+        end_fault(&state_fd);
+        end_fault(&log_fd);
+        end_fault(&quarantine_fd);
+
+        fixture_restart(&f, MS_END_NONE);
+        cr_assert(!f.node->parts.quarantine.is_active || leaves_quarantine(ms_clock_now()),
+                  "case %d", with);
+        fixture_connect_raftd(&f, &log, &apply);
+        cr_assert_eq(log.last_index, KEYS + 1, "case %d", with);
+        cr_assert_not(ms_log_loss_is_pending(&log.loss), "case %d", with);
+        cr_assert_geq(apply.applied, KEYS, "case %d", with);
+        cr_assert_eq(key_count(), apply.applied, "case %d", with);
+        fixture_fini(&f);
+    }
+}
+
 #ifdef TESTS_ON_DISK
+
+Test(node_loadable, state_that_does_not_verify_stays_in_quarantine_if_the_log_is_rebuilt)
+{
+    start_with_snapshot(2);
+    corrupt_state(FLAW_KEY_COUNT);
+    cr_assert_eq(back_up(false), MS_OK);
+    cr_assert_eq(back_up(false), MS_ECORRUPT);
+    stop();
+    ms_file_close(begin_fault(NODE_DIR_ROCKS_LOG "/CURRENT"));
+    fixture_restart(&f, MS_END_NONE);
+    cr_assert_eq(f.node->parts.mark.record.generation, 1);
+    cr_assert_not(leaves_quarantine(ms_clock_now()));
+    fixture_fini(&f);
+}
 
 Test(node_loadable, sole_voter_keeps_running_after_a_failed_backup)
 {
-    start(1);
-    log_thread_snapshot_done(f.node->log, &(struct log_thread_snapshot_done){.snapshot_index = 1,
-                                                                             .snapshot_term = 1,
-                                                                             .compact_index = 1});
-    wait_for_log_compaction();
+    start_with_snapshot(1);
     corrupt_state(FLAW_LEASE);
     cr_assert_eq(back_up(false), MS_OK);
     cr_assert_eq(back_up(false), MS_OK);
@@ -264,20 +409,9 @@ Test(node_loadable, placeholder_is_not_served_after_the_quarantine_file_is_delet
 static void toggle_file(const char *path)
 {
     const int fd = open(path, O_RDWR | O_CLOEXEC);
-    const off_t last = lseek(fd, -1, SEEK_END);
-    uint8_t byte;
 
-    cr_assert_eq(pread(fd, &byte, 1, last), 1);
-    byte ^= 1;
-    cr_assert_eq(pwrite(fd, &byte, 1, last), 1);
+    toggle_byte(fd, lseek(fd, -1, SEEK_END));
     ms_file_close(fd);
-}
-
-static void start_with_snapshot(uint32_t voters)
-{
-    start(voters);
-    cr_assert_eq(back_up(false), MS_OK);
-    wait_for_log_compaction();
 }
 
 static void restart_with_unreadable_snapshot(void)
@@ -285,24 +419,6 @@ static void restart_with_unreadable_snapshot(void)
     toggle_file(snapshot_path(NODE_DIR_SNAPSHOTS));
     fixture_restart(&f, MS_END_CRASHED);
     cr_assert(f.node->parts.quarantine.has_placeholder);
-}
-
-/* Lets the node read its files again, and restarts it if it asks for that. */
-static bool leaves_quarantine(struct ms_instant now)
-{
-    struct pollfd done = {.fd = f.node->state_reread.thread.done_fd, .events = POLLIN};
-    struct ms_err err;
-    int rc = store_node_tick(f.node, now, &err);
-
-    if (f.node->state_reread.thread.busy) {
-        cr_assert_eq(poll(&done, 1, 60000), 1);
-        rc = store_node_tick(f.node, now, &err);
-    }
-    cr_assert_eq(f.node->api.halt, MS_OUTAGE_CORRUPT);
-    if (rc != MS_OK && rc != MS_EAGAIN) {
-        fixture_restart(&f, MS_END_CRASHED);
-    }
-    return !f.node->parts.quarantine.is_active;
 }
 
 Test(node_loadable, quarantine_ends_once_the_files_verify)
