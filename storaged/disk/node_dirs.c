@@ -7,13 +7,14 @@
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 
-void node_dirs_sync_summary(const char *node_dir)
+bool node_dirs_sync_summary(const char *node_dir)
 {
     const int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const int fd =
         dir_fd < 0 ? -1 : ms_file_open(dir_fd, MS_NODE_FILE_SUMMARY, O_RDONLY | O_NOFOLLOW);
+    const bool is_synced = fd >= 0 && fdatasync(fd) == 0 && fsync(dir_fd) == 0;
 
-    if ((fd < 0 || fdatasync(fd) != 0 || fsync(dir_fd) != 0) && errno != ENOENT && errno != EROFS) {
+    if (!is_synced && errno != ENOENT && errno != EROFS) {
         struct ms_err err;
 
         (void)DISK_IO_ERROR(&err, "cannot sync %s/" MS_NODE_FILE_SUMMARY, node_dir);
@@ -21,4 +22,5 @@ void node_dirs_sync_summary(const char *node_dir)
     }
     ms_file_close(fd);
     ms_file_close(dir_fd);
+    return is_synced;
 }

@@ -61,7 +61,8 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
     return rc;
 }
 
-static void write_info(const struct ms_config *config, struct engine_snapshot_info *info,
+/* Returns false after logging a failure. */
+static bool write_info(const struct ms_config *config, struct engine_snapshot_info *info,
                        off_t offset)
 {
     uint8_t data[RECORD_BYTES];
@@ -72,7 +73,9 @@ static void write_info(const struct ms_config *config, struct engine_snapshot_in
     ms_le_put_u64(data, XXH3_64bits(wire.output, wire.used_bytes));
     if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, offset, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
+        return false;
     }
+    return true;
 }
 
 void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
@@ -85,19 +88,18 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
         return;
     }
     engine_meta(engine, &info.meta);
-    write_info(config, &info, STATE_OFFSET);
+    (void)write_info(config, &info, STATE_OFFSET);
 }
 
-void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header)
+bool placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header)
 {
-    write_info(config, header, RECEIVED_OFFSET);
-    node_dirs_sync_summary(config->node_dir);
+    return write_info(config, header, RECEIVED_OFFSET) && node_dirs_sync_summary(config->node_dir);
 }
 
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
 {
     placeholder_write_summary(config, engine);
-    node_dirs_sync_summary(config->node_dir);
+    (void)node_dirs_sync_summary(config->node_dir);
 }
 
 static bool read_info(const struct ms_config *config, struct engine_snapshot_info *out,
@@ -143,8 +145,8 @@ static bool describe(const struct ms_config *config, struct log_store *log,
     if (read_info(config, out, RECEIVED_OFFSET) &&
         quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
         /* The repair's snapshot will overwrite that record, perhaps before the log reaches it. */
-        write_info(config, out, STATE_OFFSET);
-        node_dirs_sync_summary(config->node_dir);
+        (void)write_info(config, out, STATE_OFFSET);
+        (void)node_dirs_sync_summary(config->node_dir);
         return true;
     }
     return snapshot_files_get(snapshots, 0, &file) == MS_OK &&

@@ -38,9 +38,9 @@ void placeholder_save_summary(const struct ms_config *config, struct engine *eng
 
 /*
  * Durably adds to the summary a state at which the log is about to begin, such as a received
- * snapshot. Any thread may call it.
+ * snapshot. Any thread may call it. Returns false after logging a failure.
  */
-void placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header);
+bool placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header);
 
 /* Reads the summary into *out. Returns false if it is missing or corrupt. */
 bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out);

@@ -92,7 +92,7 @@ static void save_received_header(void *ctx, struct engine_snapshot_info *header)
 {
     const struct store_node *node = ctx;
 
-    placeholder_save_header(node->options.config, header);
+    (void)placeholder_save_header(node->options.config, header);
 }
 
 static int create_parts(struct store_node *node, struct ms_err *err)

@@ -16,11 +16,14 @@
 #include "common/os/file.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/quarantine.h"
 #include "storaged/engine/state_epochs.h"
 #include "storaged/log/wal/wal.h"
 #include "storaged/startup/rocks_setup.h"
 
-#define KEPT_STATE MS_NODE_DIR_CORRUPT_LOG "/state"
+/* At most one of these exists. */
+#define KEPT_STATE             MS_NODE_DIR_CORRUPT_LOG "/state"
+#define KEPT_QUARANTINED_STATE MS_NODE_DIR_CORRUPT_LOG "/quarantined-state"
 
 const char *corrupt_log_store_name(const struct ms_config *config)
 {
@@ -201,14 +204,28 @@ out:
     return rc;
 }
 
+static bool may_exist(const struct ms_config *config, const char *name)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    return node_dirs_path(config, name, path, NULL) != MS_OK || access(path, F_OK) == 0 ||
+           errno != ENOENT;
+}
+
+static bool has_kept_state(const struct ms_config *config)
+{
+    return may_exist(config, KEPT_STATE) || may_exist(config, KEPT_QUARANTINED_STATE);
+}
+
 bool corrupt_log_keep_state(const struct ms_config *config, const char *path)
 {
     char kept[MS_CONFIG_PATH_BYTES];
 
-    return node_dirs_path(config, KEPT_STATE, kept, NULL) == MS_OK && rename(path, kept) == 0;
+    return !has_kept_state(config) && node_dirs_path(config, KEPT_STATE, kept, NULL) == MS_OK &&
+           rename(path, kept) == 0;
 }
 
-int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err)
+int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms_err *err)
 {
     char kept[MS_CONFIG_PATH_BYTES];
     char path[MS_CONFIG_PATH_BYTES];
@@ -216,8 +233,43 @@ int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err
     int dir_fd = -1;
     int rc;
 
-    MS_TRY(node_dirs_path(config, KEPT_STATE, kept, err));
-    if (access(kept, F_OK) != 0 && errno == ENOENT) {
+    if (!may_exist(config, NODE_DIR_ROCKS_STATE) || has_kept_state(config)) {
+        return MS_OK;
+    }
+    MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));
+    MS_TRY(disk_dir_open(path, NULL, err));
+    MS_TRY(node_dirs_path(config, KEPT_QUARANTINED_STATE, kept, err));
+    MS_TRY(node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err));
+    MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
+    MS_TRY_GOTO(out, state_epochs_scan(dir_fd, false, 0, &epoch, err));
+    (void)snprintf(path, sizeof(path), STATE_EPOCH_FORMAT, epoch);
+    if (epoch != 0) {
+        /* Opening the directory makes its new name durable. */
+        rc = renameat(dir_fd, path, AT_FDCWD, kept) == 0
+                 ? disk_dir_open(kept, NULL, err)
+                 : DISK_IO_ERROR(err, "cannot move the state to %s", kept);
+    }
+out:
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err)
+{
+    const struct quarantine unverified = {
+        .is_active = true, .has_placeholder = true, .is_only_unreadable = true};
+    char kept[MS_CONFIG_PATH_BYTES];
+    char path[MS_CONFIG_PATH_BYTES];
+    uint64_t epoch = 0;
+    int dir_fd = -1;
+    int rc;
+
+    if (may_exist(config, KEPT_STATE)) {
+        MS_TRY(node_dirs_path(config, KEPT_STATE, kept, err));
+    } else if (may_exist(config, KEPT_QUARANTINED_STATE)) {
+        MS_TRY(node_dirs_path(config, KEPT_QUARANTINED_STATE, kept, err));
+        MS_TRY(quarantine_store(config, &unverified, err));
+    } else {
         return MS_OK;
     }
     MS_TRY(node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err));

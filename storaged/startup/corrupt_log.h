@@ -50,7 +50,16 @@ int corrupt_log_replace(const struct ms_config *config, const char *kept, struct
  */
 bool corrupt_log_keep_state(const struct ms_config *config, const char *path);
 
-/* Durably makes the kept state, if any, the newest one. Returns MS_ENOSPC or MS_EIO on failure. */
+/*
+ * Durably moves the closed RocksDB state of a member in quarantine next to the kept log. Does
+ * nothing if there is none, or if a state is there already. Returns MS_ENOSPC or MS_EIO on failure.
+ */
+int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms_err *err);
+
+/*
+ * Durably makes the kept state, if any, the newest one. If it came from a quarantine, that begins
+ * again, so that the state must verify before it is served. Returns MS_ENOSPC or MS_EIO on failure.
+ */
 int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err);
 
 /* Removes all kept files. If that fails, they only waste space. */

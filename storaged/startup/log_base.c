@@ -6,6 +6,9 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/placeholder.h"
+#include "storaged/startup/rocks_setup.h"
 
 static int from_snapshots(struct snapshot_files *files, struct engine_snapshot_info *out,
                           struct ms_err *err)
@@ -64,4 +67,27 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
 out:
     engine_close(engine);
     return engine_is_corruption(rc, err) ? MS_OK : rc;
+}
+
+int log_base_restore_summary(const struct ms_config *config, struct log_store *log,
+                             struct snapshot_files *files, struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    struct engine_snapshot_info base;
+    struct state_dir *state_dir;
+    int rc;
+
+    if (config->storage != MS_STORAGE_ROCKSDB ||
+        placeholder_describe(config, log, files, &base, err) == MS_OK) {
+        return MS_OK;
+    }
+    MS_TRY(node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err));
+    MS_TRY(rocks_setup_open_state_dir(config, path, &state_dir, err));
+    rc = log_base_find(state_dir, files, &base, err);
+    state_dir_close(state_dir, false);
+    MS_TRY(rc);
+    return base.meta.applied == 0 || placeholder_save_header(config, &base)
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, 0,
+                            "cannot start until " MS_NODE_FILE_SUMMARY " can be written");
 }

@@ -1,12 +1,14 @@
 /*
- * Finds the state from which a corrupt Raft log is rebuilt.
+ * Finds the state from which a rebuilt or restored Raft log continues.
  */
 #ifndef METASTORE_STORAGED_STARTUP_LOG_BASE_H
 #define METASTORE_STORAGED_STARTUP_LOG_BASE_H
 
 #include "common/base/err.h"
+#include "common/config/config.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/state_dir.h"
+#include "storaged/log/store.h"
 #include "storaged/snapshot/files.h"
 
 /*
@@ -17,5 +19,13 @@
  */
 int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
                   struct engine_snapshot_info *out, struct ms_err *err);
+
+/*
+ * If the summary (divergence/placeholder.h) does not fit the log, for example because that log was
+ * put back, writes it again from the closed RocksDB state. Does nothing if that state cannot be
+ * opened. Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
+ */
+int log_base_restore_summary(const struct ms_config *config, struct log_store *log,
+                             struct snapshot_files *files, struct ms_err *err);
 
 #endif

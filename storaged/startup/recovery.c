@@ -139,11 +139,15 @@ static int finish_repair(const struct recovery_options *options, struct recovere
 
 /*
  * Ends a quarantine by discarding the corrupt state and the snapshots that were taken of it. The
- * state is then rebuilt from the log, which must be complete.
+ * state is then rebuilt from the log, which must begin with the first entry.
  */
 static int repair_from_log(const struct ms_config *config, struct recovered *out,
                            struct ms_err *err)
 {
+    if (out->mark.record.loss.end.index != 0 && out->quarantine.is_only_unreadable) {
+        /* The old log needs this state if both become readable again. */
+        MS_TRY(corrupt_log_keep_quarantined_state(config, err));
+    }
     if (!out->quarantine.is_state_kept) {
         MS_TRY(quarantine_discard_kept(config, err));
     }
@@ -381,9 +385,14 @@ out:
 static int rebuild_log(const struct recovery_options *options, struct recovered *recovered,
                        const struct ms_err *corruption, struct ms_err *err)
 {
-    struct quarantine *quarantine = &recovered->quarantine;
-    /* Such a state may be the last copy of the data, so the new log must continue from it. */
-    const bool is_state_needed = placeholder_hides_unreadable(quarantine);
+    const struct quarantine *quarantine = &recovered->quarantine;
+    const bool is_sole_voter =
+        recovered->mark.is_known && (recovered->mark.record.flags & LOG_MARK_HAS_PEERS) == 0;
+    /*
+     * An unreadable state may be the last copy of the data, so the new log must continue from it.
+     * But a sole voter is in quarantine only because its complete log is to replace that state.
+     */
+    const bool is_state_needed = placeholder_hides_unreadable(quarantine) && !is_sole_voter;
     struct engine_snapshot_info base;
 
     if (quarantine->is_unread) {
@@ -394,13 +403,27 @@ static int rebuild_log(const struct recovery_options *options, struct recovered 
     }
     MS_TRY(find_base(options, is_state_needed ? &(struct quarantine){0} : quarantine,
                      recovered->exceeds_memory, &base, err));
-    if (is_state_needed && base.meta.applied == 0) {
-        /* An empty log has no placeholder. The state is instead kept aside with the old log. */
-        MS_TRY(quarantine_end(options->config, quarantine, err));
-    } else if (is_state_needed) {
-        placeholder_save_header(options->config, &base);
+    if (placeholder_is_used(quarantine) && base.meta.applied != 0 &&
+        !placeholder_save_header(options->config, &base)) {
+        return ms_err_set(err, MS_EIO, 0,
+                          "%.200s; the log cannot be rebuilt until " MS_NODE_FILE_SUMMARY
+                          " can be written",
+                          corruption->text);
     }
     return log_recovery_rebuild(options->config, &recovered->mark, &base, corruption, err);
+}
+
+/* Returns true if a log that begins with the first entry takes the place of the placeholder. */
+static bool can_repair_from_log(const struct ms_config *config, const struct recovered *recovered)
+{
+    struct log_state log;
+
+    log_store_state(recovered->store, &log);
+    /* With the memory engine, this happens only if the log was rebuilt without any state. */
+    return placeholder_hides_unreadable(&recovered->quarantine)
+               ? log.first_index == 1
+               : placeholder_is_used(&recovered->quarantine) &&
+                     placeholder_is_unnecessary(config, recovered->store);
 }
 
 /* Opens the snapshots and the state, to match the log. */
@@ -415,9 +438,10 @@ static int open_rest(const struct recovery_options *options, struct recovered *r
          */
         MS_TRY(open_snapshots(options, recovered, err));
     }
-    if (placeholder_is_used(&recovered->quarantine) &&
-        placeholder_is_unnecessary(options->config, recovered->store)) {
+    if (can_repair_from_log(options->config, recovered)) {
         MS_TRY(repair_from_log(options->config, recovered, err));
+    } else if (placeholder_hides_unreadable(&recovered->quarantine)) {
+        MS_TRY(log_base_restore_summary(options->config, recovered->store, recovered->files, err));
     }
     MS_TRY(open_state_dir(options, recovered, err));
     if (recovered->state_dir->ops->open_received != NULL) {
@@ -441,8 +465,8 @@ static int open_all(const struct recovery_options *options, struct recovered *re
     struct ms_err corruption = {.status = MS_OK};
     int rc;
 
-    MS_TRY(quarantine_load(options->config, &recovered->quarantine, err));
     MS_TRY(log_reread_restore(options->config, &recovered->mark, err));
+    MS_TRY(quarantine_load(options->config, &recovered->quarantine, err));
     MS_TRY(log_recovery_open(options->config, must_verify, &recovered->mark, &recovered->store,
                              &corruption, err));
     if (recovered->store != NULL) {

@@ -169,6 +169,16 @@ class Availability(unittest.TestCase):
                     fault.enter_context(corruption.overwritten(f"{self.scenario.live}/*/data/{pattern}"))
                 trial.start(trial.machines)
                 self.outlast(trial, fault.close)
+            # A fault within the log leaves its first entries, from which the member builds another state.
+            for offset in (0, 20 * corruption.BLOCK):
+                with self.trial(backend, "in quarantine", offset) as trial, contextlib.ExitStack() as fault:
+                    fault.enter_context(corruption.overwritten(f"{self.scenario.live}/*/data/{state}"))
+                    trial.start(trial.machines)
+                    until(lambda: all(map(trial.reports_corruption, trial.machines)))
+                    trial.stop(trial.machines, "killed")
+                    fault.enter_context(corruption.overwritten(f"{self.scenario.live}/*/data/wal/*.wal", offset=offset))
+                    trial.start(trial.machines)
+                    self.outlast(trial, fault.close)
 
     def test_startup_with_misread_logs_on_another_file_system(self):
         for backend, files, offset in (("memory+wal", "*.wal", 2 * corruption.BLOCK), ("rocksdb+rocksdb", "*.log", 0)):

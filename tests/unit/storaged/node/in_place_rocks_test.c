@@ -252,7 +252,7 @@ Test(in_place, a_corrupt_checkpoint_is_repaired_after_a_crash_at_the_log_reset)
     fixture_restart(&node, MS_END_NONE);
     cr_assert_eq(count(MS_NODE_FILE_QUARANTINE), 1);
     /* The repair's snapshot arrives, and the node crashes before the log reaches it. */
-    placeholder_save_header(&node.config, &later);
+    cr_assert(placeholder_save_header(&node.config, &later));
     fixture_restart(&node, MS_END_NONE);
     expect_states(&node, INDEX + 1, INDEX, INDEX);
 }

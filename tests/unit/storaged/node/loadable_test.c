@@ -19,6 +19,9 @@ enum {
     KEYS = 9
 };
 
+#define LOG_FILE   (FIXTURE_ON_DISK ? NODE_DIR_ROCKS_LOG "/CURRENT" : NODE_DIR_WAL "/*")
+#define STATE_FILE (FIXTURE_ON_DISK ? NODE_DIR_ROCKS_STATE "/*/CURRENT" : NODE_DIR_SNAPSHOTS "/*")
+
 enum flaw {
     FLAW_KEY_COUNT,
     FLAW_LEASE,
@@ -222,14 +225,64 @@ static bool leaves_quarantine(struct ms_instant now)
     return !f.node->parts.quarantine.is_active;
 }
 
+static void apply_last_entry(void)
+{
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+
+    fixture_connect_raftd(&f, &log, &apply);
+    fixture_send_apply(&f, KEYS + 1, KEYS + 1);
+    fixture_run_until_idle(&f);
+}
+
+/* Makes the summary unwritable by putting a directory in its place, or undoes that. */
+static void toggle_summary(void)
+{
+    const int dir_fd = open(f.config.node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    cr_assert(mkdirat(dir_fd, "aside", 0700) == 0 || errno == EEXIST);
+    cr_assert_eq(renameat2(dir_fd, "aside", dir_fd, MS_NODE_FILE_SUMMARY, RENAME_EXCHANGE), 0);
+    ms_file_close(dir_fd);
+}
+
 /* The circumstances in which a member in quarantine cannot read its log. */
 enum {
-    WITH_READABLE_STATE = 1,
+    WITH_UNREADABLE_STATE = 1,
     WITH_UNREADABLE_QUARANTINE = 2,
-    WITH_PLACEHOLDER_AHEAD = 4,
+    WITH_UNWRITABLE_SUMMARY = 4,
+    WITH_ANY_FAULT = 7,
     WITH_PLACEHOLDER_MISSING = 8,
-    WITH_END = WITH_PLACEHOLDER_AHEAD | WITH_PLACEHOLDER_MISSING,
+    WITH_PLACEHOLDER_AHEAD = 16,
+    WITH_STATE_AHEAD = 32,
+    WITH_END = WITH_PLACEHOLDER_AHEAD | WITH_STATE_AHEAD,
 };
+
+/* Tries to start the stopped node while the faults last, and starts it again afterwards. */
+static void start_with_unreadable_log(int with, bool has_peers)
+{
+    int log_fd = begin_fault(LOG_FILE);
+    int state_fd = (with & WITH_UNREADABLE_STATE) != 0 ? begin_fault(STATE_FILE) : -1;
+    int quarantine_fd =
+        (with & WITH_UNREADABLE_QUARANTINE) != 0 ? begin_fault(NODE_FILE_QUARANTINE) : -1;
+    struct ms_err err;
+    int rc;
+
+    if ((with & WITH_UNWRITABLE_SUMMARY) != 0) {
+        toggle_summary();
+    }
+    rc = fixture_try_start(&f, MS_END_NONE, &err);
+    /* A member with peers must keep its vote if these faults last. */
+    cr_assert(rc == MS_OK || !has_peers || (with & WITH_ANY_FAULT) > WITH_UNREADABLE_STATE,
+              "case %d: %s", with, err.text);
+    stop();
+    if ((with & WITH_UNWRITABLE_SUMMARY) != 0) {
+        toggle_summary();
+    }
+    end_fault(&state_fd);
+    end_fault(&log_fd);
+    end_fault(&quarantine_fd);
+    cr_assert_eq(fixture_try_start(&f, MS_END_NONE, &err), MS_OK, "case %d: %s", with, err.text);
+}
 
 /* If this happens to all members, no leader can repair them. */
 Test(node_loadable, state_in_quarantine_outlasts_an_unreadable_log)
@@ -237,41 +290,26 @@ Test(node_loadable, state_in_quarantine_outlasts_an_unreadable_log)
     for (int with = 0; with < WITH_END; with++) {
         struct ms_apply_state apply;
         struct ms_log_state log;
-        struct ms_err err;
-        int quarantine_fd = -1;
         int state_fd;
-        int log_fd;
 
         start_with_snapshot(2);
+        if ((with & WITH_STATE_AHEAD) != 0) {
+            apply_last_entry();
+        }
         stop();
-        state_fd = begin_fault(FIXTURE_ON_DISK ? NODE_DIR_ROCKS_STATE "/*/CURRENT"
-                                               : NODE_DIR_SNAPSHOTS "/*");
+        state_fd = begin_fault(STATE_FILE);
         fixture_restart(&f, MS_END_CRASHED);
         cr_assert(f.node->parts.quarantine.has_placeholder);
         if ((with & WITH_PLACEHOLDER_AHEAD) != 0) {
-            fixture_connect_raftd(&f, &log, &apply);
-            fixture_send_apply(&f, KEYS + 1, KEYS + 1);
-            fixture_run_until_idle(&f);
+            apply_last_entry();
         }
         stop();
+        end_fault(&state_fd);
         if ((with & WITH_PLACEHOLDER_MISSING) != 0) {
             cr_assert_eq(placeholder_remove(&f.config, NULL), MS_OK);
         }
 
-        log_fd = begin_fault(FIXTURE_ON_DISK ? NODE_DIR_ROCKS_LOG "/CURRENT" : NODE_DIR_WAL "/*");
-        if ((with & WITH_READABLE_STATE) != 0) {
-            end_fault(&state_fd);
-        }
-        if ((with & WITH_UNREADABLE_QUARANTINE) != 0) {
-            quarantine_fd = begin_fault(NODE_FILE_QUARANTINE);
-        }
-        (void)fixture_try_start(&f, MS_END_NONE, &err);
-        stop();
-        end_fault(&state_fd);
-        end_fault(&log_fd);
-        end_fault(&quarantine_fd);
-
-        fixture_restart(&f, MS_END_NONE);
+        start_with_unreadable_log(with, true);
         cr_assert(!f.node->parts.quarantine.is_active || leaves_quarantine(ms_clock_now()),
                   "case %d", with);
         fixture_connect_raftd(&f, &log, &apply);
@@ -285,18 +323,55 @@ Test(node_loadable, state_in_quarantine_outlasts_an_unreadable_log)
 
 #ifdef TESTS_ON_DISK
 
-Test(node_loadable, state_that_does_not_verify_stays_in_quarantine_if_the_log_is_rebuilt)
+/* Stops the node just after it has found that its state has a key too many. */
+static void stop_with_wrong_state(void)
 {
-    start_with_snapshot(2);
+    apply_last_entry();
     corrupt_state(FLAW_KEY_COUNT);
     cr_assert_eq(back_up(false), MS_OK);
     cr_assert_eq(back_up(false), MS_ECORRUPT);
     stop();
-    ms_file_close(begin_fault(NODE_DIR_ROCKS_LOG "/CURRENT"));
-    fixture_restart(&f, MS_END_NONE);
-    cr_assert_eq(f.node->parts.mark.record.generation, 1);
-    cr_assert_not(leaves_quarantine(ms_clock_now()));
-    fixture_fini(&f);
+}
+
+Test(node_loadable, state_that_does_not_verify_is_never_served_after_an_unreadable_log)
+{
+    for (int with = 0; with <= WITH_ANY_FAULT; with++) {
+        start_with_snapshot(2);
+        stop_with_wrong_state();
+        start_with_unreadable_log(with, true);
+        cr_assert(f.node->parts.quarantine.is_active, "case %d", with);
+        cr_assert_not(leaves_quarantine(ms_clock_now()), "case %d", with);
+        fixture_fini(&f);
+    }
+}
+
+Test(node_loadable, sole_voter_replaces_a_wrong_state_after_an_unreadable_log)
+{
+    for (int with = 0; with <= WITH_ANY_FAULT; with++) {
+        start(1);
+        stop_with_wrong_state();
+        start_with_unreadable_log(with, false);
+        cr_assert_not(f.node->parts.quarantine.is_active, "case %d", with);
+        cr_assert_geq(key_count(), KEYS, "case %d", with);
+        cr_assert_eq(key_count(), applier_meta(f.node->applier)->applied, "case %d", with);
+        fixture_fini(&f);
+    }
+}
+
+Test(node_loadable, diverged_member_waits_for_its_repair_after_an_unreadable_log)
+{
+    for (int with = 0; with <= WITH_ANY_FAULT; with++) {
+        start_with_snapshot(2);
+        repair_begin(f.node->repair);
+        stop();
+        ms_file_close(begin_fault(STATE_FILE));
+        fixture_restart(&f, MS_END_NONE);
+        apply_last_entry();
+        stop();
+        start_with_unreadable_log(with, true);
+        cr_assert(f.node->parts.quarantine.has_placeholder, "case %d", with);
+        fixture_fini(&f);
+    }
 }
 
 Test(node_loadable, sole_voter_keeps_running_after_a_failed_backup)
