@@ -164,7 +164,8 @@ static int check_complete(const struct check *check, struct ms_err *err)
                           "state covers the earlier entries",
                           node_dir, check->state.first_index);
     }
-    MS_TRY_GOTO(out, corrupt_log_sources_add(&known, check->options->config, err));
+    MS_TRY_GOTO(
+        out, corrupt_log_sources_add(&known, check->options->config, CORRUPT_LOG_UNREPAIRED, err));
     if (check->min_last_index > check->state.last_index ||
         ms_log_position_before(log_state_end(&check->state), known.stored)) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,

@@ -236,7 +236,10 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
     if (rc != MS_OK) {
         goto out;
     }
-    MS_TRY_GOTO(out, corrupt_log_sources_add(&salvage->logs, options->config, err));
+    MS_TRY_GOTO(
+        out, corrupt_log_sources_add(&salvage->logs, options->config, CORRUPT_LOG_UNREPAIRED, err));
+    MS_TRY_GOTO(out,
+                corrupt_log_sources_add(&salvage->all_logs, options->config, CORRUPT_LOG_ALL, err));
     if (!directory.has_cluster_id) {
         MS_TRY_GOTO(out, identify_by_corrupt_log(&directory, first_log, scratch_dir, err));
     }
@@ -279,11 +282,40 @@ out:
 
 /* ---- the result ---- */
 
+static bool try_logs(const struct corrupt_log_sources *logs, struct ms_log_position base,
+                     struct log_salvage_result *out)
+{
+    const struct log_salvage_options options = {
+        .sources = logs->items, .source_count = logs->count, .base = base};
+
+    return log_salvage_run(&options, out, NULL) == MS_OK;
+}
+
+/*
+ * A rebuilt log begins after its state. If that state is lost, the kept files may lead up to the
+ * log. They are used only if they do, because otherwise they may end with overwritten entries.
+ */
+static const struct corrupt_log_sources *choose_logs(const struct salvage *salvage)
+{
+    struct log_salvage_result without;
+    struct log_salvage_result with;
+
+    if (salvage->all_logs.count > salvage->logs.count &&
+        try_logs(&salvage->logs, salvage->base, &without) &&
+        ms_log_position_before(without.end, without.source_end) &&
+        try_logs(&salvage->all_logs, salvage->base, &with) &&
+        with.end.index == without.source_end.index && with.end.term == without.source_end.term) {
+        return &salvage->all_logs;
+    }
+    return &salvage->logs;
+}
+
 int salvage_write(struct salvage *salvage, const char *scratch_dir,
                   const struct check_events *events, int fd, struct ms_err *err)
 {
-    const struct log_salvage_options options = {.sources = salvage->logs.items,
-                                                .source_count = salvage->logs.count,
+    const struct corrupt_log_sources *logs = choose_logs(salvage);
+    const struct log_salvage_options options = {.sources = logs->items,
+                                                .source_count = logs->count,
                                                 .base = salvage->base,
                                                 .target_index_max = UINT64_MAX};
     struct extract_source source = {.state = &salvage->state,
@@ -316,4 +348,5 @@ void salvage_fini(struct salvage *salvage)
 {
     close_state(salvage);
     corrupt_log_sources_fini(&salvage->logs);
+    corrupt_log_sources_fini(&salvage->all_logs);
 }

@@ -19,6 +19,7 @@ struct salvage {
     struct saved_state state;    /* The newest valid state. This struct owns its descriptor. */
     struct ms_log_position base; /* The last entry in that state. */
     struct corrupt_log_sources logs;
+    struct corrupt_log_sources all_logs; /* The same, and the kept files of repaired logs. */
     size_t directory_count;
     node_id member;      /* The member of the last directory, or 0 if it is unknown. */
     uint64_t cluster_id; /* 0 until a source has revealed it. */

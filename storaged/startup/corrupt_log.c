@@ -300,22 +300,22 @@ static int add_source(struct corrupt_log_sources *sources, const struct ms_confi
 }
 
 int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms_config *config,
-                            struct ms_err *err)
+                            enum corrupt_log_scope scope, struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct log_mark mark;
-    bool is_unrepaired;
+    bool adds_kept;
 
     MS_TRY(log_mark_load(config->node_dir, 0, &mark, err));
     log_mark_close(&mark);
-    is_unrepaired =
-        ms_log_loss_is_pending(&mark.record.loss) || (mark.record.flags & LOG_MARK_REBUILDING) != 0;
+    adds_kept = scope == CORRUPT_LOG_ALL || ms_log_loss_is_pending(&mark.record.loss) ||
+                (mark.record.flags & LOG_MARK_REBUILDING) != 0;
     sources->stored = ms_log_position_max(
         sources->stored, ms_log_position_max(mark.record.end, mark.record.loss.end));
     sources->is_uncertain |= !mark.is_exact || mark.record.loss.uncertain_term != 0;
     MS_TRY(node_dirs_path(config, corrupt_log_store_name(config), path, err));
     MS_TRY(add_source(sources, config, path, err));
-    for (uint64_t at = mark.record.generation; is_unrepaired && at > 0; at--) {
+    for (uint64_t at = mark.record.generation; adds_kept && at > 0; at--) {
         MS_TRY(corrupt_log_path(config, at, path, err));
         if (access(path, F_OK) != 0) {
             break;

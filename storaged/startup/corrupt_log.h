@@ -76,13 +76,18 @@ struct corrupt_log_sources {
     bool is_uncertain;
 };
 
+/* Selects kept files. */
+enum corrupt_log_scope {
+    CORRUPT_LOG_UNREPAIRED, /* Only those of a log that has not been repaired. */
+    CORRUPT_LOG_ALL,        /* Also those whose last entries may have been overwritten since. */
+};
+
 /*
- * Adds the log of a stopped node. If that log was never repaired after corruption, also adds the
- * kept files, newest first. Uses only config->node_dir and config->raft_log. Returns MS_ENOMEM,
- * MS_EINVAL or MS_EIO on failure.
+ * Adds the log of a stopped node, and then the kept files in `scope`, newest first. Uses only
+ * config->node_dir and config->raft_log. Returns MS_ENOMEM, MS_EINVAL or MS_EIO on failure.
  */
 int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms_config *config,
-                            struct ms_err *err);
+                            enum corrupt_log_scope scope, struct ms_err *err);
 
 /* Frees the list. */
 void corrupt_log_sources_fini(struct corrupt_log_sources *sources);

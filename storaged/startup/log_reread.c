@@ -78,7 +78,8 @@ static const char *find_intact(const struct ms_config *config, const struct log_
     struct ms_err ignored;
 
     if (loss->end.index == 0 || !mark->is_exact ||
-        corrupt_log_sources_add(logs, config, &ignored) != MS_OK || logs->count < 2) {
+        corrupt_log_sources_add(logs, config, CORRUPT_LOG_UNREPAIRED, &ignored) != MS_OK ||
+        logs->count < 2) {
         return NULL;
     }
     oldest = &logs->items[logs->count - 1];

@@ -127,6 +127,35 @@ class Salvage(Case):
         self.assertEqual((found[:KEYS], len(found)), (keys, KEYS + 1))
         self.assertNotRegex(output, "(?m)^missing:")
 
+    def rebuild_log(self, *storage):
+        """Returns a killed node whose log was rebuilt without loss after half of its keys."""
+        node, = self.start_with_log(1, *storage, "--raft-log=wal")
+        self.fill(range(10))
+        self.assertEqual(node.stop(), 0)
+        with open(min(files(node.dir, "wal/*.wal")), "r+b") as segment:
+            segment.write(b"?")
+        running = self.start_server(*node.args)
+        self.assertTrue(files(node.dir, "corrupt-log/*/*"))
+        node.keys = self.fill(range(10, KEYS))
+        self.kill(running)
+        return node
+
+    def test_the_old_files_of_a_rebuilt_log_replace_a_lost_state(self):
+        for storage in STORAGES:
+            node = self.rebuild_log(*storage)
+            remove_states(node.dir)
+            output, found = self.salvage(node, node.dir)
+            self.assertEqual(found, node.keys)
+            self.assertNotRegex(output, "(?m)^missing:")
+
+    def test_the_old_files_of_a_rebuilt_log_are_ignored_unless_they_lead_to_it(self):
+        """Their last entries may have been overwritten since."""
+        node = self.rebuild_log()
+        remove_states(node.dir)
+        remove_log(node.dir)
+        self.ctl("restore", node.dir, "--data-dir=new", "--salvage", status=FAILED)
+        self.assertIn("nothing can be salvaged", self.stderr)
+
     def test_a_backup_replaces_a_corrupt_snapshot(self):
         node, = self.start_with_log(1)
         self.fill(range(10))
