@@ -393,6 +393,7 @@ static int rebuild_log(const struct recovery_options *options, struct recovered 
      * But a sole voter is in quarantine only because its complete log is to replace that state.
      */
     const bool is_state_needed = placeholder_hides_unreadable(quarantine) && !is_sole_voter;
+    const struct quarantine none = {.is_active = false};
     struct engine_snapshot_info base;
 
     if (quarantine->is_unread) {
@@ -401,8 +402,8 @@ static int rebuild_log(const struct recovery_options *options, struct recovered 
                           " is unreadable too; if that lasts, replace this member",
                           corruption->text);
     }
-    MS_TRY(find_base(options, is_state_needed ? &(struct quarantine){0} : quarantine,
-                     recovered->exceeds_memory, &base, err));
+    MS_TRY(find_base(options, is_state_needed ? &none : quarantine, recovered->exceeds_memory,
+                     &base, err));
     if (placeholder_is_used(quarantine) && base.meta.applied != 0 &&
         !placeholder_save_header(options->config, &base)) {
         return ms_err_set(err, MS_EIO, 0,
