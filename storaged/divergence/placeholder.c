@@ -22,7 +22,8 @@
 
 #define CHECKSUM_BYTES 8
 #define HEADER_BYTES   48
-#define RECORD_BYTES   (HEADER_BYTES + MS_CONF_STATE_BYTES_MAX)
+#define TRAILER_BYTES  16
+#define RECORD_BYTES   (HEADER_BYTES + MS_CONF_STATE_BYTES_MAX + TRAILER_BYTES)
 
 /* The offsets of the summary's two records. Release 0.3.0 uses only the first. */
 #define STATE_OFFSET    0
@@ -30,7 +31,7 @@
 
 /* ---- the summary ---- */
 
-/* A record starts with an XXH3-64 of these fields. Any bytes after them are ignored. */
+/* A record starts with an XXH3-64 of these fields. */
 static void wire_summary(struct ms_wire *wire, struct engine_snapshot_info *info)
 {
     MS_WIRE_U64(wire, &info->meta.applied);
@@ -42,6 +43,16 @@ static void wire_summary(struct ms_wire *wire, struct engine_snapshot_info *info
     if (ms_wire_require(wire, info->conf_bytes <= sizeof(info->conf))) {
         ms_wire_array(wire, info->conf, info->conf_bytes);
     }
+}
+
+/*
+ * The trailer follows those fields. Release 0.3.0 neither reads nor overwrites it, so its checksum
+ * is separate, and covers the whole `record`, which is the buffer of `wire`.
+ */
+static void wire_trailer(struct ms_wire *wire, const uint8_t *record, raft_index *flushed)
+{
+    MS_WIRE_U64(wire, flushed);
+    ms_wire_constant(wire, XXH3_64bits(record, wire->used_bytes), CHECKSUM_BYTES);
 }
 
 static int write_summary(const struct ms_config *config, const uint8_t *data, size_t len_bytes,
@@ -63,7 +74,7 @@ static int write_summary(const struct ms_config *config, const uint8_t *data, si
 
 /* Returns false after logging a failure. */
 static bool write_info(const struct ms_config *config, struct engine_snapshot_info *info,
-                       off_t offset)
+                       raft_index flushed, off_t offset)
 {
     uint8_t data[RECORD_BYTES];
     struct ms_wire wire = ms_wire_writer(data + CHECKSUM_BYTES, sizeof(data) - CHECKSUM_BYTES);
@@ -71,6 +82,7 @@ static bool write_info(const struct ms_config *config, struct engine_snapshot_in
 
     wire_summary(&wire, info);
     ms_le_put_u64(data, XXH3_64bits(wire.output, wire.used_bytes));
+    wire_trailer(&wire, wire.output, &flushed);
     if (write_summary(config, data, CHECKSUM_BYTES + wire.used_bytes, offset, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot save the summary of the state", &err);
         return false;
@@ -81,6 +93,7 @@ static bool write_info(const struct ms_config *config, struct engine_snapshot_in
 void placeholder_write_summary(const struct ms_config *config, struct engine *engine)
 {
     struct engine_snapshot_info info;
+    struct engine_stats stats = {.durable_applied = 0};
 
     /* A new state has no membership yet, and a corrupt one must not spoil the last summary. */
     if (engine_conf(engine, info.conf, &info.conf_bytes, NULL) != MS_OK || info.conf_bytes == 0 ||
@@ -88,12 +101,16 @@ void placeholder_write_summary(const struct ms_config *config, struct engine *en
         return;
     }
     engine_meta(engine, &info.meta);
-    (void)write_info(config, &info, STATE_OFFSET);
+    if (engine_is_on_disk(engine)) {
+        engine_stats(engine, &stats);
+    }
+    (void)write_info(config, &info, stats.durable_applied, STATE_OFFSET);
 }
 
 bool placeholder_save_header(const struct ms_config *config, struct engine_snapshot_info *header)
 {
-    return write_info(config, header, RECEIVED_OFFSET) && node_dirs_sync_summary(config->node_dir);
+    return write_info(config, header, 0, RECEIVED_OFFSET) &&
+           node_dirs_sync_summary(config->node_dir);
 }
 
 void placeholder_save_summary(const struct ms_config *config, struct engine *engine)
@@ -102,8 +119,9 @@ void placeholder_save_summary(const struct ms_config *config, struct engine *eng
     (void)node_dirs_sync_summary(config->node_dir);
 }
 
+/* `flushed` may be NULL, and is left unchanged if the record has no valid trailer. */
 static bool read_info(const struct ms_config *config, struct engine_snapshot_info *out,
-                      off_t offset)
+                      raft_index *flushed, off_t offset)
 {
     uint8_t data[RECORD_BYTES];
     char path[MS_CONFIG_PATH_BYTES];
@@ -112,6 +130,7 @@ static bool read_info(const struct ms_config *config, struct engine_snapshot_inf
                        : -1;
     const ssize_t got = fd < 0 ? -1 : ms_file_read_at(fd, data, sizeof(data), offset);
     struct engine_snapshot_info info = {0};
+    raft_index trailer = 0;
     struct ms_wire wire;
 
     ms_file_close(fd);
@@ -124,12 +143,25 @@ static bool read_info(const struct ms_config *config, struct engine_snapshot_inf
         return false;
     }
     *out = info;
+    wire_trailer(&wire, wire.input, &trailer);
+    if (flushed != NULL && !wire.has_failed) {
+        *flushed = trailer;
+    }
     return true;
 }
 
 bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out)
 {
-    return read_info(config, out, STATE_OFFSET);
+    return read_info(config, out, NULL, STATE_OFFSET);
+}
+
+raft_index placeholder_read_flushed(const struct ms_config *config)
+{
+    struct engine_snapshot_info ignored;
+    raft_index flushed = 0;
+
+    (void)read_info(config, &ignored, &flushed, STATE_OFFSET);
+    return flushed;
 }
 
 /* Returns false if neither the summary nor the newest snapshot fits the log. */
@@ -142,10 +174,10 @@ static bool describe(const struct ms_config *config, struct log_store *log,
         quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
         return true;
     }
-    if (read_info(config, out, RECEIVED_OFFSET) &&
+    if (read_info(config, out, NULL, RECEIVED_OFFSET) &&
         quarantine_fits_log(log, out->meta.applied, out->meta.applied_term)) {
         /* The repair's snapshot will overwrite that record, perhaps before the log reaches it. */
-        (void)write_info(config, out, STATE_OFFSET);
+        (void)write_info(config, out, out->meta.applied, STATE_OFFSET);
         (void)node_dirs_sync_summary(config->node_dir);
         return true;
     }

@@ -46,6 +46,12 @@ bool placeholder_save_header(const struct ms_config *config, struct engine_snaps
 bool placeholder_read_summary(const struct ms_config *config, struct engine_snapshot_info *out);
 
 /*
+ * Returns the index up to which the on-disk state had been flushed when the summary was written, or
+ * 0 if that is unknown. The log may have been compacted up to it.
+ */
+raft_index placeholder_read_flushed(const struct ms_config *config);
+
+/*
  * Describes in *out a state from which the log continues, using the summary or else the header of a
  * snapshot. If no snapshot reaches the log, first takes back those that were set aside, because
  * they may be readable again. Only for the startup. Returns MS_ECORRUPT if nothing is usable, or

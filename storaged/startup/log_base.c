@@ -52,7 +52,7 @@ out:
     return rc;
 }
 
-int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
+int log_base_find(struct state_dir *state_dir, struct snapshot_files *files, raft_index min_applied,
                   struct engine_snapshot_info *out, struct ms_err *err)
 {
     const char *invalid_reason = NULL;
@@ -60,6 +60,7 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
     int rc;
 
     MS_TRY(from_snapshots(files, out, err));
+    state_dir->min_applied = min_applied;
     MS_TRY_GOTO(out, state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     if (engine != NULL) {
         rc = from_engine(state_dir, engine, files, out, err);
@@ -75,6 +76,7 @@ int log_base_restore_summary(const struct ms_config *config, struct log_store *l
     char path[MS_CONFIG_PATH_BYTES];
     struct engine_snapshot_info base;
     struct state_dir *state_dir;
+    struct log_state state;
     int rc;
 
     if (config->storage != MS_STORAGE_ROCKSDB ||
@@ -83,11 +85,14 @@ int log_base_restore_summary(const struct ms_config *config, struct log_store *l
     }
     MS_TRY(node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err));
     MS_TRY(rocks_setup_open_state_dir(config, path, &state_dir, err));
-    rc = log_base_find(state_dir, files, &base, err);
+    log_store_state(log, &state);
+    rc = log_base_find(state_dir, files, state.snapshot_index, &base, err);
     state_dir_close(state_dir, false);
     MS_TRY(rc);
-    return base.meta.applied == 0 || placeholder_save_header(config, &base)
-               ? MS_OK
-               : ms_err_set(err, MS_EIO, 0,
-                            "cannot start until " MS_NODE_FILE_SUMMARY " can be written");
+    if (quarantine_fits_log(log, base.meta.applied, base.meta.applied_term) &&
+        !placeholder_save_header(config, &base)) {
+        return ms_err_set(err, MS_EIO, 0,
+                          "cannot start until " MS_NODE_FILE_SUMMARY " can be written");
+    }
+    return MS_OK;
 }

@@ -14,16 +14,17 @@
 /*
  * Describes the newest of the snapshots and the existing state in *out, or zeroes *out if there is
  * neither. A state that exists only in memory is first saved as a snapshot, because the new log
- * will not be able to reproduce it. Corrupt states and snapshots are skipped. Returns MS_ENOSPC,
- * MS_EIO or MS_ENOMEM on failure.
+ * will not be able to reproduce it. Corrupt states and snapshots are skipped. So is an on-disk
+ * state before min_applied, which stays unmodified, because its files may only be misread. Returns
+ * MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
  */
-int log_base_find(struct state_dir *state_dir, struct snapshot_files *files,
+int log_base_find(struct state_dir *state_dir, struct snapshot_files *files, raft_index min_applied,
                   struct engine_snapshot_info *out, struct ms_err *err);
 
 /*
  * If the summary (divergence/placeholder.h) does not fit the log, for example because that log was
  * put back, writes it again from the closed RocksDB state. Does nothing if that state cannot be
- * opened. Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
+ * opened, or does not fit either. Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
  */
 int log_base_restore_summary(const struct ms_config *config, struct log_store *log,
                              struct snapshot_files *files, struct ms_err *err);

@@ -14,6 +14,7 @@
 #include "common/status/member_names.h"
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/divergence/placeholder.h"
 #include "storaged/librocksdb/torn_write_repair.h"
 #include "storaged/log/wal/prealloc.h"
 #include "storaged/log/wal/tail.h"
@@ -319,6 +320,20 @@ fail:
 }
 
 /* ---- rebuilding ------------------------------------------------------------------------------ */
+
+bool log_recovery_has_peers(const struct ms_config *config, struct log_mark *mark)
+{
+    struct engine_snapshot_info summary;
+
+    if (!mark->is_known) {
+        /* A wrong guess is safe, because a mark without a term never accepts a loss. */
+        log_mark_set_flag(mark, LOG_MARK_HAS_PEERS, true);
+        if (placeholder_read_summary(config, &summary)) {
+            log_mark_set_conf(mark, config->id, summary.conf, summary.conf_bytes);
+        }
+    }
+    return (mark->record.flags & LOG_MARK_HAS_PEERS) != 0;
+}
 
 bool log_recovery_assess(const struct log_mark *mark, const struct log_salvage_result *salvaged,
                          struct ms_log_loss *out)

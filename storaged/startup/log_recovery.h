@@ -54,6 +54,12 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
                       struct log_store **out, struct ms_err *corruption, struct ms_err *err);
 
 /*
+ * Returns true if the cluster has another voter. If the mark is lost, first sets its flag from the
+ * summary of the state, so that an interrupted rebuild decides in the same way.
+ */
+bool log_recovery_has_peers(const struct ms_config *config, struct log_mark *mark);
+
+/*
  * Computes what a corrupt log has lost, given its mark and the result of salvaging it. Returns
  * false if the member's term and vote may be lost too, in which case no repair is safe.
  */

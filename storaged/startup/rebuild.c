@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -86,7 +87,7 @@ static int try_existing(const struct rebuild_options *options, struct rebuild_re
     struct engine *existing = NULL;
     int rc;
 
-    options->state_dir->min_applied = options->log->snapshot_index;
+    options->state_dir->min_applied = MAX(options->log->snapshot_index, options->min_applied);
     rc = state_dir_open_existing(options->state_dir, &existing, invalid_reason, err);
     note_corruption(result, rc, err);
     if (rc != MS_OK || existing == NULL) {
@@ -416,7 +417,7 @@ static int build(const struct rebuild_options *options, struct rebuild_result *r
                                         : from_snapshots(options, result, err));
     /* A valid state may be older than the log if a snapshot was being installed. */
     if (has_old && options->keep != NULL &&
-        (is_corrupt || result->snapshot_index < options->log->snapshot_index)) {
+        (is_corrupt || result->snapshot_index < dir->min_applied)) {
         options->keep(options->keep_ctx, old.path);
     }
     return start(options, result, err);

@@ -64,6 +64,8 @@ struct rebuild_options {
     struct state_dir *state_dir;
     struct snapshot_files *snapshots;
     const struct rebuild_log *log;
+    /* An on-disk state with a lower applied index is replaced and kept, even if it fits the log. */
+    raft_index min_applied;
     /* Called about once per second during replay. May be NULL. */
     void (*progress)(void *ctx, raft_index applied, raft_index target);
     /*

@@ -208,18 +208,18 @@ static int open_engine(const struct recovery_options *options, struct recovered 
     /* The WAL has preallocated space for a new term even on a full disk. */
     const bool is_log_full = options->config->raft_log == MS_RAFT_LOG_ROCKSDB &&
                              log_store_space(out->store, NULL) == MS_LOG_SPACE_FULL;
+    const bool has_loss = out->mark.record.loss.end.index != 0;
     struct engine_snapshot_info lost = {.conf_bytes = 0};
     struct rebuild_log log;
     const struct rebuild_options rebuild = {
         .state_dir = out->state_dir,
         .snapshots = out->files,
         .log = &log,
+        .min_applied = has_loss ? placeholder_read_flushed(options->config) : 0,
         .progress = log_progress,
         .is_stopped = options->is_stopped,
         .ctx = options->ctx,
-        .keep = out->mark.record.loss.end.index != 0 && !out->quarantine.is_active
-                    ? keep_state_with_log
-                    : keep_corrupt_state,
+        .keep = has_loss && !out->quarantine.is_active ? keep_state_with_log : keep_corrupt_state,
         .keep_ctx = options->config,
         .placeholder = uses_placeholder ? &lost : NULL,
         .full_log = is_log_full && !uses_placeholder ? out->store : NULL,
@@ -375,7 +375,8 @@ static int find_base(const struct recovery_options *options, const struct quaran
     MS_TRY(node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
     MS_TRY(snapshot_files_open(path, &parts.files, err));
     MS_TRY_GOTO(out, open_state_dir(options, &parts, err));
-    rc = log_base_find(parts.state_dir, parts.files, out, err);
+    rc = log_base_find(parts.state_dir, parts.files, placeholder_read_flushed(options->config), out,
+                       err);
 out:
     close_state(&parts, false);
     return rc;
@@ -386,13 +387,12 @@ static int rebuild_log(const struct recovery_options *options, struct recovered 
                        const struct ms_err *corruption, struct ms_err *err)
 {
     const struct quarantine *quarantine = &recovered->quarantine;
-    const bool is_sole_voter =
-        recovered->mark.is_known && (recovered->mark.record.flags & LOG_MARK_HAS_PEERS) == 0;
+    const bool has_peers = log_recovery_has_peers(options->config, &recovered->mark);
     /*
      * An unreadable state may be the last copy of the data, so the new log must continue from it.
      * But a sole voter is in quarantine only because its complete log is to replace that state.
      */
-    const bool is_state_needed = placeholder_hides_unreadable(quarantine) && !is_sole_voter;
+    const bool is_state_needed = placeholder_hides_unreadable(quarantine) && has_peers;
     const struct quarantine none = {.is_active = false};
     struct engine_snapshot_info base;
 

@@ -83,7 +83,7 @@ static void fuzz_summary(const uint8_t *data, size_t size)
     size_t conf_bytes;
     bool fits;
 
-    (void)read_summary(data, size, &info);
+    require(read_summary(data, size, &info) || placeholder_read_flushed(&config) == 0);
     memset(file, 0, HEADER_BYTES);
     memcpy(file, data, MIN(size, bytes));
     conf_bytes = ms_le_get_u32(file + 44);
@@ -95,6 +95,8 @@ static void fuzz_summary(const uint8_t *data, size_t size)
     }
     require(info.meta.applied == ms_le_get_u64(file + 8) && info.conf_bytes == conf_bytes &&
             memcmp(info.conf, file + HEADER_BYTES, conf_bytes) == 0);
+    /* Without a valid trailer, as release 0.3.0 writes it, the record claims no flush. */
+    require(placeholder_read_flushed(&config) == 0);
     (void)ms_conf_state_decode(info.conf, info.conf_bytes, &conf);
     file[file[8] % (HEADER_BYTES + conf_bytes)] ^= 1;
     require(!read_summary(file, bytes, &info));
