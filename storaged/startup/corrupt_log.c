@@ -212,7 +212,7 @@ static bool may_exist(const struct ms_config *config, const char *name)
            errno != ENOENT;
 }
 
-static bool has_kept_state(const struct ms_config *config)
+bool corrupt_log_has_state(const struct ms_config *config)
 {
     return may_exist(config, KEPT_STATE) || may_exist(config, KEPT_QUARANTINED_STATE);
 }
@@ -221,8 +221,8 @@ bool corrupt_log_keep_state(const struct ms_config *config, const char *path)
 {
     char kept[MS_CONFIG_PATH_BYTES];
 
-    return !has_kept_state(config) && node_dirs_path(config, KEPT_STATE, kept, NULL) == MS_OK &&
-           rename(path, kept) == 0;
+    return !corrupt_log_has_state(config) &&
+           node_dirs_path(config, KEPT_STATE, kept, NULL) == MS_OK && rename(path, kept) == 0;
 }
 
 int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms_err *err)
@@ -233,7 +233,7 @@ int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms
     int dir_fd = -1;
     int rc;
 
-    if (!may_exist(config, NODE_DIR_ROCKS_STATE) || has_kept_state(config)) {
+    if (!may_exist(config, NODE_DIR_ROCKS_STATE) || corrupt_log_has_state(config)) {
         return MS_OK;
     }
     MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));

@@ -44,6 +44,9 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
  */
 int corrupt_log_replace(const struct ms_config *config, const char *kept, struct ms_err *err);
 
+/* Returns true if a state is next to the kept log, or if that cannot be determined. */
+bool corrupt_log_has_state(const struct ms_config *config);
+
 /*
  * Moves the unreadable RocksDB state at `path` next to the kept log, which is useless without it.
  * Returns false on failure, or if a state is there already.

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/divergence/placeholder.h"
+#include "storaged/startup/corrupt_log.h"
 #include "storaged/startup/rocks_setup.h"
 
 static int from_snapshots(struct snapshot_files *files, struct engine_snapshot_info *out,
@@ -68,6 +69,15 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files, raf
 out:
     engine_close(engine);
     return engine_is_corruption(rc, err) ? MS_OK : rc;
+}
+
+raft_index log_base_min_applied(const struct ms_config *config, struct log_store *log)
+{
+    const raft_index flushed = placeholder_read_flushed(config);
+    struct log_state state;
+
+    log_store_state(log, &state);
+    return flushed > state.last_index && !corrupt_log_has_state(config) ? flushed : 0;
 }
 
 int log_base_restore_summary(const struct ms_config *config, struct log_store *log,

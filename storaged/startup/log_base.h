@@ -22,6 +22,13 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files, raf
                   struct engine_snapshot_info *out, struct ms_err *err);
 
 /*
+ * Returns the applied index below which the on-disk state must not be opened, although it fits a
+ * log that has lost entries. That is the state's last flush, or 0 if the log can reproduce that
+ * flush or the state has been replaced.
+ */
+raft_index log_base_min_applied(const struct ms_config *config, struct log_store *log);
+
+/*
  * If the summary (divergence/placeholder.h) does not fit the log, for example because that log was
  * put back, writes it again from the closed RocksDB state. Does nothing if that state cannot be
  * opened, or does not fit either. Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.

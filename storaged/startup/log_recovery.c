@@ -319,6 +319,24 @@ fail:
     return rc;
 }
 
+int log_recovery_check_used(const struct ms_config *config, struct log_store *store,
+                            const struct log_mark *mark, struct ms_err *err)
+{
+    const struct ms_log_loss *loss = &mark->record.loss;
+    struct log_state state;
+
+    log_store_state(store, &state);
+    if (state.last_index > 0 || state.snapshot_index > 0 ||
+        (loss->end.index != 0 && state.hard_state.term >= loss->end.term)) {
+        return MS_OK;
+    }
+    return ms_err_set(
+        err, MS_ECORRUPT, 0,
+        "data directory %s has been used, but its log is empty; restore the log files, or move "
+        "the whole directory away to start with no data",
+        config->node_dir);
+}
+
 /* ---- rebuilding ------------------------------------------------------------------------------ */
 
 bool log_recovery_has_peers(const struct ms_config *config, struct log_mark *mark)
@@ -356,7 +374,7 @@ bool log_recovery_assess(const struct log_mark *mark, const struct log_salvage_r
     if (!is_exact && !is_whole) {
         out->uncertain_term = MAX(out->uncertain_term, record->term);
     }
-    return mark->is_known && out->uncertain_term != ANY_TERM && record->term >= highest.term;
+    return mark->is_known && out->uncertain_term != ANY_TERM && record->term >= out->end.term;
 }
 
 static int reject(bool is_vote_safe, const struct log_salvage_result *salvaged,

@@ -54,6 +54,14 @@ int log_recovery_open(const struct ms_config *config, bool must_verify, struct l
                       struct log_store **out, struct ms_err *corruption, struct ms_err *err);
 
 /*
+ * Checks the log of a data directory that has been used. Returns MS_ECORRUPT if it is empty, unless
+ * the mark records that loss and the term is still known. Starting with that log would lose
+ * acknowledged writes and Raft votes.
+ */
+int log_recovery_check_used(const struct ms_config *config, struct log_store *store,
+                            const struct log_mark *mark, struct ms_err *err);
+
+/*
  * Returns true if the cluster has another voter. If the mark is lost, first sets its flag from the
  * summary of the state, so that an interrupted rebuild decides in the same way.
  */

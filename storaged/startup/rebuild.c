@@ -420,6 +420,9 @@ static int build(const struct rebuild_options *options, struct rebuild_result *r
         (is_corrupt || result->snapshot_index < dir->min_applied)) {
         options->keep(options->keep_ctx, old.path);
     }
+    if (options->forget != NULL) {
+        options->forget(options->keep_ctx);
+    }
     return start(options, result, err);
 }
 

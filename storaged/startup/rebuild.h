@@ -80,7 +80,9 @@ struct rebuild_options {
      * once a replacement exists. If the directory stays, it is deleted.
      */
     void (*keep)(const void *ctx, const char *path);
-    const void *keep_ctx;
+    /* Optional callback that runs after that, before the log is replayed into a new state. */
+    void (*forget)(const void *ctx);
+    const void *keep_ctx; /* For both. */
     /*
      * If not NULL, the existing state and the snapshots are ignored. The result is a placeholder:
      * an empty state that stands in for the one described here (see placeholder.h).

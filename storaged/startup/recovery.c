@@ -201,6 +201,11 @@ static void keep_state_with_log(const void *config, const char *path)
     }
 }
 
+static void forget_state(const void *config)
+{
+    placeholder_forget_flushed(config);
+}
+
 static int open_engine(const struct recovery_options *options, struct recovered *out,
                        struct rebuild_result *result, struct ms_err *err)
 {
@@ -215,11 +220,13 @@ static int open_engine(const struct recovery_options *options, struct recovered 
         .state_dir = out->state_dir,
         .snapshots = out->files,
         .log = &log,
-        .min_applied = has_loss ? placeholder_read_flushed(options->config) : 0,
+        .min_applied = has_loss ? log_base_min_applied(options->config, out->store) : 0,
         .progress = log_progress,
         .is_stopped = options->is_stopped,
         .ctx = options->ctx,
         .keep = has_loss && !out->quarantine.is_active ? keep_state_with_log : keep_corrupt_state,
+        /* After a loss, the old state may come back with the old log. */
+        .forget = has_loss || uses_placeholder ? NULL : forget_state,
         .keep_ctx = options->config,
         .placeholder = uses_placeholder ? &lost : NULL,
         .full_log = is_log_full && !uses_placeholder ? out->store : NULL,
@@ -247,27 +254,6 @@ static int open_engine(const struct recovery_options *options, struct recovered 
 fail:
     result->is_log_corrupt |= is_unreadable;
     return rc;
-}
-
-/*
- * Fails if the log is empty although the data directory has been used before, and the log mark does
- * not know why. Starting with an empty log would then lose acknowledged writes and Raft votes.
- */
-static int check_log_not_lost(const struct recovery_options *options,
-                              const struct recovered *recovered, struct ms_err *err)
-{
-    struct log_state state;
-
-    log_store_state(recovered->store, &state);
-    if (!options->data_was_used || state.last_index > 0 || state.snapshot_index > 0 ||
-        recovered->mark.record.loss.end.index != 0) {
-        return MS_OK;
-    }
-    return ms_err_set(
-        err, MS_ECORRUPT, 0,
-        "data directory %s has been used, but its log is empty; restore the log files, or move "
-        "the whole directory away to start with no data",
-        options->config->node_dir);
 }
 
 /* A shutdown copy is valid only for the first startup after it was written. */
@@ -431,7 +417,9 @@ static bool can_repair_from_log(const struct ms_config *config, const struct rec
 static int open_rest(const struct recovery_options *options, struct recovered *recovered,
                      struct rebuild_result *result, struct ms_err *err)
 {
-    MS_TRY(check_log_not_lost(options, recovered, err));
+    if (options->data_was_used) {
+        MS_TRY(log_recovery_check_used(options->config, recovered->store, &recovered->mark, err));
+    }
     if (recovered->quarantine.is_active) {
         /*
          * A repair is pending. Open the snapshots before the state directory, to confirm that the

@@ -36,6 +36,7 @@ struct node_fixture {
     char root[FIXTURE_PATH_BYTES];
     struct ms_config config;
     uint64_t run_id;
+    bool data_was_used;
     struct ms_status_page *page;
     struct ms_metrics_page *metrics_page;
     struct store_node *node;
@@ -97,6 +98,7 @@ static inline int fixture_try_start(struct node_fixture *f, enum ms_worker_end p
         .config = &f->config,
         .run_id = previous_end == MS_END_NONE ? ++f->run_id : f->run_id,
         .previous_end = previous_end,
+        .data_was_used = f->data_was_used,
         .page = f->page,
         .metrics = ms_metrics_slot(f->metrics_page, MS_ROLE_STORAGED, 0),
         .report_peer = fixture_report,

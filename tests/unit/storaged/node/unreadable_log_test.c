@@ -214,6 +214,39 @@ Test(node_unreadable_log, state_in_quarantine_outlasts_the_fault)
     }
 }
 
+/* Creates a stopped member that has lost both its log and its state. */
+static void lose_everything(void)
+{
+    start_with_short_log();
+    stop();
+    ms_file_close(begin_fault(LOG_FILE));
+    ms_file_close(begin_fault(STATE_FILE));
+    f.data_was_used = true;
+    fixture_start(&f, MS_END_NONE);
+    stop();
+}
+
+/* It could otherwise vote twice in a term. */
+Test(node_unreadable_log, member_that_awaits_its_log_needs_its_term)
+{
+    int log_dir_fd;
+
+    lose_everything();
+    remove_mark();
+    fixture_start(&f, MS_END_NONE);
+    cr_assert_eq(f.node->parts.mark.record.term, f.term);
+    stop();
+
+    remove_mark();
+    log_dir_fd = open_first(LOG_DIR, O_DIRECTORY);
+    cr_assert_eq(ms_dir_remove_files(log_dir_fd, NULL, LOG_DIR, NULL), MS_OK);
+    ms_file_close(log_dir_fd);
+    for (int attempt = 0; attempt < 2; attempt++) {
+        cr_assert_eq(fixture_try_start(&f, MS_END_NONE, NULL), MS_ECORRUPT);
+    }
+    fixture_fini(&f);
+}
+
 #ifdef TESTS_ON_DISK
 
 /* Stops the node just after it has found that its state has a key too many. */
@@ -291,20 +324,29 @@ static void toggle_last_flush(const struct flushed_state *state)
                  0);
 }
 
+/* Saves the files of the stopped node's state, which is about to be flushed again. */
+static struct flushed_state remember_state(void)
+{
+    struct flushed_state state;
+    char earlier[MS_CONFIG_PATH_BYTES];
+
+    cr_assert_eq(node_dirs_path(&f.config, "../earlier", earlier, NULL), MS_OK);
+    cr_assert_eq(disk_dir_open(earlier, &state.earlier_fd, NULL), MS_OK);
+    state.dir_fd = open_first(NODE_DIR_ROCKS_STATE "/epoch-*", O_DIRECTORY);
+    link_missing_files(state.dir_fd, state.earlier_fd);
+    return state;
+}
+
 /* Creates a stopped member whose log is compacted up to the last flush of its state. */
 static struct flushed_state flush_and_compact(void)
 {
     const struct log_thread_snapshot_done done = {
         .snapshot_index = KEYS + 1, .snapshot_term = 1, .compact_index = KEYS + 1};
     struct flushed_state state;
-    char earlier[MS_CONFIG_PATH_BYTES];
 
     start(2);
     stop();
-    cr_assert_eq(node_dirs_path(&f.config, "../earlier", earlier, NULL), MS_OK);
-    cr_assert_eq(disk_dir_open(earlier, &state.earlier_fd, NULL), MS_OK);
-    state.dir_fd = open_first(NODE_DIR_ROCKS_STATE "/epoch-*", O_DIRECTORY);
-    link_missing_files(state.dir_fd, state.earlier_fd);
+    state = remember_state();
     fixture_start(&f, MS_END_NONE);
     apply_last_entry();
     fixture_restart(&f, MS_END_KILLED);
@@ -349,4 +391,80 @@ Test(node_unreadable_log, state_that_seems_outdated_is_left_unmodified)
     }
 }
 
-#endif
+Test(node_unreadable_log, state_that_replaces_a_kept_one_is_not_outdated)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    lose_everything();
+    fixture_start(&f, MS_END_NONE);
+    cr_assert_eq(node_dirs_path(&f.config, NODE_DIR_DIVERGED, path, NULL), MS_OK);
+    cr_assert_neq(access(path, F_OK), 0, "the new state was kept as if it were corrupt");
+    fixture_fini(&f);
+}
+
+#ifdef TESTS_WITH_WAL
+
+/* Makes the WAL's entry that puts this key unreadable. */
+static void corrupt_entry(const char *key)
+{
+    static char data[1 << 20];
+    const int fd = open_first(LOG_FILE, O_RDWR);
+    const ssize_t len_bytes = pread(fd, data, sizeof(data), 0);
+    const char *found = len_bytes > 0 ? memmem(data, (size_t)len_bytes, key, strlen(key)) : NULL;
+
+    cr_assert_not_null(found);
+    toggle_byte(fd, found - data);
+    toggle_byte(fd, found - data + 1); /* A single flipped bit might be corrected. */
+    ms_file_close(fd);
+}
+
+Test(node_unreadable_log, outdated_state_is_used_if_the_log_has_its_last_flush)
+{
+    struct ms_apply_state apply;
+    struct flushed_state state;
+    struct ms_log_state log;
+
+    start(2);
+    fixture_connect_raftd(&f, &log, &apply);
+    for (uint64_t i = KEYS + 2; i <= 15; i++) {
+        fixture_append(&f, i);
+    }
+    stop();
+    corrupt_entry("k14");
+    state = remember_state();
+    fixture_start(&f, MS_END_NONE);
+    fixture_restart(&f, MS_END_KILLED);
+    cr_assert_gt(placeholder_read_flushed(&f.config), KEYS);
+    stop();
+    link_missing_files(state.earlier_fd, state.dir_fd);
+    toggle_last_flush(&state);
+    ms_file_close(state.dir_fd);
+    ms_file_close(state.earlier_fd);
+
+    fixture_start(&f, MS_END_NONE);
+    cr_assert_neq(f.node->parts.mark.record.loss.end.index, 0);
+    cr_assert_not(f.node->parts.quarantine.is_active);
+    cr_assert_gt(key_count(), KEYS);
+    fixture_fini(&f);
+}
+
+Test(node_unreadable_log, partly_rebuilt_state_covers_a_corrupt_entry)
+{
+    start(1);
+    apply_last_entry();
+    fixture_restart(&f, MS_END_KILLED);
+    stop();
+    /* The log does not show that its last entry is committed, so the replay ends before it. */
+    ms_file_close(begin_fault(STATE_FILE));
+    fixture_start(&f, MS_END_NONE);
+    fixture_restart(&f, MS_END_KILLED);
+    cr_assert_eq(key_count(), KEYS);
+    stop();
+    corrupt_entry("k3");
+    fixture_start(&f, MS_END_NONE);
+    assert_has_recovered(0, KEYS);
+    fixture_fini(&f);
+}
+
+#endif /* TESTS_WITH_WAL */
+#endif /* TESTS_ON_DISK */

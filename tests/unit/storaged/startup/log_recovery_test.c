@@ -63,3 +63,13 @@ Test(log_recovery, assesses_each_kind_of_corruption)
         cr_expect_eq(loss.uncertain_term, cases[i].uncertain_term, "%s", cases[i].name);
     }
 }
+
+/* The mark was lost, and an interrupted rebuild has written one that has the loss but no term. */
+Test(log_recovery, mark_without_a_term_accepts_no_loss)
+{
+    const struct log_mark mark = {.record.loss.end = at(9), .is_known = true};
+    const struct log_salvage_result salvaged = {.ends_with_gap = true};
+    struct ms_log_loss loss;
+
+    cr_assert_not(log_recovery_assess(&mark, &salvaged, &loss));
+}
