@@ -71,13 +71,26 @@ out:
     return engine_is_corruption(rc, err) ? MS_OK : rc;
 }
 
-raft_index log_base_min_applied(const struct ms_config *config, struct log_store *log)
+raft_index log_base_last_flush(const struct ms_config *config, const struct log_mark *mark)
 {
-    const raft_index flushed = placeholder_read_flushed(config);
+    const bool is_replaced = mark->record.loss.end.index != 0 && corrupt_log_has_state(config);
+
+    return is_replaced ? 0 : placeholder_read_flushed(config);
+}
+
+raft_index log_base_min_applied(const struct ms_config *config, const struct log_mark *mark,
+                                struct log_store *log, const struct snapshot_files *files)
+{
+    struct snapshot_file newest = {.index = 0};
     struct log_state state;
 
     log_store_state(log, &state);
-    return flushed > state.last_index && !corrupt_log_has_state(config) ? flushed : 0;
+    (void)snapshot_files_get(files, 0, &newest);
+    /* A log that continues from the state has accepted that state already. */
+    if (mark->record.loss.end.index == 0 || newest.index + 1 < state.first_index) {
+        return 0;
+    }
+    return log_base_last_flush(config, mark);
 }
 
 int log_base_restore_summary(const struct ms_config *config, struct log_store *log,

@@ -8,6 +8,7 @@
 #include "common/config/config.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/state_dir.h"
+#include "storaged/log/mark.h"
 #include "storaged/log/store.h"
 #include "storaged/snapshot/files.h"
 
@@ -22,11 +23,17 @@ int log_base_find(struct state_dir *state_dir, struct snapshot_files *files, raf
                   struct engine_snapshot_info *out, struct ms_err *err);
 
 /*
- * Returns the applied index below which the on-disk state must not be opened, although it fits a
- * log that has lost entries. That is the state's last flush, or 0 if the log can reproduce that
- * flush or the state has been replaced.
+ * Returns the last flush that the summary records for the on-disk state, or 0 if it is unknown or
+ * belongs to a state that is now kept with the lost log.
  */
-raft_index log_base_min_applied(const struct ms_config *config, struct log_store *log);
+raft_index log_base_last_flush(const struct ms_config *config, const struct log_mark *mark);
+
+/*
+ * Returns the applied index below which the on-disk state must not be opened, although it fits the
+ * log. It is 0 unless the log has lost entries and was rebuilt without that state.
+ */
+raft_index log_base_min_applied(const struct ms_config *config, const struct log_mark *mark,
+                                struct log_store *log, const struct snapshot_files *files);
 
 /*
  * If the summary (divergence/placeholder.h) does not fit the log, for example because that log was

@@ -220,7 +220,7 @@ static int open_engine(const struct recovery_options *options, struct recovered 
         .state_dir = out->state_dir,
         .snapshots = out->files,
         .log = &log,
-        .min_applied = has_loss ? log_base_min_applied(options->config, out->store) : 0,
+        .min_applied = log_base_min_applied(options->config, &out->mark, out->store, out->files),
         .progress = log_progress,
         .is_stopped = options->is_stopped,
         .ctx = options->ctx,
@@ -351,18 +351,20 @@ static void close_state(struct recovered *recovered, bool stopped)
 }
 
 /* Calls log_base_find() for the state that a member in this quarantine uses. */
-static int find_base(const struct recovery_options *options, const struct quarantine *quarantine,
-                     bool is_on_disk, struct engine_snapshot_info *out, struct ms_err *err)
+static int find_base(const struct recovery_options *options, const struct recovered *recovered,
+                     const struct quarantine *quarantine, struct engine_snapshot_info *out,
+                     struct ms_err *err)
 {
-    struct recovered parts = {.quarantine = *quarantine, .exceeds_memory = is_on_disk};
+    const raft_index flushed = log_base_last_flush(options->config, &recovered->mark);
+    struct recovered parts = {.quarantine = *quarantine,
+                              .exceeds_memory = recovered->exceeds_memory};
     char path[MS_CONFIG_PATH_BYTES];
     int rc;
 
     MS_TRY(node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
     MS_TRY(snapshot_files_open(path, &parts.files, err));
     MS_TRY_GOTO(out, open_state_dir(options, &parts, err));
-    rc = log_base_find(parts.state_dir, parts.files, placeholder_read_flushed(options->config), out,
-                       err);
+    rc = log_base_find(parts.state_dir, parts.files, flushed, out, err);
 out:
     close_state(&parts, false);
     return rc;
@@ -388,8 +390,7 @@ static int rebuild_log(const struct recovery_options *options, struct recovered 
                           " is unreadable too; if that lasts, replace this member",
                           corruption->text);
     }
-    MS_TRY(find_base(options, is_state_needed ? &none : quarantine, recovered->exceeds_memory,
-                     &base, err));
+    MS_TRY(find_base(options, recovered, is_state_needed ? &none : quarantine, &base, err));
     if (placeholder_is_used(quarantine) && base.meta.applied != 0 &&
         !placeholder_save_header(options->config, &base)) {
         return ms_err_set(err, MS_EIO, 0,

@@ -32,19 +32,31 @@ static inline void begin_change(struct ms_store_meta *meta)
     cr_assert_eq(engine_begin(f.node->parts.engine, &size, NULL), MS_OK);
 }
 
-/* Starts a member of a cluster with version 2, and applies KEYS puts. */
-static inline void start(uint32_t voters)
+/* Makes the state that of a cluster with version 2 and one or two voters. */
+static inline void set_membership(uint32_t voters)
 {
     struct ms_conf_state conf = {
         .member_count = voters,
         .members = {{.id = 1, .flags = MS_CONF_VOTER}, {.id = 2, .flags = MS_CONF_VOTER}}};
     static uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
-    struct ms_apply_state apply;
     struct ms_store_meta meta;
+
+    ms_conf_state_encode(&conf, encoded);
+    begin_change(&meta);
+    cr_assert_eq(
+        engine_set_conf(f.node->parts.engine, encoded, ms_conf_state_encoded_bytes(&conf), NULL),
+        MS_OK);
+    cr_assert_eq(version_record_store(f.node->parts.engine, MS_CLUSTER_VERSION_2, NULL), MS_OK);
+    cr_assert_eq(engine_commit(f.node->parts.engine, &meta, NULL), MS_OK);
+}
+
+/* Starts a member of such a cluster, and applies KEYS puts. */
+static inline void start(uint32_t voters)
+{
+    struct ms_apply_state apply;
     struct ms_log_state log;
 
     fixture_init(&f);
-    ms_conf_state_encode(&conf, encoded);
     fixture_connect_raftd(&f, &log, &apply);
     for (uint64_t i = 1; i <= KEYS; i++) {
         fixture_append(&f, i);
@@ -56,12 +68,7 @@ static inline void start(uint32_t voters)
      * index that covers the previous entries.
      */
     fixture_append(&f, KEYS + 1);
-    begin_change(&meta);
-    cr_assert_eq(
-        engine_set_conf(f.node->parts.engine, encoded, ms_conf_state_encoded_bytes(&conf), NULL),
-        MS_OK);
-    cr_assert_eq(version_record_store(f.node->parts.engine, MS_CLUSTER_VERSION_2, NULL), MS_OK);
-    cr_assert_eq(engine_commit(f.node->parts.engine, &meta, NULL), MS_OK);
+    set_membership(voters);
     fixture_restart(&f, MS_END_KILLED);
 }
 

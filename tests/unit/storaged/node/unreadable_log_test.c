@@ -9,6 +9,7 @@
 #include "storaged/disk/dir.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/divergence/placeholder.h"
+#include "storaged/startup/corrupt_log.h"
 #include "tests/unit/storaged/node/state_fixture.h"
 
 #define LOG_DIR (FIXTURE_RAFT_LOG == MS_RAFT_LOG_WAL ? NODE_DIR_WAL : NODE_DIR_ROCKS_LOG)
@@ -404,33 +405,45 @@ Test(node_unreadable_log, state_that_replaces_a_kept_one_is_not_outdated)
 
 #ifdef TESTS_WITH_WAL
 
-/* Makes the WAL's entry that puts this key unreadable. */
-static void corrupt_entry(const char *key)
+/* Makes the WAL's entry at `index` unreadable. */
+static void corrupt_entry(raft_index index)
 {
-    static char data[1 << 20];
+    static uint8_t data[1 << 19];
+    uint8_t entry[256];
+    const size_t entry_bytes = fixture_encode_put(index, entry);
     const int fd = open_first(LOG_FILE, O_RDWR);
-    const ssize_t len_bytes = pread(fd, data, sizeof(data), 0);
-    const char *found = len_bytes > 0 ? memmem(data, (size_t)len_bytes, key, strlen(key)) : NULL;
+    const uint8_t *found;
 
+    cr_assert_eq(pread(fd, data, sizeof(data), 0), (ssize_t)sizeof(data));
+    found = memmem(data, sizeof(data), entry, entry_bytes);
     cr_assert_not_null(found);
     toggle_byte(fd, found - data);
     toggle_byte(fd, found - data + 1); /* A single flipped bit might be corrected. */
     ms_file_close(fd);
 }
 
-Test(node_unreadable_log, outdated_state_is_used_if_the_log_has_its_last_flush)
+/* Appends entries as a leader would, and returns the index of the last one. */
+static raft_index append_entries(int count)
 {
     struct ms_apply_state apply;
-    struct flushed_state state;
     struct ms_log_state log;
 
-    start(2);
     fixture_connect_raftd(&f, &log, &apply);
-    for (uint64_t i = KEYS + 2; i <= 15; i++) {
-        fixture_append(&f, i);
+    for (int i = 0; i < count; i++) {
+        fixture_append(&f, f.index + 1);
     }
+    return f.index;
+}
+
+Test(node_unreadable_log, outdated_state_is_used_if_the_log_continues_from_it)
+{
+    struct flushed_state state;
+    raft_index last;
+
+    start(2);
+    last = append_entries(5);
     stop();
-    corrupt_entry("k14");
+    corrupt_entry(last - 1);
     state = remember_state();
     fixture_start(&f, MS_END_NONE);
     fixture_restart(&f, MS_END_KILLED);
@@ -448,6 +461,94 @@ Test(node_unreadable_log, outdated_state_is_used_if_the_log_has_its_last_flush)
     fixture_fini(&f);
 }
 
+/* The WAL still has the compacted entries, but the old log will not use them if it is put back. */
+Test(node_unreadable_log, outdated_state_is_kept_even_if_the_log_has_its_last_flush)
+{
+    const struct flushed_state state = flush_and_compact();
+    raft_index last;
+
+    fixture_start(&f, MS_END_NONE);
+    last = append_entries(5);
+    stop();
+    corrupt_entry(last - 1);
+    link_missing_files(state.earlier_fd, state.dir_fd);
+    toggle_last_flush(&state);
+    ms_file_close(state.dir_fd);
+    ms_file_close(state.earlier_fd);
+
+    fixture_start(&f, MS_END_NONE);
+    cr_assert_gt(key_count(), KEYS + 1);
+    cr_assert(corrupt_log_has_state(&f.config));
+    fixture_fini(&f);
+}
+
+/* Unlike begin_fault(), this cannot undo an earlier corruption. */
+static void corrupt_state_files(void)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    glob_t files;
+
+    cr_assert_eq(node_dirs_path(&f.config, STATE_FILE, path, NULL), MS_OK);
+    cr_assert_eq(glob(path, 0, NULL, &files), 0, "%s", path);
+    cr_assert_eq(truncate(files.gl_pathv[0], 1), 0);
+    globfree(&files);
+}
+
+/* What happens to a member between two starts. */
+enum {
+    LOSES_LOG = 1,
+    LOSES_STATE = 2,
+    LOSES_ENTRY = 4,
+    HEARS_FROM_LEADER = 8,
+};
+
+static void run_step(int step)
+{
+    struct log_state log;
+
+    if ((step & HEARS_FROM_LEADER) != 0) {
+        const raft_index last = append_entries(6);
+
+        for (raft_index at = applier_meta(f.node->applier)->applied + 1; at <= last; at++) {
+            fixture_send_apply(&f, at, at);
+            fixture_run_until_idle(&f);
+        }
+        set_membership(2);
+    }
+    log_store_state(f.node->parts.store, &log);
+    stop();
+    if ((step & LOSES_LOG) != 0) {
+        ms_file_close(begin_fault(LOG_FILE));
+    }
+    if ((step & LOSES_STATE) != 0) {
+        corrupt_state_files();
+    }
+    if ((step & LOSES_ENTRY) != 0 && log.last_index >= log.first_index) {
+        corrupt_entry((log.first_index + log.last_index) / 2);
+    }
+}
+
+/* Each repair must work on whatever the earlier, unfinished ones have left behind. */
+Test(node_unreadable_log, member_with_peers_starts_after_any_two_rounds_of_faults)
+{
+    static const int steps[] = {LOSES_LOG, LOSES_STATE, LOSES_LOG | LOSES_STATE, LOSES_ENTRY,
+                                LOSES_ENTRY | LOSES_STATE};
+    const int kinds = 2 * sizeof(steps) / sizeof(steps[0]);
+
+    for (int series = 0; series < kinds * kinds; series++) {
+        start_with_short_log();
+        for (int i = 0, rest = series; i < 2; i++, rest /= kinds) {
+            run_step(steps[rest % kinds / 2] | (rest % 2 != 0 ? HEARS_FROM_LEADER : 0));
+            start_after_faults(series);
+            cr_assert_eq(f.node->parts.mark.record.vote, 1, "case %d", series);
+            cr_assert(f.node->parts.quarantine.is_active ||
+                          key_count() == applier_meta(f.node->applier)->applied,
+                      "case %d", series);
+        }
+        fixture_fini(&f);
+    }
+}
+
 Test(node_unreadable_log, partly_rebuilt_state_covers_a_corrupt_entry)
 {
     start(1);
@@ -460,7 +561,7 @@ Test(node_unreadable_log, partly_rebuilt_state_covers_a_corrupt_entry)
     fixture_restart(&f, MS_END_KILLED);
     cr_assert_eq(key_count(), KEYS);
     stop();
-    corrupt_entry("k3");
+    corrupt_entry(3);
     fixture_start(&f, MS_END_NONE);
     assert_has_recovered(0, KEYS);
     fixture_fini(&f);
