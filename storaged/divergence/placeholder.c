@@ -164,17 +164,6 @@ raft_index placeholder_read_flushed(const struct ms_config *config)
     return flushed;
 }
 
-void placeholder_forget_flushed(const struct ms_config *config)
-{
-    struct engine_snapshot_info summary;
-    raft_index flushed = 0;
-
-    if (read_info(config, &summary, &flushed, STATE_OFFSET) && flushed != 0 &&
-        write_info(config, &summary, 0, STATE_OFFSET)) {
-        (void)node_dirs_sync_summary(config->node_dir);
-    }
-}
-
 /* Returns false if neither the summary nor the newest snapshot fits the log. */
 static bool describe(const struct ms_config *config, struct log_store *log,
                      const struct snapshot_files *snapshots, struct engine_snapshot_info *out)

@@ -51,10 +51,6 @@ bool placeholder_read_summary(const struct ms_config *config, struct engine_snap
  */
 raft_index placeholder_read_flushed(const struct ms_config *config);
 
-/* Durably resets that index to 0, because a new state does not have those flushes. Logs failures.
- */
-void placeholder_forget_flushed(const struct ms_config *config);
-
 /*
  * Describes in *out a state from which the log continues, using the summary or else the header of a
  * snapshot. If no snapshot reaches the log, first takes back those that were set aside, because

@@ -69,6 +69,7 @@ struct state_dir {
      * of no use, and is left unmodified.
      */
     raft_index min_applied;
+    struct ms_log_position outdated; /* the applied entry of such a state, once one was found */
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 

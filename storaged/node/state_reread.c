@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 #include "common/node/event.h"
@@ -145,7 +146,7 @@ int state_reread_tick(struct state_reread *reread, const struct ms_status_page *
     reread->may_try = now.ns >= reread->try_at.ns && !has_healthy_leader(page);
     if (reread->may_try || !reread->has_relapsed) {
         log_store_state(reread->parts->store, &log);
-        reread->min_index = log.snapshot_index;
+        reread->min_index = MAX(log.snapshot_index, reread->parts->min_applied);
         /* If there is no snapshot, opening it fails. */
         (void)snapshot_files_get(reread->parts->files, 0, &reread->snapshot);
         ms_work_thread_start(&reread->thread);

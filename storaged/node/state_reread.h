@@ -17,7 +17,7 @@ struct state_reread {
     struct ms_work_thread thread; /* owns the fields below while it is busy */
     struct ms_config config;
     struct snapshot_file snapshot;
-    raft_index min_index; /* the log does not continue from an older state */
+    raft_index min_index; /* the startup would not use an older state */
     bool may_try;         /* true if a doubtful state is worth a restart */
     bool is_readable;
     uint64_t duration_ms;

@@ -491,6 +491,31 @@ static bool is_intact(const struct ms_config *config, const char *path, const st
             found.has_invalid_tail);
 }
 
+/* Gets the directory of the corrupt log, which an interrupted rebuild has moved. */
+static int source_path(const struct ms_config *config, const struct log_mark *mark,
+                       char path[MS_CONFIG_PATH_BYTES], struct ms_err *err)
+{
+    return (mark->record.flags & LOG_MARK_REBUILDING) != 0
+               ? corrupt_log_path(config, mark->record.generation, path, err)
+               : log_path(config, path, err);
+}
+
+bool log_recovery_is_lossless(const struct ms_config *config, const struct log_mark *mark,
+                              struct ms_log_position base)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    const struct log_salvage_source source = {.read = corrupt_log_reader(config),
+                                              .directory = path};
+    const struct log_salvage_options options = {
+        .sources = &source, .source_count = 1, .base = base};
+    struct log_salvage_result salvaged;
+    struct ms_log_loss loss;
+
+    return source_path(config, mark, path, NULL) == MS_OK &&
+           log_salvage_run(&options, &salvaged, NULL) == MS_OK &&
+           log_recovery_assess(mark, &salvaged, &loss) && loss.end.index == 0;
+}
+
 int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
                          const struct engine_snapshot_info *base, const struct ms_err *corruption,
                          struct ms_err *err)
@@ -507,8 +532,7 @@ int log_recovery_rebuild(const struct ms_config *config, struct log_mark *mark,
     struct ms_log_loss loss;
     bool is_vote_safe;
 
-    MS_TRY(is_kept ? corrupt_log_path(config, mark->record.generation, path, err)
-                   : log_path(config, path, err));
+    MS_TRY(source_path(config, mark, path, err));
     MS_TRY(log_salvage_run(&options, &salvaged, err));
     if (salvaged.corruption.status != MS_OK && (mark->record.flags & LOG_MARK_CORRUPT) != 0) {
         corruption = &salvaged.corruption;

@@ -74,6 +74,10 @@ bool log_recovery_has_peers(const struct ms_config *config, struct log_mark *mar
 bool log_recovery_assess(const struct log_mark *mark, const struct log_salvage_result *salvaged,
                          struct ms_log_loss *out);
 
+/* Returns true if a log that is rebuilt from a state at `base` would lack no entries. */
+bool log_recovery_is_lossless(const struct ms_config *config, const struct log_mark *mark,
+                              struct ms_log_position base);
+
 /*
  * Replaces a corrupt log with one that starts after `base`, a durable state of this node. If the
  * node has no state, `base` is zeroed. The log must not be open.

@@ -104,7 +104,8 @@ static int try_existing(const struct rebuild_options *options, struct rebuild_re
     /* A state in shared memory proves nothing: the data directory may have been replaced. */
     if ((options->state_dir->ops->durable || options->state_dir->from_shutdown_copy) &&
         !found.is_stale) {
-        result->is_log_corrupt = meta.applied > options->log->last_index;
+        result->is_state_ahead = meta.applied > options->log->last_index;
+        result->is_log_corrupt = result->is_state_ahead;
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "cannot use the on-disk state at entry %llu: %s; the log ends at "
                           "entry %llu",
@@ -419,9 +420,6 @@ static int build(const struct rebuild_options *options, struct rebuild_result *r
     if (has_old && options->keep != NULL &&
         (is_corrupt || result->snapshot_index < dir->min_applied)) {
         options->keep(options->keep_ctx, old.path);
-    }
-    if (options->forget != NULL) {
-        options->forget(options->keep_ctx);
     }
     return start(options, result, err);
 }

@@ -80,9 +80,7 @@ struct rebuild_options {
      * once a replacement exists. If the directory stays, it is deleted.
      */
     void (*keep)(const void *ctx, const char *path);
-    /* Optional callback that runs after that, before the log is replayed into a new state. */
-    void (*forget)(const void *ctx);
-    const void *keep_ctx; /* For both. */
+    const void *keep_ctx;
     /*
      * If not NULL, the existing state and the snapshots are ignored. The result is a placeholder:
      * an empty state that stands in for the one described here (see placeholder.h).
@@ -113,6 +111,7 @@ struct rebuild_result {
     /* True after a failure that only another member's state can repair. */
     bool is_lost;
     bool is_log_corrupt; /* True after a failure because the log is unreadable or too short. */
+    bool is_state_ahead; /* True if that is because the existing state is ahead of the log. */
 };
 
 /*

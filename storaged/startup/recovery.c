@@ -201,11 +201,6 @@ static void keep_state_with_log(const void *config, const char *path)
     }
 }
 
-static void forget_state(const void *config)
-{
-    placeholder_forget_flushed(config);
-}
-
 static int open_engine(const struct recovery_options *options, struct recovered *out,
                        struct rebuild_result *result, struct ms_err *err)
 {
@@ -225,8 +220,6 @@ static int open_engine(const struct recovery_options *options, struct recovered 
         .is_stopped = options->is_stopped,
         .ctx = options->ctx,
         .keep = has_loss && !out->quarantine.is_active ? keep_state_with_log : keep_corrupt_state,
-        /* After a loss, the old state may come back with the old log. */
-        .forget = has_loss || uses_placeholder ? NULL : forget_state,
         .keep_ctx = options->config,
         .placeholder = uses_placeholder ? &lost : NULL,
         .full_log = is_log_full && !uses_placeholder ? out->store : NULL,
@@ -236,6 +229,7 @@ static int open_engine(const struct recovery_options *options, struct recovered 
     raft_index hinted;
     int rc;
 
+    out->min_applied = rebuild.min_applied;
     if (uses_placeholder) {
         MS_TRY(placeholder_describe(options->config, out->store, out->files, &lost, err));
     }
@@ -355,7 +349,6 @@ static int find_base(const struct recovery_options *options, const struct recove
                      const struct quarantine *quarantine, struct engine_snapshot_info *out,
                      struct ms_err *err)
 {
-    const raft_index flushed = log_base_last_flush(options->config, &recovered->mark);
     struct recovered parts = {.quarantine = *quarantine,
                               .exceeds_memory = recovered->exceeds_memory};
     char path[MS_CONFIG_PATH_BYTES];
@@ -364,7 +357,12 @@ static int find_base(const struct recovery_options *options, const struct recove
     MS_TRY(node_dirs_path(options->config, NODE_DIR_SNAPSHOTS, path, err));
     MS_TRY(snapshot_files_open(path, &parts.files, err));
     MS_TRY_GOTO(out, open_state_dir(options, &parts, err));
-    rc = log_base_find(parts.state_dir, parts.files, flushed, out, err);
+    MS_TRY_GOTO(out, log_base_find(parts.state_dir, parts.files, recovered->min_applied, out, err));
+    if (parts.state_dir->outdated.index > out->meta.applied &&
+        log_recovery_is_lossless(options->config, &recovered->mark, parts.state_dir->outdated)) {
+        /* The new log can reproduce the missing flush. */
+        rc = log_base_find(parts.state_dir, parts.files, 0, out, err);
+    }
 out:
     close_state(&parts, false);
     return rc;
@@ -470,6 +468,9 @@ static int open_all(const struct recovery_options *options, struct recovered *re
         log_store_destroy(recovered->store);
         recovered->store = NULL;
     }
+    /* A state that has been opened has nothing left to protect. */
+    recovered->min_applied =
+        result->is_state_ahead ? 0 : log_base_last_flush(options->config, &recovered->mark);
     MS_TRY(rebuild_log(options, recovered, &corruption, err));
     MS_TRY(log_recovery_open(options->config, false, &recovered->mark, &recovered->store,
                              &corruption, err));

@@ -52,6 +52,7 @@ struct recovered {
     struct engine *engine;
     struct apply *apply;
     struct quarantine quarantine;
+    raft_index min_applied; /* recovery does not open an older state, even if it fits the log */
     /* true if the state is too large for the in-memory file system or the cgroup's memory limit */
     bool exceeds_memory;
     /*

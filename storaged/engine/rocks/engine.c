@@ -242,7 +242,7 @@ int rocks_engine_open(const struct rocks_engine_options *options, struct engine 
     return open_engine(options, true, out, err);
 }
 
-static int read_applied(const struct rocks_engine_options *options, raft_index *out,
+static int read_applied(const struct rocks_engine_options *options, struct ms_log_position *out,
                         struct ms_err *err)
 {
     struct rocks_engine_options reading = *options;
@@ -252,7 +252,8 @@ static int read_applied(const struct rocks_engine_options *options, raft_index *
     reading.read_only = true;
     MS_TRY(open_database(&reading, true, &engine, err));
     rc = rocks_engine_load_meta(engine->db, NULL, &engine->meta, err);
-    *out = engine->meta.meta.applied;
+    out->index = engine->meta.meta.applied;
+    out->term = engine->meta.meta.applied_term;
     if (rc != MS_OK) {
         goto out;
     }
@@ -265,7 +266,7 @@ out:
 }
 
 int rocks_engine_peek(const struct rocks_engine_options *options, raft_index min_applied,
-                      raft_index *out, struct ms_err *err)
+                      struct ms_log_position *out, struct ms_err *err)
 {
     struct rocks_torn_writes torn;
     int rc = read_applied(options, out, err);
@@ -275,7 +276,7 @@ int rocks_engine_peek(const struct rocks_engine_options *options, raft_index min
     }
     MS_TRY(rocks_torn_write_repair(options->directory, ROCKS_TORN_WRITE_MULTIPLE, &torn, err));
     rc = read_applied(options, out, err);
-    if (rc == MS_OK && *out >= min_applied) {
+    if (rc == MS_OK && out->index >= min_applied) {
         return MS_OK;
     }
     return rocks_torn_write_undo(options->directory, &torn, err) == MS_OK ? rc : MS_EIO;

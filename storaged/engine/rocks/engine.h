@@ -75,12 +75,12 @@ int rocks_engine_open(const struct rocks_engine_options *options, struct engine 
                       struct ms_err *err);
 
 /*
- * Sets *out to the applied index that rocks_engine_open() would find. Truncates a torn write at the
+ * Sets *out to the applied entry that rocks_engine_open() would find. Truncates a torn write at the
  * end of the MANIFEST if the rest reaches min_applied, but changes nothing else. Returns the errors
  * of rocks_engine_open().
  */
 int rocks_engine_peek(const struct rocks_engine_options *options, raft_index min_applied,
-                      raft_index *out, struct ms_err *err);
+                      struct ms_log_position *out, struct ms_err *err);
 
 /*
  * Applies new tuning options to an open engine. See rocks_retune(). Call this on the thread that

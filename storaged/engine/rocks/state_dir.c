@@ -50,11 +50,11 @@ static int open_received(const struct state_dir *base, const char *path, struct 
 }
 
 /* Opens the state in use unless it is outdated. Returns MS_ENOENT if it is incomplete. */
-static int open_in_use(const struct state_dir *base, bool has_older, struct engine **out,
+static int open_in_use(struct state_dir *base, bool has_older, struct engine **out,
                        const char **invalid_reason, struct ms_err *err)
 {
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
-    raft_index applied = base->min_applied;
+    struct ms_log_position applied = {.index = base->min_applied};
 
     options.directory = base->in_use.path;
     /*
@@ -64,11 +64,12 @@ static int open_in_use(const struct state_dir *base, bool has_older, struct engi
      */
     if ((base->min_applied > 0 || has_older) && options.overlay_dir == NULL) {
         MS_TRY(rocks_engine_peek(&options, base->min_applied, &applied, err));
-        if (applied == 0 && has_older) {
+        if (applied.index == 0 && has_older) {
             return MS_ENOENT; /* It was created, but never filled. */
         }
     }
-    if (applied < base->min_applied) {
+    if (applied.index < base->min_applied) {
+        base->outdated = applied;
         *invalid_reason = "the state is older than the log's last snapshot";
         return MS_OK;
     }

@@ -55,16 +55,21 @@ static void end_fault(int *fd)
     }
 }
 
-/* Starts a member with a peer. Its log cannot reproduce its state. */
-static void start_with_short_log(void)
+/* The compacted entries are still in the WAL's only segment. A rebuild drops them. */
+static void drop_compacted_entries(void)
 {
-    start_with_snapshot(2);
     if (FIXTURE_RAFT_LOG == MS_RAFT_LOG_WAL) {
-        /* The compacted entries are still in the WAL's only segment. A rebuild drops them. */
         stop();
         ms_file_close(begin_fault(LOG_FILE));
         fixture_start(&f, MS_END_NONE);
     }
+}
+
+/* Starts a member with a peer. Its log cannot reproduce its state. */
+static void start_with_short_log(void)
+{
+    start_with_snapshot(2);
+    drop_compacted_entries();
 }
 
 static void apply_last_entry(void)
@@ -338,7 +343,7 @@ static struct flushed_state remember_state(void)
     return state;
 }
 
-/* Creates a stopped member whose log is compacted up to the last flush of its state. */
+/* Starts a member whose log is compacted up to the last flush of its state. */
 static struct flushed_state flush_and_compact(void)
 {
     const struct log_thread_snapshot_done done = {
@@ -353,8 +358,6 @@ static struct flushed_state flush_and_compact(void)
     fixture_restart(&f, MS_END_KILLED);
     log_thread_snapshot_done(f.node->log, &done);
     wait_for_log_compaction();
-    stop();
-    link_missing_files(state.earlier_fd, state.dir_fd);
     return state;
 }
 
@@ -368,6 +371,9 @@ Test(node_unreadable_log, state_that_seems_outdated_is_left_unmodified)
         const bool is_in_quarantine = i % 2 != 0;
         const int with = faults[i / 2];
 
+        drop_compacted_entries();
+        stop();
+        link_missing_files(state.earlier_fd, state.dir_fd);
         toggle_last_flush(&state);
         if (is_in_quarantine) {
             fixture_start(&f, MS_END_NONE);
@@ -405,10 +411,13 @@ Test(node_unreadable_log, state_that_replaces_a_kept_one_is_not_outdated)
 
 #ifdef TESTS_WITH_WAL
 
+/* The part of the WAL's first segment that these tests fill. */
+#define LOG_HEAD_BYTES (1 << 19)
+
 /* Makes the WAL's entry at `index` unreadable. */
 static void corrupt_entry(raft_index index)
 {
-    static uint8_t data[1 << 19];
+    static uint8_t data[LOG_HEAD_BYTES];
     uint8_t entry[256];
     const size_t entry_bytes = fixture_encode_put(index, entry);
     const int fd = open_first(LOG_FILE, O_RDWR);
@@ -422,6 +431,14 @@ static void corrupt_entry(raft_index index)
     ms_file_close(fd);
 }
 
+static void drop_last_flush(const struct flushed_state *state)
+{
+    link_missing_files(state->earlier_fd, state->dir_fd);
+    toggle_last_flush(state);
+    ms_file_close(state->dir_fd);
+    ms_file_close(state->earlier_fd);
+}
+
 /* Appends entries as a leader would, and returns the index of the last one. */
 static raft_index append_entries(int count)
 {
@@ -433,6 +450,25 @@ static raft_index append_entries(int count)
         fixture_append(&f, f.index + 1);
     }
     return f.index;
+}
+
+static void apply_new_entries(void)
+{
+    const raft_index last = append_entries(6);
+
+    for (raft_index at = applier_meta(f.node->applier)->applied + 1; at <= last; at++) {
+        fixture_send_apply(&f, at, at);
+        fixture_run_until_idle(&f);
+    }
+}
+
+/* Lets the stopped node apply and flush more entries. */
+static void flush_new_entries(void)
+{
+    fixture_start(&f, MS_END_NONE);
+    apply_new_entries();
+    fixture_restart(&f, MS_END_KILLED);
+    stop();
 }
 
 Test(node_unreadable_log, outdated_state_is_used_if_the_log_continues_from_it)
@@ -449,10 +485,7 @@ Test(node_unreadable_log, outdated_state_is_used_if_the_log_continues_from_it)
     fixture_restart(&f, MS_END_KILLED);
     cr_assert_gt(placeholder_read_flushed(&f.config), KEYS);
     stop();
-    link_missing_files(state.earlier_fd, state.dir_fd);
-    toggle_last_flush(&state);
-    ms_file_close(state.dir_fd);
-    ms_file_close(state.earlier_fd);
+    drop_last_flush(&state);
 
     fixture_start(&f, MS_END_NONE);
     cr_assert_neq(f.node->parts.mark.record.loss.end.index, 0);
@@ -465,20 +498,92 @@ Test(node_unreadable_log, outdated_state_is_used_if_the_log_continues_from_it)
 Test(node_unreadable_log, outdated_state_is_kept_even_if_the_log_has_its_last_flush)
 {
     const struct flushed_state state = flush_and_compact();
-    raft_index last;
+    const raft_index last = append_entries(5);
 
-    fixture_start(&f, MS_END_NONE);
-    last = append_entries(5);
     stop();
     corrupt_entry(last - 1);
-    link_missing_files(state.earlier_fd, state.dir_fd);
-    toggle_last_flush(&state);
-    ms_file_close(state.dir_fd);
-    ms_file_close(state.earlier_fd);
+    drop_last_flush(&state);
 
     fixture_start(&f, MS_END_NONE);
     cr_assert_gt(key_count(), KEYS + 1);
     cr_assert(corrupt_log_has_state(&f.config));
+    fixture_fini(&f);
+}
+
+Test(node_unreadable_log, outdated_state_covers_a_corrupt_entry)
+{
+    for (uint32_t voters = 1; voters <= 2; voters++) {
+        struct flushed_state state;
+
+        start(voters);
+        stop();
+        state = remember_state();
+        fixture_start(&f, MS_END_NONE);
+        apply_last_entry();
+        fixture_restart(&f, MS_END_KILLED);
+        stop();
+        drop_last_flush(&state);
+        corrupt_entry(3);
+        start_after_faults((int)voters);
+        assert_has_recovered((int)voters, KEYS);
+        fixture_fini(&f);
+    }
+}
+
+/* A disk that ignores syncs can lose the ends of the log, the mark and the MANIFEST together. */
+Test(node_unreadable_log, outdated_state_that_is_ahead_of_the_log_is_its_base)
+{
+    static uint8_t log[LOG_HEAD_BYTES];
+    struct flushed_state state;
+    struct log_mark mark;
+    int log_fd;
+
+    start(2);
+    stop();
+    cr_assert_eq(log_mark_load(f.config.node_dir, 0, &mark, NULL), MS_OK);
+    log_fd = open_first(LOG_FILE, O_RDWR);
+    cr_assert_eq(pread(log_fd, log, sizeof(log), 0), (ssize_t)sizeof(log));
+    flush_new_entries();
+    state = remember_state();
+    flush_new_entries();
+    drop_last_flush(&state);
+    cr_assert_eq(pwrite(log_fd, log, sizeof(log), 0), (ssize_t)sizeof(log));
+    ms_file_close(log_fd);
+    cr_assert_eq(log_mark_sync(&mark, NULL), MS_OK);
+    log_mark_close(&mark);
+
+    start_after_faults(0);
+    cr_assert_gt(key_count(), KEYS + 1);
+    fixture_fini(&f);
+}
+
+Test(node_unreadable_log, outdated_state_stays_in_quarantine_if_its_snapshot_is_corrupt)
+{
+    struct engine_snapshot *snapshot;
+    struct flushed_state state;
+    struct snapshot_file file;
+    raft_index last;
+
+    start(2);
+    cr_assert_eq(engine_snapshot_begin(f.node->parts.engine, &snapshot, NULL), MS_OK);
+    cr_assert_eq(snapshot_files_write(f.node->parts.files, f.node->parts.engine, snapshot, NULL,
+                                      &file, NULL),
+                 MS_OK);
+    engine_snapshot_end(f.node->parts.engine, snapshot);
+    last = append_entries(5);
+    stop();
+    state = remember_state();
+    corrupt_entry(last - 1);
+    fixture_start(&f, MS_END_NONE);
+    fixture_restart(&f, MS_END_KILLED);
+    stop();
+    drop_last_flush(&state);
+    ms_file_close(begin_fault(NODE_DIR_SNAPSHOTS "/*"));
+
+    fixture_start(&f, MS_END_NONE);
+    cr_assert(f.node->parts.quarantine.is_active);
+    cr_assert_not(leaves_quarantine(f.node->state_reread.try_at));
+    cr_assert_not(f.node->state_reread.has_relapsed, "it left the quarantine, and returned");
     fixture_fini(&f);
 }
 
@@ -507,12 +612,7 @@ static void run_step(int step)
     struct log_state log;
 
     if ((step & HEARS_FROM_LEADER) != 0) {
-        const raft_index last = append_entries(6);
-
-        for (raft_index at = applier_meta(f.node->applier)->applied + 1; at <= last; at++) {
-            fixture_send_apply(&f, at, at);
-            fixture_run_until_idle(&f);
-        }
+        apply_new_entries();
         set_membership(2);
     }
     log_store_state(f.node->parts.store, &log);
