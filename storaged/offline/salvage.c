@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
@@ -142,30 +143,32 @@ static void on_state(struct check *check, const char *name, const struct engine_
     }
 }
 
-static int read_shutdown_copy(const struct check_options *options, const char *scratch_dir,
-                              struct snapshot_summary *summary, struct ms_err *err)
+static int read_state(const struct check_options *options, const char *name,
+                      const char *scratch_dir, struct snapshot_summary *summary, struct ms_err *err)
 {
     const struct snapshot_verify_options all = {.on_header = NULL};
     struct saved_state state;
 
-    MS_TRY(saved_state_locate(options->config, NODE_FILE_SHUTDOWN_COPY, &state, err));
+    MS_TRY(saved_state_locate(options->config, name, &state, err));
     state.data_id = options->data_id;
     state.scratch_dir = scratch_dir;
     return saved_state_read(&state, &all, summary, err);
 }
 
-static int add_shutdown_copy(struct check *check, const char *scratch_dir, struct ms_err *err)
+/* Adds a state that check_parts() does not read, if it exists. */
+static int add_state(struct check *check, const char *name, const char *scratch_dir,
+                     struct ms_err *err)
 {
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     struct ms_err cause = {.status = MS_OK};
-    int rc = summary != NULL ? read_shutdown_copy(check->options, scratch_dir, summary, &cause)
+    int rc = summary != NULL ? read_state(check->options, name, scratch_dir, summary, &cause)
                              : ms_err_set(&cause, MS_ENOMEM, 0, "out of memory");
 
     if (rc == MS_OK) {
-        check_record_state(check, NODE_FILE_SHUTDOWN_COPY, &summary->info);
+        check_record_state(check, name, &summary->info);
         check_record_index(check, summary->info.meta.applied);
-    } else if (rc == MS_ECORRUPT || rc == MS_EIO) {
-        check_report(check, MS_OFFLINE_CORRUPT, "state", NODE_FILE_SHUTDOWN_COPY, "%s", cause.text);
+    } else if (rc == MS_ECORRUPT || rc == MS_EIO || rc == MS_EUNAVAILABLE) {
+        check_report(check, MS_OFFLINE_CORRUPT, "state", name, "%s", cause.text);
         rc = MS_OK;
     }
     free(summary);
@@ -203,6 +206,14 @@ static int identify_by_corrupt_log(struct directory *directory, size_t first,
     return MS_OK;
 }
 
+static bool exists(const struct check *check, const char *name)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    return node_dirs_path(check->options->config, name, path, NULL) == MS_OK &&
+           access(path, F_OK) == 0;
+}
+
 /* Looks for states in the directory. An I/O error is only a finding. */
 static int add_states(struct check *check, const char *scratch_dir, struct ms_err *err)
 {
@@ -214,7 +225,14 @@ static int add_states(struct check *check, const char *scratch_dir, struct ms_er
     } else if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     }
-    return add_shutdown_copy(check, scratch_dir, err);
+    if (exists(check, NODE_DIR_KEPT_STATE)) {
+        MS_TRY(add_state(check, NODE_DIR_KEPT_STATE, scratch_dir, err));
+    } else if (exists(check, NODE_DIR_KEPT_QUARANTINED)) {
+        check_report(check, MS_OFFLINE_CORRUPT, "state", NODE_DIR_KEPT_QUARANTINED,
+                     "not used, because it was in quarantine; rename it to " NODE_DIR_KEPT_STATE
+                     " to use it anyway");
+    }
+    return add_state(check, NODE_FILE_SHUTDOWN_COPY, scratch_dir, err);
 }
 
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,

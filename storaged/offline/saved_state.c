@@ -24,7 +24,8 @@
 int saved_state_locate(const struct ms_config *config, const char *name, struct saved_state *out,
                        struct ms_err *err)
 {
-    const bool is_rocks = strncmp(name, NODE_DIR_ROCKS_STATE, strlen(NODE_DIR_ROCKS_STATE)) == 0;
+    const bool is_rocks = strncmp(name, NODE_DIR_ROCKS_STATE, strlen(NODE_DIR_ROCKS_STATE)) == 0 ||
+                          strcmp(name, NODE_DIR_KEPT_STATE) == 0;
 
     *out =
         (struct saved_state){.kind = is_rocks ? SAVED_STATE_ROCKS : SAVED_STATE_SNAPSHOT, .fd = -1};

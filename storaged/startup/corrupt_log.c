@@ -21,10 +21,6 @@
 #include "storaged/log/wal/wal.h"
 #include "storaged/startup/rocks_setup.h"
 
-/* At most one of these exists. */
-#define KEPT_STATE             MS_NODE_DIR_CORRUPT_LOG "/state"
-#define KEPT_QUARANTINED_STATE MS_NODE_DIR_CORRUPT_LOG "/quarantined-state"
-
 const char *corrupt_log_store_name(const struct ms_config *config)
 {
     return config->raft_log == MS_RAFT_LOG_ROCKSDB ? NODE_DIR_ROCKS_LOG : NODE_DIR_WAL;
@@ -214,7 +210,7 @@ static bool may_exist(const struct ms_config *config, const char *name)
 
 bool corrupt_log_has_state(const struct ms_config *config)
 {
-    return may_exist(config, KEPT_STATE) || may_exist(config, KEPT_QUARANTINED_STATE);
+    return may_exist(config, NODE_DIR_KEPT_STATE) || may_exist(config, NODE_DIR_KEPT_QUARANTINED);
 }
 
 bool corrupt_log_keep_state(const struct ms_config *config, const char *path)
@@ -222,7 +218,8 @@ bool corrupt_log_keep_state(const struct ms_config *config, const char *path)
     char kept[MS_CONFIG_PATH_BYTES];
 
     return !corrupt_log_has_state(config) &&
-           node_dirs_path(config, KEPT_STATE, kept, NULL) == MS_OK && rename(path, kept) == 0;
+           node_dirs_path(config, NODE_DIR_KEPT_STATE, kept, NULL) == MS_OK &&
+           rename(path, kept) == 0;
 }
 
 int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms_err *err)
@@ -238,7 +235,7 @@ int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms
     }
     MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));
     MS_TRY(disk_dir_open(path, NULL, err));
-    MS_TRY(node_dirs_path(config, KEPT_QUARANTINED_STATE, kept, err));
+    MS_TRY(node_dirs_path(config, NODE_DIR_KEPT_QUARANTINED, kept, err));
     MS_TRY(node_dirs_path(config, NODE_DIR_ROCKS_STATE, path, err));
     MS_TRY_GOTO(out, disk_dir_open(path, &dir_fd, err));
     MS_TRY_GOTO(out, state_epochs_scan(dir_fd, false, 0, &epoch, err));
@@ -264,10 +261,10 @@ int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err
     int dir_fd = -1;
     int rc;
 
-    if (may_exist(config, KEPT_STATE)) {
-        MS_TRY(node_dirs_path(config, KEPT_STATE, kept, err));
-    } else if (may_exist(config, KEPT_QUARANTINED_STATE)) {
-        MS_TRY(node_dirs_path(config, KEPT_QUARANTINED_STATE, kept, err));
+    if (may_exist(config, NODE_DIR_KEPT_STATE)) {
+        MS_TRY(node_dirs_path(config, NODE_DIR_KEPT_STATE, kept, err));
+    } else if (may_exist(config, NODE_DIR_KEPT_QUARANTINED)) {
+        MS_TRY(node_dirs_path(config, NODE_DIR_KEPT_QUARANTINED, kept, err));
         MS_TRY(quarantine_store(config, &unverified, err));
     } else {
         return MS_OK;

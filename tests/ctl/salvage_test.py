@@ -2,6 +2,7 @@
 import json
 import pathlib
 import shutil
+import unittest
 from unittest.mock import ANY
 
 from fixture import FAILED, STORAGES, USAGE, Case
@@ -147,6 +148,18 @@ class Salvage(Case):
             output, found = self.salvage(node, node.dir)
             self.assertEqual(found, node.keys)
             self.assertNotRegex(output, "(?m)^missing:")
+
+    @unittest.skipIf(len(STORAGES) == 1, "this build has no rocksdb")
+    def test_a_state_that_was_kept_with_a_corrupt_log_is_used_unless_it_was_in_quarantine(self):
+        node = self.rebuild_log("--storage=rocksdb")
+        remove(node.dir, "corrupt-log/*")
+        state, = node.dir.glob("state-rocksdb/epoch-*")
+        state = state.rename(node.dir / "corrupt-log/quarantined-state")
+        output = self.ctl("restore", node.dir, "--data-dir=new", "--salvage", status=FAILED)
+        self.assertIn("rename it to corrupt-log/state", output + self.stderr)
+
+        state.rename(node.dir / "corrupt-log/state")
+        self.assertEqual(self.salvage(node, node.dir)[1], node.keys)
 
     def test_the_old_files_of_a_rebuilt_log_are_ignored_unless_they_lead_to_it(self):
         """Their last entries may have been overwritten since."""
