@@ -3,6 +3,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import sys
 import unittest
 
@@ -22,6 +23,12 @@ call = seccomp.seccomp_syscall_resolve_name(sys.argv[1].encode())
 assert seccomp.seccomp_rule_add(rules, 0x50000 | errno.ENOSYS, call, 0) == 0 and seccomp.seccomp_load(rules) == 0
 os.execv(sys.argv[2], sys.argv[2:])
 """
+
+
+def is_listening(path):
+    """The file of a Unix socket exists before the socket accepts connections."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        return probe.connect_ex(path) == 0
 
 
 class StartupCase(Case):
@@ -83,7 +90,7 @@ class Root(StartupCase):
 
     def assert_serves_all_addresses(self, directory, *command):
         self.addCleanup(self.kill, self.spawn(*command, "--listen=0.0.0.0"))
-        until(lambda: os.path.exists(f"{self.dir}/{directory}/admin.sock"))
+        until(lambda: is_listening(f"{self.dir}/{directory}/admin.sock"), "the admin socket")
         self.wait_for_cluster_version(2, directory)
         self.ctl("put", "/k", "v")
 
