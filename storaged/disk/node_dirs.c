@@ -1,11 +1,20 @@
 #include "storaged/disk/node_dirs.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
+
+bool node_dirs_may_exist(const struct ms_config *config, const char *name)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    return node_dirs_path(config, name, path, NULL) != MS_OK || access(path, F_OK) == 0 ||
+           errno != ENOENT;
+}
 
 bool node_dirs_sync_summary(const char *node_dir)
 {

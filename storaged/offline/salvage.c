@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "common/os/file.h"
 #include "storaged/disk/node_dirs.h"
@@ -155,7 +154,7 @@ static int read_state(const struct check_options *options, const char *name,
     return saved_state_read(&state, &all, summary, err);
 }
 
-/* Adds a state that check_parts() does not read, if it exists. */
+/* Adds a state that check_parts() does not read. If it is unreadable, that is only a finding. */
 static int add_state(struct check *check, const char *name, const char *scratch_dir,
                      struct ms_err *err)
 {
@@ -167,12 +166,12 @@ static int add_state(struct check *check, const char *name, const char *scratch_
     if (rc == MS_OK) {
         check_record_state(check, name, &summary->info);
         check_record_index(check, summary->info.meta.applied);
-    } else if (rc == MS_ECORRUPT || rc == MS_EIO || rc == MS_EUNAVAILABLE) {
+    } else if (rc == MS_ECORRUPT || rc == MS_EIO || rc == MS_ENOENT || rc == MS_EUNAVAILABLE) {
         check_report(check, MS_OFFLINE_CORRUPT, "state", name, "%s", cause.text);
         rc = MS_OK;
     }
     free(summary);
-    return rc == MS_OK || rc == MS_ENOENT ? MS_OK : ms_err_set(err, rc, 0, "%s", cause.text);
+    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", cause.text);
 }
 
 /* Looks for the cluster id in the configurations of a valid log. */
@@ -206,17 +205,10 @@ static int identify_by_corrupt_log(struct directory *directory, size_t first,
     return MS_OK;
 }
 
-static bool exists(const struct check *check, const char *name)
-{
-    char path[MS_CONFIG_PATH_BYTES];
-
-    return node_dirs_path(check->options->config, name, path, NULL) == MS_OK &&
-           access(path, F_OK) == 0;
-}
-
 /* Looks for states in the directory. An I/O error is only a finding. */
 static int add_states(struct check *check, const char *scratch_dir, struct ms_err *err)
 {
+    const struct ms_config *config = check->options->config;
     struct ms_err cause = {.status = MS_OK};
     const int rc = check_parts(check, &cause);
 
@@ -225,14 +217,16 @@ static int add_states(struct check *check, const char *scratch_dir, struct ms_er
     } else if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s", cause.text);
     }
-    if (exists(check, NODE_DIR_KEPT_STATE)) {
+    if (node_dirs_may_exist(config, NODE_DIR_KEPT_STATE)) {
         MS_TRY(add_state(check, NODE_DIR_KEPT_STATE, scratch_dir, err));
-    } else if (exists(check, NODE_DIR_KEPT_QUARANTINED)) {
+    } else if (node_dirs_may_exist(config, NODE_DIR_KEPT_QUARANTINED)) {
         check_report(check, MS_OFFLINE_CORRUPT, "state", NODE_DIR_KEPT_QUARANTINED,
                      "not used, because it was in quarantine; rename it to " NODE_DIR_KEPT_STATE
                      " to use it anyway");
     }
-    return add_state(check, NODE_FILE_SHUTDOWN_COPY, scratch_dir, err);
+    return node_dirs_may_exist(config, NODE_FILE_SHUTDOWN_COPY)
+               ? add_state(check, NODE_FILE_SHUTDOWN_COPY, scratch_dir, err)
+               : MS_OK;
 }
 
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,

@@ -200,17 +200,10 @@ out:
     return rc;
 }
 
-static bool may_exist(const struct ms_config *config, const char *name)
-{
-    char path[MS_CONFIG_PATH_BYTES];
-
-    return node_dirs_path(config, name, path, NULL) != MS_OK || access(path, F_OK) == 0 ||
-           errno != ENOENT;
-}
-
 bool corrupt_log_has_state(const struct ms_config *config)
 {
-    return may_exist(config, NODE_DIR_KEPT_STATE) || may_exist(config, NODE_DIR_KEPT_QUARANTINED);
+    return node_dirs_may_exist(config, NODE_DIR_KEPT_STATE) ||
+           node_dirs_may_exist(config, NODE_DIR_KEPT_QUARANTINED);
 }
 
 bool corrupt_log_keep_state(const struct ms_config *config, const char *path)
@@ -230,7 +223,7 @@ int corrupt_log_keep_quarantined_state(const struct ms_config *config, struct ms
     int dir_fd = -1;
     int rc;
 
-    if (!may_exist(config, NODE_DIR_ROCKS_STATE) || corrupt_log_has_state(config)) {
+    if (!node_dirs_may_exist(config, NODE_DIR_ROCKS_STATE) || corrupt_log_has_state(config)) {
         return MS_OK;
     }
     MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));
@@ -261,9 +254,9 @@ int corrupt_log_restore_state(const struct ms_config *config, struct ms_err *err
     int dir_fd = -1;
     int rc;
 
-    if (may_exist(config, NODE_DIR_KEPT_STATE)) {
+    if (node_dirs_may_exist(config, NODE_DIR_KEPT_STATE)) {
         MS_TRY(node_dirs_path(config, NODE_DIR_KEPT_STATE, kept, err));
-    } else if (may_exist(config, NODE_DIR_KEPT_QUARANTINED)) {
+    } else if (node_dirs_may_exist(config, NODE_DIR_KEPT_QUARANTINED)) {
         MS_TRY(node_dirs_path(config, NODE_DIR_KEPT_QUARANTINED, kept, err));
         MS_TRY(quarantine_store(config, &unverified, err));
     } else {

@@ -332,8 +332,8 @@ int log_recovery_check_used(const struct ms_config *config, struct log_store *st
     }
     return ms_err_set(
         err, MS_ECORRUPT, 0,
-        "data directory %s has been used, but its log is empty; restore the log files, or move "
-        "the whole directory away to start with no data",
+        "data directory %s has been used, but its log is empty; put the log files back, replace "
+        "the member, or restore a backup",
         config->node_dir);
 }
 

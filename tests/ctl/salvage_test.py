@@ -62,13 +62,13 @@ class Salvage(Case):
         shutil.rmtree(f"{self.dir}/new", ignore_errors=True)
         peer = next(option for option in node.args if option.startswith("--cluster=")).split(",")[0]
         options = ["--data-dir=new", peer, "--id=1", "--storage=memory", "--raft-log=wal"]
-        before = {path: path.stat().st_mtime_ns for source in sources for path in pathlib.Path(source).rglob("*")}
+        before = {path: path.lstat().st_mtime_ns for source in sources for path in pathlib.Path(source).rglob("*")}
 
         self.ctl("restore", *sources, *options, status=FAILED)
         self.assertIn("--salvage", self.stderr)
         self.assertFalse(pathlib.Path(self.dir, "new").exists())
-        output = self.ctl("restore", *sources, *options, "--salvage")
-        self.assertEqual({path: path.stat().st_mtime_ns for path in before}, before)
+        output = self.ctl("restore", *sources, *options, "--salvage") + self.stderr
+        self.assertEqual({path: path.lstat().st_mtime_ns for path in before}, before)
 
         restored = self.start_server(*node.args, *options)
         keys = self.json("-e", node.url, "list")
@@ -160,6 +160,30 @@ class Salvage(Case):
 
         state.rename(node.dir / "corrupt-log/state")
         self.assertEqual(self.salvage(node, node.dir)[1], node.keys)
+
+    @unittest.skipIf(len(STORAGES) == 1, "this build has no rocksdb")
+    def test_a_kept_state_that_cannot_be_read_is_reported_and_the_rest_is_salvaged(self):
+        node = self.rebuild_log("--storage=rocksdb")
+        state, = node.dir.glob("state-rocksdb/epoch-*")
+        state.rename(node.dir / "corrupt-log/state")
+
+        def lookup_fails(kept):
+            shutil.rmtree(kept)
+            kept.symlink_to(kept.name)
+
+        def truncate(pattern):
+            return lambda kept: [path.write_bytes(path.read_bytes()[:20]) for path in files(kept, pattern)]
+
+        faults = {"lookup": lookup_fails, "no CURRENT": lambda kept: remove(kept, "CURRENT"),
+                  "no tables": lambda kept: remove(kept, "*.sst"), "tables": truncate("*.sst"),
+                  "manifest": truncate("MANIFEST-*")}
+        for name, fault in faults.items():
+            with self.subTest(name):
+                copy = self.copy(node)
+                fault(copy / "corrupt-log/state")
+                output, found = self.salvage(node, copy)
+                self.assertIn("corrupt-log/state", output)
+                self.assertEqual(found, node.keys)
 
     def test_the_old_files_of_a_rebuilt_log_are_ignored_unless_they_lead_to_it(self):
         """Their last entries may have been overwritten since."""
