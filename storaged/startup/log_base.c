@@ -98,7 +98,7 @@ int log_base_restore_summary(const struct ms_config *config, struct log_store *l
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct engine_snapshot_info base;
-    struct state_dir *state_dir;
+    struct state_dir *state_dir = NULL;
     struct log_state state;
     int rc;
 
