@@ -13,6 +13,9 @@ from machine import Machine
 
 BUILD = "/source/" + os.environ["GUEST_BUILD"]
 PROGRAMS = f"MS_BINARY={BUILD}/metastore MS_CTL={BUILD}/metastorectl"
+# A line for each test shows that the machine does not hang. The test that is left out restarts a member
+# hundreds of times, which is too slow under emulation.
+UNIT_OPTIONS = "--verbose --filter '*/!(*_after_any_two_rounds_of_faults)'"
 # Values of many sizes, and bytes that differ between a signed and an unsigned char.
 PAIRS = [(f"/{letter}/{size}", letter * size) for letter in "aä" for size in (0, 1, 1000, 5000, 20000, 70000)]
 
@@ -27,8 +30,8 @@ class OnMachine:
         cls.machine.boot(cls.flavor, guest_ports=[cls.port, cls.peer_ports[0]], host_ports=cls.peer_ports[1:])
         assert cls.machine.run("grep -m1 KernelPageSize /proc/self/smaps").split()[1] == str(cls.page_kib)
 
-    def run_criterion(self, program):
-        output = self.machine.run(f"{PROGRAMS} MS_OPERATIONS=4000 {BUILD}/{program}")
+    def run_criterion(self, program, options):
+        output = self.machine.run(f"{PROGRAMS} MS_OPERATIONS=4000 {BUILD}/{program} {options}")
         print(f"\n    {program}: {re.search('Passing: [0-9]+', output)[0]} ", end="", file=sys.stderr, flush=True)
         return output
 
@@ -36,7 +39,7 @@ class OnMachine:
         for source in sorted(glob.glob(f"tests/unit/{component}/**/*_test.c", recursive=True)):
             if "rocks" not in source or len(STORAGES) > 1:
                 with self.subTest(source):
-                    self.run_criterion(source.removesuffix(".c"))
+                    self.run_criterion(source.removesuffix(".c"), UNIT_OPTIONS)
 
     def test_unit_common(self):
         self.run_unit_tests("common")
@@ -55,7 +58,7 @@ class OnMachine:
 
     def test_sandbox(self):
         # An emulated machine can be too slow to receive the request of 34 MB in time.
-        output = self.run_criterion("tests/system/sandbox_test --verbose --filter 'sandbox/!(a_large_request_*)'")
+        output = self.run_criterion("tests/system/sandbox_test", "--verbose --filter 'sandbox/!(a_large_request_*)'")
         self.assertIn("[PASS] sandbox::no_worker_can_escape", output)
 
     def test_worker_kills(self):
