@@ -307,7 +307,7 @@ int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms
     MS_TRY(add_source(sources, config, path, err));
     for (uint64_t at = mark.record.generation; adds_kept && at > 0; at--) {
         MS_TRY(corrupt_log_path(config, at, path, err));
-        if (access(path, F_OK) != 0) {
+        if (access(path, F_OK) != 0 && errno == ENOENT) {
             break;
         }
         MS_TRY(add_source(sources, config, path, err));

@@ -86,7 +86,8 @@ enum corrupt_log_scope {
 };
 
 /*
- * Adds the log of a stopped node, and then the kept files in `scope`, newest first. Uses only
+ * Adds the log of a stopped node, and then the kept files in `scope`, newest first. A directory
+ * that cannot be looked up is added too, so that reading it reports the error. Uses only
  * config->node_dir and config->raft_log. Returns MS_ENOMEM, MS_EINVAL or MS_EIO on failure.
  */
 int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms_config *config,

@@ -185,6 +185,14 @@ class Salvage(Case):
                 self.assertIn("corrupt-log/state", output)
                 self.assertEqual(found, node.keys)
 
+    def test_old_files_that_cannot_be_looked_up_do_not_stop_the_salvage_of_a_rebuilt_log(self):
+        node = self.rebuild_log()
+        kept, = node.dir.glob("corrupt-log/wal-*")
+        shutil.rmtree(kept)
+        kept.symlink_to(kept.name)
+        flip_entry(node.dir, 15)
+        self.assertEqual(self.salvage(node, node.dir)[1], node.keys[:15])
+
     def test_the_old_files_of_a_rebuilt_log_are_ignored_unless_they_lead_to_it(self):
         """Their last entries may have been overwritten since."""
         node = self.rebuild_log()

@@ -232,6 +232,28 @@ static void lose_everything(void)
     stop();
 }
 
+/* A salvage would otherwise omit the older logs without a word. */
+Test(node_unreadable_log, kept_log_that_cannot_be_looked_up_is_still_listed)
+{
+    struct corrupt_log_sources before = {0};
+    struct corrupt_log_sources after = {0};
+    const char *kept;
+
+    lose_everything();
+    cr_assert_eq(corrupt_log_sources_add(&before, &f.config, CORRUPT_LOG_UNREPAIRED, NULL), MS_OK);
+    cr_assert_geq(before.count, 2);
+    kept = before.items[1].directory;
+    cr_assert_eq(ms_dir_remove(AT_FDCWD, kept, NULL), MS_OK);
+    cr_assert_eq(symlink(kept, kept), 0);
+
+    cr_assert_eq(corrupt_log_sources_add(&after, &f.config, CORRUPT_LOG_UNREPAIRED, NULL), MS_OK);
+    cr_assert_eq(after.count, before.count);
+    corrupt_log_sources_fini(&before);
+    corrupt_log_sources_fini(&after);
+    /* The member keeps its vote. */
+    fixture_start(&f, MS_END_NONE);
+}
+
 /* It could otherwise vote twice in a term. */
 Test(node_unreadable_log, member_that_awaits_its_log_needs_its_term)
 {
