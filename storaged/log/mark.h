@@ -45,7 +45,7 @@ struct log_mark_record {
     node_id vote;
     struct ms_log_position end; /* The log is at least this up to date. */
     struct ms_log_loss loss;    /* What the log lacks until a leader has repaired it. */
-    uint64_t generation; /* Number of times that files of the log were set aside or put back. */
+    uint64_t generation;        /* Increases when files of the log are set aside or put back. */
     /* The high half is the cluster tag. Release 0.3.0 ignores it, and clears it when it starts. */
     uint64_t flags;
     uint64_t boot; /* Hash of the boot id. */

@@ -229,6 +229,41 @@ static int add_states(struct check *check, const char *scratch_dir, struct ms_er
                : MS_OK;
 }
 
+static int read_as_gap(const char *directory, struct log_salvage *salvage, struct ms_err *err)
+{
+    struct ms_err cause;
+
+    (void)err;
+    (void)ms_err_set(&cause, MS_EIO, 0, "cannot read %s", directory);
+    log_salvage_gap(salvage, &cause);
+    return MS_OK;
+}
+
+/* Adds the logs of the directory. An I/O error in kept files is only a finding. */
+static int add_logs(const struct check *check, struct corrupt_log_sources *logs,
+                    enum corrupt_log_scope scope, struct ms_err *err)
+{
+    const size_t first_kept = logs->count + 1;
+
+    MS_TRY(corrupt_log_sources_add(logs, check->options->config, scope, err));
+    for (size_t i = first_kept; i < logs->count; i++) {
+        const struct log_salvage_options options = {.sources = &logs->items[i], .source_count = 1};
+        struct log_salvage_result result;
+        struct ms_err cause;
+
+        if (log_salvage_run(&options, &result, &cause) != MS_EIO) {
+            continue;
+        }
+        logs->items[i].read = read_as_gap;
+        /* This scope includes the other, so each is reported once. */
+        if (scope == CORRUPT_LOG_ALL) {
+            check_report(check, MS_OFFLINE_CORRUPT, "log", MS_NODE_DIR_CORRUPT_LOG, "%s",
+                         cause.text);
+        }
+    }
+    return MS_OK;
+}
+
 int salvage_add_directory(struct salvage *salvage, const struct check_options *options,
                           const char *scratch_dir, struct ms_err *err)
 {
@@ -248,10 +283,8 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
     if (rc != MS_OK) {
         goto out;
     }
-    MS_TRY_GOTO(
-        out, corrupt_log_sources_add(&salvage->logs, options->config, CORRUPT_LOG_UNREPAIRED, err));
-    MS_TRY_GOTO(out,
-                corrupt_log_sources_add(&salvage->all_logs, options->config, CORRUPT_LOG_ALL, err));
+    MS_TRY_GOTO(out, add_logs(&directory.check, &salvage->logs, CORRUPT_LOG_UNREPAIRED, err));
+    MS_TRY_GOTO(out, add_logs(&directory.check, &salvage->all_logs, CORRUPT_LOG_ALL, err));
     if (!directory.has_cluster_id) {
         MS_TRY_GOTO(out, identify_by_corrupt_log(&directory, first_log, scratch_dir, err));
     }

@@ -149,10 +149,18 @@ out:
     return rc;
 }
 
+static bool may_be_kept(const struct ms_config *config, uint64_t generation)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    return corrupt_log_path(config, generation, path, NULL) != MS_OK || access(path, F_OK) == 0 ||
+           errno != ENOENT;
+}
+
 int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, const char *only,
                      bool needs_all, struct ms_err *err)
 {
-    const uint64_t generation = mark->record.generation + 1;
+    uint64_t generation = mark->record.generation + 1;
     struct transfer how = {.only = only, .needs_all = needs_all, .must_link = only == NULL};
     char path[MS_CONFIG_PATH_BYTES];
     int rc;
@@ -160,6 +168,8 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
     MS_TRY(node_dirs_path(config, MS_NODE_DIR_CORRUPT_LOG, path, err));
     if (mark->record.loss.end.index == 0) {
         corrupt_log_discard(config);
+        /* An unused number separates this loss from older files that could not be removed. */
+        generation += may_be_kept(config, mark->record.generation);
     }
     MS_TRY(disk_dir_open(path, NULL, err));
     MS_TRY(corrupt_log_path(config, generation, path, err));
@@ -170,7 +180,9 @@ int corrupt_log_keep(const struct ms_config *config, struct log_mark *mark, cons
         MS_TRY(kept_path(config, generation, true, path, err));
         rc = keep_in(config, path, &how, err);
     }
-    mark->record.generation += rc == MS_OK;
+    if (rc == MS_OK) {
+        mark->record.generation = generation;
+    }
     return rc;
 }
 
@@ -305,11 +317,9 @@ int corrupt_log_sources_add(struct corrupt_log_sources *sources, const struct ms
     sources->is_uncertain |= !mark.is_exact || mark.record.loss.uncertain_term != 0;
     MS_TRY(node_dirs_path(config, corrupt_log_store_name(config), path, err));
     MS_TRY(add_source(sources, config, path, err));
-    for (uint64_t at = mark.record.generation; adds_kept && at > 0; at--) {
+    for (uint64_t at = mark.record.generation; adds_kept && at > 0 && may_be_kept(config, at);
+         at--) {
         MS_TRY(corrupt_log_path(config, at, path, err));
-        if (access(path, F_OK) != 0 && errno == ENOENT) {
-            break;
-        }
         MS_TRY(add_source(sources, config, path, err));
     }
     return MS_OK;

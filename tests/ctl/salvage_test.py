@@ -185,13 +185,18 @@ class Salvage(Case):
                 self.assertIn("corrupt-log/state", output)
                 self.assertEqual(found, node.keys)
 
-    def test_old_files_that_cannot_be_looked_up_do_not_stop_the_salvage_of_a_rebuilt_log(self):
+    def test_old_files_that_cannot_be_looked_up_are_reported_and_the_others_are_used(self):
         node = self.rebuild_log()
-        kept, = node.dir.glob("corrupt-log/wal-*")
+        remove_states(node.dir)
+        copy = self.copy(node)
+        kept, = copy.glob("corrupt-log/wal-*")
         shutil.rmtree(kept)
         kept.symlink_to(kept.name)
-        flip_entry(node.dir, 15)
-        self.assertEqual(self.salvage(node, node.dir)[1], node.keys[:15])
+        for sources in (copy, node.dir), (node.dir, copy):
+            output, found = self.salvage(node, *sources)
+            self.assertIn(str(kept), output)
+            # The last write is not known to be committed, and so gets a new revision.
+            self.assertEqual((found[:-1], found[-1]["key"]), (node.keys[:-1], node.keys[-1]["key"]))
 
     def test_the_old_files_of_a_rebuilt_log_are_ignored_unless_they_lead_to_it(self):
         """Their last entries may have been overwritten since."""

@@ -220,6 +220,30 @@ Test(node_unreadable_log, state_in_quarantine_outlasts_the_fault)
     }
 }
 
+Test(node_unreadable_log, obsolete_kept_log_that_cannot_be_removed_is_ignored)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    struct log_mark mark;
+    int dir_fd;
+
+    start_with_short_log();
+    stop();
+    start_during_faults(0, true);
+    start_after_faults(0);
+    stop();
+    cr_assert_eq(log_mark_load(f.config.node_dir, 0, &mark, NULL), MS_OK);
+    log_mark_close(&mark);
+    cr_assert_eq(corrupt_log_path(&f.config, mark.record.generation, path, NULL), MS_OK);
+    cr_assert_eq(disk_dir_open(path, &dir_fd, NULL), MS_OK);
+    cr_assert_eq(mkdirat(dir_fd, "obstacle", 0700), 0);
+    ms_file_close(dir_fd);
+
+    start_during_faults(WITH_UNREADABLE_STATE, true);
+    cr_assert_eq(access(path, F_OK), 0);
+    start_after_faults(WITH_UNREADABLE_STATE);
+    assert_has_recovered(WITH_UNREADABLE_STATE, KEYS);
+}
+
 /* Creates a stopped member that has lost both its log and its state. */
 static void lose_everything(void)
 {
