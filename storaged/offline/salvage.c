@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/os/file.h"
@@ -239,26 +240,34 @@ static int read_as_gap(const char *directory, struct log_salvage *salvage, struc
     return MS_OK;
 }
 
-/* Adds the logs of the directory. An I/O error in kept files is only a finding. */
-static int add_logs(const struct check *check, struct corrupt_log_sources *logs,
-                    enum corrupt_log_scope scope, struct ms_err *err)
+static void skip_log(const struct corrupt_log_sources *logs, const char *directory)
 {
-    const size_t first_kept = logs->count + 1;
+    for (size_t i = 0; i < logs->count; i++) {
+        if (strcmp(logs->items[i].directory, directory) == 0) {
+            logs->items[i].read = read_as_gap;
+        }
+    }
+}
 
-    MS_TRY(corrupt_log_sources_add(logs, check->options->config, scope, err));
-    for (size_t i = first_kept; i < logs->count; i++) {
-        const struct log_salvage_options options = {.sources = &logs->items[i], .source_count = 1};
+/* Adds the logs of the directory. An I/O error in kept files is only a finding. */
+static int add_logs(struct salvage *salvage, const struct check *check, struct ms_err *err)
+{
+    const struct ms_config *config = check->options->config;
+    const size_t first_kept = salvage->all_logs.count + 1;
+
+    MS_TRY(corrupt_log_sources_add(&salvage->logs, config, CORRUPT_LOG_UNREPAIRED, err));
+    MS_TRY(corrupt_log_sources_add(&salvage->all_logs, config, CORRUPT_LOG_ALL, err));
+    for (size_t i = first_kept; i < salvage->all_logs.count; i++) {
+        const struct log_salvage_source *kept = &salvage->all_logs.items[i];
+        const struct log_salvage_options options = {.sources = kept, .source_count = 1};
         struct log_salvage_result result;
         struct ms_err cause;
 
-        if (log_salvage_run(&options, &result, &cause) != MS_EIO) {
-            continue;
-        }
-        logs->items[i].read = read_as_gap;
-        /* This scope includes the other, so each is reported once. */
-        if (scope == CORRUPT_LOG_ALL) {
+        if (log_salvage_run(&options, &result, &cause) == MS_EIO) {
             check_report(check, MS_OFFLINE_CORRUPT, "log", MS_NODE_DIR_CORRUPT_LOG, "%s",
                          cause.text);
+            skip_log(&salvage->logs, kept->directory);
+            skip_log(&salvage->all_logs, kept->directory);
         }
     }
     return MS_OK;
@@ -283,8 +292,7 @@ int salvage_add_directory(struct salvage *salvage, const struct check_options *o
     if (rc != MS_OK) {
         goto out;
     }
-    MS_TRY_GOTO(out, add_logs(&directory.check, &salvage->logs, CORRUPT_LOG_UNREPAIRED, err));
-    MS_TRY_GOTO(out, add_logs(&directory.check, &salvage->all_logs, CORRUPT_LOG_ALL, err));
+    MS_TRY_GOTO(out, add_logs(salvage, &directory.check, err));
     if (!directory.has_cluster_id) {
         MS_TRY_GOTO(out, identify_by_corrupt_log(&directory, first_log, scratch_dir, err));
     }
