@@ -28,7 +28,7 @@
 
 /*
  * Writes the summary of the engine's current state without waiting for the disk. Call this function
- * before asking the log thread to compact the log. That thread syncs the summary first. A failure
+ * before asking the log thread to record a snapshot. That thread syncs the summary first. A failure
  * is only logged, because a summary that is torn or out of date is recognized and ignored.
  */
 void placeholder_write_summary(const struct ms_config *config, struct engine *engine);

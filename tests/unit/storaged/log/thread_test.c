@@ -2,10 +2,14 @@
  * Tests the log thread through a real link. The test plays the role of raftd.
  */
 #include <errno.h>
+#include <poll.h>
+#include <sys/inotify.h>
+#include <sys/stat.h>
 
 #include <criterion/criterion.h>
 
 #include "common/ipc/ring.h"
+#include "storaged/disk/node_dirs.h"
 #include "storaged/log/thread.h"
 #include "storaged/log/wal/wal.h"
 #include "tests/support/timeouts.h"
@@ -453,6 +457,35 @@ Test(log_thread, an_outdated_snapshot_request_is_ignored)
     cr_assert_eq(now.snapshot_index, 50);
     cr_assert_eq(now.first_index, 51);
     fixture_fini(&f);
+}
+
+/* A summary from before the log's snapshot is useless, even if no entry is removed. */
+Test(log_thread, the_summary_is_synced_before_a_snapshot_is_recorded)
+{
+    static struct thread_fixture f;
+
+    for (raft_index compact_index = 0; compact_index <= 1; compact_index++) {
+        const struct log_thread_snapshot_done request = {
+            .snapshot_index = 3, .snapshot_term = 1, .compact_index = compact_index};
+        struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+        char path[FIXTURE_PATH_BYTES + sizeof("/" MS_NODE_FILE_SUMMARY)];
+        struct ms_log_state state;
+
+        fixture_init(&f);
+        (void)snprintf(path, sizeof(path), "%s/" MS_NODE_FILE_SUMMARY, f.root);
+        cr_assert_eq(mknod(path, S_IFREG | 0600, 0), 0);
+        cr_assert_geq(inotify_add_watch(watch.fd, path, IN_CLOSE_NOWRITE), 0);
+        connect_raftd(&f, &state);
+        cr_assert_eq(link_fixture_append(&f.raftd, 1, 1, 5), MS_OK);
+        expect_durable(&f, 1, 5);
+
+        /* The thread stops at its next write to the log, so the sync must come first. */
+        __atomic_store_n(&f.disk_fails, true, __ATOMIC_SEQ_CST);
+        log_thread_snapshot_done(f.thread, &request);
+        cr_expect_eq(poll(&watch, 1, TEST_TIMEOUT_MS), 1, "compact index %d", (int)compact_index);
+        (void)close(watch.fd);
+        fixture_fini(&f);
+    }
 }
 
 Test(log_thread, installing_a_missing_snapshot_is_a_protocol_error)
