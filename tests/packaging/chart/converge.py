@@ -1,7 +1,7 @@
 """Upgrades from the previous chart and back, and then resizes and restarts a release that Helm only renders."""
 import os
 
-from control_plane import CHART, NODE_COUNT, attempt, helm, kubectl
+from control_plane import CHART, NODE_COUNT, attempt, delete_pods, helm, kubectl
 from harness import DIR, ENGINE, log, main, run, wait_for
 from kubelet import caches, programs, read_secret
 from release import NAME, State, destroy, members, startup, verify
@@ -36,7 +36,7 @@ def a_rejected_upgrade_removes_nobody():
     assert attempt("helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=1,persistence.size=9Gi").returncode
     # The log quotes every list with more than one URL.
     wait_for("the list arrives", lambda: all('members" urls=https' in log(pod.name) for pod in before))
-    kubectl("delete", "pod", f"{NAME}-2")
+    delete_pods(f"{NAME}-2")
     summary = verify()
     assert not any("removing a member" in log(pod.name) for pod in before)
     return summary
@@ -75,7 +75,7 @@ def resize_and_restart_at_once(size):
 def roll_out_while_a_member_is_down():
     last = members()[2]
     kubectl("cordon", *NODES)
-    kubectl("delete", "pod", f"{NAME}-0")
+    delete_pods(f"{NAME}-0")
     before = len(log(last.name))
     apply(3)
     wait_for("the last pod gets SIGTERM", lambda: "waiting until the quorum" in log(last.name)[before:])

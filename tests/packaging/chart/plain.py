@@ -3,7 +3,7 @@ import re
 import urllib.request
 from pathlib import Path
 
-from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, helm, kubectl
+from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, delete_pods, helm, kubectl
 from harness import DIR, ENGINE, METASTORECTL, main, run, wait_for
 from kubelet import DOMAIN, failures
 from load import Client, Load
@@ -66,7 +66,7 @@ def undo_kubectl_scale():
 
 
 def delete_all_pods():
-    kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
+    delete_pods("--selector=app.kubernetes.io/component=member")
     return verify()
 
 
@@ -93,11 +93,11 @@ def correct_a_bad_upgrade():
 def upgrade_without_a_quorum():
     """A bad option stops the whole cluster. The repair must succeed, even after an attempt to scale down."""
     helm("upgrade", NAME, CHART, "--reuse-values", "--set=extraArgs={--no-such-option}")
-    kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
+    delete_pods("--selector=app.kubernetes.io/component=member")
     wait_for("all pods fail", lambda: all(f"{pod.name} exited with status 2" in failures for pod in members()))
     helm("upgrade", NAME, CHART, "--reuse-values", "--set=replicaCount=1")
     helm("upgrade", NAME, CHART, values=VALUES | {"replicaCount": 3})
-    kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
+    delete_pods("--selector=app.kubernetes.io/component=member")
     expect_failure("exited with status 2")
     return verify()
 

@@ -2,8 +2,8 @@
 import os
 import re
 
-from control_plane import (CHART, CORE, NAMESPACE, NODE_COUNT, ZONE_COUNT, api, define_third_party_kinds, helm,
-                           kubectl, start_api_server, start_controllers)
+from control_plane import (CHART, CORE, NAMESPACE, NODE_COUNT, ZONE_COUNT, api, define_third_party_kinds, delete_pods,
+                           helm, kubectl, start_api_server, start_controllers)
 from harness import log, wait_for
 from kubelet import DOMAIN, caches, claim_path, failures, pods, resolve, start_kubelet
 from load import Client, Load
@@ -92,7 +92,7 @@ def lose_the_volume_of_pod(ordinal):
     volume = claim_path(claim)
     kubectl("delete", "persistentvolumeclaim", claim, "--wait=false")
     pod.container.stop(0)
-    kubectl("delete", "pod", pod.name)
+    delete_pods(pod.name)
     expect_failure(f"{pod.name} exited with status 137")
     summary = verify()
     assert claim_path(claim) != volume
