@@ -43,20 +43,6 @@ def kubectl(*arguments, stdin=None):
     return succeed("kubectl", *arguments, stdin=stdin)
 
 
-def delete_pods(*selection):
-    """Deletes the pods that a name or a --selector option selects, and waits until they are gone.
-
-    kubectl's own wait can miss the deletion if the StatefulSet recreates the pod under the same name at once.
-    It then waits forever (seen with kubectl 1.34), so this function compares UIDs instead.
-    """
-    def existing(*selection):
-        return set(kubectl("get", "pods", *selection, "--no-headers", "--output=custom-columns=:.metadata.uid").split())
-
-    deleted = existing(*selection)
-    kubectl("delete", "pods", *selection, "--wait=false")
-    wait_for("the deleted pods are gone", lambda: not deleted & existing(), 400)
-
-
 def start_api_server():
     """Starts kube-apiserver, and creates a namespace that enforces the restricted Pod Security level."""
     run("openssl", "genrsa", "-out", f"{DIR}/key", "2048")

@@ -1,10 +1,10 @@
 """Upgrades from the previous chart and back, and then resizes and restarts a release that Helm only renders."""
 import os
 
-from control_plane import CHART, NODE_COUNT, attempt, delete_pods, helm, kubectl
+from control_plane import CHART, NODE_COUNT, attempt, helm, kubectl
 from harness import DIR, ENGINE, log, main, run, wait_for
 from kubelet import caches, programs, read_secret
-from release import NAME, State, destroy, members, startup, verify
+from release import NAME, State, delete_pods, destroy, members, startup, verify
 
 SETTINGS = f"--set=storage={ENGINE},resources.limits.memory=384Mi"
 NODES = [f"node{number}" for number in range(NODE_COUNT)]

@@ -3,13 +3,13 @@ import re
 import urllib.request
 from pathlib import Path
 
-from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, delete_pods, helm, kubectl
+from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, helm, kubectl
 from harness import DIR, ENGINE, METASTORECTL, main, run, wait_for
 from kubelet import DOMAIN, failures
 from load import Client, Load
-from release import (NAME, WAIT, State, back_up_three_times_and_keep_two, client, expect_failure, install,
-                     lose_the_volume_of_pod, members, metastorectl, restart_one_by_one, restore, scale_to, startup,
-                     uninstall, verify)
+from release import (NAME, WAIT, State, back_up_three_times_and_keep_two, client, delete_pods, expect_failure,
+                     install, lose_the_volume_of_pod, members, metastorectl, restart_one_by_one, restore, scale_to,
+                     startup, uninstall, verify)
 
 VALUES = {"storage": ENGINE, "resources": {"limits": {"memory": "384Mi"}}, "extraHosts": ["db.example.test"],
           "backup": {"enabled": True, "keep": 2, "schedule": "0 0 29 2 *"}}
@@ -66,7 +66,7 @@ def undo_kubectl_scale():
 
 
 def delete_all_pods():
-    delete_pods("--selector=app.kubernetes.io/component=member")
+    delete_pods()
     return verify()
 
 
@@ -93,11 +93,11 @@ def correct_a_bad_upgrade():
 def upgrade_without_a_quorum():
     """A bad option stops the whole cluster. The repair must succeed, even after an attempt to scale down."""
     helm("upgrade", NAME, CHART, "--reuse-values", "--set=extraArgs={--no-such-option}")
-    delete_pods("--selector=app.kubernetes.io/component=member")
+    delete_pods()
     wait_for("all pods fail", lambda: all(f"{pod.name} exited with status 2" in failures for pod in members()))
     helm("upgrade", NAME, CHART, "--reuse-values", "--set=replicaCount=1")
     helm("upgrade", NAME, CHART, values=VALUES | {"replicaCount": 3})
-    delete_pods("--selector=app.kubernetes.io/component=member")
+    delete_pods()
     expect_failure("exited with status 2")
     return verify()
 

@@ -2,8 +2,8 @@
 import os
 import re
 
-from control_plane import (CHART, CORE, NAMESPACE, NODE_COUNT, ZONE_COUNT, api, define_third_party_kinds, delete_pods,
-                           helm, kubectl, start_api_server, start_controllers)
+from control_plane import (CHART, CORE, NAMESPACE, NODE_COUNT, ZONE_COUNT, api, define_third_party_kinds, helm,
+                           kubectl, start_api_server, start_controllers)
 from harness import log, wait_for
 from kubelet import DOMAIN, caches, claim_path, failures, pods, resolve, start_kubelet
 from load import Client, Load
@@ -37,6 +37,20 @@ def create_secret(name, **entries):
 
 def upgrade(*settings):
     helm("upgrade", NAME, CHART, "--reuse-values", *WAIT, *(f"--set={setting}" for setting in settings))
+
+
+def delete_pods(name=None):
+    """Deletes the pod of the named member, or those of all members, and waits until they are gone.
+
+    It compares UIDs, because the StatefulSet reuses each name at once, which the wait of kubectl can miss.
+    """
+    def uids(objects):
+        return {pod["metadata"]["uid"] for pod in objects}
+
+    selector = "statefulset.kubernetes.io/pod-name" + (f"={name}" if name else "")
+    deleted = uids(api.call("DELETE", f"{CORE}/pods?labelSelector={selector}")["items"])
+    assert deleted, f"no pod has the label {selector}"
+    wait_for("the pods are gone", lambda: not deleted & uids(caches["pods"].objects.values()), 180)
 
 
 def expect_failure(text):
