@@ -1,9 +1,11 @@
 #!/bin/sh
 # Installs missing Debian packages without prompting.
-# Usage: install-deps.sh [--print | --libraries] [SET | PACKAGE]...
+# Usage: install-deps.sh [--print | --libraries | --compiler] [SET | PACKAGE]...
 #
 # A SET names the packages for one task: build (the default), test, deb, image, dist, bench, budget,
 # fuzz or lint.
+# --compiler only prints the C compiler of the build: CC if it is set, or else GCC 16 if it is
+# installed, or else Clang 22, which Debian has. It fails if CC is too old.
 # --libraries only lists the libraries of the build, whether or not they are installed.
 # --print lists the missing packages without installing them. ROCKSDB=0 in the environment omits
 # RocksDB. H2O=static adds the tools that deploy/fetch-libh2o.sh needs.
@@ -29,8 +31,30 @@ os_release() {
     (if [ -r /etc/os-release ]; then . /etc/os-release; fi && eval "echo \"\${$1:-}\"")
 }
 
+# Usage: is_recent COMPILER-COMMAND
+is_recent() {
+    # shellcheck disable=SC2086 # the command may have arguments
+    printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | $1 -E - >/dev/null 2>&1
+}
+
+compiler=${CC:-}
+for candidate in cc gcc-16; do
+    [ -n "$compiler" ] || ! is_recent $candidate || compiler=$candidate
+done
+: "${compiler:=clang-22}"
+
+if [ "${1:-}" = --compiler ]; then
+    # Only the compiler that this script installs may be missing.
+    [ "$compiler" = clang-22 ] || is_recent "$compiler" ||
+        fail "CC=$compiler is missing or too old: metastore needs GCC 16 or Clang 22, or later." \
+            "Without CC, the build finds or installs a compiler."
+    echo "$compiler"
+    exit 0
+fi
+
+build="binutils make pkg-config libc6-dev procps"
+[ "$compiler" != clang-22 ] || build="$build clang-22"
 # Debian 12 is the last release that has libh2o.
-build="gcc make pkg-config libc6-dev procps"
 if [ "$(os_release ID)" != debian ] || [ "$(os_release VERSION_ID)" = 12 ]; then
     libraries="$libraries libh2o-evloop-dev:libh2o-evloop"
 else
@@ -57,15 +81,15 @@ required=""
 for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
-    test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
+    test) packages="$build gcc libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
 python3-cryptography python3-etcd3gw tzdata dpkg-dev git gpg gpg-agent" ;;
     deb) packages="$build dpkg-dev" ;;
-    image) packages="$build python3 binutils ca-certificates" ;;
-    dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;
+    image) packages="$build python3 ca-certificates" ;;
+    dist) packages="$build python3 ca-certificates dpkg-dev patchelf" ;;
     bench) packages="$build python3 wrk" ;;
     budget) packages="$build python3 valgrind" ;;
-    fuzz) packages="$build clang libclang-rt-dev libcriterion-dev" ;;
-    lint) packages="$build clang-format clang-tidy cppcheck" ;;
+    fuzz) packages="$build clang-22 libclang-rt-22-dev libcriterion-dev" ;;
+    lint) packages="$build clang-format-22 clang-tidy-22 cppcheck" ;;
     *) packages=$argument ;;
     esac
     required="$required $packages"
@@ -87,8 +111,9 @@ fi
 
 # Prints one line for each tool or library that the build needs and cannot find.
 list_missing_for_build() {
-    for tool in "${CC:-cc}" make pkg-config; do
-        command -v "${tool%% *}" >/dev/null || echo "  $tool"
+    is_recent "$compiler" || echo "  GCC 16 or Clang 22, or later"
+    for tool in make pkg-config; do
+        command -v "$tool" >/dev/null || echo "  $tool"
     done
     for library in $libraries; do
         pkg-config --exists "${library#*:}" 2>/dev/null ||

@@ -82,7 +82,7 @@ class Runner(unittest.TestCase):
 
     def test_criterion_results_are_counted(self):
         source = self.write(f"{self.dir}/sample_test.c", CRITERION_SAMPLE)
-        subprocess.run([os.environ.get("CC", "cc"), source, "-lcriterion", "-o", source[:-2]], check=True)
+        subprocess.run([*os.environ.get("CC", "cc").split(), source, "-lcriterion", "-o", source[:-2]], check=True)
         self.check(run.Criterion("sample_test.c", self.dir), False,
                    "skipped 1: needs root", "Passing: 1 | Failing: 2 | Crashing: 1 | Skipped: 2")
         self.check(run.Criterion("sample_test.c", self.dir, suite="good"), True,

@@ -54,7 +54,7 @@ $(BUILD)/tests/system/escape_probe.so: tests/system/escape_probe.h
 $(BUILD)/tests/%.so: tests/%.c
 	@mkdir -p $(@D)
 	$(call step,CC,$<)
-	$(Q)$(CC) $(CPPFLAGS) -std=gnu17 $(WARNINGS) -shared -fPIC -o $@ $<
+	$(Q)$(CC) $(CPPFLAGS) $(LANGUAGE) $(WARNINGS) -shared -fPIC -o $@ $<
 
 $(BUILD)/tests/stress/%: $(BUILD)/obj/tests/stress/%.o $(BUILD)/libmetastore.a
 	@mkdir -p $(@D)
@@ -429,7 +429,7 @@ UNIT_MUTATION_TESTS := $(sort $(shell sed -n 's/^@@ \([^ ]*\).*/\1/p' $(wildcard
 .PHONY: unit-mutations
 unit-mutations: $(BUILD)/libmetastore.a $(UNIT_MUTATION_TESTS:%=$(BUILD)/obj/tests/unit/%_test.o) \
                 $(foreach component,$(COMPONENTS),$(call unit_helpers,$(component)))
-	@tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) -std=gnu17 $(SANFLAGS) -fPIE" \
+	@tests/sim/mutations/run.sh --cc "$(CC) $(CPPFLAGS) $(LANGUAGE) $(SANFLAGS) -fPIE" \
 	    --link "$(CC) $(LDFLAGS)" --libs "-lcriterion $(LIBS_all)" --from tests/unit/mutations \
 	    --only "$(UNIT_MUTATIONS)" --unit $(BUILD)/obj/tests/unit $(BUILD)/libmetastore.a
 
@@ -476,18 +476,18 @@ FUZZ_BUILD := $(BUILD)-fuzz
 FUZZ_SRC := $(call without_rocks,$(sort $(wildcard tests/fuzz/*_fuzz.c)))
 FUZZ_BIN := $(patsubst tests/fuzz/%.c,$(FUZZ_BUILD)/%,$(FUZZ_SRC))
 FUZZ_OBJ := $(patsubst %.c,$(FUZZ_BUILD)/obj/%.o,$(filter-out supervisor/main.c,$(SRC)))
-FUZZ_FLAGS := -std=gnu17 -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
+FUZZ_FLAGS := $(STANDARD) -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all
 
 $(FUZZ_BUILD)/obj/%.o: %.c
 	@mkdir -p $(@D)
 	$(call step,CC,$<)
-	$(Q)clang $(CPPFLAGS) $(FUZZ_FLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CLANG) $(CPPFLAGS) $(FUZZ_FLAGS) -MMD -MP -c -o $@ $<
 $(FUZZ_BUILD)/libmetastore.a: $(FUZZ_OBJ)
 	$(call step,AR,$@)
 	$(Q)rm -f $@ && $(AR) rcs $@ $^
 $(FUZZ_BUILD)/%_fuzz: $(FUZZ_BUILD)/obj/tests/fuzz/%_fuzz.o $(FUZZ_BUILD)/libmetastore.a
 	$(call step,LD,$@)
-	$(Q)clang $(FUZZ_FLAGS) -fsanitize=fuzzer -o $@ $^ $(LIBS_all)
+	$(Q)$(CLANG) $(FUZZ_FLAGS) -fsanitize=fuzzer -o $@ $^ $(LIBS_all)
 # This target uses a unit test fixture, which calls Criterion's assertions.
 $(FUZZ_BUILD)/streams_fuzz: LIBS_all += -lcriterion
 $(FUZZ_BUILD)/backup_fuzz: LIBS_all += -Wl,--wrap=s3_http_send,--wrap=fetch_header,--wrap=fetch_is_whole

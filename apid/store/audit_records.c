@@ -294,10 +294,10 @@ static void describe_auth_change(struct ms_audit_record *record, const struct ms
 
 static void describe_alarm(struct ms_audit_record *record, const struct ms_command *command)
 {
-    static const char *const kinds[] = {
-        [MS_ALARM_NO_SPACE] = "NOSPACE", [MS_ALARM_CORRUPT] = "CORRUPT"};
-    static const char *const operations[] = {
-        [MS_ALARM_ACTIVATE] = "AlarmActivate", [MS_ALARM_DEACTIVATE] = "AlarmDeactivate"};
+    static const char *const kinds[] = {[MS_ALARM_NO_SPACE] = "NOSPACE",
+                                        [MS_ALARM_CORRUPT] = "CORRUPT"};
+    static const char *const operations[] = {[MS_ALARM_ACTIVATE] = "AlarmActivate",
+                                             [MS_ALARM_DEACTIVATE] = "AlarmDeactivate"};
 
     ms_audit_set_text(record, MS_AUDIT_OPERATION, operations[command->alarm_action]);
     ms_audit_set_number(record, MS_AUDIT_MEMBER, command->alarm.member);

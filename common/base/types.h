@@ -10,7 +10,7 @@
 
 /* Returns the struct of the given type that embeds node as `member` (container_of). */
 #define MS_CONTAINER_OF(node, type, member) \
-    ((type *)(void *)((char *)(node)-offsetof(type, member)))
+    ((type *)(void *)((char *)(node) - offsetof(type, member)))
 
 typedef uint64_t node_id;    /* starts at 1; 0 means no node */
 typedef uint64_t raft_term;  /* 0 before the first election */

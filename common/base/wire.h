@@ -149,17 +149,15 @@ static MS_WIRE_INLINE uint64_t ms_wire_be(struct ms_wire *wire, uint64_t value, 
     return be64toh(encoded) >> unused_bits;
 }
 
-#define MS_WIRE_NUMBER(wire, field, order, width_bytes)               \
-    do {                                                              \
-        static_assert(_Generic(*(field), bool                         \
-                               : true, default                        \
-                               : sizeof(*(field)) >= (width_bytes)),  \
-                      "the field cannot hold every encoded number");  \
-        if ((wire)->is_reader) {                                      \
-            *(field) = (typeof(*(field)))order(wire, 0, width_bytes); \
-        } else {                                                      \
-            (void)order(wire, (uint64_t)(*(field)), width_bytes);     \
-        }                                                             \
+#define MS_WIRE_NUMBER(wire, field, order, width_bytes)                                           \
+    do {                                                                                          \
+        static_assert(_Generic(*(field), bool: true, default: sizeof(*(field)) >= (width_bytes)), \
+                      "the field cannot hold every encoded number");                              \
+        if ((wire)->is_reader) {                                                                  \
+            *(field) = (typeof(*(field)))order(wire, 0, width_bytes);                             \
+        } else {                                                                                  \
+            (void)order(wire, (uint64_t)(*(field)), width_bytes);                                 \
+        }                                                                                         \
     } while (0)
 
 /*

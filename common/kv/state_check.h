@@ -18,7 +18,7 @@
 
 #define MS_CHECK_HEADER_BYTES 16
 #define MS_CHECK_MEMBER_BYTES 24
-#define MS_CHECK_BYTES_MAX    (MS_CHECK_HEADER_BYTES + MS_STATUS_MEMBERS_MAX * MS_CHECK_MEMBER_BYTES)
+#define MS_CHECK_BYTES_MAX (MS_CHECK_HEADER_BYTES + MS_STATUS_MEMBERS_MAX * MS_CHECK_MEMBER_BYTES)
 
 /*
  * The hash that a member of release 0.3.0 or earlier reports if it cannot read its own state. It

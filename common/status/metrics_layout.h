@@ -44,10 +44,7 @@ struct bounds {
 #define DOUBLING_12(ns) DOUBLING_4(ns), DOUBLING_4((ns) << 4), DOUBLING_4((ns) << 8)
 #define US(count)       (UINT64_C(1000) * (count))
 #define MS(count)       (UINT64_C(1000000) * (count))
-#define BOUNDS(array)                               \
-    {                                               \
-        (array), sizeof(array) / sizeof((array)[0]) \
-    }
+#define BOUNDS(array)   {(array), sizeof(array) / sizeof((array)[0])}
 
 static const uint64_t bounds_FINE[BUCKET_COUNT_MAX] = {
     DOUBLING_12(US(10)), DOUBLING_4(US(10) << 12), DOUBLING_4(US(10) << 16), US(10) << 20,

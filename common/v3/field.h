@@ -33,7 +33,7 @@ V3_INLINE uint64_t v3_number_get(const struct v3_field *field, const void *value
     case V3_BOOL:
         return *(const bool *)value;
     case V3_ENUM:
-        return (uint64_t)(int64_t) * (const int32_t *)value;
+        return (uint64_t)(int64_t)*(const int32_t *)value;
     case V3_UINT32:
         return *(const uint32_t *)value;
     default:

@@ -351,7 +351,7 @@ static void transfer_leader(struct raft *raft, struct progress *progress)
     }
 }
 
-static void unreachable(struct raft *raft, struct progress *progress)
+static void report_unreachable(struct raft *raft, struct progress *progress)
 {
     char buffer[PROGRESS_TEXT_MAX];
 
@@ -397,7 +397,7 @@ static int step_member_message(struct raft *raft, const struct raft_message *mes
     if (message->type == RAFT_MSG_SNAP_STATUS) {
         snapshot_status(raft, progress, message->reject);
     } else if (message->type == RAFT_MSG_UNREACHABLE) {
-        unreachable(raft, progress);
+        report_unreachable(raft, progress);
     } else if (message->type == RAFT_MSG_TRANSFER_LEADER) {
         transfer_leader(raft, progress);
     }

@@ -4,35 +4,16 @@
 #include <stdio.h>
 #include <string.h>
 
-#define COPY(name, type, option, usual, note)             \
-    {                                                     \
-        name, ETCD_##type, ETCD_COPY, option, usual, note \
-    }
-#define LIMIT(name, type, option, usual, note)             \
-    {                                                      \
-        name, ETCD_##type, ETCD_LIMIT, option, usual, note \
-    }
-#define DERIVED(name, type, option, usual, note)             \
-    {                                                        \
-        name, ETCD_##type, ETCD_DERIVED, option, usual, note \
-    }
-#define ALIAS(name, type, flag)                     \
-    {                                               \
-        name, ETCD_##type, ETCD_ALIAS, flag, "", "" \
-    }
-#define BUILTIN(name, type, note)                     \
-    {                                                 \
-        name, ETCD_##type, ETCD_BUILTIN, "", "", note \
-    }
-#define IGNORED(name, type, reason, usual, note)                            \
-    {                                                                       \
-        name, ETCD_##type, ETCD_IGNORED, "", usual,                         \
-            sizeof(note) > 1 ? BECAUSE_##reason " " note : BECAUSE_##reason \
-    }
-#define REJECTED(name, type, usual, note)                 \
-    {                                                     \
-        name, ETCD_##type, ETCD_REJECTED, "", usual, note \
-    }
+#define COPY(name, type, option, usual, note)  {name, ETCD_##type, ETCD_COPY, option, usual, note}
+#define LIMIT(name, type, option, usual, note) {name, ETCD_##type, ETCD_LIMIT, option, usual, note}
+#define DERIVED(name, type, option, usual, note) \
+    {name, ETCD_##type, ETCD_DERIVED, option, usual, note}
+#define ALIAS(name, type, flag)   {name, ETCD_##type, ETCD_ALIAS, flag, "", ""}
+#define BUILTIN(name, type, note) {name, ETCD_##type, ETCD_BUILTIN, "", "", note}
+#define IGNORED(name, type, reason, usual, note) \
+    {name, ETCD_##type, ETCD_IGNORED,            \
+     "",   usual,       sizeof(note) > 1 ? BECAUSE_##reason " " note : BECAUSE_##reason}
+#define REJECTED(name, type, usual, note) {name, ETCD_##type, ETCD_REJECTED, "", usual, note}
 /* The name that a flag had before etcd 3.6. */
 #define EXPERIMENTAL(name, type) ALIAS("experimental-" name, type, name)
 

@@ -344,7 +344,7 @@ static uint64_t read_varint(const char **at, const char *end)
         uint8_t byte;
 
         require(*at < end && shift < 64, "decoding a number");
-        byte = (uint8_t) * (*at)++;
+        byte = (uint8_t)*(*at)++;
         number |= (uint64_t)(byte & 0x7f) << shift;
         if (byte < 0x80) {
             return number;

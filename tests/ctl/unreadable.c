@@ -54,7 +54,7 @@ static struct fault {
     int64_t start;
     int64_t end;
     char pattern[PATH_MAX]; /* matches a path or one of its parents */
-} * fault;
+} *fault;
 
 /* Runs before a worker enters its sandbox. */
 __attribute__((constructor)) static void map_fault(void)

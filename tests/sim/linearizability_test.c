@@ -11,41 +11,22 @@
 #define CHECK(history, result_expected) \
     check_result((history), sizeof(history) / sizeof((history)[0]), (result_expected))
 
-#define CALL(c, from, to) .client = (c), .invoked = (from), .returned = (to)
-#define PUT(c, from, to, v)                                                   \
-    {                                                                         \
-        .kind = LIN_PUT, .outcome = LIN_DONE, CALL(c, from, to), .value = (v) \
-    }
-#define LOST_PUT(c, from, v)                                            \
-    {                                                                   \
-        .kind = LIN_PUT, .client = (c), .invoked = (from), .value = (v) \
-    }
-#define PUT_IF(c, from, to, v, e, o)                                                      \
-    {                                                                                     \
-        .kind = LIN_PUT, .condition = LIN_IF_REVISION, .outcome = (o), CALL(c, from, to), \
-        .value = (v), .expected = (e)                                                     \
-    }
-#define CREATE(c, from, to, v, o)                                                       \
-    {                                                                                   \
-        .kind = LIN_PUT, .condition = LIN_IF_ABSENT, .outcome = (o), CALL(c, from, to), \
-        .value = (v)                                                                    \
-    }
-#define GET(c, from, to, v)                                                   \
-    {                                                                         \
-        .kind = LIN_GET, .outcome = LIN_DONE, CALL(c, from, to), .value = (v) \
-    }
-#define GET_ABSENT(c, from, to)                                   \
-    {                                                             \
-        .kind = LIN_GET, .outcome = LIN_ABSENT, CALL(c, from, to) \
-    }
-#define DELETE(c, from, to, o)                                \
-    {                                                         \
-        .kind = LIN_DELETE, .outcome = (o), CALL(c, from, to) \
-    }
-#define LOST_DELETE(c, from)                                 \
-    {                                                        \
-        .kind = LIN_DELETE, .client = (c), .invoked = (from) \
-    }
+#define CALL(c, from, to)    .client = (c), .invoked = (from), .returned = (to)
+#define PUT(c, from, to, v)  {.kind = LIN_PUT, .outcome = LIN_DONE, CALL(c, from, to), .value = (v)}
+#define LOST_PUT(c, from, v) {.kind = LIN_PUT, .client = (c), .invoked = (from), .value = (v)}
+#define PUT_IF(c, from, to, v, e, o) \
+    {.kind = LIN_PUT,                \
+     .condition = LIN_IF_REVISION,   \
+     .outcome = (o),                 \
+     CALL(c, from, to),              \
+     .value = (v),                   \
+     .expected = (e)}
+#define CREATE(c, from, to, v, o) \
+    {.kind = LIN_PUT, .condition = LIN_IF_ABSENT, .outcome = (o), CALL(c, from, to), .value = (v)}
+#define GET(c, from, to, v) {.kind = LIN_GET, .outcome = LIN_DONE, CALL(c, from, to), .value = (v)}
+#define GET_ABSENT(c, from, to) {.kind = LIN_GET, .outcome = LIN_ABSENT, CALL(c, from, to)}
+#define DELETE(c, from, to, o)  {.kind = LIN_DELETE, .outcome = (o), CALL(c, from, to)}
+#define LOST_DELETE(c, from)    {.kind = LIN_DELETE, .client = (c), .invoked = (from)}
 
 static struct lin_report report; /* This report is static because it is too large for the stack. */
 

@@ -18,4 +18,4 @@ $(BUILD)/simulator $(BUILD)/simulator-probes:
 
 $(BUILD)/simulator-shim.so: $(MACHINE)/shim.c
 	$(call step,CC,$<)
-	$(Q)$(CC) $(CPPFLAGS) -U_FORTIFY_SOURCE -std=gnu17 -O2 -g1 $(WARNINGS) -MMD -MP -shared -fPIC -o $@ $<
+	$(Q)$(CC) $(CPPFLAGS) -U_FORTIFY_SOURCE $(LANGUAGE) -O2 -g1 $(WARNINGS) -MMD -MP -shared -fPIC -o $@ $<

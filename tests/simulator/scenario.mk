@@ -30,17 +30,17 @@ COVERAGE_FLAGS := -fprofile-instr-generate=$(abspath $(COVERAGE))/%c%m.profraw
 $(COVERAGE)/obj/%.o: %.c $(VARIANT)
 	@mkdir -p $(@D)
 	$(call step,CC,$<)
-	$(Q)clang $(CPPFLAGS) -std=gnu17 -O1 -fPIE -fno-strict-aliasing -w $(COVERAGE_FLAGS) -fcoverage-mapping \
+	$(Q)$(CLANG) $(CPPFLAGS) $(STANDARD) -O1 -fPIE -fno-strict-aliasing -w $(COVERAGE_FLAGS) -fcoverage-mapping \
 	    -mllvm -runtime-counter-relocation -MMD -MP -c -o $@ $<
 
 $(COVERAGE)/metastore: $(COVERAGE_OBJ) $(filter-out $(OBJ_raftd) $(OBJ_storaged),$(OBJ))
 	$(call step,LD,$@)
-	$(Q)rm -f $(COVERAGE)/*.profraw && clang $(LDFLAGS) $(COVERAGE_FLAGS) -o $@ $^ $(LIBS_all)
+	$(Q)rm -f $(COVERAGE)/*.profraw && $(CLANG) $(LDFLAGS) $(COVERAGE_FLAGS) -o $@ $^ $(LIBS_all)
 
 # The counts add up until the program changes. The shared file keeps the runs from repeating.
 .PHONY: simulate-coverage
 simulate-coverage:
-	@deploy/install-deps.sh test fuzz llvm
+	@deploy/install-deps.sh test fuzz llvm-22
 	@$(MAKE) $(BUILDING) all $(BUILD)/scenario $(COVERAGE)/metastore
 	@tests/simulator/run.py $(BUILD)/scenario $(SEEDS) --program $(COVERAGE)/metastore --repeat 0 $(ARGS); \
 	    status=$$?; tests/simulator/coverage.sh $(COVERAGE) && exit $$status

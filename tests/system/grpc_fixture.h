@@ -269,10 +269,8 @@ static inline void grpc_begin(struct grpc_client *grpc, struct grpc_call *call, 
                                             .read_callback = grpc_on_request_wanted};
     const char *path = grpc_path(name);
     const char *user = grpc->authorization != NULL ? grpc->authorization : "";
-#define FIELD(name_, value_)                                                      \
-    {                                                                             \
-        (uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0 \
-    }
+#define FIELD(name_, value_) \
+    {(uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0}
     const nghttp2_nv fields[] = {
         FIELD(":method", "POST"),    FIELD(":scheme", "http"),
         FIELD(":path", path),        FIELD(":authority", node.url),

@@ -356,7 +356,7 @@ Test(membership, removed_follower_exits_and_cannot_rejoin)
 
     leader = start_three_in_sync();
     follower = leader % 3 + 1;
-    ASSERT_STATUS(delete (leader, follower), 204);
+    ASSERT_STATUS(delete(leader, follower), 204);
     expect_exit(follower, 0);
     cr_assert_not(node_log_has(&peers[follower].node, "cluster key mismatch"));
     cr_assert_str_eq(role_at(leader, follower), "");
@@ -377,7 +377,7 @@ Test(membership, follower_removes_itself)
     unsigned follower;
 
     follower = start_three_in_sync() % 3 + 1;
-    ASSERT_STATUS(delete (follower, follower), 204);
+    ASSERT_STATUS(delete(follower, follower), 204);
     expect_exit(follower, 0);
     finish(follower % 3 + 1, (follower + 1) % 3 + 1, 0);
 }
@@ -387,7 +387,7 @@ Test(membership, removed_leader_exits_and_the_cluster_continues)
     unsigned leader;
 
     leader = start_three_in_sync();
-    ASSERT_STATUS(delete (leader, leader), 204);
+    ASSERT_STATUS(delete(leader, leader), 204);
     expect_exit(leader, 0);
     put(leader % 3 + 1, "/k", "w");
     expect_value((leader + 1) % 3 + 1, "/k", "w", false);
@@ -551,7 +551,7 @@ Test(membership, impossible_changes_are_rejected_and_change_nothing)
 {
     spawn(1, peer_urls(1, 0), false);
     node_wait_ready(&peers[1].node);
-    ASSERT_STATUS(delete (1, 1), 409);
+    ASSERT_STATUS(delete(1, 1), 409);
     cr_assert_not_null(strstr(response.body, "last voter"), "%s", response.body);
     ASSERT_STATUS(post(1, 1, peers[2].url), 409);
     cr_assert_not_null(strstr(response.body, "member 1 already exists"), "%s", response.body);
@@ -559,7 +559,7 @@ Test(membership, impossible_changes_are_rejected_and_change_nothing)
     ASSERT_STATUS(post(1, 2, "nonsense"), 400);
     ASSERT_STATUS(post(1, 2, "http://127.0.0.1:0"), 400);
     ASSERT_STATUS(post(1, 2, "http://192.0.2.7:9021"), 400);
-    ASSERT_STATUS(delete (1, 7), 404);
+    ASSERT_STATUS(delete(1, 7), 404);
     ASSERT_CTL(ctl(1, "member promote 1"), 1);
     cr_assert_not_null(strstr(ctl_output, "already a voter"), "%s", ctl_output);
     ASSERT_CTL(ctl(1, "member update 7 %s", peers[2].url), 1);
@@ -579,9 +579,9 @@ Test(membership, change_that_would_cost_the_quorum_is_rejected)
     (void)snprintf(lost, sizeof(lost), "\"lost connection to member\" peer=%u", leader % 3 + 1);
     wait_log(leader, lost);
     ASSERT_STATUS(post(leader, 4, peers[4].url), 409);
-    ASSERT_STATUS(delete (leader, (leader + 1) % 3 + 1), 409);
+    ASSERT_STATUS(delete(leader, (leader + 1) % 3 + 1), 409);
     put(leader, "/k", "w");
-    ASSERT_STATUS(delete (leader, leader % 3 + 1), 204);
+    ASSERT_STATUS(delete(leader, leader % 3 + 1), 204);
     put(leader, "/k", "x");
     finish(leader, (leader + 1) % 3 + 1, 0);
 }

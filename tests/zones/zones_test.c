@@ -40,10 +40,7 @@ static const char *const short_log[] = {"--snapshot-count",
 
 static const char *const patient[] = {"--request-timeout", "30s", NULL};
 
-#define THREE_REGIONS                                                       \
-    {                                                                       \
-        [A][B] = {30, 100000}, [A][C] = {80, 20000}, [B][C] = { 80, 20000 } \
-    }
+#define THREE_REGIONS {[A][B] = {30, 100000}, [A][C] = {80, 20000}, [B][C] = {80, 20000}}
 
 static const struct layout two_two_one = {.title = "2+2+1",
                                           .voters = "aabbc",

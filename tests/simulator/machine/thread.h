@@ -12,7 +12,7 @@
 #include "tests/simulator/machine/events.h"
 #include "tests/simulator/machine/world.h"
 
-#define SIGNAL_BIT(signo) (UINT64_C(1) << ((signo)-1))
+#define SIGNAL_BIT(signo) (UINT64_C(1) << ((signo) - 1))
 
 /* What the handler of a system call can return, besides a result or a negative errno value. */
 #define CALL_PASS   LONG_MIN       /* The kernel performs the call, which must not block. */

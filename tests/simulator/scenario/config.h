@@ -32,7 +32,7 @@ enum {
 #define HOST_BIT(host) (1u << (host))
 #define FOR_EACH_HOST(host, set)             \
     for (int host = 0; host < HOSTS; host++) \
-        if (((set)&HOST_BIT(host)) != 0)
+        if (((set) & HOST_BIT(host)) != 0)
 
 enum {
     CONFIG_CLIENT_PORT = 9121,

@@ -16,7 +16,7 @@
 
 #include "tests/simulator/control.h"
 
-#define CHECK(condition)         ((condition) ? (void)0 : probe_fail(__FILE__, __LINE__, #condition))
+#define CHECK(condition) ((condition) ? (void)0 : probe_fail(__FILE__, __LINE__, #condition))
 #define CHECK_ERROR(call, error) CHECK((call) == -1 && errno == (error))
 
 /* Defines a probe. One whose name starts with "fails_" must make the simulator fail the run. */

@@ -185,10 +185,8 @@ static inline int32_t http2_request(struct http2_client *client, const char *met
                                     const char *path, bool has_body)
 {
     const nghttp2_data_provider provider = {.read_callback = http2_read_request_body};
-#define FIELD(name_, value_)                                                      \
-    {                                                                             \
-        (uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0 \
-    }
+#define FIELD(name_, value_) \
+    {(uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0}
     const nghttp2_nv fields[] = {
         FIELD(":method", method),
         FIELD(":scheme", "http"),

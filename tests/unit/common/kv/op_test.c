@@ -7,30 +7,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define KEYS(first, last)                                                \
-    {                                                                    \
-        .key = (const uint8_t *)(first), .key_bytes = sizeof(first) - 1, \
-        .end = (const uint8_t *)(last), .end_bytes = sizeof(last) - 1    \
-    }
-#define PUT(name, text)                                      \
-    {                                                        \
-        .kind = MS_OP_PUT, .range = KEYS(name, ""), .put = { \
-            .value = (const uint8_t *)(text),                \
-            .value_bytes = sizeof(text) - 1                  \
-        }                                                    \
-    }
-#define DELETE(first, last)                                    \
-    {                                                          \
-        .kind = MS_OP_DELETE_RANGE, .range = KEYS(first, last) \
-    }
-#define RANGE(first, last)                              \
-    {                                                   \
-        .kind = MS_OP_RANGE, .range = KEYS(first, last) \
-    }
-#define LIST(array)                             \
-    {                                           \
-        (array), sizeof(array) / sizeof(*array) \
-    }
+#define KEYS(first, last)             \
+    {.key = (const uint8_t *)(first), \
+     .key_bytes = sizeof(first) - 1,  \
+     .end = (const uint8_t *)(last),  \
+     .end_bytes = sizeof(last) - 1}
+#define PUT(name, text)       \
+    {.kind = MS_OP_PUT,       \
+     .range = KEYS(name, ""), \
+     .put = {.value = (const uint8_t *)(text), .value_bytes = sizeof(text) - 1}}
+#define DELETE(first, last) {.kind = MS_OP_DELETE_RANGE, .range = KEYS(first, last)}
+#define RANGE(first, last)  {.kind = MS_OP_RANGE, .range = KEYS(first, last)}
+#define LIST(array)         {(array), sizeof(array) / sizeof(*array)}
 
 static struct ms_op_tree tree;
 

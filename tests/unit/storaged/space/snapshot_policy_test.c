@@ -6,10 +6,7 @@
 #include "tests/unit/storaged/space/policy_fixture.h"
 
 /* A snapshot at index 10 that takes 50 MiB on disk, and holds 100 MiB. */
-#define NEWEST                                                        \
-    {                                                                 \
-        .index = 10, .size_bytes = MIB(50), .content_bytes = MIB(100) \
-    }
+#define NEWEST {.index = 10, .size_bytes = MIB(50), .content_bytes = MIB(100)}
 
 Test(snapshot_policy, decides_when_to_write_a_snapshot)
 {

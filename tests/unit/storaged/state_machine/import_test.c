@@ -9,11 +9,12 @@
 
 #define FLOOR 1000
 
-#define KV(name, created, wanted_version, wanted_lease)                                    \
-    {                                                                                      \
-        .key = (const uint8_t *)(name), .key_bytes = sizeof(name) - 1,                     \
-        .create_revision = (created), .version = (wanted_version), .lease = (wanted_lease) \
-    }
+#define KV(name, created, wanted_version, wanted_lease) \
+    {.key = (const uint8_t *)(name),                    \
+     .key_bytes = sizeof(name) - 1,                     \
+     .create_revision = (created),                      \
+     .version = (wanted_version),                       \
+     .lease = (wanted_lease)}
 
 static enum ms_result_code apply_body(struct machine *m, const uint8_t *body, const uint8_t *end)
 {

@@ -7,7 +7,7 @@
 
 /* 2026-11-21T00:00:00Z */
 #define MIDNIGHT_MS UINT64_C(1795219200000)
-#define AT(h, m, s) (MIDNIGHT_MS + (((h)*60 + (m)) * 60 + (s)) * UINT64_C(1000))
+#define AT(h, m, s) (MIDNIGHT_MS + (((h) * 60 + (m)) * 60 + (s)) * UINT64_C(1000))
 
 Test(events, valid_times)
 {
