@@ -8,7 +8,6 @@
 #define METASTORE_APID_AUDIT_AUDIT_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <sys/socket.h>
 
 #include "common/base/err.h"

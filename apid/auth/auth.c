@@ -15,7 +15,7 @@
  */
 #define LOGIN_WAIT_MS 30000
 
-_Static_assert(MS_AUTH_PUBLIC_KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "tokens use Ed25519");
+static_assert(MS_AUTH_PUBLIC_KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "tokens use Ed25519");
 
 struct auth {
     struct auth_options options;

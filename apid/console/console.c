@@ -13,8 +13,8 @@
 
 /* Text in index.html that is replaced with the version hash. */
 #define VERSION_PLACEHOLDER "VERSION-OF-FILES"
-_Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
-               "the placeholder must be as long as the version hash");
+static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
+              "the placeholder must be as long as the version hash");
 
 /*
  * Content-Security-Policy of the console. It keeps untrusted keys and values from becoming markup

@@ -12,8 +12,6 @@
 #ifndef METASTORE_APID_CONSOLE_CONSOLE_H
 #define METASTORE_APID_CONSOLE_CONSOLE_H
 
-#include <stdbool.h>
-
 #include "apid/http/http.h"
 
 #define CONSOLE_VERSION_DIGITS 16

@@ -6,7 +6,6 @@
 #ifndef METASTORE_APID_HTTP_EXCHANGE_H
 #define METASTORE_APID_HTTP_EXCHANGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>

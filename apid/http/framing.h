@@ -9,7 +9,6 @@
 #ifndef METASTORE_APID_HTTP_FRAMING_H
 #define METASTORE_APID_HTTP_FRAMING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum framing_defect {

@@ -9,7 +9,6 @@
 #ifndef METASTORE_APID_HTTP_H2_HEADER_CHECK_H
 #define METASTORE_APID_HTTP_H2_HEADER_CHECK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

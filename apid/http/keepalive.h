@@ -8,7 +8,6 @@
 #ifndef METASTORE_APID_HTTP_KEEPALIVE_H
 #define METASTORE_APID_HTTP_KEEPALIVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/types.h"

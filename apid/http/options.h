@@ -4,7 +4,6 @@
 #ifndef METASTORE_APID_HTTP_OPTIONS_H
 #define METASTORE_APID_HTTP_OPTIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

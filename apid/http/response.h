@@ -7,7 +7,6 @@
 #ifndef METASTORE_APID_HTTP_RESPONSE_H
 #define METASTORE_APID_HTTP_RESPONSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef METASTORE_APID_HTTP_SEND_QUEUE_H
 #define METASTORE_APID_HTTP_SEND_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct http_chunk {

@@ -1,6 +1,5 @@
 #include "apid/rest/patch.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "common/base/json.h"
@@ -13,10 +12,10 @@
 
 #define GROUPS_OF(count) (((count) + GROUP_OPS - 1) / GROUP_OPS)
 
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_DEFAULT,
-               "a grouped patch must fit into a transaction branch");
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_DEFAULT,
-               "a grouped patch must fit into a transaction tree");
+static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_DEFAULT,
+              "a grouped patch must fit into a transaction branch");
+static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_DEFAULT,
+              "a grouped patch must fit into a transaction tree");
 
 struct reader {
     struct ms_json_scanner in;

@@ -8,7 +8,6 @@
 #ifndef METASTORE_APID_REST_QUERY_H
 #define METASTORE_APID_REST_QUERY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -48,7 +48,7 @@ static const struct route routes[] = {
     [API_METRICS] = {respond_with_status, GATE_PROBE, .method = NULL},
     [API_VERSION] = {respond_with_status, GATE_PROBE, .method = NULL},
 };
-_Static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
+static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
 
 /* A request that waits for auth_admit(). */
 struct admission {

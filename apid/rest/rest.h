@@ -8,7 +8,6 @@
 #ifndef METASTORE_APID_REST_REST_H
 #define METASTORE_APID_REST_REST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -36,7 +36,7 @@ struct activity_page {
     struct activity_reservoir reservoirs[MS_API_WORKERS_MAX][PERIODS][ACTIVITY_MEASURES];
 };
 
-_Static_assert(sizeof(struct activity_page) <= MS_STORED_ACTIVITY_BYTES, "the samples must fit");
+static_assert(sizeof(struct activity_page) <= MS_STORED_ACTIVITY_BYTES, "the samples must fit");
 
 int activity_open(struct activity *activity, int fd, unsigned instance, unsigned instances,
                   struct ms_err *err)

@@ -269,7 +269,7 @@ static void describe_auth_change(struct ms_audit_record *record, const struct ms
     case MS_AUTH_GRANT_ROLE:
     case MS_AUTH_REVOKE_ROLE:
         ms_audit_set_bytes(record, MS_AUDIT_ROLE, change.argument.data, change.argument.len_bytes);
-        /* fall through */
+        [[fallthrough]];
     case MS_AUTH_ADD_USER:
     case MS_AUTH_DELETE_USER:
     case MS_AUTH_CHANGE_PASSWORD:
@@ -280,7 +280,7 @@ static void describe_auth_change(struct ms_audit_record *record, const struct ms
         range = ms_auth_change_range(&change);
         set_range(record, &range);
         ms_audit_set_text(record, MS_AUDIT_DETAIL, access_names[change.access]);
-        /* fall through */
+        [[fallthrough]];
     case MS_AUTH_ADD_ROLE:
     case MS_AUTH_DELETE_ROLE:
         ms_audit_set_bytes(record, MS_AUDIT_ROLE, change.name.data, change.name.len_bytes);

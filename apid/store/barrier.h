@@ -16,7 +16,6 @@
 #ifndef METASTORE_APID_STORE_BARRIER_H
 #define METASTORE_APID_STORE_BARRIER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -8,7 +8,6 @@
 #ifndef METASTORE_APID_STORE_GATE_H
 #define METASTORE_APID_STORE_GATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GATE_SEEDING_TEXT "this standby does not have a complete copy of the keys yet"

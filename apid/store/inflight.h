@@ -12,7 +12,6 @@
 #ifndef METASTORE_APID_STORE_INFLIGHT_H
 #define METASTORE_APID_STORE_INFLIGHT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

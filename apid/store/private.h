@@ -322,7 +322,7 @@ bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
  * Exits the process. Called when apid has no memory for an update of the users and roles
  * (AUTH_STATE). Without that update, apid would keep honoring revoked permissions.
  */
-_Noreturn void access_out_of_memory(void);
+[[noreturn]] void access_out_of_memory(void);
 
 /* Like store_authorize(), for req->op. Returns true if the read has no operation. */
 bool access_permits_op(struct store *store, const struct store_read_request *req,

@@ -19,7 +19,6 @@
 #ifndef METASTORE_APID_STORE_STORE_H
 #define METASTORE_APID_STORE_STORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef METASTORE_APID_STORE_TRACE_H
 #define METASTORE_APID_STORE_TRACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"

@@ -8,7 +8,6 @@
 #ifndef METASTORE_APID_STORE_VIEW_H
 #define METASTORE_APID_STORE_VIEW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "apid/store/store.h"

@@ -7,8 +7,6 @@
 #ifndef METASTORE_APID_V3_V3_H
 #define METASTORE_APID_V3_V3_H
 
-#include <stdbool.h>
-
 #include "apid/http/http.h"
 #include "apid/v3/rpc/context.h"
 

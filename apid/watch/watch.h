@@ -15,7 +15,6 @@
 #ifndef METASTORE_APID_WATCH_WATCH_H
 #define METASTORE_APID_WATCH_WATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

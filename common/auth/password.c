@@ -15,7 +15,7 @@
 #define BCRYPT_HASH_BYTES 60
 #define BCRYPT_SALT_BYTES 16
 
-_Static_assert(MS_PASSWORD_HASH_BYTES == crypto_pwhash_argon2id_STRBYTES, "a hash must fit");
+static_assert(MS_PASSWORD_HASH_BYTES == crypto_pwhash_argon2id_STRBYTES, "a hash must fit");
 
 static const char *text_of(struct ms_bytes password)
 {

@@ -8,8 +8,6 @@
 #ifndef METASTORE_COMMON_AUTH_PASSWORD_H
 #define METASTORE_COMMON_AUTH_PASSWORD_H
 
-#include <stdbool.h>
-
 #include "common/kv/auth_change.h"
 
 #define MS_PASSWORD_BYTES_MAX        1024

@@ -307,7 +307,7 @@ int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes)
     uint8_t *data = malloc(capacity_bytes);
     struct ms_wire wire = ms_wire_writer(data, capacity_bytes);
 
-    _Static_assert(MS_AUTH_ROW_COST_BYTES >= FRAME_BYTES, "size_bytes must cover the frames");
+    static_assert(MS_AUTH_ROW_COST_BYTES >= FRAME_BYTES, "size_bytes must cover the frames");
     if (data == NULL) {
         return MS_ENOMEM;
     }

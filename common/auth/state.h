@@ -21,7 +21,6 @@
 #ifndef METASTORE_COMMON_AUTH_STATE_H
 #define METASTORE_COMMON_AUTH_STATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

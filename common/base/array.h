@@ -20,7 +20,7 @@
 #define MS_ARRAY_RESERVE(items, capacity, wanted) \
     ((wanted) <= *(capacity)                      \
          ? MS_OK                                  \
-         : ms_array_grow((items), (capacity), (wanted), sizeof(__typeof__(**(items)))))
+         : ms_array_grow((items), (capacity), (wanted), sizeof(typeof(**(items)))))
 
 /* Reallocates the array for MS_ARRAY_RESERVE(). Use that macro instead of calling this directly. */
 int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_bytes);

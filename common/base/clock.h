@@ -4,7 +4,6 @@
 #ifndef METASTORE_COMMON_BASE_CLOCK_H
 #define METASTORE_COMMON_BASE_CLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/types.h"

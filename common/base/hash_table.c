@@ -20,7 +20,7 @@
 
 void ms_hash_table_init(struct ms_hash_table *table, ms_hash_of *hash_of)
 {
-    _Static_assert(sizeof(table->secret) == crypto_shorthash_KEYBYTES, "SipHash key size");
+    static_assert(sizeof(table->secret) == crypto_shorthash_KEYBYTES, "SipHash key size");
 
     *table = (struct ms_hash_table){.hash_of = hash_of};
     /*

@@ -13,7 +13,6 @@
 #ifndef METASTORE_COMMON_BASE_HASH_TABLE_H
 #define METASTORE_COMMON_BASE_HASH_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef METASTORE_COMMON_BASE_HEAP_H
 #define METASTORE_COMMON_BASE_HEAP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef METASTORE_COMMON_BASE_JSON_H
 #define METASTORE_COMMON_BASE_JSON_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef METASTORE_COMMON_BASE_LOG_H
 #define METASTORE_COMMON_BASE_LOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -8,7 +8,6 @@
 #define METASTORE_COMMON_BASE_QUEUE_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/types.h"

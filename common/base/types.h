@@ -4,7 +4,6 @@
 #ifndef METASTORE_COMMON_BASE_TYPES_H
 #define METASTORE_COMMON_BASE_TYPES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

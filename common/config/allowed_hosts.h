@@ -8,7 +8,6 @@
 #ifndef METASTORE_COMMON_CONFIG_ALLOWED_HOSTS_H
 #define METASTORE_COMMON_CONFIG_ALLOWED_HOSTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/config/config.h"

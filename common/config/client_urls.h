@@ -5,8 +5,6 @@
 #ifndef METASTORE_COMMON_CONFIG_CLIENT_URLS_H
 #define METASTORE_COMMON_CONFIG_CLIENT_URLS_H
 
-#include <stdbool.h>
-
 #include "common/base/types.h"
 #include "common/config/config.h"
 

@@ -8,8 +8,6 @@
 #ifndef METASTORE_COMMON_CONFIG_INITIAL_CLUSTER_H
 #define METASTORE_COMMON_CONFIG_INITIAL_CLUSTER_H
 
-#include <stdbool.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/config/config.h"

@@ -5,8 +5,6 @@
 #ifndef METASTORE_COMMON_CONFIG_LISTEN_URLS_H
 #define METASTORE_COMMON_CONFIG_LISTEN_URLS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/config/config.h"
 #include "common/config/peer_url.h"

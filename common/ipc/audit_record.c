@@ -16,8 +16,8 @@ static const size_t limits[] = {
 };
 
 #define ADD_SIZE(name, json, limit) +FIELD_HEADER_BYTES + (limit)
-_Static_assert(LENGTH_BYTES MS_AUDIT_FIELDS(ADD_SIZE) <= MS_AUDIT_RECORD_BYTES_MAX,
-               "a record with all fields must fit");
+static_assert(LENGTH_BYTES MS_AUDIT_FIELDS(ADD_SIZE) <= MS_AUDIT_RECORD_BYTES_MAX,
+              "a record with all fields must fit");
 
 void ms_audit_set_number(struct ms_audit_record *record, enum ms_audit_field field, uint64_t number)
 {

@@ -10,7 +10,6 @@
 #ifndef METASTORE_COMMON_IPC_AUDIT_RECORD_H
 #define METASTORE_COMMON_IPC_AUDIT_RECORD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -114,7 +114,7 @@ enum ms_ipc_type {
 #define MS_IPC_BODY_MAX 96
 
 #define MS_IPC_SIZE_CHECK(id, name, link, from, to, body, payload) \
-    _Static_assert(sizeof(body) <= MS_IPC_BODY_MAX && sizeof(body) % 8 == 0, #name " layout");
+    static_assert(sizeof(body) <= MS_IPC_BODY_MAX && sizeof(body) % 8 == 0, #name " layout");
 MS_IPC_CATALOG(MS_IPC_SIZE_CHECK)
 #undef MS_IPC_SIZE_CHECK
 

@@ -6,7 +6,7 @@
 #include "common/base/exit_codes.h"
 #include "common/base/log.h"
 
-_Noreturn void ms_channel_exit_on_error(int rc, const struct ms_err *err)
+[[noreturn]] void ms_channel_exit_on_error(int rc, const struct ms_err *err)
 {
     if (rc == MS_EPEER) {
         ms_log_err(MS_LOG_WARN, "supervisor has exited; stopping worker", err);

@@ -7,7 +7,7 @@
 #include "common/ipc/control.h"
 
 /* Logs a control channel error and exits the process. */
-_Noreturn void ms_channel_exit_on_error(int rc, const struct ms_err *err);
+[[noreturn]] void ms_channel_exit_on_error(int rc, const struct ms_err *err);
 
 /*
  * Sends a message to the supervisor. Workers send very few messages, so a full channel means that

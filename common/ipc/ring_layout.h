@@ -17,7 +17,6 @@
 #ifndef METASTORE_COMMON_IPC_RING_LAYOUT_H
 #define METASTORE_COMMON_IPC_RING_LAYOUT_H
 
-#include <stdalign.h>
 #include <stdatomic.h>
 #include <stdint.h>
 
@@ -48,9 +47,9 @@ struct ms_ring_region {
     alignas(MS_RING_CACHE_LINE) _Atomic uint32_t producer_waits;
 };
 
-_Static_assert(sizeof(struct ms_ring_region) <= MS_RING_HEADER_BYTES,
-               "the ring header must fit in one page");
-_Static_assert(ATOMIC_LLONG_LOCK_FREE == 2 && ATOMIC_INT_LOCK_FREE == 2,
-               "atomics must be lock-free to work across processes");
+static_assert(sizeof(struct ms_ring_region) <= MS_RING_HEADER_BYTES,
+              "the ring header must fit in one page");
+static_assert(ATOMIC_LLONG_LOCK_FREE == 2 && ATOMIC_INT_LOCK_FREE == 2,
+              "atomics must be lock-free to work across processes");
 
 #endif

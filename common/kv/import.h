@@ -17,7 +17,6 @@
 #ifndef METASTORE_COMMON_KV_IMPORT_H
 #define METASTORE_COMMON_KV_IMPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef METASTORE_COMMON_KV_STATE_CHECK_H
 #define METASTORE_COMMON_KV_STATE_CHECK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -37,7 +37,6 @@
 #ifndef METASTORE_COMMON_MEMDB_LAYOUT_H
 #define METASTORE_COMMON_MEMDB_LAYOUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef METASTORE_COMMON_MEMDB_MEMDB_H
 #define METASTORE_COMMON_MEMDB_MEMDB_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

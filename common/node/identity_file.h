@@ -11,7 +11,6 @@
 #ifndef METASTORE_COMMON_NODE_IDENTITY_FILE_H
 #define METASTORE_COMMON_NODE_IDENTITY_FILE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

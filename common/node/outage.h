@@ -10,8 +10,6 @@
 #ifndef METASTORE_COMMON_NODE_OUTAGE_H
 #define METASTORE_COMMON_NODE_OUTAGE_H
 
-#include <stdbool.h>
-
 #define MS_OUTAGE_SUPERSEDED_TEXT "another cluster has taken over from this one; connect to it"
 
 /*

@@ -5,7 +5,6 @@
 #ifndef METASTORE_COMMON_NODE_PLACEMENT_H
 #define METASTORE_COMMON_NODE_PLACEMENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -16,7 +16,6 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <stdbool.h>
 
 #include "common/base/err.h"
 

@@ -4,7 +4,6 @@
 #ifndef METASTORE_COMMON_OS_DISK_H
 #define METASTORE_COMMON_OS_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/statvfs.h>

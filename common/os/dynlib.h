@@ -24,6 +24,6 @@ int ms_dynlib_load(const char *file, const char *const *names, size_t count, voi
 
 /* Apply these to a list of functions to get the names and the struct for ms_dynlib_load(). */
 #define MS_DYNLIB_NAME(function)    #function,
-#define MS_DYNLIB_POINTER(function) __typeof__(function) *(function);
+#define MS_DYNLIB_POINTER(function) typeof(function) *(function);
 
 #endif

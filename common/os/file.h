@@ -5,7 +5,6 @@
 #ifndef METASTORE_COMMON_OS_FILE_H
 #define METASTORE_COMMON_OS_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

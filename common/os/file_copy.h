@@ -8,7 +8,6 @@
 #ifndef METASTORE_COMMON_OS_FILE_COPY_H
 #define METASTORE_COMMON_OS_FILE_COPY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef METASTORE_COMMON_OS_SHM_H
 #define METASTORE_COMMON_OS_SHM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/err.h"

@@ -9,7 +9,6 @@
 #ifndef METASTORE_COMMON_READ_EVENTS_H
 #define METASTORE_COMMON_READ_EVENTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef METASTORE_COMMON_READ_KV_READER_H
 #define METASTORE_COMMON_READ_KV_READER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

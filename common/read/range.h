@@ -12,7 +12,6 @@
 #ifndef METASTORE_COMMON_READ_RANGE_H
 #define METASTORE_COMMON_READ_RANGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

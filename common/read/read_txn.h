@@ -7,8 +7,6 @@
 #ifndef METASTORE_COMMON_READ_READ_TXN_H
 #define METASTORE_COMMON_READ_READ_TXN_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/kv/op.h"
 #include "common/kv/result.h"

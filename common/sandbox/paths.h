@@ -8,8 +8,6 @@
 #ifndef METASTORE_COMMON_SANDBOX_PATHS_H
 #define METASTORE_COMMON_SANDBOX_PATHS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 
 /*

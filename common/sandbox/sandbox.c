@@ -5,7 +5,6 @@
 #include <linux/capability.h>
 #include <linux/securebits.h>
 #include <openssl/crypto.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>

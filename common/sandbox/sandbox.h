@@ -11,8 +11,6 @@
 #ifndef METASTORE_COMMON_SANDBOX_SANDBOX_H
 #define METASTORE_COMMON_SANDBOX_SANDBOX_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/node/roles.h"
 

@@ -10,7 +10,6 @@
 #ifndef METASTORE_COMMON_SANDBOX_SYSCALLS_H
 #define METASTORE_COMMON_SANDBOX_SYSCALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

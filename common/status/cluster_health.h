@@ -8,7 +8,6 @@
 #ifndef METASTORE_COMMON_STATUS_CLUSTER_HEALTH_H
 #define METASTORE_COMMON_STATUS_CLUSTER_HEALTH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

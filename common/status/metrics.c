@@ -5,7 +5,6 @@
 
 #include <assert.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "common/status/metrics_layout.h"
@@ -250,8 +249,8 @@ void ms_metrics_observe_request(struct ms_metrics *slot, enum ms_route route, ui
 
 /* ---- outages ---- */
 
-_Static_assert(MS_METRIC_OUTAGE_SUPERSEDED - MS_METRIC_OUTAGE_NO_LEADER + 2 == MS_OUTAGE_COUNT,
-               "each outage needs a gauge");
+static_assert(MS_METRIC_OUTAGE_SUPERSEDED - MS_METRIC_OUTAGE_NO_LEADER + 2 == MS_OUTAGE_COUNT,
+              "each outage needs a gauge");
 
 static enum ms_metric gauge_of_outage(int outage)
 {

@@ -12,7 +12,6 @@
 #ifndef METASTORE_COMMON_STATUS_METRICS_H
 #define METASTORE_COMMON_STATUS_METRICS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

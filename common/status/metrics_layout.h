@@ -92,7 +92,7 @@ struct peer_counters {
 
 /* Slots are cache-line aligned, so that two processes never write to the same cache line. */
 struct ms_metrics {
-    _Alignas(64) _Atomic uint64_t values[MS_METRIC_COUNT];
+    alignas(64) _Atomic uint64_t values[MS_METRIC_COUNT];
     struct histogram histograms[MS_HISTOGRAM_COUNT];
     _Atomic uint64_t requests[MS_ROUTE_COUNT][CODE_COUNT];
     /* apid only: 1 once `rpcs` has been written, so that a scrape can skip unused slots */
@@ -160,7 +160,7 @@ struct ms_metrics_page {
         uint8_t bytes[MS_ROLE_PART_BYTES];
     } roles[MS_ROLE_COUNT];
 };
-_Static_assert(sizeof(struct ms_metrics_page) == MS_ROLE_PAGE_BYTES, "a part is too large");
+static_assert(sizeof(struct ms_metrics_page) == MS_ROLE_PAGE_BYTES, "a part is too large");
 
 /* Returns the slot of one process. */
 static inline const struct ms_metrics *slot_of(const struct ms_metrics_page *page,

@@ -7,7 +7,7 @@
 #include "common/os/file.h"
 #include "common/os/shm.h"
 
-_Static_assert(MS_ROLE_SUPERVISOR == 0, "the magic number must be the first word of the page");
+static_assert(MS_ROLE_SUPERVISOR == 0, "the magic number must be the first word of the page");
 
 int ms_role_page_create(const struct ms_role_page_kind *kind, enum ms_role writer, int *out_fds,
                         void **out, struct ms_err *err)

@@ -29,10 +29,10 @@
 #define HEADER_BYTES offsetof(struct ms_raft_status, members)
 #define HEADER_WORDS (HEADER_BYTES / sizeof(uint64_t))
 #define STATUS_WORDS (sizeof(struct ms_raft_status) / sizeof(uint64_t))
-_Static_assert(HEADER_BYTES % sizeof(uint64_t) == 0,
-               "the status header must be a whole number of words");
-_Static_assert(sizeof(struct ms_raft_status) % sizeof(uint64_t) == 0,
-               "the status must be a whole number of words");
+static_assert(HEADER_BYTES % sizeof(uint64_t) == 0,
+              "the status header must be a whole number of words");
+static_assert(sizeof(struct ms_raft_status) % sizeof(uint64_t) == 0,
+              "the status must be a whole number of words");
 
 /*
  * A reader retries only if a write completed while it was copying. The limit protects it from a
@@ -40,12 +40,12 @@ _Static_assert(sizeof(struct ms_raft_status) % sizeof(uint64_t) == 0,
  */
 #define READ_TRIES_MAX 256
 
-_Static_assert(offsetof(struct ms_status_page, raftd) == MS_ROLE_RAFTD * MS_ROLE_PART_BYTES &&
-                   offsetof(struct ms_status_page, storaged) ==
-                       MS_ROLE_STORAGED * MS_ROLE_PART_BYTES &&
-                   offsetof(struct ms_status_page, apids) == MS_ROLE_APID * MS_ROLE_PART_BYTES &&
-                   sizeof(struct ms_status_page) == MS_ROLE_PAGE_BYTES,
-               "each role's fields must be in that role's part");
+static_assert(offsetof(struct ms_status_page, raftd) == MS_ROLE_RAFTD * MS_ROLE_PART_BYTES &&
+                  offsetof(struct ms_status_page, storaged) ==
+                      MS_ROLE_STORAGED * MS_ROLE_PART_BYTES &&
+                  offsetof(struct ms_status_page, apids) == MS_ROLE_APID * MS_ROLE_PART_BYTES &&
+                  sizeof(struct ms_status_page) == MS_ROLE_PAGE_BYTES,
+              "each role's fields must be in that role's part");
 
 static const struct ms_role_page_kind kind = {"status", UINT64_C(0x4547415053544154)};
 

@@ -14,7 +14,6 @@
 #define METASTORE_COMMON_STATUS_STATUS_PAGE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"
@@ -206,7 +205,7 @@ struct ms_raftd_status {
     /* Only status_page.c accesses these three fields, which hold the struct ms_raft_status. */
     _Atomic uint64_t sequence; /* words[sequence & 1] is the published copy */
     _Atomic uint64_t commit;   /* the Raft commit index; never decreases */
-    _Alignas(64) _Atomic uint64_t words[2][sizeof(struct ms_raft_status) / sizeof(uint64_t)];
+    alignas(64) _Atomic uint64_t words[2][sizeof(struct ms_raft_status) / sizeof(uint64_t)];
 
     struct ms_status_hold peer_hold; /* the oldest revision that the other members need */
     /* 1 if data to or from the leader has recently been waiting for the network */
@@ -264,15 +263,15 @@ struct ms_storaged_status {
     struct ms_status_value running_hash[MS_RUNNING_HASH_WORDS + 1];
 
     /* The log thread writes this group, so it has its own cache line. */
-    _Alignas(64) struct ms_status_value log_first_index;
+    alignas(64) struct ms_status_value log_first_index;
     struct ms_status_value log_last_index;
     struct ms_status_value snapshot_index;
 };
 
 /* Aligned so that two apid processes never write to the same cache line. */
 struct ms_apid_status {
-    _Alignas(64) struct ms_status_hold hold; /* the oldest revision that the clients need */
-    struct ms_status_value outage;           /* read it with ms_status_page_outage() */
+    alignas(64) struct ms_status_hold hold; /* the oldest revision that the clients need */
+    struct ms_status_value outage;          /* read it with ms_status_page_outage() */
     struct ms_status_value connections;
     struct ms_status_value watches;
     /* A struct ms_slow_totals and its checksum. Only status_page.c accesses this field. */
@@ -280,10 +279,10 @@ struct ms_apid_status {
 };
 
 struct ms_status_page {
-    _Alignas(MS_ROLE_PART_BYTES) struct ms_supervisor_status supervisor;
-    _Alignas(MS_ROLE_PART_BYTES) struct ms_raftd_status raftd;
-    _Alignas(MS_ROLE_PART_BYTES) struct ms_storaged_status storaged;
-    _Alignas(MS_ROLE_PART_BYTES) struct ms_apid_status apids[MS_API_WORKERS_MAX];
+    alignas(MS_ROLE_PART_BYTES) struct ms_supervisor_status supervisor;
+    alignas(MS_ROLE_PART_BYTES) struct ms_raftd_status raftd;
+    alignas(MS_ROLE_PART_BYTES) struct ms_storaged_status storaged;
+    alignas(MS_ROLE_PART_BYTES) struct ms_apid_status apids[MS_API_WORKERS_MAX];
 };
 
 /* Creates and maps an empty status page. See ms_role_page_create(). */

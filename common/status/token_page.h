@@ -16,7 +16,6 @@
 #define METASTORE_COMMON_STATUS_TOKEN_PAGE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

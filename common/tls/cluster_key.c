@@ -1,7 +1,6 @@
 #include "common/tls/cluster_key.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/stat.h>
 

@@ -118,7 +118,7 @@ static int check_security(const SSL *ssl, const SSL_CTX *context, int operation,
                           void *other, void *original)
 {
     return operation == SSL_SECOP_CA_KEY || operation == SSL_SECOP_CA_MD ||
-           ((__typeof__(&check_security))original)(ssl, context, operation, bits, nid, other, NULL);
+           ((typeof(&check_security))original)(ssl, context, operation, bits, nid, other, NULL);
 }
 
 void ms_tls_allow_weak_chain(SSL_CTX *context)

@@ -5,7 +5,6 @@
 #define METASTORE_COMMON_TLS_CONTEXT_H
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -6,7 +6,6 @@
 #define METASTORE_COMMON_TLS_NAMES_H
 
 #include <openssl/x509.h>
-#include <stdbool.h>
 
 /*
  * Returns true if a subject alternative name matches `host`, a host name or an IP address. The

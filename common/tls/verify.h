@@ -7,7 +7,6 @@
 #define METASTORE_COMMON_TLS_VERIFY_H
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 /*
  * Verifies the chain in `check` against the context's CAs, revocation lists and allowed names.

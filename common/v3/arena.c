@@ -1,6 +1,5 @@
 #include "common/v3/arena.h"
 
-#include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,6 @@
 #include "common/v3/json_number.h"
 
+#include <stdckdint.h>
 #include <stddef.h>
 
 /*
@@ -34,8 +35,8 @@ static void add_digit(struct number *number, long *zeros, unsigned digit)
     for (; *zeros >= 0; (*zeros)--) {
         unsigned last = *zeros == 0 ? digit : 0;
 
-        if (__builtin_mul_overflow(number->magnitude, 10, &number->magnitude) ||
-            __builtin_add_overflow(number->magnitude, last, &number->magnitude)) {
+        if (ckd_mul(&number->magnitude, number->magnitude, 10) ||
+            ckd_add(&number->magnitude, number->magnitude, last)) {
             number->is_too_long = true;
         }
     }
@@ -128,8 +129,7 @@ bool v3_json_integer(struct ms_bytes text, enum v3_kind kind, uint64_t *out)
         return false;
     }
     for (; number.magnitude > 0 && number.exponent != 0; number.exponent--) {
-        if (number.exponent < 0 ||
-            __builtin_mul_overflow(number.magnitude, 10, &number.magnitude)) {
+        if (number.exponent < 0 || ckd_mul(&number.magnitude, number.magnitude, 10)) {
             return false;
         }
     }

@@ -7,7 +7,6 @@
 #ifndef METASTORE_COMMON_V3_JSON_NUMBER_H
 #define METASTORE_COMMON_V3_JSON_NUMBER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/v3/schema.h"

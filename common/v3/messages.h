@@ -16,7 +16,6 @@
 #ifndef METASTORE_COMMON_V3_MESSAGES_H
 #define METASTORE_COMMON_V3_MESSAGES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -5,7 +5,6 @@
 #ifndef METASTORE_COMMON_V3_SCHEMA_H
 #define METASTORE_COMMON_V3_SCHEMA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef METASTORE_RAFTD_API_PROPOSALS_H
 #define METASTORE_RAFTD_API_PROPOSALS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

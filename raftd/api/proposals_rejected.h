@@ -8,7 +8,6 @@
 #ifndef METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
 #define METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

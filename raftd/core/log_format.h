@@ -9,7 +9,7 @@
 
 #include "raftd/core/raft.h"
 
-_Static_assert(sizeof(unsigned long) == sizeof(uint64_t), "%lu must match uint64_t");
+static_assert(sizeof(unsigned long) == sizeof(uint64_t), "%lu must match uint64_t");
 
 struct text {
     char *dst;

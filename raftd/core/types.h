@@ -5,7 +5,6 @@
 #ifndef METASTORE_RAFTD_CORE_TYPES_H
 #define METASTORE_RAFTD_CORE_TYPES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,6 @@
 #ifndef METASTORE_RAFTD_LEADER_READ_LEASE_H
 #define METASTORE_RAFTD_LEADER_READ_LEASE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/types.h"

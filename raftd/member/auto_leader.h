@@ -20,8 +20,6 @@
 #ifndef METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
 #define METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
 
-#include <stdbool.h>
-
 #include "raftd/member/leader.h"
 #include "raftd/peer/auto_codec.h"
 

@@ -15,10 +15,10 @@
 
 #define MEMBER_CODEC_FORMAT    1
 #define MEMBER_CODEC_BYTES_MAX (40 + MS_PEER_URL_BYTES - 1)
-_Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX,
-               "a request must fit in a peer control message");
-_Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX,
-               "a response must fit in the codec buffer");
+static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX,
+              "a request must fit in a peer control message");
+static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX,
+              "a response must fit in the codec buffer");
 
 /* The membership change or leadership transfer that a request asks for. */
 struct member_goal {

@@ -20,7 +20,6 @@
 #ifndef METASTORE_RAFTD_NODE_NODE_H
 #define METASTORE_RAFTD_NODE_NODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

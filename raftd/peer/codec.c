@@ -17,7 +17,7 @@
 #define FLAG_BY_TRANSFER 2u
 #define ID_LISTS         4
 
-_Static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "a member count must fit in one byte");
+static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "a member count must fit in one byte");
 
 bool peer_codec_is_sendable(enum raft_message_type type)
 {

@@ -8,7 +8,6 @@
 #ifndef METASTORE_RAFTD_PEER_CODEC_H
 #define METASTORE_RAFTD_PEER_CODEC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

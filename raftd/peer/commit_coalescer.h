@@ -15,7 +15,6 @@
 #ifndef METASTORE_RAFTD_PEER_COMMIT_COALESCER_H
 #define METASTORE_RAFTD_PEER_COMMIT_COALESCER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

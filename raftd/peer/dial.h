@@ -7,7 +7,6 @@
 #ifndef METASTORE_RAFTD_PEER_DIAL_H
 #define METASTORE_RAFTD_PEER_DIAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>

@@ -15,7 +15,6 @@
 #ifndef METASTORE_RAFTD_PEER_FLOW_H
 #define METASTORE_RAFTD_PEER_FLOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /*

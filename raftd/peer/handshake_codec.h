@@ -18,7 +18,6 @@
 #ifndef METASTORE_RAFTD_PEER_HANDSHAKE_CODEC_H
 #define METASTORE_RAFTD_PEER_HANDSHAKE_CODEC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -33,7 +33,7 @@
  */
 #define CIPHER_SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 
-_Static_assert(MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES, "key ids are derived with crypto_kdf");
+static_assert(MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES, "key ids are derived with crypto_kdf");
 
 struct peer_tls {
     BIO_METHOD *transport; /* Connects OpenSSL to a session's input and output. */

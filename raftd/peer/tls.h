@@ -11,7 +11,6 @@
 #ifndef METASTORE_RAFTD_PEER_TLS_H
 #define METASTORE_RAFTD_PEER_TLS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

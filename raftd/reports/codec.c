@@ -1,6 +1,5 @@
 #include "raftd/reports/codec.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -40,9 +39,9 @@ static void wire_field(struct ms_wire *wire, struct field *field)
     ms_wire_borrow(wire, &field->value.data, &field->value.len_bytes);
 }
 
-_Static_assert(sizeof(struct ms_running_hash) == 104 && sizeof(struct ms_round_trip) == 16 &&
-                   sizeof(struct ms_slow_signals) == 80,
-               "another layout needs another tag");
+static_assert(sizeof(struct ms_running_hash) == 104 && sizeof(struct ms_round_trip) == 16 &&
+                  sizeof(struct ms_slow_signals) == 80,
+              "another layout needs another tag");
 
 /* A value that is one 64-bit number, or a struct of them. */
 static void wire_numbers(struct ms_wire *wire, uint64_t *numbers, size_t len_bytes)

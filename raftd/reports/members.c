@@ -26,8 +26,8 @@
 #define SKEW_MS_MAX              1000u
 #define SKEW_WARNING_INTERVAL_MS 600000u
 
-_Static_assert(REPORT_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a report is a control message");
-_Static_assert(MS_STATUS_MEMBERS_MAX <= 64, "a set of voters is one 64-bit number");
+static_assert(REPORT_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a report is a control message");
+static_assert(MS_STATUS_MEMBERS_MAX <= 64, "a set of voters is one 64-bit number");
 
 void member_reports_init(struct member_reports *reports, const struct ms_config *config,
                          const struct peers_network *network)

@@ -7,7 +7,6 @@
 #ifndef METASTORE_RAFTD_REPORTS_STATUS_WRITER_H
 #define METASTORE_RAFTD_REPORTS_STATUS_WRITER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/types.h"

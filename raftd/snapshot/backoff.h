@@ -8,7 +8,6 @@
 #ifndef METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 #define METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"

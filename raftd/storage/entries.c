@@ -9,10 +9,9 @@
 
 #include "common/ipc/entries.h"
 
-_Static_assert((int)RAFT_ENTRY_NORMAL == (int)MS_ENTRY_NORMAL, "entry types differ");
-_Static_assert((int)RAFT_ENTRY_CONF_CHANGE == (int)MS_ENTRY_CONF_CHANGE, "entry types differ");
-_Static_assert((int)RAFT_ENTRY_CONF_CHANGE_V2 == (int)MS_ENTRY_CONF_CHANGE_V2,
-               "entry types differ");
+static_assert((int)RAFT_ENTRY_NORMAL == (int)MS_ENTRY_NORMAL, "entry types differ");
+static_assert((int)RAFT_ENTRY_CONF_CHANGE == (int)MS_ENTRY_CONF_CHANGE, "entry types differ");
+static_assert((int)RAFT_ENTRY_CONF_CHANGE_V2 == (int)MS_ENTRY_CONF_CHANGE_V2, "entry types differ");
 
 size_t entries_fit(const struct raft_entry *entries, size_t count, size_t payload_max)
 {

@@ -1,7 +1,6 @@
 #include "raftd/storage/term_runs.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "common/base/err.h"

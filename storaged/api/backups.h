@@ -10,7 +10,6 @@
 #ifndef METASTORE_STORAGED_API_BACKUPS_H
 #define METASTORE_STORAGED_API_BACKUPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/ipc/control.h"

@@ -15,7 +15,7 @@
 
 static void run_step(void *ctx)
 {
-    static _Thread_local bool is_named;
+    static thread_local bool is_named;
     struct read_thread *thread = ctx;
     struct engine_source source = {.engine = thread->view, .err = &thread->err};
     const struct ms_kv_reader from = engine_source(&source);

@@ -4,7 +4,6 @@
 #ifndef METASTORE_STORAGED_DISK_DIR_H
 #define METASTORE_STORAGED_DISK_DIR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -5,8 +5,6 @@
 #ifndef METASTORE_STORAGED_DISK_TRASH_H
 #define METASTORE_STORAGED_DISK_TRASH_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 
 #define TRASH_FILE_BYTES_MIN (32 << 20)

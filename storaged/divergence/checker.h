@@ -17,8 +17,6 @@
 #ifndef METASTORE_STORAGED_DIVERGENCE_CHECKER_H
 #define METASTORE_STORAGED_DIVERGENCE_CHECKER_H
 
-#include <stdbool.h>
-
 #include "common/base/clock.h"
 #include "common/config/config.h"
 #include "common/status/metrics.h"

@@ -17,7 +17,6 @@
 #ifndef METASTORE_STORAGED_DIVERGENCE_PLACEHOLDER_H
 #define METASTORE_STORAGED_DIVERGENCE_PLACEHOLDER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

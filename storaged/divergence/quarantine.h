@@ -18,7 +18,6 @@
 #define METASTORE_STORAGED_DIVERGENCE_QUARANTINE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "common/base/err.h"
 #include "common/config/config.h"

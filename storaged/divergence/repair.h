@@ -13,8 +13,6 @@
 #ifndef METASTORE_STORAGED_DIVERGENCE_REPAIR_H
 #define METASTORE_STORAGED_DIVERGENCE_REPAIR_H
 
-#include <stdbool.h>
-
 #include "common/node/outage.h"
 #include "storaged/divergence/checker.h"
 #include "storaged/snapshot/incoming.h"

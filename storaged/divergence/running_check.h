@@ -5,8 +5,6 @@
 #ifndef METASTORE_STORAGED_DIVERGENCE_RUNNING_CHECK_H
 #define METASTORE_STORAGED_DIVERGENCE_RUNNING_CHECK_H
 
-#include <stdbool.h>
-
 #include "common/kv/running_hash.h"
 #include "common/kv/state_check.h"
 

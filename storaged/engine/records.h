@@ -4,7 +4,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_RECORDS_H
 #define METASTORE_STORAGED_ENGINE_RECORDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum engine_record_tag {

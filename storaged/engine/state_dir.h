@@ -12,7 +12,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_STATE_DIR_H
 #define METASTORE_STORAGED_ENGINE_STATE_DIR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

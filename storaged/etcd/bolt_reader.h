@@ -8,7 +8,6 @@
 #ifndef METASTORE_STORAGED_ETCD_BOLT_READER_H
 #define METASTORE_STORAGED_ETCD_BOLT_READER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

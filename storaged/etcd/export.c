@@ -17,7 +17,7 @@
 #include "storaged/etcd/schema.h"
 #include "storaged/state_machine/lease_table.h"
 
-_Static_assert(MS_AUTH_NAME_BYTES_MAX <= BOLT_WRITER_KEY_BYTES_MAX, "names are used as keys");
+static_assert(MS_AUTH_NAME_BYTES_MAX <= BOLT_WRITER_KEY_BYTES_MAX, "names are used as keys");
 
 #define VARINT_BYTES_MAX 10
 #define WIRE_VARINT      0

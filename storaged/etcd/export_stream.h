@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_ETCD_EXPORT_STREAM_H
 #define METASTORE_STORAGED_ETCD_EXPORT_STREAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #define METASTORE_STORAGED_ETCD_MEMBER_FILES_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #include "common/base/err.h"
 

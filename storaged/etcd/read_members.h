@@ -6,7 +6,6 @@
 #ifndef METASTORE_STORAGED_ETCD_READ_MEMBERS_H
 #define METASTORE_STORAGED_ETCD_READ_MEMBERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_ETCD_READ_WAL_H
 #define METASTORE_STORAGED_ETCD_READ_WAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

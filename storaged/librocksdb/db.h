@@ -10,7 +10,6 @@
 #define METASTORE_STORAGED_LIBROCKSDB_DB_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

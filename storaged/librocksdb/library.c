@@ -21,8 +21,8 @@ int rocks_library_load(struct rocks_library *out, struct ms_err *err)
     };
     struct ms_err reason;
 
-    _Static_assert(sizeof(names) == sizeof(*out),
-                   "struct rocks_library must have one pointer per function");
+    static_assert(sizeof(names) == sizeof(*out),
+                  "struct rocks_library must have one pointer per function");
     if (ms_dynlib_load(MS_ROCKSDB_LIBRARY, names, sizeof(names) / sizeof(names[0]), out, &reason) !=
         MS_OK) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "RocksDB: %s", reason.text);

@@ -47,7 +47,7 @@
 // clang-format on
 
 struct rocks_library {
-#define ROCKS_LIBRARY_POINTER(name) __typeof__(&rocksdb_##name) name;
+#define ROCKS_LIBRARY_POINTER(name) typeof(&rocksdb_##name) name;
     ROCKS_LIBRARY_CALLS(ROCKS_LIBRARY_POINTER)
 #undef ROCKS_LIBRARY_POINTER
 };

@@ -10,7 +10,6 @@
 #ifndef METASTORE_STORAGED_LIBROCKSDB_TORN_WRITE_REPAIR_H
 #define METASTORE_STORAGED_LIBROCKSDB_TORN_WRITE_REPAIR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

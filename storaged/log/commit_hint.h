@@ -16,7 +16,6 @@
 #define METASTORE_STORAGED_LOG_COMMIT_HINT_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/base/types.h"
 #include "storaged/log/store.h"

@@ -20,7 +20,6 @@
 #ifndef METASTORE_STORAGED_LOG_MARK_H
 #define METASTORE_STORAGED_LOG_MARK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

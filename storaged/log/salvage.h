@@ -13,7 +13,6 @@
 #ifndef METASTORE_STORAGED_LOG_SALVAGE_H
 #define METASTORE_STORAGED_LOG_SALVAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

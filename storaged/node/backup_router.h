@@ -5,8 +5,6 @@
 #ifndef METASTORE_STORAGED_NODE_BACKUP_ROUTER_H
 #define METASTORE_STORAGED_NODE_BACKUP_ROUTER_H
 
-#include <stdbool.h>
-
 #include "storaged/api/backups.h"
 #include "storaged/raft_link/applier.h"
 #include "storaged/snapshot/requests.h"

@@ -4,8 +4,6 @@
 #ifndef METASTORE_STORAGED_NODE_ENGINE_INFO_H
 #define METASTORE_STORAGED_NODE_ENGINE_INFO_H
 
-#include <stdbool.h>
-
 #include "storaged/api/links.h"
 #include "storaged/startup/recovery.h"
 

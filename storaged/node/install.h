@@ -10,8 +10,6 @@
 #ifndef METASTORE_STORAGED_NODE_INSTALL_H
 #define METASTORE_STORAGED_NODE_INSTALL_H
 
-#include <stdbool.h>
-
 #include "common/base/exit_codes.h"
 #include "storaged/node/raftd_links.h"
 #include "storaged/space/reclaimer.h"

@@ -5,8 +5,6 @@
 #ifndef METASTORE_STORAGED_NODE_PRIVATE_H
 #define METASTORE_STORAGED_NODE_PRIVATE_H
 
-#include <stdbool.h>
-
 #include "storaged/api/links.h"
 #include "storaged/divergence/checker.h"
 #include "storaged/divergence/repair.h"

@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_NODE_RAFTD_LINKS_H
 #define METASTORE_STORAGED_NODE_RAFTD_LINKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/log/thread.h"

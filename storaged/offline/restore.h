@@ -10,7 +10,6 @@
 #ifndef METASTORE_STORAGED_OFFLINE_RESTORE_H
 #define METASTORE_STORAGED_OFFLINE_RESTORE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -12,7 +12,6 @@
 #ifndef METASTORE_STORAGED_RAFT_LINK_APPLIER_H
 #define METASTORE_STORAGED_RAFT_LINK_APPLIER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,8 +5,6 @@
 #ifndef METASTORE_STORAGED_RAFT_LINK_RAFT_REQUESTS_H
 #define METASTORE_STORAGED_RAFT_LINK_RAFT_REQUESTS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/ipc/link.h"
 #include "storaged/log/reads.h"

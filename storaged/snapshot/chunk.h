@@ -5,7 +5,6 @@
 #ifndef METASTORE_STORAGED_SNAPSHOT_CHUNK_H
 #define METASTORE_STORAGED_SNAPSHOT_CHUNK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,8 +13,8 @@
  */
 #define LEVEL 1
 
-_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES),
-               "SNAPSHOT_COMPRESS_BOUND must cover zstd's worst case");
+static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES),
+              "SNAPSHOT_COMPRESS_BOUND must cover zstd's worst case");
 
 struct snapshot_compressor {
     ZSTD_CCtx *context;

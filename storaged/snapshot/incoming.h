@@ -8,7 +8,6 @@
 #ifndef METASTORE_STORAGED_SNAPSHOT_INCOMING_H
 #define METASTORE_STORAGED_SNAPSHOT_INCOMING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

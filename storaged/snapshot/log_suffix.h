@@ -13,7 +13,6 @@
 #ifndef METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 #define METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

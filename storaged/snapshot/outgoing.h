@@ -11,7 +11,6 @@
 #ifndef METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 #define METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/ipc/catalog.h"

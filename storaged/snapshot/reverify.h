@@ -9,8 +9,6 @@
 #ifndef METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
 #define METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "storaged/snapshot/files.h"
 

@@ -5,7 +5,6 @@
 #ifndef METASTORE_STORAGED_SPACE_DISK_BUDGET_H
 #define METASTORE_STORAGED_SPACE_DISK_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/log/store.h"

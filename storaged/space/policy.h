@@ -10,7 +10,6 @@
 #ifndef METASTORE_STORAGED_SPACE_POLICY_H
 #define METASTORE_STORAGED_SPACE_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"

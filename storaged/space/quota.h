@@ -14,7 +14,6 @@
 #ifndef METASTORE_STORAGED_SPACE_QUOTA_H
 #define METASTORE_STORAGED_SPACE_QUOTA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"

@@ -12,7 +12,6 @@
 #ifndef METASTORE_STORAGED_SPACE_RECLAIMER_H
 #define METASTORE_STORAGED_SPACE_RECLAIMER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"

@@ -18,7 +18,6 @@
 #ifndef METASTORE_STORAGED_SPACE_RETENTION_H
 #define METASTORE_STORAGED_SPACE_RETENTION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

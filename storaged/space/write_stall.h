@@ -10,7 +10,6 @@
 #ifndef METASTORE_STORAGED_SPACE_WRITE_STALL_H
 #define METASTORE_STORAGED_SPACE_WRITE_STALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/space/reclaimer.h"

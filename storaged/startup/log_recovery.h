@@ -10,8 +10,6 @@
 #ifndef METASTORE_STORAGED_STARTUP_LOG_RECOVERY_H
 #define METASTORE_STORAGED_STARTUP_LOG_RECOVERY_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/config/config.h"
 #include "storaged/engine/engine.h"

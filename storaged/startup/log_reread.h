@@ -8,8 +8,6 @@
 #ifndef METASTORE_STORAGED_STARTUP_LOG_REREAD_H
 #define METASTORE_STORAGED_STARTUP_LOG_REREAD_H
 
-#include <stdbool.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/config/config.h"

@@ -16,7 +16,6 @@
 #ifndef METASTORE_STORAGED_STARTUP_REBUILD_H
 #define METASTORE_STORAGED_STARTUP_REBUILD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

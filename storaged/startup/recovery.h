@@ -4,7 +4,6 @@
 #ifndef METASTORE_STORAGED_STARTUP_RECOVERY_H
 #define METASTORE_STORAGED_STARTUP_RECOVERY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

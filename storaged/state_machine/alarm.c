@@ -19,8 +19,8 @@ static const uint8_t record_name[] = {ENGINE_RECORD_ALARMS};
  */
 #define LIST_BYTES_MAX ((MS_ALARMS_MAX + MS_STATUS_MEMBERS_MAX + 1) * MS_ALARM_BYTES)
 
-_Static_assert(LIST_BYTES_MAX <= SESSIONS_BODY_MAX,
-               "a result that lists all alarms must fit in a session body");
+static_assert(LIST_BYTES_MAX <= SESSIONS_BODY_MAX,
+              "a result that lists all alarms must fit in a session body");
 
 static size_t encode(const struct apply_alarms *alarms, uint64_t kind,
                      uint8_t dst[MS_ALARMS_MAX * MS_ALARM_BYTES])

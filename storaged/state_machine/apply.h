@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_APPLY_H
 #define METASTORE_STORAGED_STATE_MACHINE_APPLY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,7 @@
 #include "common/base/wire.h"
 #include "storaged/state_machine/private.h"
 
-_Static_assert(ENGINE_RECORD_AUTH == MS_AUTH_RECORD_TAG, "apid looks up the header record by name");
+static_assert(ENGINE_RECORD_AUTH == MS_AUTH_RECORD_TAG, "apid looks up the header record by name");
 
 /* ---- storage ---- */
 

@@ -12,7 +12,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_HISTORY_SIZE_H
 #define METASTORE_STORAGED_STATE_MACHINE_HISTORY_SIZE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

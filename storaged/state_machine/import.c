@@ -8,8 +8,8 @@
 #include "storaged/state_machine/private.h"
 #include "storaged/state_machine/sessions.h"
 
-_Static_assert(MS_IMPORT_NUMBER_MAX < SESSIONS_REVISION_MAX / 4,
-               "the revision must be able to grow after an import");
+static_assert(MS_IMPORT_NUMBER_MAX < SESSIONS_REVISION_MAX / 4,
+              "the revision must be able to grow after an import");
 
 static enum ms_result_code check_leases(const struct lease_table *leases, struct ms_import import)
 {

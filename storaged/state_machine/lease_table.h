@@ -14,7 +14,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_LEASE_TABLE_H
 #define METASTORE_STORAGED_STATE_MACHINE_LEASE_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,7 +12,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_PRIVATE_H
 #define METASTORE_STORAGED_STATE_MACHINE_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -59,7 +58,7 @@ struct apply_effect_list {
     size_t count;
     uint16_t positions[MS_TXN_TREE_MAX + 1];
 };
-_Static_assert(MS_TXN_TREE_MAX < UINT16_MAX, "a list must hold the position of any effect");
+static_assert(MS_TXN_TREE_MAX < UINT16_MAX, "a list must hold the position of any effect");
 
 /*
  * Lookup table that finds an operation's pending changes (effects) by key. The table is filled

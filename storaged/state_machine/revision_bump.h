@@ -22,7 +22,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_REVISION_BUMP_H
 #define METASTORE_STORAGED_STATE_MACHINE_REVISION_BUMP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

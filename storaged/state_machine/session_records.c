@@ -18,7 +18,7 @@
  */
 #define LOW_CODES       CODE_MASK
 #define HIGH_CODE_FLAGS (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)
-_Static_assert(MS_RESULT_CODE_MAX < 2 * LOW_CODES, "every result code must fit in CODE_BITS");
+static_assert(MS_RESULT_CODE_MAX < 2 * LOW_CODES, "every result code must fit in CODE_BITS");
 
 /* ---- outcome encoding ---- */
 

@@ -24,7 +24,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_SESSIONS_H
 #define METASTORE_STORAGED_STATE_MACHINE_SESSIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,7 @@
 #include "common/kv/revision_jump.h"
 #include "storaged/state_machine/private.h"
 
-_Static_assert(MS_STANDBY_BYTES_MAX <= SESSIONS_BODY_MAX, "the state must fit in a session body");
+static_assert(MS_STANDBY_BYTES_MAX <= SESSIONS_BODY_MAX, "the state must fit in a session body");
 
 static const uint8_t record_name[] = {ENGINE_RECORD_STANDBY};
 

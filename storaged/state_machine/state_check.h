@@ -18,7 +18,6 @@
 #ifndef METASTORE_STORAGED_STATE_MACHINE_STATE_CHECK_H
 #define METASTORE_STORAGED_STATE_MACHINE_STATE_CHECK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_ADMIN_COMMAND_H
 #define METASTORE_SUPERVISOR_ADMIN_COMMAND_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/err.h"

@@ -4,8 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_ADMIN_REQUEST_H
 #define METASTORE_SUPERVISOR_ADMIN_REQUEST_H
 
-#include <stdbool.h>
-
 #include "common/ipc/control.h"
 
 enum admin_request_kind {

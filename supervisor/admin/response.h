@@ -5,7 +5,6 @@
 #define METASTORE_SUPERVISOR_ADMIN_RESPONSE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/ipc/control.h"

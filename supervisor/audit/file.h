@@ -8,7 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_AUDIT_FILE_H
 #define METASTORE_SUPERVISOR_AUDIT_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/err.h"

@@ -21,7 +21,7 @@
 /* Size limit for reading a key file. Every valid key file is smaller. */
 #define KEY_FILE_BYTES_MAX 4096
 
-_Static_assert(MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES, "a key must have libsodium's size");
+static_assert(MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES, "a key must have libsodium's size");
 
 struct header {
     uint32_t format;

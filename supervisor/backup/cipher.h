@@ -11,7 +11,6 @@
 #define METASTORE_SUPERVISOR_BACKUP_CIPHER_H
 
 #include <sodium.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

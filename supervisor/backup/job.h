@@ -13,7 +13,6 @@
 #define METASTORE_SUPERVISOR_BACKUP_JOB_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "supervisor/backup/series.h"

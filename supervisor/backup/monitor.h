@@ -5,7 +5,6 @@
 #define METASTORE_SUPERVISOR_BACKUP_MONITOR_H
 
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Receives the progress of a long operation on a backup, and can cancel the operation. */

@@ -4,7 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_BACKUP_S3_XML_H
 #define METASTORE_SUPERVISOR_BACKUP_S3_XML_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/err.h"

@@ -22,7 +22,6 @@
 #define METASTORE_SUPERVISOR_BACKUP_SERIES_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

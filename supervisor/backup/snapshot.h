@@ -4,7 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_BACKUP_SNAPSHOT_H
 #define METASTORE_SUPERVISOR_BACKUP_SNAPSHOT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "supervisor/backup/verifier.h"

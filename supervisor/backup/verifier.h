@@ -5,7 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_BACKUP_VERIFIER_H
 #define METASTORE_SUPERVISOR_BACKUP_VERIFIER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/tls/cluster_key.h"

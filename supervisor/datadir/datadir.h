@@ -28,7 +28,6 @@
 #ifndef METASTORE_SUPERVISOR_DATADIR_DATADIR_H
 #define METASTORE_SUPERVISOR_DATADIR_DATADIR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -10,7 +10,6 @@
 #ifndef METASTORE_SUPERVISOR_DATADIR_IN_USE_MARKER_H
 #define METASTORE_SUPERVISOR_DATADIR_IN_USE_MARKER_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "common/base/err.h"

@@ -9,8 +9,6 @@
 #ifndef METASTORE_SUPERVISOR_DATADIR_LAYOUT_H
 #define METASTORE_SUPERVISOR_DATADIR_LAYOUT_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/config/config.h"
 

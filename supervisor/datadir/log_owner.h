@@ -12,7 +12,6 @@
 #define METASTORE_SUPERVISOR_DATADIR_LOG_OWNER_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #include "common/base/err.h"
 

@@ -9,7 +9,6 @@
 #ifndef METASTORE_SUPERVISOR_DATADIR_REMOVAL_H
 #define METASTORE_SUPERVISOR_DATADIR_REMOVAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -5,7 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_ETCD_DATA_FILES_H
 #define METASTORE_SUPERVISOR_ETCD_DATA_FILES_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "common/config/config.h"

@@ -1,6 +1,7 @@
 #include "supervisor/etcd/go_syntax.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "common/base/decimal.h"
@@ -57,8 +58,8 @@ bool go_parse_integer(const char *text, int64_t *out)
 
         text += *text == '_';
         digit = memchr(digits, tolower((unsigned char)*text), (size_t)base);
-        if (digit == NULL || __builtin_mul_overflow(value, base, &value) ||
-            __builtin_add_overflow(value, sign * (digit - digits), &value)) {
+        if (digit == NULL || ckd_mul(&value, value, base) ||
+            ckd_add(&value, value, sign * (digit - digits))) {
             return false;
         }
     } while (*++text != '\0');
@@ -103,8 +104,7 @@ static bool take_term(const char **text, int64_t *out_ns)
         fraction_ns = (fraction_ns + (fraction[i - 1] - '0') * scale_ns) / 10;
     }
     *text = unit + unit_bytes;
-    return !__builtin_mul_overflow(whole, scale_ns, out_ns) &&
-           !__builtin_add_overflow(*out_ns, fraction_ns, out_ns);
+    return !ckd_mul(out_ns, whole, scale_ns) && !ckd_add(out_ns, *out_ns, fraction_ns);
 }
 
 bool go_parse_duration(const char *text, int64_t *out_ns)
@@ -116,8 +116,7 @@ bool go_parse_duration(const char *text, int64_t *out_ns)
         do {
             int64_t term_ns;
 
-            if (!take_term(&text, &term_ns) ||
-                __builtin_add_overflow(total_ns, term_ns, &total_ns)) {
+            if (!take_term(&text, &term_ns) || ckd_add(&total_ns, total_ns, term_ns)) {
                 return false;
             }
         } while (*text != '\0');

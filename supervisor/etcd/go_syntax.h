@@ -5,7 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_ETCD_GO_SYNTAX_H
 #define METASTORE_SUPERVISOR_ETCD_GO_SYNTAX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Parses 1, t, T, true, True or TRUE, and the same spellings of false. */

@@ -5,7 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_ETCD_SETTINGS_H
 #define METASTORE_SUPERVISOR_ETCD_SETTINGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -301,7 +302,7 @@ static int derive_compaction(const struct translator *t)
         return reject_value(t, "auto-compaction-mode", "periodic or revision");
     }
     if (ms_decimal_parse(retention->text, strlen(retention->text), &count)) {
-        if (__builtin_mul_overflow(count, is_periodic ? HOUR_MS : 1, &amount)) {
+        if (ckd_mul(&amount, count, is_periodic ? HOUR_MS : 1)) {
             return reject_value(t, "auto-compaction-retention", "smaller");
         }
     } else if (go_parse_duration(retention->text, &amount) &&

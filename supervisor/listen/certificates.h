@@ -8,7 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_LISTEN_CERTIFICATES_H
 #define METASTORE_SUPERVISOR_LISTEN_CERTIFICATES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -261,8 +261,8 @@ int listener_set_bind_path(struct listener_set *set, const char *path, uint32_t 
                                    .address_bytes = sizeof(struct sockaddr_un),
                                    .security = security};
 
-    _Static_assert(sizeof(wanted.address.local.sun_path) == MS_SOCKET_PATH_BYTES,
-                   "the path of every URL must fit");
+    static_assert(sizeof(wanted.address.local.sun_path) == MS_SOCKET_PATH_BYTES,
+                  "the path of every URL must fit");
     (void)snprintf(wanted.address.local.sun_path, MS_SOCKET_PATH_BYTES, "%s", path);
     (void)snprintf(wanted.label, sizeof(wanted.label), "socket %s", path);
     if (reuse(set, &wanted)) {

@@ -5,7 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_LISTEN_LISTENER_SET_H
 #define METASTORE_SUPERVISOR_LISTEN_LISTENER_SET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

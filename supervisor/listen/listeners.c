@@ -118,8 +118,8 @@ static int bind_address(struct listener_set *set, const char *path,
 static int bind_url(struct listener_set *set, const struct ms_peer_url *url,
                     struct listen_address address, struct ms_err *err)
 {
-    _Static_assert(sizeof(address.host) >= sizeof(url->host),
-                   "listen_address.host must hold any peer URL host");
+    static_assert(sizeof(address.host) >= sizeof(url->host),
+                  "listen_address.host must hold any peer URL host");
     memcpy(address.host, url->host, sizeof(url->host));
     address.port = url->port;
     return bind_address(set, url->path, &address, err);

@@ -5,7 +5,6 @@
 #define METASTORE_SUPERVISOR_LISTEN_TRIAL_HANDSHAKE_H
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 #include "common/base/err.h"
 #include "common/tls/bundle.h"

@@ -5,8 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_NODE_AUTO_MEMBERSHIP_H
 #define METASTORE_SUPERVISOR_NODE_AUTO_MEMBERSHIP_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 
 struct supervisor;

@@ -4,7 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_NODE_PRIVATE_H
 #define METASTORE_SUPERVISOR_NODE_PRIVATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

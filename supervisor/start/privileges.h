@@ -10,7 +10,6 @@
 #ifndef METASTORE_SUPERVISOR_START_PRIVILEGES_H
 #define METASTORE_SUPERVISOR_START_PRIVILEGES_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/base/err.h"

@@ -1,6 +1,5 @@
 #include "supervisor/worker/blocked_calls.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <unistd.h>
 

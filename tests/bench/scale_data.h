@@ -9,7 +9,6 @@
 #define METASTORE_TESTS_BENCH_SCALE_DATA_H
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -13,7 +13,6 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,7 +44,7 @@ static struct thread {
 } threads[THREADS_MAX];
 
 static _Atomic int thread_count = 1;
-static __thread __attribute__((tls_model("initial-exec"))) int self;
+static thread_local __attribute__((tls_model("initial-exec"))) int self;
 static _Atomic int64_t now_ms = 1800000000000; /* START_MS in node.py. */
 
 /* ---- turns ---- */

@@ -5,6 +5,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -428,8 +429,8 @@ bool script_number(const char *text, uint64_t *number)
         return false;
     }
     for (; *text != '\0'; text++) {
-        if (*text < '0' || *text > '9' || __builtin_mul_overflow(result, (uint64_t)10, &result) ||
-            __builtin_add_overflow(result, (uint64_t)(*text - '0'), &result)) {
+        if (*text < '0' || *text > '9' || ckd_mul(&result, result, (uint64_t)10) ||
+            ckd_add(&result, result, (uint64_t)(*text - '0'))) {
             return false;
         }
     }

@@ -12,7 +12,6 @@
 #ifndef METASTORE_TESTS_CONFORMANCE_SCRIPT_H
 #define METASTORE_TESTS_CONFORMANCE_SCRIPT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

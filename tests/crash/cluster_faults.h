@@ -8,7 +8,6 @@
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

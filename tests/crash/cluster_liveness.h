@@ -5,7 +5,6 @@
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_LIVENESS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_LIVENESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/support/cluster.h"

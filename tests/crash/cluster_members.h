@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_MEMBERS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_MEMBERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "tests/crash/cluster_client.h"

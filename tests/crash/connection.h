@@ -8,7 +8,6 @@
 #define METASTORE_TESTS_CRASH_CONNECTION_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

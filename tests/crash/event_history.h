@@ -9,7 +9,6 @@
 #ifndef METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 #define METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct watcher;

@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_CRASH_HISTORY_H
 #define METASTORE_TESTS_CRASH_HISTORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef METASTORE_TESTS_CRASH_LEDGER_H
 #define METASTORE_TESTS_CRASH_LEDGER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,6 @@
 #ifndef METASTORE_TESTS_FAULTS_IMAGE_H
 #define METASTORE_TESTS_FAULTS_IMAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/faults/journal.h"

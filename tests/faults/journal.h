@@ -10,7 +10,6 @@
 #ifndef METASTORE_TESTS_FAULTS_JOURNAL_H
 #define METASTORE_TESTS_FAULTS_JOURNAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -56,7 +56,7 @@ static struct open_file open_files[FDS_MAX];
  * True while this thread holds layer_lock and the fault injection code is itself calling file
  * functions. Such calls go straight to libc. They are neither recorded nor made to fail.
  */
-static _Thread_local bool inside;
+static thread_local bool inside;
 
 void layer_start(struct journal *to, struct image *initial)
 {

@@ -8,7 +8,6 @@
 #define METASTORE_TESTS_FAULTS_LAYER_PRIVATE_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "tests/faults/journal.h"

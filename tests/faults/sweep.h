@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_FAULTS_SWEEP_H
 #define METASTORE_TESTS_FAULTS_SWEEP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/faults/journal.h"

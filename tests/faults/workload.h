@@ -5,7 +5,6 @@
 #ifndef METASTORE_TESTS_FAULTS_WORKLOAD_H
 #define METASTORE_TESTS_FAULTS_WORKLOAD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

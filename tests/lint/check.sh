@@ -92,7 +92,7 @@ done <<<"$http_includes"
 while read -r file header; do
     case $header in
     raftd/core/*.h | common/base/types.h | common/base/err.h) ;;
-    assert.h | stdbool.h | stddef.h | stdint.h | string.h | limits.h | inttypes.h | stdarg.h) ;;
+    assert.h | stddef.h | stdint.h | string.h | limits.h | inttypes.h | stdarg.h) ;;
     *) fail "$file includes $header, which the Raft core must not use" ;;
     esac
 done < <(includes '["<]' raftd/core)

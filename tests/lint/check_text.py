@@ -81,7 +81,8 @@ def check_function_comments(text):
                        for comment in re.finditer(r"^/\*(?! ----).*?\*/", text, re.MULTILINE | re.DOTALL)}
     code = C_COMMENT_OR_LITERAL.sub(blank, text)
     code = re.sub(r"^#(?:.*\\\n)*.*", blank, code, flags=re.MULTILINE)
-    code = re.sub(r"__attribute__\(\((?:[^()]|\([^()]*\))*\)\)", lambda match: "a" * len(match[0]), code)
+    code = re.sub(r"\[\[\w+\]\]|__attribute__\(\((?:[^()]|\([^()]*\))*\)\)",
+                  lambda match: "a" * len(match[0]), code)
     documented = set()  # A second declaration, such as a stub in an #else branch, needs no comment.
     # clang-format starts declarations at file scope, and only those, in the first column.
     for function in re.finditer(r"^(?!typedef\b)[a-z_][\w\s*]*?[\s*](\w+)\((?!\*)", code, re.MULTILINE):

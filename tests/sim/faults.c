@@ -20,8 +20,8 @@ enum fault {
     FAULT_KINDS,
 };
 
-_Static_assert(FAULT_KINDS <= sizeof(((struct sim_profile *)0)->fault_weights) / sizeof(uint32_t),
-               "a weight for each fault");
+static_assert(FAULT_KINDS <= sizeof(((struct sim_profile *)0)->fault_weights) / sizeof(uint32_t),
+              "a weight for each fault");
 
 /* Returns a restart delay. Most delays are short, and some exceed the election timeout. */
 static uint64_t restart_delay(struct sim *sim)

@@ -8,7 +8,6 @@
 #ifndef METASTORE_TESTS_SIM_LINEARIZABILITY_ITEMS_H
 #define METASTORE_TESTS_SIM_LINEARIZABILITY_ITEMS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #include "tests/sim/linearizability.h"
 
 #include <criterion/criterion.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "common/base/err.h"

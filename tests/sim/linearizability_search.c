@@ -29,7 +29,6 @@
 #include "tests/sim/linearizability_search.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -6,7 +6,6 @@
 #ifndef METASTORE_TESTS_SIM_REPORT_H
 #define METASTORE_TESTS_SIM_REPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -35,8 +34,8 @@ void report_event(node_id node, const char *what, const char *detail, const char
 void report_core_line(node_id node, const char *line);
 
 /* Reports a violated invariant together with the recent events, and exits with status 1. */
-void report_fail(const char *invariant, const char *format, ...)
-    __attribute__((noreturn, format(printf, 2, 3)));
+[[noreturn]] void report_fail(const char *invariant, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /*
  * Installs signal handlers that report a crash or assertion failure in the Raft core in the same
  * way as a violated invariant.

@@ -10,7 +10,6 @@
 #ifndef METASTORE_TESTS_SIM_SIM_H
 #define METASTORE_TESTS_SIM_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

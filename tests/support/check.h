@@ -16,7 +16,7 @@
 void check_set_handler(void (*handler)(const char *text));
 
 /* Fails the test with a printf-style message. */
-__attribute__((format(printf, 1, 2), noreturn)) void check_fail(const char *format, ...);
+[[noreturn]] void check_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Fails the test with a printf-style message unless condition is true. */
 #define check_that(condition, ...) ((condition) ? (void)0 : check_fail(__VA_ARGS__))

@@ -8,7 +8,6 @@
 #define METASTORE_TESTS_SUPPORT_CLUSTER_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

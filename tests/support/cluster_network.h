@@ -8,7 +8,6 @@
 #ifndef METASTORE_TESTS_SUPPORT_CLUSTER_NETWORK_H
 #define METASTORE_TESTS_SUPPORT_CLUSTER_NETWORK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

@@ -5,7 +5,6 @@
 #include "tests/support/cluster_state.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

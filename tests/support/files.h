@@ -5,7 +5,6 @@
 #ifndef METASTORE_TESTS_SUPPORT_FILES_H
 #define METASTORE_TESTS_SUPPORT_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -8,7 +8,6 @@
 #ifndef METASTORE_TESTS_SUPPORT_HALT_H
 #define METASTORE_TESTS_SUPPORT_HALT_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct halt {

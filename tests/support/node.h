@@ -8,7 +8,6 @@
 #ifndef METASTORE_TESTS_SUPPORT_NODE_H
 #define METASTORE_TESTS_SUPPORT_NODE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/resource.h>

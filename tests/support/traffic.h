@@ -10,7 +10,6 @@
 #define METASTORE_TESTS_SUPPORT_TRAFFIC_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

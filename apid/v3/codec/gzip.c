@@ -3,7 +3,6 @@
  */
 #include "apid/v3/codec/gzip.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 #define ZLIB_CONST

@@ -4,7 +4,6 @@
 #ifndef METASTORE_APID_V3_RPC_CONTEXT_H
 #define METASTORE_APID_V3_RPC_CONTEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

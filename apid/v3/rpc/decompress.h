@@ -8,8 +8,6 @@
 #ifndef METASTORE_APID_V3_RPC_DECOMPRESS_H
 #define METASTORE_APID_V3_RPC_DECOMPRESS_H
 
-#include <stdbool.h>
-
 #include "apid/v3/rpc/rpc.h"
 
 /*

@@ -14,8 +14,6 @@
 #ifndef METASTORE_APID_V3_RPC_REPLY_H
 #define METASTORE_APID_V3_RPC_REPLY_H
 
-#include <stdbool.h>
-
 #include "apid/http/http.h"
 #include "apid/v3/rpc/error.h"
 #include "common/base/wire.h"

@@ -9,7 +9,6 @@
 #ifndef METASTORE_APID_V3_RPC_RPC_H
 #define METASTORE_APID_V3_RPC_RPC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "apid/http/http.h"

@@ -9,9 +9,9 @@
 #include "common/config/options.h"
 #include "common/status/cluster_status.h"
 
-_Static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
-                   (int)V3_OPERATION_REPLACE_IF_NEEDED == (int)MS_MEMBER_REPLACE_IF_NEEDED,
-               "the operations must have the same numbers");
+static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
+                  (int)V3_OPERATION_REPLACE_IF_NEEDED == (int)MS_MEMBER_REPLACE_IF_NEEDED,
+              "the operations must have the same numbers");
 
 /* Lists for root the options that clients depend on. Returns false if out of memory. */
 static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *response)

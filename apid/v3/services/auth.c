@@ -96,9 +96,9 @@ void v3_auth_role_delete(struct rpc *rpc)
 }
 
 /* etcd numbers the kinds of access from 0, and enum ms_auth_access numbers them from 1. */
-_Static_assert(V3_PERMISSION_READ + 1 == MS_AUTH_READ && V3_PERMISSION_WRITE + 1 == MS_AUTH_WRITE &&
-                   V3_PERMISSION_READWRITE + 1 == MS_AUTH_READ_WRITE,
-               "the two enumerations must have the same order");
+static_assert(V3_PERMISSION_READ + 1 == MS_AUTH_READ && V3_PERMISSION_WRITE + 1 == MS_AUTH_WRITE &&
+                  V3_PERMISSION_READWRITE + 1 == MS_AUTH_READ_WRITE,
+              "the two enumerations must have the same order");
 
 void v3_auth_role_grant_permission(struct rpc *rpc)
 {

@@ -9,9 +9,9 @@
 #include "common/auth/password.h"
 #include "common/base/clock.h"
 
-_Static_assert((int)V3_IMPORT_GRANT == MS_IMPORT_GRANT && (int)V3_IMPORT_RENEW == MS_IMPORT_RENEW &&
-                   (int)V3_IMPORT_REMOVE == MS_IMPORT_REMOVE,
-               "the API and the Raft log use the same numbers");
+static_assert((int)V3_IMPORT_GRANT == MS_IMPORT_GRANT && (int)V3_IMPORT_RENEW == MS_IMPORT_RENEW &&
+                  (int)V3_IMPORT_REMOVE == MS_IMPORT_REMOVE,
+              "the API and the Raft log use the same numbers");
 
 static enum v3_call_id call_of(uint32_t action)
 {

@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_MEMORY_PRIVATE_H
 #define METASTORE_STORAGED_ENGINE_MEMORY_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -22,7 +21,7 @@
 #include "storaged/engine/engine.h"
 #include "storaged/engine/memory/space.h"
 
-_Static_assert(MDB_SUCCESS == MS_OK, "MS_TRY() must also work for LMDB's error codes");
+static_assert(MDB_SUCCESS == MS_OK, "MS_TRY() must also work for LMDB's error codes");
 
 #define MEMORY_CONF_KEY "conf"
 

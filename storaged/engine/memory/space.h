@@ -11,7 +11,6 @@
 #define METASTORE_STORAGED_ENGINE_MEMORY_SPACE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_MEMORY_STATE_DIR_H
 #define METASTORE_STORAGED_ENGINE_MEMORY_STATE_DIR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -11,7 +11,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_ROCKS_COUNT_INDEX_H
 #define METASTORE_STORAGED_ENGINE_ROCKS_COUNT_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

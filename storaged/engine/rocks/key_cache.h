@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_ROCKS_KEY_CACHE_H
 #define METASTORE_STORAGED_ENGINE_ROCKS_KEY_CACHE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -54,7 +54,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_ROCKS_LAYOUT_H
 #define METASTORE_STORAGED_ENGINE_ROCKS_LAYOUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef METASTORE_STORAGED_ENGINE_ROCKS_PRIVATE_H
 #define METASTORE_STORAGED_ENGINE_ROCKS_PRIVATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

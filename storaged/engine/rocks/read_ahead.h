@@ -10,7 +10,6 @@
 #define METASTORE_STORAGED_ENGINE_ROCKS_READ_AHEAD_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/os/work_thread.h"

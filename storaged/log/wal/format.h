@@ -21,7 +21,6 @@
 #ifndef METASTORE_STORAGED_LOG_WAL_FORMAT_H
 #define METASTORE_STORAGED_LOG_WAL_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

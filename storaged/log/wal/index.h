@@ -7,7 +7,6 @@
 #ifndef METASTORE_STORAGED_LOG_WAL_INDEX_H
 #define METASTORE_STORAGED_LOG_WAL_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_LOG_WAL_PREALLOC_H
 #define METASTORE_STORAGED_LOG_WAL_PREALLOC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

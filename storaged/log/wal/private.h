@@ -5,7 +5,6 @@
 #define METASTORE_STORAGED_LOG_WAL_PRIVATE_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef METASTORE_STORAGED_LOG_WAL_SCAN_H
 #define METASTORE_STORAGED_LOG_WAL_SCAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

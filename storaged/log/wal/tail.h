@@ -9,7 +9,6 @@
 #ifndef METASTORE_STORAGED_LOG_WAL_TAIL_H
 #define METASTORE_STORAGED_LOG_WAL_TAIL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

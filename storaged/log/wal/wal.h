@@ -8,7 +8,6 @@
 #ifndef METASTORE_STORAGED_LOG_WAL_WAL_H
 #define METASTORE_STORAGED_LOG_WAL_WAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

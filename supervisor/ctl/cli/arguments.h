@@ -8,7 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_ARGUMENTS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_ARGUMENTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -46,7 +46,7 @@ static bool wait_for_start(int start_fd)
     return TEMP_FAILURE_RETRY(eventfd_read(start_fd, &count)) == 0;
 }
 
-static _Noreturn void become_program(const struct child_options *options, pid_t parent)
+[[noreturn]] static void become_program(const struct child_options *options, pid_t parent)
 {
     sigset_t none;
     int saved_errno;

@@ -4,7 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_CHILD_H
 #define METASTORE_SUPERVISOR_CTL_CLI_CHILD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -7,8 +7,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_CREDENTIALS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_CREDENTIALS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "supervisor/ctl/cli/arguments.h"
 

@@ -6,7 +6,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_ETCD_NODE_H
 #define METASTORE_SUPERVISOR_CTL_CLI_ETCD_NODE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /*

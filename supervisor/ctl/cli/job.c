@@ -15,7 +15,7 @@
  * Runs in the guard process. Waits until metastorectl has died, and then kills the job's process
  * group.
  */
-static _Noreturn void become_guard(const struct job *job, pid_t parent)
+[[noreturn]] static void become_guard(const struct job *job, pid_t parent)
 {
     sigset_t all;
 

@@ -97,7 +97,7 @@ enum option_id {
 __extension__ typedef unsigned __int128 option_set;
 #define OPTION_BIT(id) ((option_set)1 << (id))
 #define OPTION(name)   OPTION_BIT(OPTION_##name)
-_Static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options for option_set");
+static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options for option_set");
 
 /* Options that have a meaning only for a connection to the client API. */
 #define OPTIONS_CONNECTION                                                            \

@@ -7,7 +7,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_PROGRESS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_PROGRESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/clock.h"

@@ -5,7 +5,6 @@
 #define METASTORE_SUPERVISOR_CTL_CLI_RESULT_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #include "common/base/err.h"
 

@@ -4,8 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_SIGNALS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_SIGNALS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 
 /*

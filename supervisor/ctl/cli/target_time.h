@@ -4,7 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_TARGET_TIME_H
 #define METASTORE_SUPERVISOR_CTL_CLI_TARGET_TIME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -4,7 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_BUFFER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_BUFFER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/bytes.h"

@@ -14,7 +14,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -5,7 +5,6 @@
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CONNECTION_H
 
 #include <openssl/bio.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/bytes.h"

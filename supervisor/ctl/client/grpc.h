@@ -8,7 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_GRPC_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_GRPC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/v3/schema.h"

@@ -10,7 +10,6 @@
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

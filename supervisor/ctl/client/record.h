@@ -14,7 +14,6 @@
 #define METASTORE_SUPERVISOR_CTL_CLIENT_RECORD_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -4,8 +4,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_FINDINGS_H
 #define METASTORE_SUPERVISOR_CTL_COPY_FINDINGS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 
 enum copy_severity {

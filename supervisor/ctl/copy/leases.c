@@ -29,7 +29,7 @@
 #define GROUP_SHIFT   48
 #define LAST_TTLS_MAX 1024
 
-_Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch are read at once");
+static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch are read at once");
 
 struct lease {
     struct ms_id_node node;

@@ -8,8 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_OUTPUT_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_OUTPUT_H
 
-#include <stdbool.h>
-
 #include "supervisor/ctl/client/record.h"
 
 /* The order of these values must match the order of the choices listed for --output. */

@@ -8,7 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_QUOTE_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_QUOTE_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "common/base/bytes.h"

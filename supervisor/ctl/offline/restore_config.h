@@ -5,8 +5,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_CONFIG_H
 #define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_CONFIG_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/config/config.h"
 #include "common/node/conf_state.h"

@@ -13,8 +13,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_SOURCE_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/ipc/offline.h"
 #include "common/tls/cluster_key.h"

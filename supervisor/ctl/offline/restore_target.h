@@ -8,7 +8,6 @@
 #ifndef METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_TARGET_H
 #define METASTORE_SUPERVISOR_CTL_OFFLINE_RESTORE_TARGET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
 

@@ -5,7 +5,6 @@
 #ifndef METASTORE_TESTS_SIMULATOR_MACHINE_EVENTS_H
 #define METASTORE_TESTS_SIMULATOR_MACHINE_EVENTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/epoll.h>
 

@@ -43,7 +43,7 @@ struct options {
     char **program;
 };
 
-static _Noreturn void usage(void)
+[[noreturn]] static void usage(void)
 {
     (void)fputs(
         "usage: simulator --seed N [OPTION]... -- PROGRAM [ARGUMENT]...\n"

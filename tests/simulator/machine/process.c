@@ -371,7 +371,7 @@ void process_run_thread(struct thread *thread)
 }
 
 /* Drops whatever the first process would inherit from the real machine, and executes it. */
-static _Noreturn void become_program(char *const argv[], const struct sock_fprog *filter)
+[[noreturn]] static void become_program(char *const argv[], const struct sock_fprog *filter)
 {
     const int input = open("/dev/null", O_RDONLY);
     const int output = open(CONSOLE_FILE, O_WRONLY | O_APPEND);

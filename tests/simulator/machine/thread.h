@@ -82,7 +82,7 @@ struct thread {
 };
 
 /* Fails the run, because the thread has used something that is not simulated. */
-_Noreturn void thread_reject(const struct thread *thread, const char *what, long number);
+[[noreturn]] void thread_reject(const struct thread *thread, const char *what, long number);
 
 /* Returns the thread's name, in a buffer that the next call overwrites. */
 const char *thread_name(const struct thread *thread);

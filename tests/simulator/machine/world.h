@@ -51,10 +51,10 @@ extern struct host hosts[SIM_HOSTS];
 void world_init(uint64_t seed, bool prints_log);
 
 /* Prints the reason, and exits with SIM_EXIT_FAILED. */
-_Noreturn void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[noreturn]] void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Reports that `action` failed with errno, and exits with SIM_EXIT_UNSUPPORTED. */
-_Noreturn void fail_unsupported(const char *action);
+[[noreturn]] void fail_unsupported(const char *action);
 
 /* Like realloc(), but fails the run if there is no memory. */
 void *reallocate(void *memory, size_t bytes);

@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_CONFIG_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_CONFIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/simulator/control.h"

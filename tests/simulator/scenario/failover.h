@@ -5,8 +5,6 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_FAILOVER_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_FAILOVER_H
 
-#include <stdbool.h>
-
 /* Starts three nodes, and causes each failure `rounds` times. */
 void failover_run(unsigned rounds, bool uses_leader_lease);
 

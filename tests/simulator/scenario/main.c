@@ -18,7 +18,7 @@ enum {
     CALM_MS = 2000
 };
 
-__attribute__((noreturn)) static void fail(const char *text)
+[[noreturn]] static void fail(const char *text)
 {
     task_note("FAILED: %s", text);
     _exit(1);

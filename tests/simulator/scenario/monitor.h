@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_MONITOR_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_MONITOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_PROCESS_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_PROCESS_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 enum {

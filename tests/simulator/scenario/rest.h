@@ -5,7 +5,6 @@
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_REST_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define REST_WRITE_KEY "/sectors"

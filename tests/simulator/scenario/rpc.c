@@ -19,7 +19,7 @@ typeof(connect) __real_connect, __wrap_connect;
  */
 int __wrap_connect(int fd, __CONST_SOCKADDR_ARG address, socklen_t address_bytes)
 {
-    static _Thread_local uint64_t busy_until_ms;
+    static thread_local uint64_t busy_until_ms;
     const uint64_t now_ms = task_now_ms();
 
     busy_until_ms = MAX(busy_until_ms, now_ms) + CONNECT_INTERVAL_MS;

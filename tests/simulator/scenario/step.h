@@ -4,7 +4,6 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_STEP_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_STEP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -8,7 +8,6 @@
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_TASK_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/support/check.h"

@@ -7,7 +7,6 @@
 #define METASTORE_TESTS_UNIT_SUPERVISOR_FAKE_NODE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -8,7 +8,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,7 +31,7 @@
 void probe_add(const char *name, void (*function)(void));
 
 /* Reports a failed check, and aborts. */
-_Noreturn void probe_fail(const char *file, int line, const char *condition);
+[[noreturn]] void probe_fail(const char *file, int line, const char *condition);
 
 /* Moves this process to a host. Its sockets stay on the hosts on which they were created. */
 void enter(int host);

@@ -4,7 +4,6 @@
 #include "common/base/hash_table.h"
 
 #include <criterion/criterion.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "common/base/err.h"

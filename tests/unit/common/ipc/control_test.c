@@ -57,7 +57,7 @@ static void forge(int fd, uint32_t type, size_t payload_bytes, size_t fd_count)
     uint8_t datagram[2 * MS_CONTROL_PAYLOAD_MAX] = {0};
     struct iovec part = {.iov_base = datagram, .iov_len = 8 + payload_bytes};
     struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
-    _Alignas(struct cmsghdr) uint8_t cmsg_buf[CMSG_SPACE(sizeof(int) * FORGED_FDS_MAX)] = {0};
+    alignas(struct cmsghdr) uint8_t cmsg_buf[CMSG_SPACE(sizeof(int) * FORGED_FDS_MAX)] = {0};
 
     memcpy(datagram, &type, sizeof(type));
     if (fd_count > 0) {

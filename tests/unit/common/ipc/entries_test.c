@@ -8,7 +8,7 @@
 
 Test(entries, round_trip)
 {
-    _Alignas(8) uint8_t payload[256];
+    alignas(8) uint8_t payload[256];
     const struct ms_ipc_entry first = {.term = 2, .index = 7, .type = 1, .len_bytes = 3};
     const struct ms_ipc_entry second = {.term = 3, .index = 8};
     struct ms_entries walk = {.payload = payload};
@@ -31,7 +31,7 @@ Test(entries, round_trip)
 
 static int read_one(const struct ms_ipc_entry *entry, size_t payload_bytes)
 {
-    _Alignas(8) uint8_t payload[64] = {0};
+    alignas(8) uint8_t payload[64] = {0};
     struct ms_entries walk = {.payload = payload, .payload_bytes = payload_bytes};
     struct ms_ipc_entry header;
     const uint8_t *data;

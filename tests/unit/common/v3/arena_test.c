@@ -19,7 +19,7 @@ Test(v3_arena, allocation_stops_at_the_limit)
         uint8_t *memory = v3_arena_alloc(&arena, 1001);
 
         cr_assert(memory != NULL && memory[0] == 0 && memory[1000] == 0);
-        cr_assert_eq((uintptr_t)memory % _Alignof(max_align_t), 0);
+        cr_assert_eq((uintptr_t)memory % alignof(max_align_t), 0);
         memset(memory, 1, 1001);
     }
     cr_assert_null(v3_arena_alloc(&arena, 1001));

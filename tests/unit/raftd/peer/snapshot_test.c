@@ -36,7 +36,7 @@ struct end {
     int store_status;     /* The status that the receiving end's storaged returns. */
     bool request_pending; /* True if a request to storaged is pending. */
     enum ms_ipc_type type;
-    _Alignas(8) uint8_t body[MS_IPC_BODY_MAX];
+    alignas(8) uint8_t body[MS_IPC_BODY_MAX];
     raft_index commit;
     raft_index stepped; /* Index of the received snapshot that was passed to the Raft core. */
     unsigned delivered; /* On the sending end, the number of successful transfers. */

@@ -320,7 +320,7 @@ Test(rocks_values, a_background_flush_includes_every_column_family)
     cr_assert_eq(count_column_families(unflushed), ROCKS_LAYOUT_CF_COUNT);
 }
 
-static __typeof__(&rocksdb_compact_range_cf_opt) compact_range; /* RocksDB's own function. */
+static typeof(&rocksdb_compact_range_cf_opt) compact_range; /* RocksDB's own function. */
 static size_t complete_flushes;
 
 /* Replaces RocksDB's function, to count the flushes that find data in every column family. */

@@ -302,7 +302,7 @@ Test(rocks_log, configurations_are_removed_with_their_entries)
 
 static struct {
     struct log_store *store;
-    __typeof__(&rocksdb_write) write; /* RocksDB's own function. */
+    typeof(&rocksdb_write) write; /* RocksDB's own function. */
     struct log_state before;
     unsigned calls;
 } intercepted;
