@@ -31,7 +31,8 @@ jobs:
       # containers and disk tests need a /tmp that is not on overlayfs.
       options: --privileged --init --shm-size 8g --volume /tmp
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/tools
       - run: make ${{ matrix.target }}
 
   list-checks:
@@ -40,7 +41,7 @@ jobs:
     outputs:
       checks: ${{ steps.list.outputs.checks }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - id: list
         run: make release-list >>"$GITHUB_OUTPUT"
 
@@ -53,15 +54,12 @@ jobs:
     runs-on: ubuntu-24.04
     container: *privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # The previous release is built from the history.
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
+      - uses: ./.github/actions/tools
       - run: make release-check T=${{ matrix.check }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: ${{ matrix.check }}
@@ -76,7 +74,8 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/tools
       - run: make publish
         env:
           GH_TOKEN: ${{ github.token }}

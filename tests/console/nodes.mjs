@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict';
 import {execFile, spawn} from 'node:child_process';
 import {once} from 'node:events';
-import {mkdtempSync, rmSync} from 'node:fs';
+import {mkdtempSync, readFileSync, rmSync} from 'node:fs';
 import {tmpdir} from 'node:os';
 import {setTimeout as pause} from 'node:timers/promises';
-import {fileURLToPath} from 'node:url';
+import {setDefaultCACertificates} from 'node:tls';
 import {promisify} from 'node:util';
 
 export const TIMEOUT_MS = 20000;
@@ -31,7 +31,7 @@ export async function eventually(check, {timeoutMs = TIMEOUT_MS, pollMs = POLL_M
 
 /** Reserves a port. A port that the kernel chooses could be chosen again before a node binds it. */
 export async function freePort() {
-    const program = fileURLToPath(new URL('../conformance/free_ports.py', import.meta.url));
+    const program = `${import.meta.dirname}/../conformance/free_ports.py`;
 
     return Number((await run(program, ['1'])).stdout);
 }
@@ -66,12 +66,13 @@ class Node {
         await eventually(() => this.send('GET', probe), {timeoutMs: START_TIMEOUT_MS});
     }
 
-    /** Restarts the node with a self-signed TLS certificate. */
+    /** Restarts the node with a self-signed TLS certificate, which this process then trusts. */
     async switchToTls() {
         const [cert, key] = ['cert', 'key'].map((name) => `${this.#dir.data}/${name}.pem`);
 
         await run('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=test',
-            '-keyout', key, '-out', cert]);
+            '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert]);
+        setDefaultCACertificates([readFileSync(cert)]);
         await this.kill();
         this.url = this.url.replace('http:', 'https:');
         await this.start([...this.options, '--tls-cert', cert, '--tls-key', key]);

@@ -1,26 +1,29 @@
 #!/usr/bin/env bash
 # Runs the console tests in a browser. Usage: run.sh BUILD [NAME]
 # NAME selects NAME.mjs or NAME_test.mjs in this directory. Without NAME, all tests run.
-# Missing dependencies are installed, and npm packages are kept under BUILD.
+# Missing dependencies other than Node.js are installed, and npm packages are kept under BUILD.
 set -euo pipefail
 here=$(dirname "$0")
 MS_CONSOLE_DIR=$(realpath "$1")/console
 export MS_CONSOLE_DIR
 
-# Neither package has dependencies. Newer Playwright versions do not run on Debian 12's Node.js.
-modules=(playwright-core@1.56.1 axe-core@4.14.1)
+if ! command -v npm >/dev/null; then
+    echo "the console tests need Node.js 26 or later, with npm" >&2
+    exit 1
+fi
 
 packages=(fonts-inter openssl python3)
 command -v chromium >/dev/null || packages+=(chromium)
-command -v npm >/dev/null || packages+=(nodejs npm)
 "$here/../../deploy/install-deps.sh" "${packages[@]}"
 MS_CHROMIUM=$(command -v chromium)
 export MS_CHROMIUM
 
 mkdir -p "$MS_CONSOLE_DIR"
-if ! grep -qsxF "${modules[*]}" "$MS_CONSOLE_DIR/installed"; then
-    npm install --prefix "$MS_CONSOLE_DIR" --ignore-scripts --no-audit --no-fund "${modules[@]}"
-    echo "${modules[*]}" >"$MS_CONSOLE_DIR/installed"
+if ! cmp -s "$here/package.json" "$MS_CONSOLE_DIR/installed"; then
+    cp "$here/package.json" "$MS_CONSOLE_DIR"
+    # Neither package has dependencies, so the exact versions make a lock file unnecessary.
+    npm install --prefix "$MS_CONSOLE_DIR" --engine-strict --include=dev --ignore-scripts --no-audit --no-fund
+    cp "$here/package.json" "$MS_CONSOLE_DIR/installed"
 fi
 
 files=("$here"/*_test.mjs)

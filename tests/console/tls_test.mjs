@@ -5,9 +5,6 @@ import assert from 'node:assert/strict';
 
 import {scenario} from './fixture.mjs';
 
-/* Node.js cannot be made to trust a certificate that is created after it has started. */
-process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
-
 scenario('files, watch, history and saving work over HTTP/2', async (tools) => {
     const {page, node, value, open, see, press} = tools;
 

@@ -3,7 +3,7 @@
 #  - check-libh2o.sh rejects every kind of link in which libh2o keeps its own chunked decoder.
 #  - fetch-libh2o.sh finds the mirror in both formats of apt sources, rejects a mirror that it cannot
 #    reach or verify, and leaves nothing behind.
-#  - install-deps.sh lists what is missing on another distribution.
+#  - install-deps.sh selects a recent compiler, and lists what is missing on another distribution.
 set -euo pipefail
 deploy=$(realpath deploy)
 dir=$(mktemp -d)
@@ -54,6 +54,31 @@ expect_no_override "does not export phr_decode_chunked" libh2o-evloop.so
 cc -shared -Wl,-Bsymbolic -o libh2o-evloop.so parser.o http1.o
 link_shared strict.o
 expect_no_override "does not look up phr_decode_chunked" libh2o-evloop.so
+
+# Usage: fake_compiler NAME MACRO-DEFINITION
+fake_compiler() {
+    printf '#!/bin/sh\nexec %s -undef -D%s "$@"\n' "$(command -v gcc)" "$2" >"compilers/$1"
+    chmod +x "compilers/$1"
+}
+# Usage: expect_compiler NAME [VARIABLE=VALUE]
+expect_compiler() {
+    selected=$(env -u CC PATH="$dir/compilers:$PATH" "${@:2}" "$deploy/install-deps.sh" --compiler)
+    [ "$selected" = "$1" ] || { echo "FAIL: the compiler is $selected instead of $1" >&2 && exit 1; }
+}
+mkdir compilers
+fake_compiler cc __GNUC__=16
+fake_compiler gcc-16 __GNUC__=16
+expect_compiler cc
+fake_compiler cc __GNUC__=15
+expect_compiler gcc-16
+rm compilers/gcc-16 && ln -s /bin/false compilers/gcc-16
+expect_compiler clang-22
+fake_compiler clang __clang_major__=22
+expect_compiler clang CC=clang
+fake_compiler clang __clang_major__=21
+for compiler in compilers/cc compilers/clang no-such-compiler; do
+    expect_error "CC=$compiler is missing or too old" env CC=$compiler "$deploy/install-deps.sh" --compiler
+done
 
 if ! command -v dpkg-source >/dev/null; then
     echo "SKIP: needs apt and dpkg-dev"

@@ -20,7 +20,10 @@ if [ ! -d "$tree" ]; then
     mv "$tree.tmp" "$tree"
 fi
 echo "building the previous release in $tree" >&2
+# That release predates GCC 15, and relies on initializers that clear a whole union.
+zero_init=-fzero-init-padding-bits=unions
+${CC:-cc} $zero_init -E - </dev/null >/dev/null 2>&1 || zero_init=""
 # The variables of the calling make, such as BUILD, must not reach the old Makefile.
-env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u SAN -u DEBUG \
+env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u SAN -u DEBUG CFLAGS="$zero_init" \
     make -s -C "$tree" ROCKSDB="$rocksdb" WERROR=0 all >&2
 realpath "$tree/build/metastore"
