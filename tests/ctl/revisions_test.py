@@ -18,6 +18,12 @@ class Revisions(MirrorCase):
         self.ctl("restore", source or os.path.dirname(self.node.socket), "--data-dir=restored", peers, *options)
         self.node = self.restart(self.node, "--data-dir=restored", "--force-new-cluster=false", *start)
 
+    def wait_for_commit_hint(self):
+        """Waits until the hint covers what self.node has applied. No response waits for that write."""
+        applied = self.local_status(self.node)["node"]["applied"]
+        hint = pathlib.Path(self.node.socket).with_name("commit-hint")
+        until(lambda: hint.exists() and int.from_bytes(hint.read_bytes()[8:16], "little") >= applied)
+
     def test_a_recovery_after_a_promotion_stays_below_a_later_restore(self):
         self.start_pair()
         for key in ("/c", "/a", "/b", "/c"):
@@ -93,7 +99,9 @@ class Revisions(MirrorCase):
             self.put("/a")
             self.put("/b")
             before = self.json("-e", self.node.url, "list")
-            if not is_killed:
+            if is_killed:
+                self.wait_for_commit_hint()
+            else:
                 self.node.stop()
             for node in self.node, *others:
                 self.kill(node)
