@@ -39,7 +39,7 @@ is_recent() {
 
 compiler=${CC:-}
 for candidate in cc gcc-16; do
-    [ -n "$compiler" ] || ! is_recent $candidate || compiler=$candidate
+    [ -n "$compiler" ] || ! is_recent $candidate || compiler=$(command -v $candidate)
 done
 : "${compiler:=clang-22}"
 

@@ -4,6 +4,7 @@
 #  - fetch-libh2o.sh finds the mirror in both formats of apt sources, rejects a mirror that it cannot
 #    reach or verify, and leaves nothing behind.
 #  - install-deps.sh selects a recent compiler, and lists what is missing on another distribution.
+#  - The Makefile installs with the compiler of the last build, and keeps the flags that the code needs.
 set -euo pipefail
 deploy=$(realpath deploy)
 dir=$(mktemp -d)
@@ -68,9 +69,9 @@ expect_compiler() {
 mkdir compilers
 fake_compiler cc __GNUC__=16
 fake_compiler gcc-16 __GNUC__=16
-expect_compiler cc
+expect_compiler "$dir/compilers/cc"
 fake_compiler cc __GNUC__=15
-expect_compiler gcc-16
+expect_compiler "$dir/compilers/gcc-16"
 rm compilers/gcc-16 && ln -s /bin/false compilers/gcc-16
 expect_compiler clang-22
 fake_compiler clang __clang_major__=22
@@ -79,6 +80,17 @@ fake_compiler clang __clang_major__=21
 for compiler in compilers/cc compilers/clang no-such-compiler; do
     expect_error "CC=$compiler is missing or too old" env CC=$compiler "$deploy/install-deps.sh" --compiler
 done
+
+# Usage: make_with_path DIR ARGUMENT...
+make_with_path() { env -i PATH="$1:/usr/bin:/bin" make -n -C "$deploy/.." BUILD="$dir/out" "${@:2}"; }
+expect_recorded() { [ "$(cat out/compiler)" = "$1" ] || { echo "FAIL: make uses $(cat out/compiler), not $1" >&2 && exit 1; }; }
+fake_compiler cc __GNUC__=16
+make_with_path "$dir/compilers" help >/dev/null
+expect_recorded "$dir/compilers/cc"
+make_with_path /nonexistent install >/dev/null
+expect_recorded "$dir/compilers/cc"
+expect_error "missing or too old" make_with_path "$dir/compilers" CC=clang
+expect_error "in the environment" make_with_path "$dir/compilers" CFLAGS=-O1
 
 if ! command -v dpkg-source >/dev/null; then
     echo "SKIP: needs apt and dpkg-dev"

@@ -26,10 +26,10 @@ class RebuildTest(unittest.TestCase):
             user = {"user": NOBODY, "group": NOBODY, "extra_groups": []}
         # MAKEFLAGS passes on the variables of make's command line, such as ROCKSDB=0.
         variables = os.environ.get("MAKEFLAGS", "").partition("-- ")[2]
-        environment = {"PATH": "/usr/bin:/bin", "TZ": "XYZ-14", "LC_ALL": "C", "PWD": f"{directory}/link",
+        environment = {"TZ": "XYZ-14", "LC_ALL": "C", "PWD": f"{directory}/link", "CCACHE_DISABLE": "1",
                        "MAKEFLAGS": f"-- {variables}"}
-        environment |= {name: os.environ[name] for name in ("COMMIT", "SOURCE_DATE_EPOCH", "ROCKSDB", "http_proxy")
-                        if name in os.environ}
+        environment |= {name: os.environ[name] for name in os.environ.keys() &
+                        {"PATH", "CC", "COMMIT", "SOURCE_DATE_EPOCH", "ROCKSDB", "http_proxy"}}
         run("make", "dist", cwd=copy, env=environment, umask=0o077, **user)
         second, = copy.glob("build*/dist/SHA256SUMS")
         self.assertEqual(second.read_text(), (DIST / "SHA256SUMS").read_text())
