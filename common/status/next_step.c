@@ -60,7 +60,8 @@ static void print_start(const struct ms_raft_status *raft, const struct ms_statu
                         FILE *out)
 {
     const struct ms_placement *placement = &member->placement;
-    const char *name = is_plain(member->name) ? member->name : "NAME";
+    const bool has_name = is_plain(member->name);
+    const char *name = has_name ? member->name : "NAME";
     char start[2 * MS_ZONE_BYTES] = "";
 
     /* etcd's command line has no flags for these options. */
@@ -70,8 +71,8 @@ static void print_start(const struct ms_raft_status *raft, const struct ms_statu
     }
     (void)fprintf(out,
                   "Start its node with an empty data directory, your usual options, and one of:\n"
-                  "  %smetastore --id %" PRIu64 " --join --cluster ",
-                  start, member->id);
+                  "  %smetastore --id %" PRIu64 "%s%s --join --cluster ",
+                  start, member->id, has_name ? " --name " : "", has_name ? name : "");
     print_list(raft, member, NULL, out);
     (void)fprintf(out, "\n  %smetastore --name %s --join --initial-cluster ", start, name);
     print_list(raft, member, name, out);

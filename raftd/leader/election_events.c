@@ -210,6 +210,10 @@ static void record_election(struct election_events *events, struct ms_instant no
         change.cause = LEADER_CAUSE_UNKNOWN;
     }
     events->cause = change.cause;
+    /* A joining node took no part in the election, and does not know the members' names yet. */
+    if (events->leader == 0 && !basic->is_voter && !basic->is_learner) {
+        return;
+    }
     event = event_of(&change, basic->lead, basic->term);
     leader_change_explain(&change, why);
     ms_event_record(&event, "member %s was elected leader in term %" PRIu64 "%s: %s",

@@ -204,8 +204,10 @@ enum peers_rejection admission_check_hello(struct admission *admission,
                 PEERS_REJECTED_REMOVED) {
             return PEERS_REJECTED_REMOVED;
         }
-        (void)snprintf(text, text_bytes, "this is member %s, not %s", MS_MEMBER(admission->self),
-                       MS_MEMBER(peer_hello->to));
+        (void)snprintf(text, text_bytes,
+                       "this node has the id %" PRIu64 " (member %s), not %" PRIu64
+                       "; a node that replaces a member needs --join",
+                       admission->self, MS_MEMBER(admission->self), peer_hello->to);
         return PEERS_REJECTED_IDENTITY;
     }
     if (admission_is_joining(admission)) {

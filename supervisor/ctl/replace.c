@@ -125,8 +125,8 @@ static int request(struct replacement *r, struct ms_err *err)
             strcmp(url, text_of(member, "peer_url")) == 0) {
             return ms_err_set(err, MS_EINVAL, 0,
                               "member %s already has that URL, and may be the replacement already; "
-                              "to replace it there, give no URL",
-                              MS_MEMBER(r->id));
+                              "to replace it again, give its id %" PRIu64 " instead of its name",
+                              MS_MEMBER(r->id), r->id);
         }
     }
     rc = execute(r, &command, err);

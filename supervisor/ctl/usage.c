@@ -428,6 +428,26 @@ static int list_members(struct client *client, struct tally *tally, struct ms_er
     return MS_OK;
 }
 
+/*
+ * Loads the names of members that have not started, which only the cluster's status has. If the
+ * request fails, the output shows their ids.
+ */
+static void name_unstarted(struct client *client)
+{
+    const struct v3_member_list_response *list = client->response.fields;
+    const struct v3_cluster_status_request request = {};
+    bool is_needed = false;
+    struct ms_err err;
+
+    for (size_t i = 0; i < list->members.count; i++) {
+        is_needed = is_needed || list->members.items[i].name.len_bytes == 0;
+    }
+    if (is_needed &&
+        client_invoke(client, CLIENT_LOCAL, V3_CALL_CLUSTER_STATUS, &request, &err) == MS_OK) {
+        ms_member_names_load(client->response.fields);
+    }
+}
+
 static int sample_cluster(struct command_context *ctx, const struct v3_usage_request *request,
                           struct tally *tally, struct ms_err *err)
 {
@@ -446,6 +466,7 @@ static int sample_cluster(struct command_context *ctx, const struct v3_usage_req
         sample_member(client, &list->members.items[i], request, tally, &tally->members[i]);
     }
     if (tally->counted > 0) {
+        name_unstarted(client);
         return MS_OK;
     }
     MS_TRY(rc);

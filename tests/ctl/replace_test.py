@@ -18,7 +18,11 @@ class Replace(ReplaceCase):
         self.replace("db3").kill()
         self.assert_rejected("the replacement is already", "replace", "db3", self.new_url())
         self.assertEqual(self.spawn(*self.nodes[2].args).status(), 0, "the old machine must not come back")
-        self.finish(self.replace("db3", "-S", self.node.socket), self.replace("3"))
+        self.assertIn("member db3 is not counted", self.ctl("top", "-e", self.node.url))
+        new = self.finish(self.replace("db3", "-S", self.node.socket), self.replace("3"))
+        events = self.ctl("events", "-S", new.socket)
+        self.assertRegex(events, "member db3 .*started")
+        self.assertNotRegex(events, r"member \d")
 
         self.assert_rejected("db3 is running", "replace", "db3")
         self.assert_rejected("used in a replacement", "add", "3", self.new_url())
