@@ -25,7 +25,8 @@
     "--confirm. If the keys have changed since the preview, the exit status is 4.\n"   \
     "Up to 128 keys and 1 MiB change atomically. If a larger change is interrupted,\n" \
     "run it again. Keys whose lease has ended are skipped. --force writes them\n"      \
-    "without a lease, so they never expire.\n"
+    "without a lease, so they never expire. Each run looks up the leases again, by\n"  \
+    "their IDs. Once the writes have begun, only keys yet to be written are checked.\n"
 
 /*
  * Defines the table row of an admin command. The node checks the number of arguments, so the row

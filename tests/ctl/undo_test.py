@@ -102,7 +102,8 @@ class Undo(HistoryCase):
             self.assert_rejected(CONDITION, f"{key} was", "revert", "/", "--to-revision", old, "--confirm", preview)
         self.call("kv/compaction", revision=3)
         for status, text, line in [
-            (COMPACTED, "revision 2 has been compacted", "undo 3"), (COMPACTED, "compacted", "revert / --to-revision 2"),
+            (COMPACTED, "return to revision 2, which has been compacted", "undo 3"),
+            (COMPACTED, "compacted", "revert / --to-revision 2"),
             (FAILED, "future", "undo 99"), (FAILED, "future", "undo 4 --confirm 99"), (USAGE, "REVISION", "undo 1"),
             (FAILED, "future", "revert / --to-revision 99"), (USAGE, "future", "revert / --to-time 2200-01-01T00:00Z"),
             (USAGE, "--to-revision", "revert /"), (USAGE, "--to-time", "revert / --to-time 1m --confirm 4"),
@@ -177,5 +178,6 @@ class Undo(HistoryCase):
         self.login = "root:root-secret"
         for line in "deleted", "deleted /", "history /secret", "undo 7", "undo 7 /app/ --confirm 7":
             self.assert_rejected(FAILED, "permission denied", "--user=u:p", *line.split())
+        self.assert_rejected(FAILED, "add a key or prefix that you may read", "--user=u:p", "undo", "7")
         self.assertEqual(["time" in change for change in self.json("--user=u:p", "deleted", "/app/")], [True] * 4)
         self.assertEqual(self.confirm("--user=u:p", "undo", "7", "/app/a")["changed"], 3)

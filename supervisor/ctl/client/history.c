@@ -15,8 +15,13 @@ int client_history_extend(struct client_history *history, struct ms_err *err)
 {
     const struct v3_range_request request = {.key = query_first_key(&history->keys),
                                              .count_only = true};
+    const int rc = client_invoke(history->client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &request, err);
 
-    MS_TRY(client_invoke(history->client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &request, err));
+    /* Without an operand, the commands cover all keys, which few users may read. */
+    if (rc != MS_OK && message_error_has(err, "permission denied")) {
+        return ms_err_set(err, rc, 0, "permission denied; add a key or prefix that you may read");
+    }
+    MS_TRY(rc);
     history->last = message_header_revision(message_header(&history->client->response));
     return MS_OK;
 }

@@ -163,8 +163,8 @@ static int run(struct revert *revert, uint64_t last, struct ms_err *err)
     rc = revert_plan_build(plan, revert->preview, err);
     if (rc == MS_ECOMPACTED) {
         (void)ms_err_set(err, rc, 0,
-                         "revision %" PRIu64
-                         " has been compacted; only a backup can have its values",
+                         "the keys would return to revision %" PRIu64
+                         ", which has been compacted; only a backup can have its values",
                          revert->target);
     }
     if (rc != MS_OK) {
