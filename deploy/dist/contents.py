@@ -141,27 +141,38 @@ def needed_by(file):
     return re.findall(r"\(NEEDED\).*\[(.*)\]", run("readelf", "--dynamic", file))
 
 
+def packaged_files(root, triplet):
+    """Returns {file name: package name} for the shared libraries that Debian packages have installed."""
+    # dpkg knows a file by its path in either /lib or /usr/lib, so the patterns match both.
+    listing = query(root, "--search", f"*/lib/{triplet}/*.so*")
+    return {name: owner for owner, name in re.findall(rf"^(\S+): (?:/usr)?/lib/{triplet}/([^/\n]+)$", listing, re.M)}
+
+
+def find_library(root, triplet, name, owners):
+    """Returns Debian's library with this name. `owners` is the result of packaged_files()."""
+    directory = root / "usr/lib" / triplet
+    path = (directory / name).resolve()
+    if not path.exists():
+        raise Error(f"{path} is not installed; run 'make deps'")
+    # A GCC that is newer than Debian's may point the link of libstdc++ to its own copy.
+    for file in path.name, *(file for file in owners if file.startswith(f"{name}.")):
+        if file in owners and not (directory / file).is_symlink():
+            return Library(name, directory / file, installed_package(owners[file], root))
+    raise Error(f"only libraries from Debian packages can be bundled, and {path} is from none")
+
+
 def find_libraries(root, triplet, executable, loaded_later):
     """Returns the libraries that the executable needs, including the dynamic loader.
 
     loaded_later lists the names of the libraries that the executable opens with dlopen().
     """
-    real_paths, wanted = {}, [*needed_by(executable), *loaded_later]
+    owners = packaged_files(root, triplet)
+    libraries, wanted = {}, [*needed_by(executable), *loaded_later]
     for name in wanted:
-        if name not in real_paths:
-            real_paths[name] = (root / "usr/lib" / triplet / name).resolve()
-            if not real_paths[name].exists():
-                raise Error(f"{real_paths[name]} is not installed; run 'make deps'")
-            wanted += needed_by(real_paths[name])
-    # dpkg knows a file by its path in either /lib or /usr/lib, so the patterns match both.
-    patterns = {name: f"*/lib/{triplet}/{path.name}" for name, path in real_paths.items()}
-    try:
-        lines = query(root, "--search", *patterns.values()).splitlines()
-    except Error as error:
-        raise Error(f"only libraries from Debian packages can be bundled: {error}") from None
-    owners = {"*" + path.removeprefix("/usr"): owner for owner, path in (line.rsplit(": ", 1) for line in lines)}
-    return [Library(name, real_paths[name], installed_package(owners[patterns[name]], root))
-            for name in sorted(real_paths)]
+        if name not in libraries:
+            libraries[name] = find_library(root, triplet, name, owners)
+            wanted += needed_by(libraries[name].path)
+    return [libraries[name] for name in sorted(libraries)]
 
 
 def certificate_authorities():
