@@ -71,7 +71,7 @@ static void print_start(const struct ms_raft_status *raft, const struct ms_statu
     }
     (void)fprintf(out,
                   "Start its node with an empty data directory, your usual options, and one of:\n"
-                  "  %smetastore --id %" PRIu64 "%s%s --join --cluster ",
+                  "  %smetastore --id %" PRIu64 " --join%s%s --cluster ",
                   start, member->id, has_name ? " --name " : "", has_name ? name : "");
     print_list(raft, member, NULL, out);
     (void)fprintf(out, "\n  %smetastore --name %s --join --initial-cluster ", start, name);
