@@ -81,7 +81,7 @@ Test(leader_priorities, preferred_member_leads_and_the_transport_knows_the_zones
     cr_assert_eq(term, 3, "leadership must move once, and not by way of member 2");
     pass(4 * STABLE);
     cr_assert_eq(cluster_status(cluster, 3).term, term);
-    cr_assert_str_eq(cluster_status(cluster, 1).members[2].placement.zone, "b");
+    cr_assert_eq(strcmp(cluster_status(cluster, 1).members[2].placement.zone, "b"), 0);
     cr_assert_not(cluster->worlds[1]->network.is_remote[2]);
     cr_assert(cluster->worlds[1]->network.is_remote[3]);
 }

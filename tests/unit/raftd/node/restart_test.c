@@ -257,7 +257,7 @@ Test(node_restart, raftd_leads_again_at_once)
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER);
     cr_assert_eq(world_status(world).term, 3);
     cr_assert_eq(world_status(world).sole_voter, 1);
-    cr_assert_str_eq(world_status(world).members[0].peer_url, "http://127.0.0.1:9021");
+    cr_assert_eq(strcmp(world_status(world).members[0].peer_url, "http://127.0.0.1:9021"), 0);
     cr_assert_eq(world->store.applied, 6);
     world_destroy(world);
 }

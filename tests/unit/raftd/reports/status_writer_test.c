@@ -151,6 +151,6 @@ Test(status_writer, members_are_written_when_they_change)
     status_writer_set_members(&f.status_writer, &membership);
     cr_assert_eq(published(&f).member_count, 1);
     cr_assert_eq(published(&f).members[0].role, MS_MEMBER_LEARNER);
-    cr_assert_str_eq(published(&f).members[0].peer_url, "http://c:3");
+    cr_assert_eq(strcmp(published(&f).members[0].peer_url, "http://c:3"), 0);
     ms_status_page_unmap(f.page);
 }

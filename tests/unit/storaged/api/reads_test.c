@@ -298,7 +298,8 @@ Test(api_reads, only_an_unsent_long_result_pauses_long_reads)
 {
     static uint8_t value[LINK_FIXTURE_RING * 3 / 2];
     struct ms_result_writer body = {.limit = MS_RESULT_BODY_MAX};
-    const struct ms_op small = {.kind = MS_OP_RANGE, .range = {(const uint8_t *)"/a", 2}};
+    const struct ms_op small = {.kind = MS_OP_RANGE,
+                                .range = {.key = (const uint8_t *)"/a", .key_bytes = 2}};
     const struct ms_op list = all_keys();
     struct world world;
 

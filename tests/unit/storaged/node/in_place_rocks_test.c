@@ -65,6 +65,7 @@ static void start_with(raft_index entries)
 /* Makes a checkpoint of several chunks, and starts a node that has only the first entry. */
 static void begin(void)
 {
+    static atomic_bool is_canceled;
     static struct engine_snapshot_info info;
     static uint8_t data[2 * PADDING_BYTES];
     struct checkpoint_stream *stream;
@@ -79,9 +80,9 @@ static void begin(void)
         .index = INDEX, .term = 1, .conf_bytes = info.conf_bytes, .data = data};
     memcpy(checkpoint.conf, info.conf, info.conf_bytes);
     add_file("999999.sst", PADDING_BYTES);
-    cr_assert_eq(checkpoint_stream_create(found, &info, &(atomic_bool){false}, &stream,
-                                          &checkpoint.size_bytes, NULL),
-                 MS_OK);
+    cr_assert_eq(
+        checkpoint_stream_create(found, &info, &is_canceled, &stream, &checkpoint.size_bytes, NULL),
+        MS_OK);
     cr_assert_gt(checkpoint_stream_read(stream, data, sizeof(data), 0), PADDING_BYTES);
     checkpoint_stream_destroy(stream);
     fixture_fini(&node);

@@ -68,6 +68,7 @@ static void make_files(size_t table_bytes)
 Test(checkpoint_stream, a_chunk_may_end_at_any_byte_of_the_last_items, .init = begin,
      .fini = finish)
 {
+    static atomic_bool is_canceled;
     const size_t two_chunks_bytes = 2 * (SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_CHUNK_BYTES);
     size_t split_end_items = 0;
 
@@ -78,8 +79,7 @@ Test(checkpoint_stream, a_chunk_may_end_at_any_byte_of_the_last_items, .init = b
 
         fixture_make_dir(scratch);
         make_files(2 * SNAPSHOT_CHUNK_BYTES - ENGINE_FILE_PART_MAX - less);
-        MUST(checkpoint_stream_create(scratch, &info, &(atomic_bool){false}, &stream, &size_bytes,
-                                      err));
+        MUST(checkpoint_stream_create(scratch, &info, &is_canceled, &stream, &size_bytes, err));
         cr_assert_eq(size_bytes, expected_bytes);
         memset(found, 0, sizeof(found));
         for (size_t i = howmany(size_bytes, step_bytes); i-- > 0;) {

@@ -43,7 +43,7 @@ Test(restart_policy, external_signals_are_not_crashes)
         cr_assert_eq(death.class, DEATH_EXTERNAL, "signal %d", outside[i]);
         cr_assert_eq(death.end, MS_END_KILLED);
     }
-    cr_assert_str_eq(classify(signaled(9), true, false, KILL_NONE).cause, "signal 9");
+    cr_assert_eq(strcmp(classify(signaled(9), true, false, KILL_NONE).cause, "signal 9"), 0);
 }
 
 Test(restart_policy, crash_signals_are_crashes)
@@ -65,7 +65,7 @@ Test(restart_policy, unexpected_exits_are_crashes)
     cr_assert_eq(classify(exited(MS_EXIT_INTERNAL), true, false, KILL_NONE).class, DEATH_CRASH);
     cr_assert_eq(classify(exited(0), true, false, KILL_NONE).class, DEATH_CRASH);
     cr_assert_eq(classify(exited(0), true, false, KILL_NONE).end, MS_END_CRASHED);
-    cr_assert_str_eq(classify(exited(70), true, false, KILL_NONE).cause, "exit status 70");
+    cr_assert_eq(strcmp(classify(exited(70), true, false, KILL_NONE).cause, "exit status 70"), 0);
 }
 
 Test(restart_policy, exit_after_stop_is_requested)
