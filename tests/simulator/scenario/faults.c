@@ -186,7 +186,8 @@ static bool signal_worker(struct step *step, enum monitor_worker worker, int sig
 /* After SIGABRT, unlike SIGKILL, the node does not reuse the memory engine. */
 static bool kill_worker(struct step *step)
 {
-    const enum monitor_worker worker = test_random_below(&step->random, MONITOR_WORKERS);
+    const enum monitor_worker worker =
+        (enum monitor_worker)test_random_below(&step->random, MONITOR_WORKERS);
 
     return signal_worker(step, worker, task_one_in(&step->random, 3) ? SIGABRT : SIGKILL);
 }
