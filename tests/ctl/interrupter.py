@@ -104,6 +104,8 @@ class Run:
         with open(f"/proc/{thread}/comm") as file:
             if file.read().strip() in WORKERS:
                 self.process.kill()
+                # If the worker exited by itself, LeakSanitizer would never finish without its system calls.
+                os.kill(thread, signal.SIGKILL)
                 return errno.EIO
         if not self.is_point(thread, name, args):
             return 0
