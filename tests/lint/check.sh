@@ -118,7 +118,7 @@ cycle=$(tsort <<<"$calls" 2>&1 >/dev/null) || fail "modules call each other: $cy
 
 # Compiles ten headers per compiler process. The compiler's error names the header that fails.
 find tests/support $components -name '*.h' | case $compile in *-DMS_ROCKSDB=0*) grep -vE '/(rocks|librocksdb)/' ;; *) cat ;; esac |
-    xargs -P "$(nproc)" -n 10 $compile -x c -fsyntax-only || fail "a header does not compile on its own"
+    xargs -P "$(nproc)" -n 10 $compile -x c-header -fsyntax-only || fail "a header does not compile on its own"
 
 others=$(grep -rlE '\bh2o_[a-z]' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^apid/http/([a-z0-9_]*\.c|(private|connection|cors|headers|http1_exchange|http1_response|http2_session)\.h)$')
 [ -z "$others" ] || fail "h2o is used outside apid/http/: $others"
