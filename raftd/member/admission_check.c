@@ -205,9 +205,11 @@ enum peers_rejection admission_check_hello(struct admission *admission,
             return PEERS_REJECTED_REMOVED;
         }
         (void)snprintf(text, text_bytes,
-                       "this node has the id %" PRIu64 " (member %s), not %" PRIu64
-                       "; a node that replaces a member needs --join",
-                       admission->self, MS_MEMBER(admission->self), peer_hello->to);
+                       "this node has the id %" PRIu64 " (member %s), not %" PRIu64 "%s",
+                       admission->self, MS_MEMBER(admission->self), peer_hello->to,
+                       admission->bootstrapping && !peer_hello->bootstrapping
+                           ? "; a node that replaces a member needs --join"
+                           : "");
         return PEERS_REJECTED_IDENTITY;
     }
     if (admission_is_joining(admission)) {

@@ -337,6 +337,25 @@ Test(admission, invalid_identities_are_rejected)
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
 }
 
+Test(admission, only_a_new_node_in_a_running_cluster_is_told_to_join)
+{
+    for (int is_new = 0; is_new < 4; is_new++) {
+        struct admission node;
+        struct admission peer;
+        struct peers_hello hello;
+        char text[200];
+
+        init_member(&node, 1, true, 7);
+        init_member(&peer, 2, true, 7);
+        node.bootstrapping = (is_new & 1) != 0;
+        peer.bootstrapping = (is_new & 2) != 0;
+        hello = hello_to(&peer, 3);
+        cr_assert_eq(admission_check_hello(&node, &hello, after_ms(0), text, sizeof(text)),
+                     PEERS_REJECTED_IDENTITY);
+        cr_assert_eq(strstr(text, "--join") != NULL, is_new == 1, "%s", text);
+    }
+}
+
 Test(admission, contacts_are_the_other_members)
 {
     struct admission a;
