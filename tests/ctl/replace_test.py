@@ -1,5 +1,6 @@
 """The main paths of `member replace`. replace_slow.py has the rest, and the rules have unit tests."""
 import os
+import re
 import signal
 
 from fixture import suspend, until
@@ -56,6 +57,8 @@ class Replace(ReplaceCase):
         self.assertRegex(command.advice[-1], "^db1=.*,db2=.*,db3=")
         self.lose(self.finish(command))
         self.assert_rejected("may be the replacement already", "replace", "db3", url)
+        advised = re.search(r"give its id (\d+)", self.stderr)[1]
+        self.finish(self.replace(advised, url))
 
     def test_a_voter_stays_while_another_cannot_store(self):
         self.begin(3)

@@ -91,6 +91,10 @@ make_with_path /nonexistent install >/dev/null
 expect_recorded "$dir/compilers/cc"
 expect_error "missing or too old" make_with_path "$dir/compilers" CC=clang
 expect_error "in the environment" make_with_path "$dir/compilers" CFLAGS=-O1
+for arch in amd64 arm64; do
+    make_with_path "$dir/compilers" ARCH=$arch SYSROOT="$dir/sysroot" >/dev/null
+    [ ! -e sysroot ] || { echo "FAIL: a dry run has downloaded the libraries for $arch" >&2 && exit 1; }
+done
 
 if ! command -v dpkg-source >/dev/null; then
     echo "SKIP: needs apt and dpkg-dev"

@@ -20,7 +20,7 @@ if [ ! -d "$tree" ]; then
     mv "$tree.tmp" "$tree"
 fi
 echo "building the previous release in $tree" >&2
-# That release predates GCC 15, and relies on initializers that clear a whole union.
+# That release predates GCC 15, and was tested only with initializers that clear a whole union.
 zero_init=-fzero-init-padding-bits=unions
 ${CC:-cc} $zero_init -E - </dev/null >/dev/null 2>&1 || zero_init=""
 # The variables of the calling make, such as BUILD, must not reach the old Makefile.

@@ -2,7 +2,9 @@
  * Tests how received snapshot files are retained and removed. Also tests claiming, which protects a
  * file from removal, and adopting, which renames it to a regular snapshot file.
  */
+#include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <criterion/criterion.h>
 
@@ -84,6 +86,22 @@ Test(received_files, partial_file_is_kept_until_another_transfer_begins)
     reopen(&world, 20, 2);
     cr_assert(!file_exists(&world, PART_20),
               "a partial file that the log has passed must be removed");
+    world_fini(&world);
+}
+
+Test(received_files, directory_is_not_adopted)
+{
+    char path[FIXTURE_PATH_BYTES + 128];
+    struct snapshot_file file;
+    struct world world;
+
+    world_init(&world);
+    (void)snprintf(path, sizeof(path), "%s/" SNAP_10, world.dir);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    (void)snprintf(path, sizeof(path), "%s/" RECEIVED_10, world.dir);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    errno = EIO; /* An earlier error must not change the result. */
+    cr_assert_eq(received_files_adopt(world.files, 10, 3, &file, NULL), MS_ENOENT);
     world_fini(&world);
 }
 
