@@ -14,7 +14,9 @@ renamed:
 
 # These are honored, but need more than another name.
 converted: [auth.rbac, autoCompactionMode, autoCompactionRetention, containerSecurityContext,
-  extraEnvVars, metrics.enabled, pdb.create, podAntiAffinityPreset]
+  extraEnvVars, metrics.enabled, networkPolicy.allowExternal, networkPolicy.enabled,
+  networkPolicy.extraIngress, networkPolicy.ingressNSMatchLabels, networkPolicy.ingressNSPodMatchLabels,
+  pdb.create, podAntiAffinityPreset]
 
 # In extraEnvVars, these become METASTORE_ variables. etcd's other variables are rejected.
 variables: [ETCD_ELECTION_TIMEOUT, ETCD_HEARTBEAT_INTERVAL, ETCD_MAX_REQUEST_BYTES, ETCD_MAX_TXN_OPS,
@@ -27,6 +29,10 @@ ignored: [
   # metastore needs no such help.
   auth.token.enabled, defrag, image.debug, initialClusterState, initialClusterToken, kubeVersion,
   maxProcs, preUpgradeJob, removeMemberOnContainerTermination, startupProbe.enabled, usePasswordFiles,
+  # The metrics always have a port of their own.
+  metrics.useSeparateEndpoint,
+  # These have no effect without disasterRecovery.enabled, which is rejected.
+  disasterRecovery.cronjob, disasterRecovery.pvc,
   # APISIX keeps the settings of its client here.
   auth.tls]
 
@@ -37,7 +43,6 @@ fixed:
   auth.client.certKeyFilename: tls.key
   auth.token.type: simple
   livenessProbe.enabled: true
-  networkPolicy.allowExternal: true
   networkPolicy.allowExternalEgress: true
   pdb.minAvailable: 51%
   podManagementPolicy: Parallel

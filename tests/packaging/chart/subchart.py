@@ -1,10 +1,11 @@
 """Runs the chart in place of Bitnami's etcd chart, below parents that use it as APISIX and Milvus do."""
 import contextlib
 import http.client
+import itertools
 import json
 import shutil
 
-from control_plane import CHART, CORE, api, attempt, helm, kubectl
+from control_plane import CHART, CORE, NAMESPACE, api, attempt, helm, kubectl
 from harness import DIR, ENGINE, main, wait_for
 from kubelet import DOMAIN, failures, pods, read_secret, resolve
 from load import Client
@@ -17,6 +18,8 @@ DEFAULTS = {
     "image": {"registry": "docker.io", "repository": "vendor/etcd", "tag": "3.5.0"},
     "auth": {"rbac": {"create": False}, "tls": {"verify": True}}, "livenessProbe": {"enabled": True},
     "persistence": {"storageClass": None, "accessMode": "ReadWriteOnce"}, "autoCompactionRetention": "1h",
+    "networkPolicy": {"allowExternal": False},
+    "disasterRecovery": {"cronjob": {"podLabels": {"app-etcd-client": "true"}}},
     "extraEnvVars": [{"name": "ETCD_ELECTION_TIMEOUT", "value": "2500"}]}
 CONFIG = """
 {{- $name := print .Release.Name "-" .Values.etcd.name }}
@@ -25,7 +28,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: app}
 data:
-  secret: {{ include "common.names.fullname" .Subcharts.etcd }}
+  label: {{ include "common.names.fullname" .Subcharts.etcd }}-client
+  secret: {{ include "etcd.secretName" .Subcharts.etcd }}
+  entry: {{ include "etcd.secretPasswordKey" .Subcharts.etcd }}
+  {{- with .Subcharts.etcd.Values }}
+  reads: policy {{ .networkPolicy.enabled }}, metrics {{ default false .metrics.enabled }}
+  {{- end }}
   addresses: {{ $name }}.{{ $suffix }}
     {{- range until (int .Values.etcd.replicaCount) }} {{ $name }}-{{ . }}.{{ $name }}-headless.{{ $suffix }}{{ end }}
 """
@@ -56,7 +64,9 @@ HONORED = (
     ("podAnnotations.owner=of-{{ .Release.Name }}", "owner: of-app"),
     ("service.clusterIP=,service.nodePorts.client=", "kind: StatefulSet"),
     ("metrics.enabled=true", 'prometheus.io/port: "9122"'),
-    ("disasterRecovery.enabled=false,disasterRecovery.pvc.size=2Gi", "kind: StatefulSet"),
+    ("metrics.enabled=true,metrics.useSeparateEndpoint=true", "reads: policy true, metrics true"),
+    ("networkPolicy.allowExternal=true", "reads: policy false, metrics false"),
+    ("disasterRecovery.pvc.size=2Gi", "kind: StatefulSet"),
 )
 
 # The error must name the value.
@@ -65,11 +75,40 @@ REJECTED = (
     "auth.rbac.rootPassword=unused", "auth.rbac.rootPasword=typo", "auth.rbca.rootPassword=typo",
     "auth.token.ttl=1m", "auth.client.useAutoTLS=true", "auth.client.existingSecret=server",
     "auth.client.certFilename=cert.pem", "auth.client.caFilename=ca.crt", "auth.peer.existingSecret=peer",
-    "networkPolicy.enabled=true", "networkPolicy.allowExternal=false", "disasterRecovery.enabled=true",
+    "networkPolicy.allowExternal=no", "networkPolicy.allowExternalEgress=false", "networkPolicy.extraIngress=text",
+    "networkPolicy.ingressNsMatchLabels.team=typo", "networkPolicy.extraIngress[0].ports[0].port=9121",
+    "networkPolicy.extraIngress[0].ports[0].port=9000,networkPolicy.extraIngress[0].ports[0].endPort=9200",
+    "disasterRecovery.enabled=true",
     "startFromSnapshot.enabled=true", "persistence.selector=disk", "persistence.accessMode=ReadWriteMany",
     "persistence.sise=1Gi", "readinessProbe.enabled=false", "pdb.maxUnavailable=30%", "autoCompactionMode=revision",
     "extraEnvVars[0].name=ETCD_CIPHER_SUITES", "fullnameOverride=" + "x" * 46,
     "resources.requests.memory=2Gi", "resources.limits.cpu=100m", "service.nodePorts.client=30000",
+)
+
+CLIENT_PORTS, METRICS_PORT, ALL_PORTS = {2379, 9121}, {9122}, {2379, 9021, 9121, 9122}
+# Pods that connect to the members, by their namespace and labels. The test adds the chart's own pods.
+CALLERS = {"client": (NAMESPACE, {"app-etcd-client": "true"}), "neighbor": (NAMESPACE, {"tool": "true"}),
+           "remote client": ("remote", {"app-etcd-client": "true"}), "remote tool": ("remote", {"tool": "true"})}
+REMOTE = "networkPolicy.ingressNSMatchLabels.name=remote"
+LOCAL = "networkPolicy.extraIngress[0].from[0].podSelector.matchLabels=null"
+PORT = "networkPolicy.extraIngress[0].ports[0]"
+# Each pair is a list of settings and the ports that callers reach in addition to the default.
+ADMITTED = (
+    ("timeout=30", {}),
+    ("networkPolicy.enabled=false", dict.fromkeys([*CALLERS, "backup"], ALL_PORTS)),
+    ("networkPolicy.allowExternal=true", dict.fromkeys([*CALLERS, "backup"], ALL_PORTS)),
+    ("networkPolicy.allowExternal=true,networkPolicy.enabled=true", dict.fromkeys(CALLERS, CLIENT_PORTS)),
+    ("metrics.enabled=true", dict.fromkeys([*CALLERS, "backup"], METRICS_PORT)),
+    ("serviceMonitor.enabled=true", dict.fromkeys([*CALLERS, "backup"], METRICS_PORT)),
+    (REMOTE, {"remote client": CLIENT_PORTS, "remote tool": CLIENT_PORTS}),
+    (f"{REMOTE},networkPolicy.ingressNSPodMatchLabels.tool=true", {"remote tool": CLIENT_PORTS}),
+    ("networkPolicy.ingressNSPodMatchLabels.tool=true", {}),
+    (f"{LOCAL},{PORT}.port=2379", {"neighbor": CLIENT_PORTS}),
+    (f"{LOCAL},{PORT}.port=client", {"neighbor": CLIENT_PORTS}),
+    (f"{LOCAL},{PORT}.port=2378,{PORT}.endPort=2380", {"neighbor": CLIENT_PORTS}),
+    (f"{PORT}.port=9122,{PORT}.endPort=9200", dict.fromkeys([*CALLERS, "backup"], METRICS_PORT)),
+    (f"{PORT}.port=2379,{PORT}.protocol=UDP", {}),
+    (f"{PORT}.port=other", {}),
 )
 
 
@@ -118,6 +157,45 @@ def authentication_is_not_off_by_default():
     return "Helm fails, and rendered pods wait"
 
 
+def selects(selector, labels):
+    return selector.get("matchLabels", {}).items() <= labels.items()
+
+
+def admits(rule, namespace, labels, port):
+    """Evaluates an ingress rule, because the test's network enforces no policies."""
+    def is_caller(peer):
+        in_namespace = selects(peer["namespaceSelector"], {"name": namespace}) if "namespaceSelector" in peer \
+            else namespace == NAMESPACE
+        return in_namespace and selects(peer.get("podSelector", {}), labels)
+
+    def is_port(entry):
+        first = {"client": 9121, "other": 0}.get(entry["port"], entry["port"])
+        return entry["protocol"] == "TCP" and first <= port <= entry.get("endPort", first)
+
+    return (("from" not in rule or any(map(is_caller, rule["from"])))
+            and ("ports" not in rule or any(map(is_port, rule["ports"]))))
+
+
+def the_policy_admits_only_the_named_pods():
+    for settings, added in ADMITTED:
+        manifest = helm("template", "app", PARENT, *options(f"backup.enabled=true,{settings}"))
+        objects = json.loads(kubectl("create", "--dry-run=server", "--output=jsonpath-as-json={}", "--filename=-",
+                                     stdin=manifest).replace("]\n[", ","))
+        specs = {item["kind"]: item.get("spec") for item in objects}
+        member = specs["StatefulSet"]["template"]["metadata"]["labels"]
+        backup = specs["CronJob"]["jobTemplate"]["spec"]["template"]["metadata"]["labels"]
+        unrestricted = {"podSelector": specs["StatefulSet"]["selector"], "policyTypes": ["Ingress", "Egress"],
+                        "ingress": [{}], "egress": [{}]}
+        policy = specs.get("NetworkPolicy", unrestricted)
+        assert policy | {"ingress": [{}]} == unrestricted, policy
+        callers = CALLERS | {"member": (NAMESPACE, member), "backup": (NAMESPACE, backup)}
+        default = {"member": ALL_PORTS, "backup": CLIENT_PORTS, "client": CLIENT_PORTS}
+        for (name, caller), port in itertools.product(callers.items(), ALL_PORTS):
+            expected = port in default.get(name, ()) or port in added.get(name, ())
+            assert any(admits(rule, *caller, port) for rule in policy["ingress"]) == expected, (settings, name, port)
+    return f"{len(ADMITTED)} settings"
+
+
 def config():
     return api.call("GET", f"{CORE}/configmaps/app")["data"]
 
@@ -132,7 +210,10 @@ def put(address, password=None):
 
 
 def verify(password, wrong_password):
-    addresses = config()["addresses"].split()
+    parent = config()
+    assert read_secret(parent["secret"])[parent["entry"]].decode().strip() == password
+    assert parent["label"] in CALLERS["client"][1]
+    addresses = parent["addresses"].split()
     for address in addresses:
         statuses = put(address, password), put(address, wrong_password), put(address)
         assert statuses == (204, 401, 401), (address, statuses)
@@ -155,7 +236,7 @@ def install_with_a_password():
         f"storage={ENGINE},auth.rbac.create=true,auth.rbac.rootPassword=first,backup.enabled=true,backup.suspend=true"))
     wait_for("all members are in the Service", is_complete, 180)
     assert 401 in statuses and 204 not in statuses, f"a pod was open: {statuses}"
-    return verify(read_secret(config()["secret"])["etcd-root-password"].decode(), "other")
+    return verify("first", "other")
 
 
 def change_to_a_secret():
@@ -179,4 +260,5 @@ def etcd_is_not_overwritten():
 
 
 main(create_the_parent, values_are_honored_or_rejected, a_sibling_keeps_its_library, startup,
-     authentication_is_not_off_by_default, install_with_a_password, change_to_a_secret, etcd_is_not_overwritten)
+     the_policy_admits_only_the_named_pods, authentication_is_not_off_by_default, install_with_a_password,
+     change_to_a_secret, etcd_is_not_overwritten)

@@ -40,6 +40,14 @@ so they let Kubernetes generate a token. A Secret's type is immutable, so neithe
 {{- end }}
 {{- end }}
 
+{{- define "metastore.rootSecret" -}}
+{{ default (include "metastore.fullname" .) ((.Values.auth).rbac).existingSecret }}
+{{- end }}
+
+{{- define "metastore.rootSecretEntry" -}}
+{{ and ((.Values.auth).rbac).existingSecret .Values.auth.rbac.existingSecretPasswordKey | default "etcd-root-password" }}
+{{- end }}
+
 {{- define "metastore.clientSecret" -}}
 {{ default (printf "%s-server-tls" (include "metastore.fullname" .)) .Values.tls.client.existingSecret }}
 {{- end }}
@@ -89,6 +97,13 @@ labels:
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
+{{- end }}
+
+{{/* Selects by a map of labels. A value may be a number or a boolean, as `--set` makes them. */}}
+{{- define "metastore.labelSelector" -}}
+{{- $labels := dict }}
+{{- range $key, $value := . }}{{ $_ := set $labels $key (toString $value) }}{{ end }}
+{{- dict "matchLabels" $labels | toJson }}
 {{- end }}
 
 {{/* ---- addresses ---- */}}

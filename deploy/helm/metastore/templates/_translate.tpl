@@ -8,7 +8,7 @@ this chart's own. All templates share their context, so only the first call has 
   {{- $_ := set . "Bitnami" (.Files.Get "bitnami.yaml" | fromYaml) }}
   {{- $_ := set . "Values" (deepCopy $given.AsMap) }}
   {{- if eq .Chart.Name "etcd" }}
-    {{- $templates := pick $given.AsMap "affinity" "commonLabels" "extraEnvVars" "extraVolumeMounts" "extraVolumes" "nodeSelector" "podAnnotations" "podLabels" "tolerations" "topologySpreadConstraints" | toYaml }}
+    {{- $templates := pick $given.AsMap "affinity" "commonLabels" "extraEnvVars" "extraVolumeMounts" "extraVolumes" "networkPolicy" "nodeSelector" "podAnnotations" "podLabels" "tolerations" "topologySpreadConstraints" | toYaml }}
     {{- /* Bitnami's chart evaluates templates in these values. */}}
     {{- if contains "{{" $templates }}
       {{- range $key, $value := tpl $templates . | fromYaml }}{{ $_ := set $.Values $key $value }}{{ end }}
@@ -20,6 +20,7 @@ this chart's own. All templates share their context, so only the first call has 
   {{- include "metastore.translateAuth" . }}
   {{- include "metastore.translateOptions" . }}
   {{- include "metastore.translatePods" . }}
+  {{- include "metastore.translateNetworkPolicy" . }}
   {{- if has "etcd" (list .Chart.Name .Values.nameOverride) }}
     {{- include "metastore.standInForEtcd" . }}
   {{- end }}
@@ -63,8 +64,7 @@ this chart's own. All templates share their context, so only the first call has 
   {{- if not (or (dig "create" true $rbac) $rbac.enabled) }}
     {{- fail "auth.rbac.rootPassword and auth.rbac.existingSecret have no effect while auth.rbac.create is false; set it to true" }}
   {{- end }}
-  {{- $key := and $rbac.existingSecret $rbac.existingSecretPasswordKey | default "etcd-root-password" }}
-  {{- $_ := set . "RootPassword" (dict "secret" (default (include "metastore.fullname" .) $rbac.existingSecret) "keys" (list $key)) }}
+  {{- $_ := set . "RootPassword" (dict "secret" (include "metastore.rootSecret" .) "keys" (list (include "metastore.rootSecretEntry" .))) }}
 {{- else if or $rbac.create $rbac.enabled (not (dig "allowNoneAuthentication" true $rbac)) }}
   {{- fail "create, enabled or allowNoneAuthentication in auth.rbac asks for authentication, but the chart generates no password; set auth.rbac.rootPassword or auth.rbac.existingSecret" }}
 {{- else if and (eq .Chart.Name "etcd") (not (hasKey $rbac "create")) }}
@@ -138,6 +138,18 @@ this chart's own. All templates share their context, so only the first call has 
 {{- if dig "metrics" "enabled" false $values }}
   {{- $_ := merge $values (dict "podAnnotations" (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9122")) }}
 {{- end }}
+{{- end }}
+
+{{/*
+Only a restriction turns the policy on by default. One that admits everyone would undo a namespace's
+own restrictions. APISIX reads the resulting values, to check that its pods are admitted.
+*/}}
+{{- define "metastore.translateNetworkPolicy" }}
+{{- $policy := default dict .Values.networkPolicy }}
+{{- $_ := set $policy "allowExternal" (dig "allowExternal" true $policy) }}
+{{- $_ := set $policy "enabled" (dig "enabled" (not $policy.allowExternal) $policy) }}
+{{- $_ := set .Values "networkPolicy" $policy }}
+{{- $_ := set .Values "metrics" (default dict .Values.metrics) }}
 {{- end }}
 
 {{/* These apply only under the name etcd, so that other releases keep their ports and volumes. */}}
