@@ -26,7 +26,7 @@ CONFIG = """
 {{- $suffix := print .Release.Namespace ".svc." .Values.etcd.clusterDomain ":" .Values.etcd.service.port }}
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: app}
+metadata: {name: {{ .Release.Name }}}
 data:
   label: {{ include "common.names.fullname" .Subcharts.etcd }}-client
   secret: {{ include "etcd.secretName" .Subcharts.etcd }}
@@ -259,6 +259,19 @@ def etcd_is_not_overwritten():
     return "an upgrade in place is rejected"
 
 
+def helm_adopts_the_members_beside_etcd():
+    """Runs the first and the last step of the move in deploy/docs/helm-bitnami.md."""
+    names = options("nameOverride=metastore,fullnameOverride=old-metastore,name=metastore")
+    manifest = helm("template", "old", PARENT, *names, "--show-only=charts/etcd/templates/*")
+    kubectl("apply", "--server-side", "--field-manager=helm", "--filename=-", stdin=manifest)
+    kubectl("rollout", "status", "statefulset/old-metastore")
+    before = pods["old-metastore-0"]
+    helm("upgrade", "old", PARENT, *names, "--take-ownership", *WAIT)
+    assert "old-etcd" not in kubectl("get", "statefulsets") and not failures, failures
+    assert put(f"old-metastore.{DOMAIN}:2379") == 204 and pods["old-metastore-0"] is before
+    return "no pod restarts"
+
+
 main(create_the_parent, values_are_honored_or_rejected, a_sibling_keeps_its_library, startup,
      the_policy_admits_only_the_named_pods, authentication_is_not_off_by_default, install_with_a_password,
-     change_to_a_secret, etcd_is_not_overwritten)
+     change_to_a_secret, etcd_is_not_overwritten, helm_adopts_the_members_beside_etcd)
