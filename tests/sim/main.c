@@ -29,15 +29,15 @@
 static const uint64_t regressions[] = {
     /* A node became the leader before its vote was durable, and was elected twice in one term. */
     1,
-    5, /* A delayed append removed entries that had already been acknowledged. */
+    140, /* A delayed append removed entries that had already been acknowledged. */
     /*
      * Bug: a leader served reads without first using heartbeats to confirm that it was still the
      * leader.
      */
-    26,
-    77,  /* A node voted for a candidate whose last log entry had an older term than its own. */
-    111, /* A follower voted for another node while the leader's lease was still valid. */
-    140, /* A response from a removed member was credited to a new member with the same ID. */
+    23,
+    15,  /* A node voted for a candidate whose last log entry had an older term than its own. */
+    98,  /* A follower voted for another node while the leader's lease was still valid. */
+    790, /* A response from a removed member was credited to a new member with the same ID. */
     /* These expose faults in the repair of a corrupt log, such as a vote that ignores lost entries.
      */
     19,
@@ -48,14 +48,14 @@ static const uint64_t regressions[] = {
     689,
     709,
     1399,
-    143, /* A node installed an outdated snapshot. */
+    112, /* A node installed an outdated snapshot. */
     /*
      * A node overwrote log entries, and treated the new entries as durable when only the old ones
      * had been written.
      */
-    416,
+    1676,
     /* A read was wrongly confirmed by the response to a heartbeat that preceded the read. */
-    5836,
+    4143,
     /*
      * This seed found a bug: a leader that was no longer a voter kept serving reads after another
      * node had become the leader.
@@ -70,6 +70,8 @@ static const uint64_t regressions[] = {
     250380384988696,
     /* The faults end during a joint configuration, in which priorities do not move leadership. */
     64338300528191,
+    /* A late pre-vote rejection raises a follower's term while its leader holds a lease. */
+    207240086804163,
 };
 
 struct arguments {

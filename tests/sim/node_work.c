@@ -340,18 +340,31 @@ static void step(struct sim *sim, struct sim_node *node, const struct raft_messa
     node_refresh_status(sim, node);
 }
 
+/* Returns true if a vote for this request could elect a second leader during a leader's lease. */
+static bool vote_endangers_lease(struct sim *sim, const struct sim_node *node,
+                                 const struct raft_message *request)
+{
+    const uint64_t now = node_clock(sim, node);
+
+    /* The node might have promised a leader not to vote before it crashed. */
+    if (now < node->ignore_votes_until) {
+        return true;
+    }
+    /*
+     * The core keeps that promise while it knows the leader, and the simulation tests that it does.
+     * Any later term makes it forget the leader, so raftd steps in, with election_may_vote().
+     */
+    return node->basic.lead == 0 && !request->by_transfer && now < node->guarantee_until;
+}
+
 void node_receive(struct sim *sim, struct sim_node *node, const struct raft_message *message)
 {
     if (node->raft == NULL) {
         return;
     }
-    if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
-        (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
-        /*
-         * Ignore the vote request. Before its crash, this node might have promised a leader not to
-         * vote until the leader's lease ends. A vote now could elect a second leader during that
-         * lease.
-         */
+    if (sim->profile.lease &&
+        (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE) &&
+        vote_endangers_lease(sim, node, message)) {
         REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;
     }
@@ -361,6 +374,10 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
                                      : message->index + message->entries.count,
            message->commit);
     step(sim, node, message);
+    if (message->type == RAFT_MSG_HEARTBEAT && message->term == node->basic.term) {
+        node->guarantee_until =
+            node_clock(sim, node) + (sim->profile.election_ticks - 1) * sim->profile.tick_us;
+    }
     if (message->type == RAFT_MSG_APP_RESP && sim->healing) {
         check_streaming(node, message->from);
     }

@@ -151,6 +151,8 @@ struct sim_node {
     uint64_t read_seq;
     /* If leader leases are enabled, a restarted node ignores vote requests until this time. */
     uint64_t ignore_votes_until;
+    /* The node's last heartbeat response promised not to vote for another node before this time. */
+    uint64_t guarantee_until;
     /* Sequence number of the ReadIndex request that renews the leader lease, or 0. */
     uint64_t renew_seq;
     uint64_t renew_asked_at;
