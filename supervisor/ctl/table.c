@@ -20,13 +20,13 @@
 #define REVERT_OPTIONS \
     (OPTIONS_DATA | OPTION(EXACT) | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
 
-#define REVERT_HELP                                                                    \
-    "\nShows a preview and asks. A script passes the revision from --dry-run to\n"     \
-    "--confirm. If the keys have changed since the preview, the exit status is 4.\n"   \
-    "Up to 128 keys and 1 MiB change atomically. If a larger change is interrupted,\n" \
-    "run it again. Keys whose lease has ended are skipped. --force writes them\n"      \
-    "without a lease, so they never expire. Each run looks up the leases again, by\n"  \
-    "their IDs. Once the writes have begun, only keys yet to be written are checked.\n"
+#define REVERT_HELP                                                                     \
+    "\nShows a preview and asks. A script passes the output of --dry-run -o raw to\n"   \
+    "--confirm, with the same arguments. If the keys have changed since the preview,\n" \
+    "or a lease has ended, the exit status is 4. Up to 128 keys and 1 MiB change\n"     \
+    "atomically. If a larger change is interrupted, run it again. Once the writes\n"    \
+    "have begun, only keys yet to be written are checked. Keys whose lease has ended\n" \
+    "are skipped. --force writes them without a lease, so they never expire.\n"
 
 /*
  * Defines the table row of an admin command. The node checks the number of arguments, so the row

@@ -70,7 +70,7 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_TO_REVISION] = {"--to-revision", "N", "the state at revision N", POSITIVE},
     [OPTION_SERIES] = {"--series", "TEXT", .help = "only the backup series that start with TEXT"},
     [OPTION_DRY_RUN] = {"--dry-run", "", .help = "check and describe, but change nothing"},
-    [OPTION_CONFIRM] = {"--confirm", "N", "apply the preview that was made at revision N", POSITIVE,
+    [OPTION_CONFIRM] = {"--confirm", "PREVIEW", "apply this preview, as printed by --dry-run",
                         .excludes = OPTION(DRY_RUN) | OPTION(TO_TIME)},
     [OPTION_DATA_DIR] = {"--data-dir", "DIR", .help = "where to create the new node's directory"},
     [OPTION_ID] = {"--id", "N", .help = "the new node's position in --cluster"},

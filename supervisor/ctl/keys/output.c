@@ -176,7 +176,6 @@ static void print_change(const struct output *output, const char *verb, const st
     if (!change->is_deletion) {
         print_cell(output, change->value);
     }
-    (void)putchar('\n');
 }
 
 void output_change(struct output *output, const struct record *change, const char *time)
@@ -200,17 +199,26 @@ void output_change(struct output *output, const struct record *change, const cha
             (void)printf("%-20s  ", has_time ? time : "-");
         }
         print_change(output, event, change);
+        (void)putchar('\n');
         break;
     }
 }
 
-void output_action(struct output *output, const char *action, const struct record *write)
+void output_action(struct output *output, const char *action, const struct record *write,
+                   bool has_lost_lease)
 {
     if (output->format == OUTPUT_JSON) {
-        output_json(output, message_with(record_to_json(write, !write->is_deletion), "action",
-                                         json_string(action)));
+        json_t *object =
+            message_with(record_to_json(write, !write->is_deletion), "action", json_string(action));
+
+        output_json(output,
+                    has_lost_lease ? message_with(object, "lease_ended", json_true()) : object);
     } else if (output->format == OUTPUT_TABLE) {
         print_change(output, action, write);
+        if (write->lease != 0) {
+            (void)printf("  (lease %016" PRIx64 ")", write->lease);
+        }
+        (void)puts(has_lost_lease ? "  (its lease has ended)" : "");
     }
 }
 

@@ -55,8 +55,12 @@ void output_row(struct output *output, const struct record *record, bool with_va
  */
 void output_change(struct output *output, const struct record *change, const char *time);
 
-/* Prints a planned write with the name of its action. The raw format prints nothing. */
-void output_action(struct output *output, const char *action, const struct record *write);
+/*
+ * Prints a planned write with the name of its action. has_lost_lease is true if the version to be
+ * written had a lease that has ended. The raw format prints nothing.
+ */
+void output_action(struct output *output, const char *action, const struct record *write,
+                   bool has_lost_lease);
 
 /* Returns MS_EIO if any earlier output failed. */
 int output_check(const struct output *output, struct ms_err *err);

@@ -18,7 +18,8 @@ struct revert {
     struct revert_plan plan;
     uint64_t target;  /* The revision whose versions are written again. */
     uint64_t preview; /* The store's revision at the time of the preview. */
-    char options[80]; /* The options that apply this preview in another run. */
+    char name[40];    /* The preview's revision, a dash, and the fingerprint of the plan. */
+    char options[96]; /* The options that apply this preview in another run. */
 };
 
 static int check_revision(const struct revert *revert, uint64_t revision, struct ms_err *err)
@@ -35,12 +36,23 @@ static int check_revision(const struct revert *revert, uint64_t revision, struct
     return MS_OK;
 }
 
+static int parse_preview(const char *name, uint64_t *revision, struct ms_err *err)
+{
+    const char *dash = strchr(name, '-');
+
+    if (dash == NULL || !ms_decimal_parse(name, (size_t)(dash - name), revision) ||
+        *revision == 0) {
+        return ms_err_set(err, MS_EUSAGE, 0, "--confirm needs the value that --dry-run prints");
+    }
+    return MS_OK;
+}
+
 static int begin(struct revert *revert, struct command_context *ctx, struct ms_bytes prefix,
                  struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
-    const uint64_t confirmed = arguments->number[OPTION_CONFIRM];
     const bool is_exact = arguments_has(arguments, OPTION_EXACT);
+    uint64_t confirmed = 0;
 
     *revert = (struct revert){
         .ctx = ctx,
@@ -48,6 +60,9 @@ static int begin(struct revert *revert, struct command_context *ctx, struct ms_b
                  .history.keys = is_exact ? query_key(prefix) : query_prefix(prefix),
                  .drops_lost_leases = arguments_has(arguments, OPTION_FORCE),
                  .progress = &ctx->progress}};
+    if (arguments_has(arguments, OPTION_CONFIRM)) {
+        MS_TRY(parse_preview(arguments->text[OPTION_CONFIRM], &confirmed, err));
+    }
     MS_TRY(client_history_extend(&revert->plan.history, err));
     revert->preview = confirmed != 0 ? confirmed : revert->plan.history.last;
     return check_revision(revert, confirmed, err);
@@ -68,13 +83,16 @@ static int show_preview(const struct revert *revert, struct ms_err *err)
     static const char *const names[REVERT_NONE] = {"create", "update", "delete", "skip"};
     const struct revert_plan *plan = &revert->plan;
     struct output *output = &revert->ctx->output;
-    json_t *summary = json_pack("{soso}", "revision", message_number(revert->preview),
-                                "to_revision", message_number(revert->target));
+    /* A script reads the name here. A person is asked, or gets it in a sentence. */
+    json_t *summary = json_pack(
+        "{ss*soso}", "confirm", output->format != OUTPUT_TABLE ? revert->name : NULL, "revision",
+        message_number(revert->preview), "to_revision", message_number(revert->target));
 
     progress_end(plan->progress);
     for (size_t i = 0; i < plan->changes.count; i++) {
         if (plan->steps[i].action < REVERT_NONE) {
-            output_action(output, names[plan->steps[i].action], &plan->steps[i].wanted);
+            output_action(output, names[plan->steps[i].action], &plan->steps[i].wanted,
+                          plan->steps[i].has_lost_lease);
         }
     }
     for (enum revert_action action = REVERT_CREATE; action < REVERT_NONE; action++) {
@@ -88,7 +106,8 @@ static int ask(const struct revert *revert, struct ms_err *err)
 {
     char line[8];
 
-    if (isatty(STDIN_FILENO) != 1) {
+    /* The raw format has not shown the changes. */
+    if (isatty(STDIN_FILENO) != 1 || revert->ctx->output.format == OUTPUT_RAW) {
         return ms_err_set(err, MS_EUSAGE, 0, "nothing was changed; to apply this preview, pass %s",
                           revert->options);
     }
@@ -122,14 +141,30 @@ static int apply(struct revert *revert, struct ms_err *err)
     return MS_OK;
 }
 
+/* Sets revert->name, and completes revert->options. */
+static void name_preview(struct revert *revert)
+{
+    const size_t used = strlen(revert->options);
+
+    (void)snprintf(revert->name, sizeof(revert->name), "%" PRIu64 "-%016" PRIx64, revert->preview,
+                   revert_plan_fingerprint(&revert->plan));
+    (void)snprintf(revert->options + used, sizeof(revert->options) - used, "%s--confirm %s",
+                   revert->plan.drops_lost_leases ? "--force " : "", revert->name);
+}
+
 static int preview_and_apply(struct revert *revert, struct ms_err *err)
 {
     struct revert_plan *plan = &revert->plan;
     const bool is_confirmed = arguments_has(revert->ctx->arguments, OPTION_CONFIRM);
     const size_t skipped = count_steps(plan, REVERT_SKIP);
 
+    name_preview(revert);
     if (!is_confirmed) {
         MS_TRY(show_preview(revert, err));
+    } else if (strcmp(revert->name, revert->ctx->arguments->text[OPTION_CONFIRM]) != 0) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "these are not the changes of the preview: the arguments differ, or a "
+                          "lease has ended or was granted again; make a new preview");
     }
     MS_TRY(revert_plan_try(plan, err));
     if (skipped > 0) {
@@ -141,7 +176,8 @@ static int preview_and_apply(struct revert *revert, struct ms_err *err)
         return apply(revert, err);
     }
     if (skipped + count_steps(plan, REVERT_NONE) == plan->changes.count) {
-        (void)fputs("nothing to change\n", stderr);
+        (void)fputs(skipped > 0 ? "nothing to change without --force\n" : "nothing to change\n",
+                    stderr);
         return MS_OK;
     }
     if (arguments_has(revert->ctx->arguments, OPTION_DRY_RUN)) {
@@ -190,7 +226,6 @@ int ctl_undo(struct command_context *ctx, struct ms_err *err)
     MS_TRY(begin(&revert, ctx, arguments_operand(ctx->arguments, 1), err));
     MS_TRY(check_revision(&revert, revision, err));
     revert.target = revision - 1;
-    (void)snprintf(revert.options, sizeof(revert.options), "--confirm %" PRIu64, revert.preview);
     return run(&revert, revision, err);
 }
 
@@ -219,7 +254,7 @@ int ctl_revert(struct command_context *ctx, struct ms_err *err)
         MS_TRY(rc);
     }
     MS_TRY(check_revision(&revert, revert.target, err));
-    (void)snprintf(revert.options, sizeof(revert.options),
-                   "--to-revision %" PRIu64 " --confirm %" PRIu64, revert.target, revert.preview);
+    (void)snprintf(revert.options, sizeof(revert.options), "--to-revision %" PRIu64 " ",
+                   revert.target);
     return run(&revert, revert.preview, err);
 }

@@ -1,10 +1,12 @@
 #include "supervisor/ctl/keys/revert_plan.h"
 
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/base/le.h"
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/lease.h"
 
@@ -70,7 +72,10 @@ static int load_versions(struct revert_plan *plan, uint64_t revision, struct ms_
     return MS_OK;
 }
 
-static int find_lost_leases(struct revert_plan *plan, struct ms_err *err)
+typedef int lost_lease_fn(struct revert_step *step, struct ms_err *err);
+
+/* Calls `visit` for each step whose old version has a lease that no longer exists. */
+static int find_lost_leases(struct revert_plan *plan, lost_lease_fn *visit, struct ms_err *err)
 {
     uint64_t lease = 0;
     uint64_t ttl_s = 0;
@@ -84,10 +89,17 @@ static int find_lost_leases(struct revert_plan *plan, struct ms_err *err)
             progress_show_keys(plan->progress, "checking leases", i, plan->changes.count);
         }
         if (step->wanted.lease != 0 && ttl_s == 0) {
-            step->has_lost_lease = true;
-            step->wanted.lease = 0;
+            MS_TRY(visit(step, err));
         }
     }
+    return MS_OK;
+}
+
+static int detach_lease(struct revert_step *step, struct ms_err *err)
+{
+    (void)err;
+    step->has_lost_lease = true;
+    step->wanted.lease = 0;
     return MS_OK;
 }
 
@@ -182,7 +194,7 @@ int revert_plan_build(struct revert_plan *plan, uint64_t preview, struct ms_err 
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     MS_TRY(load_versions(plan, (uint64_t)old.revision, err));
-    MS_TRY(find_lost_leases(plan, err));
+    MS_TRY(find_lost_leases(plan, detach_lease, err));
     for (size_t i = 0; i < plan->changes.count; i++) {
         decide(plan, &plan->steps[i], &plan->changes.at[i]);
     }
@@ -195,6 +207,28 @@ int revert_plan_build(struct revert_plan *plan, uint64_t preview, struct ms_err 
         }
     }
     return MS_OK;
+}
+
+/* The hash is cryptographic, because other users choose the keys and the ids of leases. */
+uint64_t revert_plan_fingerprint(const struct revert_plan *plan)
+{
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    crypto_hash_sha256_state state;
+
+    (void)crypto_hash_sha256_init(&state);
+    for (size_t i = 0; i < plan->changes.count; i++) {
+        const struct revert_step *step = &plan->steps[i];
+        const struct record *wanted = &step->wanted;
+        const uint64_t numbers[] = {step->action, wanted->mod_revision, wanted->lease,
+                                    wanted->key.len_bytes};
+
+        if (step->action != REVERT_NONE) {
+            (void)crypto_hash_sha256_update(&state, (const uint8_t *)numbers, sizeof(numbers));
+            (void)crypto_hash_sha256_update(&state, wanted->key.data, wanted->key.len_bytes);
+        }
+    }
+    (void)crypto_hash_sha256_final(&state, digest);
+    return ms_le_get_u64(digest);
 }
 
 /* ---- writes ---- */
@@ -266,9 +300,13 @@ static int send_writes(struct revert_plan *plan, struct transaction *txn, struct
 {
     const struct v3_txn_request request = {.compare = {txn->compares, txn->count},
                                            .success = {txn->operations, txn->count}};
+    const int rc = client_invoke(plan->history.client, CLIENT_ONCE, V3_CALL_TXN, &request, err);
     const struct v3_txn_response *response;
 
-    MS_TRY(client_invoke(plan->history.client, CLIENT_ONCE, V3_CALL_TXN, &request, err));
+    if (rc == MS_ENOENT && message_error_has(err, "lease not found")) {
+        return ms_err_set(err, MS_EBUSY, 0, "a lease has ended after the preview");
+    }
+    MS_TRY(rc);
     response = plan->history.client->response.fields;
     if (!response->succeeded) {
         return ms_err_set(err, MS_EBUSY, 0, "a key was changed after the preview");
@@ -305,8 +343,15 @@ int revert_plan_try(struct revert_plan *plan, struct ms_err *err)
     return send_all(plan, send_trial, "checking", err);
 }
 
+static int on_lease_lost_after_preview(struct revert_step *step, struct ms_err *err)
+{
+    return ms_err_set(err, MS_EBUSY, 0, "lease %016" PRIx64 " has ended after the preview",
+                      step->wanted.lease);
+}
+
 int revert_plan_apply(struct revert_plan *plan, struct ms_err *err)
 {
+    MS_TRY(find_lost_leases(plan, on_lease_lost_after_preview, err));
     MS_TRY(client_history_extend(&plan->history, err));
     MS_TRY(client_history_replay(&plan->history, on_change_after_preview, plan, err));
     plan->revision = plan->history.last;

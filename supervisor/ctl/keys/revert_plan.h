@@ -1,11 +1,15 @@
 /*
  * A revert plan: the writes that take back the changes of some revisions.
  *
- * The plan is derived from the history alone, so a later run can derive it again, and recognize the
+ * The plan is derived from the history, so a later run can derive it again, and recognize the
  * writes of an interrupted run. It is kept in memory, so a history compaction cannot stop it
  * halfway. Each write is a compare-and-set, so it never overwrites a concurrent change.
  *
- * The functions return the errors of client_invoke(), and MS_EBUSY if a key has changed.
+ * The plan also depends on which leases have ended. That can change without a new revision, and in
+ * both directions, because anyone may grant the id of an ended lease again. A later run must
+ * therefore compare the fingerprints of the two plans.
+ *
+ * The functions return the errors of client_invoke(), and MS_EBUSY if a key or lease has changed.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_REVERT_PLAN_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_REVERT_PLAN_H
@@ -45,10 +49,16 @@ struct revert_plan {
 /* Computes the steps for the keys as they were at the revision `preview`. */
 int revert_plan_build(struct revert_plan *plan, uint64_t preview, struct ms_err *err);
 
+/* Returns a hash of everything that a preview shows. Call it before revert_plan_apply(). */
+uint64_t revert_plan_fingerprint(const struct revert_plan *plan);
+
 /* Checks that the cluster would accept all writes from this user, without changing a key. */
 int revert_plan_try(struct revert_plan *plan, struct ms_err *err);
 
-/* Checks that only the plan has changed its keys since the preview, and makes the other writes. */
+/*
+ * Checks that only the plan has changed its keys since the preview, and that their leases still
+ * exist. Then makes the writes that are left.
+ */
 int revert_plan_apply(struct revert_plan *plan, struct ms_err *err);
 
 /* Frees the plan, in whatever state it is. */
