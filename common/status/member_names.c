@@ -15,6 +15,8 @@
 /* A shorter hexadecimal word that fits no member, such as "db4", is taken for a mistyped name. */
 #define UNKNOWN_HEX_DIGITS_MIN 8
 
+#define ID_SUFFIX_BYTES sizeof(" (id 18446744073709551615)")
+
 struct entry {
     node_id id;
     uint64_t list; /* the last member list that had this member */
@@ -177,24 +179,35 @@ static bool is_configured(node_id id, const char *name)
     return name[0] != '\0' && strcmp(name, "default") != 0 && strcmp(name, numbered) != 0;
 }
 
-const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES])
+const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES],
+                               size_t capacity_bytes)
 {
-    const int kept_bytes = MS_MEMBER_LABEL_BYTES - sizeof(" (id 18446744073709551615)");
+    const int kept_bytes = (int)(capacity_bytes - ID_SUFFIX_BYTES);
     const char *name = ms_member_name(id);
     node_id found[2];
 
     if (!is_configured(id, name)) {
-        (void)snprintf(dst, MS_MEMBER_LABEL_BYTES, "%" PRIu64, id);
+        (void)snprintf(dst, capacity_bytes, "%" PRIu64, id);
         return dst;
     }
-    (void)snprintf(dst, MS_MEMBER_LABEL_BYTES, "%.*s", MS_MEMBER_LABEL_BYTES - 1, name);
+    (void)snprintf(dst, capacity_bytes, "%s", name);
     ms_ascii_sanitize(dst);
     /* A command would split a name at a space, or take it for an option. */
     if (match(dst, found) != 1 || found[0] != id || strchr(dst, ' ') != NULL || dst[0] == '-') {
-        (void)snprintf(dst, MS_MEMBER_LABEL_BYTES, "%.*s (id %" PRIu64 ")", kept_bytes, name, id);
+        (void)snprintf(dst, capacity_bytes, "%.*s (id %" PRIu64 ")", kept_bytes, name, id);
         ms_ascii_sanitize(dst);
     }
     return dst;
+}
+
+struct ms_bytes ms_member_name_in(const char *text, node_id id)
+{
+    char suffix[ID_SUFFIX_BYTES];
+    const char *end;
+
+    (void)snprintf(suffix, sizeof(suffix), " (id %" PRIu64 ")", id);
+    end = strstr(text, suffix);
+    return ms_bytes_of(text, end != NULL ? (size_t)(end - text) : strcspn(text, " "));
 }
 
 struct ms_log_field ms_member_log_field(const char *field, node_id id)

@@ -26,7 +26,9 @@ struct v3_cluster_status_response;
 #define MS_MEMBER_LABEL_BYTES 64 /* holds the name of any Kubernetes pod of a StatefulSet */
 
 /* The result of ms_member_describe(), valid until the end of the enclosing block. */
-#define MS_MEMBER(id) ms_member_describe((id), (char[MS_MEMBER_LABEL_BYTES]){0})
+#define MS_MEMBER(id) MS_MEMBER_IN(id, MS_MEMBER_LABEL_BYTES)
+#define MS_MEMBER_IN(id, capacity_bytes) \
+    ms_member_describe((id), (char[capacity_bytes]){0}, capacity_bytes)
 
 /* The log field `field` with the id, followed by `field`_name if the member has a name. */
 #define MS_F_MEMBER(field, id) MS_F_U64(field, id), ms_member_log_field(field "_name", (id))
@@ -58,8 +60,17 @@ const char *ms_member_name(node_id id);
  *   db-1          a name that ms_member_resolve() turns into this id
  *   db-1 (id 7)   a former member, or a name that is ambiguous, shortened or not one ASCII word
  *   7             a member whose name is unknown or was not configured
+ *
+ * A name is shortened if it does not fit into capacity_bytes, the size of dst.
  */
-const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES]);
+const char *ms_member_describe(node_id id, char dst[static MS_MEMBER_LABEL_BYTES],
+                               size_t capacity_bytes);
+
+/*
+ * Returns the name in `text`, which begins with what ms_member_describe() wrote for member `id`.
+ * The result points into `text`.
+ */
+struct ms_bytes ms_member_name_in(const char *text, node_id id);
 
 /* Returns the second field of MS_F_MEMBER(). */
 struct ms_log_field ms_member_log_field(const char *field, node_id id);

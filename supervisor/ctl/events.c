@@ -136,12 +136,34 @@ static void merge_fini(struct merge *merge)
 
 /* ---- data directories ---- */
 
+/*
+ * Copies the node's name from its latest start or stop (supervisor/node/events.c), because reading
+ * the membership would take a storage engine. Overwrites *list.
+ */
+static struct ms_bytes find_node_name(const struct ms_event_page *page, struct ms_event_list *list,
+                                      char dst[static MS_EVENT_MESSAGE_BYTES])
+{
+    const struct ms_event_filter newest = {.kinds = 1u << MS_EVENT_NODE, .limit = 1};
+    struct v3_events_response found = {0};
+    struct v3_node_event *event;
+
+    ms_event_page_query(page, &newest, list, &found);
+    event = found.events.items;
+    if (found.events.count == 0 || !ms_bytes_skip(&event->message, "member ")) {
+        return ms_bytes_of(NULL, 0);
+    }
+    (void)snprintf(dst, MS_EVENT_MESSAGE_BYTES, "%.*s", (int)event->message.len_bytes,
+                   ms_bytes_chars(event->message));
+    return ms_member_name_in(dst, event->node);
+}
+
 /* Adds the events in the directory `name` below at_fd. Returns MS_ENOENT if it has none. */
 static int add_node_dir(struct merge *merge, int at_fd, const char *name, struct ms_err *err)
 {
     struct v3_events_response events = {0};
     struct ms_event_page *page;
     struct ms_event_list *list;
+    char message[MS_EVENT_MESSAGE_BYTES];
     size_t corrupt_slots = 0;
     int dir_fd;
     int rc;
@@ -161,6 +183,7 @@ static int add_node_dir(struct merge *merge, int at_fd, const char *name, struct
     if (rc != MS_OK) {
         goto out;
     }
+    events.node_name = find_node_name(page, list, message);
     ms_event_page_query(page, &merge->filter, list, &events);
     merge->lists[merge->source_count] = list;
     list = NULL;

@@ -10,6 +10,12 @@
 
 #define CAUSE_STOPPED "stopped"
 
+/*
+ * `metastorectl events DIR` takes the node's name from the start of the `node` events, so they must
+ * not shorten it.
+ */
+#define OWN_LABEL(s) MS_MEMBER_IN((s)->config.id, MS_EVENT_MESSAGE_BYTES)
+
 void node_events_started(const struct supervisor *s)
 {
     const struct ms_node_event *last =
@@ -26,8 +32,8 @@ void node_events_started(const struct supervisor *s)
         (void)snprintf(event.cause, sizeof(event.cause), "started_after_crash");
         previous = "; the previous stop was not clean: the node was killed, or its machine failed";
     }
-    ms_event_record(&event, "member %s started with version %s%s", MS_MEMBER(s->config.id),
-                    MS_VERSION, previous);
+    ms_event_record(&event, "member %s started with version %s%s", OWN_LABEL(s), MS_VERSION,
+                    previous);
 }
 
 void node_events_stopping(const struct supervisor *s, const char *reason)
@@ -39,7 +45,7 @@ void node_events_stopping(const struct supervisor *s, const char *reason)
         .cause = "stopping",
     };
 
-    ms_event_record(&event, "member %s is stopping: %s", MS_MEMBER(s->config.id), reason);
+    ms_event_record(&event, "member %s is stopping: %s", OWN_LABEL(s), reason);
 }
 
 void node_events_stopped(const struct supervisor *s)
@@ -51,7 +57,7 @@ void node_events_stopped(const struct supervisor *s)
         .cause = CAUSE_STOPPED,
     };
 
-    ms_event_record(&event, "member %s stopped with exit status %d", MS_MEMBER(s->config.id),
+    ms_event_record(&event, "member %s stopped with exit status %d", OWN_LABEL(s),
                     (int)s->exit_status);
 }
 

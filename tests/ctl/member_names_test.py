@@ -1,9 +1,10 @@
 """Tests that messages show the names of members, and that commands accept them."""
+import os
 import re
 import unittest
 
 from auto_fixture import AutoCase
-from fixture import FAILED
+from fixture import FAILED, ApiCase, until
 
 
 class MemberNames(AutoCase):
@@ -24,6 +25,9 @@ class MemberNames(AutoCase):
             self.assertEqual(re.findall(rf".+(?<!\(id )(?:{random_ids})(?! \w+_name=).*", text), [])
             self.ctl(*route, "member", "remove", "db-3", status=FAILED)
             self.assertIn('no member has the name or id "db-3"', self.stderr)
+        self.stop(0)
+        rows = self.ctl("events", "db-0", "db-1", "db-2").splitlines()[1:]
+        self.assertEqual({row.split()[1] for row in rows}, {"db-0", "db-1", "db-2"})
 
     def test_a_member_that_has_not_started_has_its_listed_name(self):
         self.start(1)
@@ -37,6 +41,16 @@ class MemberNames(AutoCase):
             self.assertNotIn("name", self.members()[self.peer[1]])  # etcd's clients take a name to mean "started".
             self.ctl(*route, "member", "remove", "db-1")
             self.settle(1)
+
+
+class LongName(ApiCase):
+    def test_the_events_of_a_data_directory_have_the_whole_name(self):
+        name = "production-eu-west-1-payments-and-billing-metastore-2"
+        node, = self.start_cluster(1, f"--name={name}")
+        directory = os.path.dirname(node.socket)
+        until(lambda: os.path.exists(f"{directory}/events") and "started" in self.ctl("events", directory))
+        self.kill(node)
+        self.assertEqual({row.split()[1] for row in self.ctl("events", directory).splitlines()[1:]}, {name})
 
 
 if __name__ == "__main__":

@@ -53,9 +53,24 @@ Test(member_names, every_kind_of_name)
         char label[MS_MEMBER_LABEL_BYTES];
 
         add(7, rows[i].name);
-        cr_expect_str_eq(ms_member_describe(7, label), rows[i].label);
+        cr_expect_str_eq(ms_member_describe(7, label, sizeof(label)), rows[i].label);
         cr_expect_eq(resolve(rows[i].name), rows[i].resolved, "row %zu", i);
         cr_expect(resolve("0x7") == 7 && resolve("0xab") == 0xab, "row %zu", i);
+    }
+}
+
+Test(member_names, a_name_is_found_again_in_a_message)
+{
+    static const char *const rows[][2] = {
+        {"db-1 started", "db-1"},
+        {"db-1 is stopping: member db-1 (id 8) took its place", "db-1"},
+        {"two words (id 7) started", "two words"},
+        {"7 started", "7"},
+        {"", ""},
+    };
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        cr_expect(ms_bytes_equal_text(ms_member_name_in(rows[i][0], 7), rows[i][1]), "row %zu", i);
     }
 }
 
@@ -77,9 +92,9 @@ Test(member_names, a_name_passes_to_each_replacement)
         add(id, "db-1");
         cr_assert_eq(resolve("db-1"), (int64_t)id);
     }
-    cr_expect_str_eq(ms_member_describe(1000, label), "db-1");
-    cr_expect_str_eq(ms_member_describe(999, label), "db-1 (id 999)");
-    cr_expect_str_eq(ms_member_describe(1, label), "1");
+    cr_expect_str_eq(ms_member_describe(1000, label, sizeof(label)), "db-1");
+    cr_expect_str_eq(ms_member_describe(999, label, sizeof(label)), "db-1 (id 999)");
+    cr_expect_str_eq(ms_member_describe(1, label, sizeof(label)), "1");
 }
 
 Test(member_names, the_options_name_members_that_have_not_published_a_name)
