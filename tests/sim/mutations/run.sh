@@ -214,11 +214,13 @@ if [ -z "$unit" ] && ! $link -o "$work/unchanged" "${objects[@]}" $libs; then
     exit 1
 fi
 
-jobs_max=$(nproc)
+jobs_max=$(nproc) begun=0
 for name in "${names[@]}"; do
     while [ "$(jobs -rp | wc -l)" -ge "$jobs_max" ]; do
         wait -n
     done
+    # A search in the cluster simulator can take an hour.
+    [ -z "$scenario" ] || echo "searching for $name ($((++begun)) of ${#names[@]})" >&2
     run_mutation "$name" &
 done
 wait
