@@ -80,3 +80,65 @@ bool ms_text_take_item(struct ms_bytes *list, struct ms_bytes *item)
     }
     return false;
 }
+
+static bool is_one_of(uint8_t byte, const char *set)
+{
+    return byte != '\0' && strchr(set, byte) != NULL;
+}
+
+struct ms_bytes ms_text_strip_comment(struct ms_bytes line, const char *markers)
+{
+    uint8_t quote = '\0';
+
+    for (size_t i = 0; i < line.len_bytes; i++) {
+        const uint8_t byte = line.data[i];
+        const bool starts_word = i == 0 || is_one_of(line.data[i - 1], " \t");
+
+        if (quote != '\0') {
+            quote = byte == quote ? '\0' : quote;
+        } else if (starts_word && is_one_of(byte, markers)) {
+            return ms_bytes_of(line.data, i);
+        } else if (starts_word && is_one_of(byte, "\"'") &&
+                   memchr(line.data + i + 1, byte, line.len_bytes - i - 1) != NULL) {
+            quote = byte;
+        }
+    }
+    return line;
+}
+
+struct ms_bytes ms_text_unquote(struct ms_bytes text)
+{
+    text = ms_text_trim(text);
+    if (text.len_bytes >= 2 && is_one_of(text.data[0], "\"'") &&
+        memchr(text.data + 1, text.data[0], text.len_bytes - 1) == text.data + text.len_bytes - 1) {
+        return ms_bytes_of(text.data + 1, text.len_bytes - 2);
+    }
+    return text;
+}
+
+bool ms_text_is_wrapped(struct ms_bytes line, struct ms_bytes next)
+{
+    line = ms_text_trim(line);
+    return skip_suffix(&line, ",") || ms_bytes_starts_with(ms_text_trim(next), ",");
+}
+
+bool ms_text_append_items(struct ms_bytes list, char *dst, size_t dst_bytes)
+{
+    size_t used_bytes = strlen(dst);
+
+    for (struct ms_bytes item; ms_text_take_item(&list, &item);) {
+        const bool is_first = used_bytes == 0;
+
+        item = ms_text_unquote(item);
+        if (used_bytes + !is_first + item.len_bytes >= dst_bytes) {
+            return false;
+        }
+        if (!is_first) {
+            dst[used_bytes++] = ',';
+        }
+        memcpy(dst + used_bytes, item.data, item.len_bytes);
+        used_bytes += item.len_bytes;
+        dst[used_bytes] = '\0';
+    }
+    return true;
+}

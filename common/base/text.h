@@ -1,6 +1,6 @@
 /*
  * The reader for all text that people write or save: files, standard input and lists in options.
- * It decides what a byte order mark, a line end and a space are. No function copies or allocates.
+ * It decides what a line end, a space, a comment and a quote are. No function allocates memory.
  */
 #ifndef METASTORE_COMMON_BASE_TEXT_H
 #define METASTORE_COMMON_BASE_TEXT_H
@@ -31,5 +31,23 @@ bool ms_text_take_line(struct ms_bytes *text, struct ms_bytes *line);
  * separate items, and empty items are skipped. Returns false if there is no more item.
  */
 bool ms_text_take_item(struct ms_bytes *list, struct ms_bytes *item);
+
+/*
+ * Returns the part of `line` before its comment, without trimming it. A comment begins with one of
+ * `markers` at the start of the line or after a space or tab, unless that is between quotes.
+ */
+struct ms_bytes ms_text_strip_comment(struct ms_bytes line, const char *markers);
+
+/* Trims `text`, and returns what is between the single or double quotes that enclose it, if any. */
+struct ms_bytes ms_text_unquote(struct ms_bytes text);
+
+/* Returns true if a comma at the end of `line` or at the start of `next` joins the two lines. */
+bool ms_text_is_wrapped(struct ms_bytes line, struct ms_bytes next);
+
+/*
+ * Appends the unquoted items of `list` to the C string dst, separated only by commas. Returns false
+ * if they do not all fit.
+ */
+bool ms_text_append_items(struct ms_bytes list, char *dst, size_t dst_bytes);
 
 #endif

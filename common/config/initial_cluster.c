@@ -2,7 +2,6 @@
 
 #include <arpa/nameser.h>
 #include <ctype.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
 #include <resolv.h>
@@ -12,6 +11,7 @@
 
 #include "common/base/log.h"
 #include "common/os/file.h"
+#include "common/os/text_file.h"
 
 struct entry {
     const char *name; /* Points into the list, and is not NUL-terminated. */
@@ -21,7 +21,7 @@ struct entry {
 
 struct entries {
     size_t count;
-    size_t declared_count; /* The entries from the first line of a file, or 0. */
+    size_t declared_count; /* The entries from the first list of a file, or 0. */
     struct entry at[MS_STATUS_MEMBERS_MAX];
 };
 
@@ -132,24 +132,24 @@ static int add_url(struct entries *entries, const char *name, size_t name_bytes,
     return MS_OK;
 }
 
-static int parse(const struct ms_config *config, const char *text, struct entries *out,
+static int parse(const struct ms_config *config, struct ms_bytes list, struct entries *out,
                  struct ms_err *err)
 {
     /* Like etcd, skip empty pairs. Scripts that build the list often leave a trailing comma. */
-    while (*(text += strspn(text, ",")) != '\0') {
-        const size_t pair_bytes = strcspn(text, ",");
-        const size_t name_bytes = strcspn(text, "=,");
+    for (struct ms_bytes pair; ms_text_take_item(&list, &pair);) {
+        struct ms_bytes rest = pair;
+        const struct ms_bytes name = ms_text_trim(ms_bytes_split(&rest, '='));
         struct ms_peer_url url;
 
-        if (name_bytes == pair_bytes || (name_bytes == 0 && !config->join) ||
-            ms_peer_url_parse(text + name_bytes + 1, pair_bytes - name_bytes - 1, &url) != MS_OK) {
+        rest = ms_text_trim(rest);
+        if ((name.len_bytes == 0 && !config->join) ||
+            ms_peer_url_parse(ms_bytes_chars(rest), rest.len_bytes, &url) != MS_OK) {
             return ms_err_set(err, MS_EUSAGE, 0,
                               "option --initial-cluster: \"%.*s\" must have the form "
                               "NAME=http://HOST:PORT or NAME=https://HOST:PORT",
-                              (int)(pair_bytes < 128 ? pair_bytes : 128), text);
+                              (int)(pair.len_bytes < 128 ? pair.len_bytes : 128), pair.data);
         }
-        MS_TRY(add_url(out, text, name_bytes, url.text, err));
-        text += pair_bytes;
+        MS_TRY(add_url(out, ms_bytes_chars(name), name.len_bytes, url.text, err));
     }
     return MS_OK;
 }
@@ -160,7 +160,7 @@ struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const ch
     struct ms_err ignored;
 
     /* The list is validated only at the first start, so use the pairs that precede an error. */
-    (void)parse(config, config->initial_cluster, &entries, &ignored);
+    (void)parse(config, ms_bytes_of_text(config->initial_cluster), &entries, &ignored);
     for (size_t i = 0; i < entries.count; i++) {
         if (ms_peer_urls_overlap(entries.at[i].peer_urls, peer_urls)) {
             return (struct ms_bytes){(const uint8_t *)entries.at[i].name, entries.at[i].name_bytes};
@@ -175,40 +175,59 @@ bool ms_initial_cluster_is_file(const struct ms_config *config)
            strstr(config->initial_cluster, "://") == NULL;
 }
 
+/* Parses the one or two lists in a file. A list ends with its line, unless a comma continues it. */
+static int parse_lists(const struct ms_config *config, struct ms_bytes text, struct entries *out,
+                       struct ms_err *err)
+{
+    struct ms_bytes previous = MS_BYTES_LITERAL(",");
+    /* If a script left the first list empty, the second must not take its place. */
+    size_t lists = ms_bytes_starts_with(text, "\n") || ms_bytes_starts_with(text, "\r") ? 2 : 1;
+    bool follows_gap = false;
+
+    for (struct ms_bytes line; ms_text_take_line(&text, &line);) {
+        follows_gap = follows_gap || line.len_bytes == 0;
+        line = ms_text_unquote(ms_text_strip_comment(line, "#"));
+        if (line.len_bytes == 0) {
+            continue;
+        }
+        /* An empty line counts as a list, so that a second group of members is not misread. */
+        lists += ms_text_is_wrapped(previous, line) ? 0 : 1 + follows_gap;
+        if (lists > 2) {
+            break;
+        }
+        follows_gap = false;
+        MS_TRY(parse(config, line, out, err));
+        out->declared_count = lists == 1 ? out->count : out->declared_count;
+        previous = line;
+    }
+    if (out->declared_count == 0 || lists > 2) {
+        return ms_err_set(
+            err, MS_EUSAGE, 0,
+            "option --initial-cluster: %.256s must list the members on its first line, and have at most two lines; to wrap a list, end each line with a comma",
+            config->initial_cluster);
+    }
+    return MS_OK;
+}
+
 /* Reads the file into `text`, to which the entries then point. */
 static int parse_file(const struct ms_config *config, char text[static MS_CONFIG_CLUSTER_BYTES],
                       struct entries *out, struct ms_err *err)
 {
     const char *path = config->initial_cluster;
-    const int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
-    const ssize_t len_bytes = fd < 0 ? -1 : ms_file_read(fd, text, MS_CONFIG_CLUSTER_BYTES);
-    const int cause = len_bytes < 0 ? errno : EFBIG;
-    char *rest = text;
+    struct ms_bytes content;
+    struct ms_err why;
 
-    ms_file_close(fd);
-    if (len_bytes < 0 || len_bytes == MS_CONFIG_CLUSTER_BYTES) {
-        return ms_err_set(err, MS_EUSAGE, cause, "option --initial-cluster: cannot read %.256s",
-                          path);
+    if (ms_text_file_take(ms_file_open(AT_FDCWD, path, O_RDONLY), path, text,
+                          MS_CONFIG_CLUSTER_BYTES, &content, &why) != MS_OK) {
+        return ms_err_set(err, MS_EUSAGE, 0, "option --initial-cluster: %s", why.text);
     }
     /* A part of a list is often a valid list, which would remove members or allow a bootstrap. */
-    if (len_bytes > 0 && text[len_bytes - 1] != '\n') {
+    if (content.len_bytes > 0 && strchr("\r\n", content.data[content.len_bytes - 1]) == NULL) {
         return ms_err_set(
             err, MS_EUSAGE, 0,
             "option --initial-cluster: %.256s may be incomplete; end it with a newline", path);
     }
-    text[len_bytes] = '\0';
-    MS_TRY(parse(config, strsep(&rest, "\n"), out, err));
-    out->declared_count = out->count;
-    if (rest != NULL) {
-        MS_TRY(parse(config, strsep(&rest, "\n"), out, err));
-    }
-    if (out->declared_count == 0 || (rest != NULL && rest[strspn(rest, "\n")] != '\0')) {
-        return ms_err_set(
-            err, MS_EUSAGE, 0,
-            "option --initial-cluster: %.256s must list the members on its first line, and have at most two lines",
-            path);
-    }
-    return MS_OK;
+    return parse_lists(config, content, out, err);
 }
 
 /* Makes this node the only member. */
@@ -340,7 +359,7 @@ int ms_initial_cluster_discover(struct ms_config *config, struct ms_err *err)
         ms_log_err(MS_LOG_WARN, "assuming that all members use the same URL scheme", &other);
     }
     memcpy(config->initial_cluster, list, sizeof(list));
-    MS_TRY(parse(config, config->initial_cluster, &entries, err));
+    MS_TRY(parse(config, ms_bytes_of_text(config->initial_cluster), &entries, err));
     if (find_entry(&entries, ms_config_name(config), strlen(ms_config_name(config))) == NULL) {
         return ms_err_set(
             err, MS_ENOENT, 0,
@@ -404,7 +423,7 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
         MS_TRY(parse_file(config, text, &entries, err));
     } else {
         MS_TRY(config->initial_cluster[0] != '\0'
-                   ? parse(config, config->initial_cluster, &entries, err)
+                   ? parse(config, ms_bytes_of_text(config->initial_cluster), &entries, err)
                    : list_self(config, &entries, err));
     }
     qsort(entries.at, entries.declared_count > 0 ? entries.declared_count : entries.count,

@@ -16,8 +16,8 @@
 #define MS_ETCD_PEER_URL "http://localhost:2380"
 
 /*
- * Returns true if --initial-cluster is the path of a file. The file's first line declares the nodes
- * that the cluster must keep. An optional second line lists other nodes that might be members.
+ * Returns true if --initial-cluster is the path of a file. The file's first list declares the nodes
+ * that the cluster must keep. An optional second list names other nodes that might be members.
  */
 bool ms_initial_cluster_is_file(const struct ms_config *config);
 

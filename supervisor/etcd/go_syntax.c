@@ -4,7 +4,7 @@
 #include <stdckdint.h>
 #include <string.h>
 
-#include "common/base/decimal.h"
+#include "common/base/value.h"
 
 #define DIGITS "0123456789"
 
@@ -67,60 +67,16 @@ bool go_parse_integer(const char *text, int64_t *out)
     return true;
 }
 
-/* Returns the length of a unit in nanoseconds, or 0 if the unit is unknown. */
-static int64_t unit_ns(const char *name, size_t name_bytes)
-{
-    static const struct {
-        const char *name;
-        int64_t ns;
-    } units[] = {{"ns", 1},       {"us", 1000},      {"\u00b5s", 1000},  {"\u03bcs", 1000},
-                 {"ms", 1000000}, {"s", 1000000000}, {"m", 60000000000}, {"h", 3600000000000}};
-
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strlen(units[i].name) == name_bytes && memcmp(units[i].name, name, name_bytes) == 0) {
-            return units[i].ns;
-        }
-    }
-    return 0;
-}
-
-/* Parses one number and its unit at *text, such as 1.5h, and advances *text. */
-static bool take_term(const char **text, int64_t *out_ns)
-{
-    const size_t whole_digits = strspn(*text, DIGITS);
-    const char *fraction = *text + whole_digits + ((*text)[whole_digits] == '.');
-    const size_t fraction_digits = strspn(fraction, DIGITS);
-    const char *unit = fraction + fraction_digits;
-    const size_t unit_bytes = strcspn(unit, DIGITS ".");
-    const int64_t scale_ns = unit_ns(unit, unit_bytes);
-    uint64_t whole = 0;
-    int64_t fraction_ns = 0;
-
-    if (scale_ns == 0 || whole_digits + fraction_digits == 0 ||
-        (whole_digits > 0 && !ms_decimal_parse(*text, whole_digits, &whole))) {
-        return false;
-    }
-    for (size_t i = fraction_digits; i > 0; i--) {
-        fraction_ns = (fraction_ns + (fraction[i - 1] - '0') * scale_ns) / 10;
-    }
-    *text = unit + unit_bytes;
-    return !ckd_mul(out_ns, whole, scale_ns) && !ckd_add(out_ns, *out_ns, fraction_ns);
-}
-
 bool go_parse_duration(const char *text, int64_t *out_ns)
 {
     const int sign = take_sign(&text);
-    int64_t total_ns = 0;
+    uint64_t total_ns;
 
-    if (strcmp(text, "0") != 0) {
-        do {
-            int64_t term_ns;
-
-            if (!take_term(&text, &term_ns) || ckd_add(&total_ns, total_ns, term_ns)) {
-                return false;
-            }
-        } while (*text != '\0');
+    /* Without other characters, only the units and forms that Go knows are left. */
+    if (text[strspn(text, DIGITS ".nu\u00b5\u03bcmsh")] != '\0' ||
+        !ms_value_parse_duration(text, &total_ns) || total_ns > INT64_MAX) {
+        return false;
     }
-    *out_ns = sign * total_ns;
+    *out_ns = sign * (int64_t)total_ns;
     return true;
 }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/text.h"
 #include "common/config/options.h"
 #include "supervisor/etcd/go_syntax.h"
 
@@ -64,28 +65,16 @@ struct etcd_setting *etcd_settings_get(struct etcd_settings *settings, const cha
 
 /* ---- values ---------------------------------------------------------------------------------- */
 
-/* Removes empty items, and the white space around each item, from a comma-separated list. */
-static char *tidy_list(char *list)
+/* Returns a list without empty items, and without the white space around each item. */
+static const char *tidy_list(struct etcd_settings *settings, const char *list)
 {
-    char *dst = list;
-    char *rest = list;
+    char *dst = etcd_settings_format(settings, "%s", list);
+    const size_t dst_bytes = strlen(dst) + 1;
 
-    while (rest != NULL) {
-        const char *item = strsep(&rest, ",");
-        size_t item_bytes;
-
-        item += strspn(item, " \t\r\n");
-        for (item_bytes = strlen(item);
-             item_bytes > 0 && isspace((unsigned char)item[item_bytes - 1]); item_bytes--) {
-        }
-        if (item_bytes > 0 && dst > list) {
-            *dst++ = ',';
-        }
-        memmove(dst, item, item_bytes);
-        dst += item_bytes;
-    }
-    *dst = '\0';
-    return list;
+    dst[0] = '\0';
+    /* The result is never longer than the list, and the caller notices if the settings are full. */
+    (void)ms_text_append_items(ms_bytes_of_text(list), dst, dst_bytes);
+    return dst;
 }
 
 /*
@@ -123,7 +112,7 @@ static const char *parse_value(struct etcd_settings *settings, enum etcd_type ty
         out->number = out->number / NS_PER_MS + (out->number % NS_PER_MS > 0);
         break;
     case ETCD_LIST:
-        out->text = tidy_list(etcd_settings_format(settings, "%s", value));
+        out->text = tidy_list(settings, value);
         return NULL;
     case ETCD_STRING:
     case ETCD_LEGACY:

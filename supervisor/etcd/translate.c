@@ -63,15 +63,18 @@ static int reject_value(const struct translator *t, const char *name, const char
 /*
  * Adds the metastore argument --option=value to the output. It goes into the `given` list if the
  * user specified the etcd option `setting`, and into `defaults` otherwise. `setting` may be NULL.
+ * A duration must be a number of milliseconds.
  */
 static void emit(const struct translator *t, const struct etcd_setting *setting, const char *option,
                  const char *value)
 {
     struct etcd_arguments *list =
         setting != NULL && setting->origin != NULL ? &t->out->given : &t->out->defaults;
+    const struct ms_option *native = ms_option_find(option, strlen(option));
 
-    assert(list->argc < ETCD_FLAGS_MAX);
-    list->argv[list->argc++] = etcd_settings_format(t->settings, "--%s=%s", option, value);
+    assert(list->argc < ETCD_FLAGS_MAX && native != NULL);
+    list->argv[list->argc++] = etcd_settings_format(t->settings, "--%s=%s%s", option, value,
+                                                    native->kind == MS_OPTION_TIME ? "ms" : "");
 }
 
 static void set_number(const struct translator *t, struct etcd_setting *setting, int64_t number)
@@ -286,7 +289,7 @@ static void emit_history(const struct translator *t, bool is_periodic, int64_t a
     } else {
         emit(t, retention, "history", retention->text);
         /* Keep each revision long enough for a client to reconnect and resume its watches. */
-        emit(t, NULL, "history-retention", "5s");
+        emit(t, NULL, "history-retention", "5000");
     }
 }
 

@@ -96,7 +96,7 @@ class OnMachine:
         peers = ",".join(f"http://127.0.0.1:{port}" for port in self.peer_ports)
         for number, storage in enumerate(STORAGES):
             options = [f"--cluster={peers}", "--snapshot-count=5", "--snapshot-catch-up-entries=1",
-                       "--heartbeat-interval=200", "--election-timeout=2000", "--state-check-interval=2000", *storage]
+                       "--heartbeat-interval=200", "--election-timeout=2000", "--state-check-interval=2s", *storage]
             data = f"{self.dir}/{number}"
             nodes = [self.start_node(port, f"{data}/{member}", f"--id={member}", f"--data-dir={data}", *options)
                      for member, port in enumerate(free_ports(2), 2)]

@@ -155,7 +155,7 @@ class Metastore(Member):
 
     def set_check_interval(self, interval_ms):
         with open(f"{self.dir}/metastore.ini", "w", encoding="ascii") as file:
-            file.write(f"state-check-interval = {interval_ms}\n")
+            file.write(f"state-check-interval = {interval_ms}ms\n")
         if self.process is not None:
             self.process.send_signal(signal.SIGHUP)
 

@@ -300,7 +300,8 @@ class Keepalive(ListenerCase):
         self.assertIn(GOAWAY, kinds)  # The first one was only an announcement.
 
     def test_a_silent_client_is_pinged_and_then_disconnected(self):
-        self.start("--listen-client-urls=unix://api.sock", "--grpc-keepalive-interval=1", "--grpc-keepalive-timeout=1")
+        self.start("--listen-client-urls=unix://api.sock", "--grpc-keepalive-interval=1ms",
+                   "--grpc-keepalive-timeout=1ms")
         _, frames = self.open(10 * self.frame(PING, bytes(8)))  # By default, a client may ping at any rate.
         seen = [(kind, flags) for kind, flags, _ in frames]
         self.assertIn((PING, 0), seen)

@@ -6,8 +6,8 @@ from mirror_fixture import MirrorCase
 # A flag of etcd, and the options that match it.
 PAIRS = {"--max-txn-ops=64": "--max-txn-ops=64", "--max-request-bytes=4000000": "--max-request-bytes=4000000",
          "--quota-backend-bytes=9000000": "--quota-backend-bytes=9000000", "--cors=http://a:1": "--cors=http://a:1",
-         "--auto-compaction-retention=2": "--history=1 --history-retention=7200000",
-         "--grpc-keepalive-min-time=7s": "--grpc-keepalive-min-time=7000",
+         "--auto-compaction-retention=2": "--history=1 --history-retention=7200000ms",
+         "--grpc-keepalive-min-time=7s": "--grpc-keepalive-min-time=7000ms",
          "--host-whitelist=127.0.0.1": "--allowed-hosts=127.0.0.1"}
 OPTIONS = " ".join(PAIRS.values()).split()
 

@@ -49,7 +49,7 @@ def load_options(tables):
 def quantity(option, number):
     """Formats a limit with the largest unit that represents it exactly."""
     units = {"BYTES": {"T": 1 << 40, "G": 1 << 30, "M": 1 << 20, "K": 1 << 10},
-             "MS": {"h": 3600000, "m": 60000, "s": 1000, "ms": 1}}.get(option.metavar, {})
+             "DURATION": {"h": 3600000, "m": 60000, "s": 1000, "ms": 1}}.get(option.metavar, {})
     return next((f"{number // size}{unit}" for unit, size in units.items() if number % size == 0), str(number))
 
 

@@ -76,14 +76,17 @@ static void check_option(const struct inspection *inspection, const struct etcd_
     /* etcd allows any number of streams, but metastore's default is not worth a warning. */
     static const char *const minimums[] = {
         "--max-request-bytes=1572864", "--max-txn-ops=128", "--max-concurrent-streams=10000",
-        "--quota-backend-bytes=2147483648", "--auth-token-ttl=300000"};
+        "--quota-backend-bytes=2147483648", "--auth-token-ttl=300000ms"};
+    const struct ms_option *known =
+        ms_option_find(ms_bytes_chars(option->name), option->name.len_bytes);
     char actual[2 * MS_CONFIG_LIST_BYTES];
     size_t name_bytes;
     uint64_t number;
 
-    (void)snprintf(actual, sizeof(actual), "--%.*s=%.*s", (int)MIN(option->name.len_bytes, 64),
+    (void)snprintf(actual, sizeof(actual), "--%.*s=%.*s%s", (int)MIN(option->name.len_bytes, 64),
                    ms_bytes_chars(option->name), (int)option->value.len_bytes,
-                   ms_bytes_chars(option->value));
+                   ms_bytes_chars(option->value),
+                   known != NULL && known->kind == MS_OPTION_TIME ? "ms" : "");
     name_bytes = strcspn(actual, "=") + 1;
     number = strtoull(actual + name_bytes, NULL, 10);
     for (int i = 0; i < given->argc; i++) {

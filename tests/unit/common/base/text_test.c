@@ -73,6 +73,21 @@ Test(text, empty_lines_are_counted)
     cr_assert_not(ms_text_take_line(&text, &line));
 }
 
+Test(text, a_comment_starts_a_word_outside_of_quotes)
+{
+    static const char *const rows[][2] = {
+        {"/x  # fast", "/x"},    {"# all", ""},
+        {"/x#1", "/x#1"},        {"\"/x # 1\" ; c", "/x # 1"},
+        {"it's # it's", "it's"}, {"'a # b", "'a"},
+        {" ' a ' ", " a "},      {"\"a\", \"b\"", "\"a\", \"b\""}};
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        const struct ms_bytes line = ms_text_strip_comment(ms_bytes_of_text(rows[i][0]), "#;");
+
+        cr_assert(ms_bytes_equal_text(ms_text_unquote(line), rows[i][1]), "%s", rows[i][0]);
+    }
+}
+
 Test(text, utf16_is_rejected_by_name)
 {
     struct ms_bytes texts[] = {MS_BYTES_LITERAL("\xff\xfex\0"), MS_BYTES_LITERAL("\xfe\xff"),

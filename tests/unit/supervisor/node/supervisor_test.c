@@ -332,7 +332,7 @@ Test(supervisor, reload_reports_worker_that_rejected_it)
     fake_node_wait_notify(&node, "READY=1");
     file = fopen(config, "w");
     cr_assert_not_null(file);
-    (void)fputs("id = 1\nrequest-timeout = 17\nhistory = 4\nmax-request-bytes = 1000\n", file);
+    (void)fputs("id = 1\nrequest-timeout = 17s\nhistory = 4\nmax-request-bytes = 1000\n", file);
     (void)fclose(file);
     cr_assert_not_null(
         strstr(fake_node_admin(&node, "reload"),
