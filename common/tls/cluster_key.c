@@ -7,6 +7,7 @@
 #include <sodium.h>
 
 #include "common/base/hex.h"
+#include "common/base/text.h"
 
 #define HEX_BYTES (2 * MS_CLUSTER_KEY_BYTES)
 
@@ -28,32 +29,21 @@ int ms_cluster_key_check_mode(int fd, const char *path, struct ms_err *err)
     return MS_OK;
 }
 
-static bool is_line_end(char c)
+/* Decodes one key from each line that has more than a comment. */
+static int decode_lines(struct ms_bytes text, struct ms_cluster_keys *out, struct ms_err *err)
 {
-    return c == '\n' || c == '\r';
-}
+    struct ms_bytes line;
 
-/* Decodes one key from each line that is not empty. Returns false if the text is malformed. */
-static bool decode_lines(const char *text, size_t len_bytes, struct ms_cluster_keys *out)
-{
-    size_t at = 0;
-
-    while (at < len_bytes) {
-        if (is_line_end(text[at])) {
-            at++;
-            continue;
-        }
-        if (out->count == MS_CLUSTER_KEYS_MAX || len_bytes - at < HEX_BYTES ||
-            !ms_hex_decode(text + at, out->keys[out->count], MS_CLUSTER_KEY_BYTES)) {
-            return false;
-        }
-        out->count++;
-        at += HEX_BYTES;
-        if (at < len_bytes && !is_line_end(text[at])) {
-            return false;
+    MS_TRY(ms_text_begin(&text, "it", err));
+    for (size_t number = 1; ms_text_take_line(&text, &line); number++) {
+        line = ms_text_trim(ms_text_strip_comment(line, "#"));
+        if (line.len_bytes > 0 &&
+            (out->count == MS_CLUSTER_KEYS_MAX || line.len_bytes != HEX_BYTES ||
+             !ms_hex_decode(ms_bytes_chars(line), out->keys[out->count++], MS_CLUSTER_KEY_BYTES))) {
+            return ms_err_set(err, MS_EINVAL, 0, "line %zu does not", number);
         }
     }
-    return out->count > 0;
+    return out->count > 0 ? MS_OK : ms_err_set(err, MS_EINVAL, 0, "it has no key");
 }
 
 /* Returns true for a JSON Web Token whose signature, its only secret part, is long enough. */
@@ -69,17 +59,19 @@ int ms_cluster_key_parse(const uint8_t *data, size_t len_bytes, const char *path
                          struct ms_cluster_keys *out, struct ms_err *err)
 {
     struct ms_cluster_keys parsed = {0};
+    struct ms_err why;
     int rc = MS_OK;
 
     if (len_bytes == MS_CLUSTER_KEY_BYTES) {
         memcpy(parsed.keys[parsed.count++], data, MS_CLUSTER_KEY_BYTES);
     } else if (len_bytes > 0 && is_signed_token(data, len_bytes)) {
         (void)crypto_hash_sha256(parsed.keys[parsed.count++], data, len_bytes);
-    } else if (!decode_lines((const char *)data, len_bytes, &parsed)) {
+    } else if (decode_lines(ms_bytes_of(data, len_bytes), &parsed, &why) != MS_OK) {
         rc = ms_err_set(err, MS_EINVAL, 0,
-                        "cluster key file %s must contain exactly %d bytes or %d hex digits, or "
-                        "up to %d lines of %d hex digits",
-                        path, MS_CLUSTER_KEY_BYTES, HEX_BYTES, MS_CLUSTER_KEYS_MAX, HEX_BYTES);
+                        "key file %s must contain exactly %d bytes or %d hex digits, or up to %d "
+                        "lines of %d hex digits, as from \"openssl rand -hex 32\", but %s",
+                        path, MS_CLUSTER_KEY_BYTES, HEX_BYTES, MS_CLUSTER_KEYS_MAX, HEX_BYTES,
+                        why.text);
     }
     if (rc == MS_OK) {
         *out = parsed;

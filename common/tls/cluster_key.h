@@ -1,8 +1,8 @@
 /*
  * The cluster key file, which holds the secrets that all members of a cluster share.
  *
- * The file holds either one key as raw bytes, or one key on each line as hex digits. A file has
- * several keys only while the operator replaces the key.
+ * The file holds either one key as raw bytes, or one key on each line as hex digits, with optional
+ * # comments. A file has several keys only while the operator replaces the key.
  *
  * The file may instead hold a signed JSON Web Token, whose hash is then the key. A service account
  * token is the only secret that Kubernetes can generate by itself.

@@ -49,12 +49,11 @@ int backup_keys_load(const char *path, bool is_for_writing, struct ms_cluster_ke
         rc = ms_err_set(err, MS_EPERM, 0,
                         "backup key file %s is accessible to other users; run chmod 600 on it",
                         path);
-    } else if (got == KEY_FILE_BYTES_MAX ||
-               ms_cluster_key_parse(text, (size_t)got, path, out, NULL) != MS_OK) {
-        rc = ms_err_set(err, MS_EINVAL, 0,
-                        "backup key file %s must contain exactly %d bytes, or up to %d lines of "
-                        "%d hex digits; create a key with \"openssl rand -hex 32\"",
-                        path, MS_CLUSTER_KEY_BYTES, MS_CLUSTER_KEYS_MAX, 2 * MS_CLUSTER_KEY_BYTES);
+    } else if (got == KEY_FILE_BYTES_MAX) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "backup key file %s must be smaller than %d bytes", path,
+                        KEY_FILE_BYTES_MAX);
+    } else {
+        rc = ms_cluster_key_parse(text, (size_t)got, path, out, err);
     }
     explicit_bzero(text, sizeof(text));
     ms_file_close(fd);

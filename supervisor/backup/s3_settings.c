@@ -1,7 +1,6 @@
 #include "supervisor/backup/s3_settings.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <ini.h>
 #include <jansson.h>
@@ -11,13 +10,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/value.h"
 #include "common/os/file.h"
+#include "common/os/text_file.h"
 
 #define TOKEN_BYTES      S3_XML_TEXT_BYTES
 #define URL_BYTES        2048
 #define NAME_BYTES       64
 #define TITLE_PADDING    " \t\"'"
-#define BYTE_ORDER_MARK  "\xEF\xBB\xBF"
+#define FILE_BYTES_MAX   (16 << 20)
 #define LABEL_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
 
 static const struct setting {
@@ -55,15 +56,14 @@ static const char *variable(const char *name, const char *fallback)
     return value != NULL && value[0] != '\0' ? value : fallback;
 }
 
-/* Stores the first line of a value, without final blanks. Returns false if it is too long. */
+/* Stores the first line of a value, trimmed. Returns false if it is too long. */
 static bool store(char *dst, size_t dst_bytes, const char *value)
 {
-    int len_bytes = (int)strcspn(value, "\r\n");
+    struct ms_bytes text = ms_text_trim(ms_bytes_of_text(value));
+    struct ms_bytes line = text;
 
-    while (len_bytes > 0 && value[len_bytes - 1] == ' ') {
-        len_bytes--;
-    }
-    return (size_t)snprintf(dst, dst_bytes, "%.*s", len_bytes, value) < dst_bytes;
+    (void)ms_text_take_line(&text, &line);
+    return (size_t)snprintf(dst, dst_bytes, "%.*s", (int)line.len_bytes, line.data) < dst_bytes;
 }
 
 static bool starts_with(const char *text, const char *prefix)
@@ -162,7 +162,7 @@ struct reader {
     enum source key_source;         /* Where the access key is from, or SOURCE_COUNT. */
     /* The file that is being parsed. */
     enum source source;
-    FILE *file;
+    struct ms_bytes rest;
     json_t *section; /* NULL if it could not be allocated, which makes on_line() fail. */
     size_t indent;
     size_t parent_indent;
@@ -192,32 +192,43 @@ static void begin_section(struct reader *reader, const char *title)
 static char *read_line(char *dst, int dst_bytes, void *ctx)
 {
     struct reader *reader = ctx;
-    char *line = fgets(dst, dst_bytes, reader->file);
+    const uint8_t *start = reader->rest.data;
+    struct ms_bytes line;
 
-    reader->indent = line != NULL ? strspn(line, " \t\v\f\r" BYTE_ORDER_MARK) : 0;
-    if (line != NULL && line[reader->indent] == '[') {
-        begin_section(reader, line + reader->indent + strspn(line + reader->indent, "[ \t"));
+    if (!ms_text_take_line(&reader->rest, &line)) {
+        return NULL;
     }
-    return line;
+    reader->indent = (size_t)(line.data - start);
+    line = ms_text_strip_comment(line, "#");
+    /* A line that does not fit is replaced by one that inih reports as invalid. */
+    line = line.len_bytes < (size_t)dst_bytes - 1 ? line : MS_BYTES_LITERAL("?");
+    (void)snprintf(dst, (size_t)dst_bytes, "%.*s", (int)line.len_bytes, line.data);
+    if (dst[0] == '[') {
+        begin_section(reader, dst + strspn(dst, "[ \t"));
+    }
+    return dst;
 }
 
 static int on_line(void *ctx, const char *title, const char *name, const char *value)
 {
     struct reader *reader = ctx;
+    const struct ms_bytes word = ms_text_trim(ms_bytes_of_text(name));
+    const struct ms_bytes text = ms_text_unquote(ms_bytes_of_text(value));
     char key[2 * NAME_BYTES];
 
     if (reader->indent <= reader->parent_indent || reader->parent[0] == '\0') {
-        (void)snprintf(reader->parent, sizeof(reader->parent), "%.60s",
-                       value[0] == '\0' || value[0] == '#' ? name : "");
+        (void)snprintf(reader->parent, sizeof(reader->parent), "%.*s",
+                       value[0] == '\0' ? (int)word.len_bytes : 0, word.data);
         reader->parent_indent = reader->indent;
     }
-    (void)snprintf(key, sizeof(key), "%s%s%.60s", reader->parent,
-                   reader->parent[0] != '\0' ? "." : "", name);
+    (void)snprintf(key, sizeof(key), "%s%s%.*s", reader->parent,
+                   reader->parent[0] != '\0' ? "." : "", (int)word.len_bytes, word.data);
     for (char *c = key; *c != '\0'; c++) {
         *c = (char)tolower((unsigned char)*c);
     }
-    return title[0] == '\0' ||
-           json_object_set_new_nocheck(reader->section, key, json_string_nocheck(value)) == 0;
+    return title[0] == '\0' || json_object_set_new_nocheck(
+                                   reader->section, key,
+                                   json_stringn_nocheck(ms_bytes_chars(text), text.len_bytes)) == 0;
 }
 
 /* Reads the file that a variable names, or else the optional file `name` in ~/.aws. */
@@ -226,6 +237,8 @@ static int read_file(struct reader *reader, enum source source, const char *vari
 {
     char standard[PATH_MAX];
     const char *path;
+    struct ms_err why;
+    char *text;
     int bad_line;
 
     (void)snprintf(standard, sizeof(standard), "%s/.aws/%s", variable("HOME", ""), name);
@@ -235,16 +248,21 @@ static int read_file(struct reader *reader, enum source source, const char *vari
     }
     reader->source = source;
     reader->sections[source] = json_object();
-    reader->file = fopen(path, "re");
-    if (reader->file == NULL) {
-        return ms_err_set(err, MS_EINVAL, errno, "cannot read %s (%s)", path, variable_name);
+    text = malloc(FILE_BYTES_MAX);
+    if (text == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    if (ms_text_file_take(open(path, O_RDONLY | O_CLOEXEC), path, text, FILE_BYTES_MAX,
+                          &reader->rest, &why) != MS_OK) {
+        free(text);
+        return ms_err_set(err, MS_EINVAL, 0, "%s (%s)", why.text, variable_name);
     }
     ini_use_stack = false;
     ini_max_line = 2 * TOKEN_BYTES;
     ini_initial_alloc = ini_max_line;
     ini_allow_multiline = false;
     bad_line = ini_parse_stream(read_line, reader, on_line, reader);
-    (void)fclose(reader->file);
+    free(text);
     return bad_line != 0 ? ms_err_set(err, MS_EINVAL, 0, "line %d of %s is invalid", bad_line, path)
                          : MS_OK;
 }
@@ -274,6 +292,7 @@ static int accept_value(const struct setting *setting, const char *name, const c
 {
     const char *values = setting->values;
     char word[NAME_BYTES];
+    uint64_t position;
 
     if (values == NULL) {
         return store(dst, setting->size_bytes, value)
@@ -281,7 +300,8 @@ static int accept_value(const struct setting *setting, const char *name, const c
                    : ms_err_set(err, MS_EINVAL, 0, "%s is too long", name);
     }
     while (next_word(&values, word)) {
-        if (strcasecmp(word, value) == 0 && store(dst, setting->size_bytes, word)) {
+        if (ms_value_parse_choice(value, word, &position) &&
+            store(dst, setting->size_bytes, word)) {
             return MS_OK;
         }
     }
@@ -378,16 +398,15 @@ static int reconcile(struct s3_settings *settings, const struct reader *reader, 
 
 static int read_token(const char *path, char dst[static TOKEN_BYTES], struct ms_err *err)
 {
-    const int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
-    const ssize_t got = fd >= 0 ? ms_file_read(fd, dst, TOKEN_BYTES) : -1;
-    const int cause = got < 0 ? errno : EFBIG;
+    char text[TOKEN_BYTES];
+    struct ms_bytes content;
 
-    ms_file_close(fd);
-    if (got < 0 || got == TOKEN_BYTES) {
-        return ms_err_set(err, MS_EINVAL, cause, "cannot read the token in %s", path);
+    if (ms_text_file_take(ms_file_open(AT_FDCWD, path, O_RDONLY), path, text, sizeof(text),
+                          &content, err) != MS_OK) {
+        return MS_EINVAL;
     }
-    dst[got] = '\0';
-    dst[strcspn(dst, "\r\n")] = '\0';
+    /* The token fits, because dst is as large as `text`. */
+    (void)store(dst, TOKEN_BYTES, ms_bytes_chars(content));
     return MS_OK;
 }
 
@@ -399,9 +418,8 @@ static bool find_field(const char *body, const char *name, char *dst, size_t dst
     json_t *json = json_loads(body, 0, NULL);
     const char *value = json_string_value(json_object_get(json, name));
     char text[TOKEN_BYTES];
-    const bool is_found =
-        (value != NULL || s3_xml_find(body, name, text, sizeof(text))) &&
-        store(dst, dst_bytes, value != NULL ? value : text + strspn(text, " \t\r\n"));
+    const bool is_found = (value != NULL || s3_xml_find(body, name, text, sizeof(text))) &&
+                          store(dst, dst_bytes, value != NULL ? value : text);
 
     json_decref(json);
     return is_found;

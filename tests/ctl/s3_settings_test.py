@@ -157,6 +157,7 @@ class Settings(BackupCase):
                 ("empty", f"[profile empty]\n[default]\n{wrong}", HOSTS[0]),
                 ("a b", f'[profile "a b"] # comment\r\n{right}', "right.test"),
                 ("default", f"\ufeff[ default ]\n{right}", "right.test"),
+                ("default", '[default]\rendpoint_url\u00a0= "http://right.test"  # local \r', "right.test"),
                 (long, f"[profile {long}]\n{right}[profile {long}-test]\n{wrong}", "right.test"),
                 ("default", f"[default]\n{right}dynamodb = # local\n  {wrong}", "right.test"),
                 ("default", f"[default]\noutput =\n[profile default]\n  {right}", "right.test")):

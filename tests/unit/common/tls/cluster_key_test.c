@@ -119,6 +119,23 @@ Test(cluster_key, accepts_several_keys_up_to_a_limit)
     expect_error(MS_EINVAL, "up to 8 lines");
 }
 
+Test(cluster_key, keys_do_not_depend_on_how_the_file_was_saved)
+{
+    static const char saved[] = "\ufeff# new\r\n \t" TEST_KEY_B " \r\n  " TEST_KEY_A "# old\r";
+    static const char typo[] = TEST_KEY_A "\nabc\n";
+    static const char utf16[] = "\xff\xfe"
+                                "5\0a\0";
+    struct ms_cluster_keys keys;
+
+    write_file(saved, strlen(saved), 0600);
+    cr_assert_eq(read_keys(&keys, NULL), MS_OK);
+    cr_assert(keys.count == 2 && keys.keys[0][0] == 0x10 && keys.keys[1][0] == 0);
+    write_file(typo, strlen(typo), 0600);
+    expect_error(MS_EINVAL, "line 3");
+    write_file(utf16, sizeof(utf16) - 1, 0600);
+    expect_error(MS_EINVAL, "UTF-16");
+}
+
 Test(cluster_key, derives_a_key_from_a_signed_token)
 {
     char token[] = "eyJhbGciOiJFUzI1NiJ9.e30." TEST_KEY_A;
