@@ -51,6 +51,7 @@ HONORED = (
     ("service.port=9121", "port: 9121, targetPort: client} - {name: etcd, port: 2379, targetPort: client}"),
     ("containerPorts.client=12379", "0.0.0.0:9121,http://0.0.0.0:12379"),
     ("autoCompactionRetention=2", "METASTORE_HISTORY_RETENTION value: 2h"),
+    ("autoCompactionRetention=1h30m", "METASTORE_HISTORY_RETENTION value: 1h30m"),
     ("autoCompactionMode=revision,autoCompactionRetention=5000000", 'METASTORE_HISTORY value: "5000000"'),
     (f"{TLS},auth.client.enableAuthentication=true", "--tls-client-ca"),
     ("auth.client.secureTransport=false,tls.client.enabled=true,tls.client.existingSecret=server", "--tls-cert"),

@@ -95,10 +95,10 @@ this chart's own. All templates share their context, so only the first call has 
 {{- with .Values.autoCompactionRetention }}
   {{- $amount := toJson . | trimAll `"` }}
   {{- $mode := default "periodic" $.Values.autoCompactionMode }}
-  {{- if not (regexMatch `^(periodic \d+[hms]?|revision \d+)$` (print $mode " " $amount)) }}
-    {{- fail "autoCompactionRetention must be a time with one unit, such as 90m, if autoCompactionMode is periodic, or a number if it is revision" }}
+  {{- if not (regexMatch `^(periodic (\d+|(\d+[hms])+)|revision \d+)$` (print $mode " " $amount)) }}
+    {{- fail "autoCompactionRetention must be a time, such as 1h30m, if autoCompactionMode is periodic, or a number if it is revision" }}
   {{- end }}
-  {{- if regexMatch `^0+\D?$` $amount }}
+  {{- if regexMatch `^[0hms]+$` $amount }}
     {{- $amount = "9223372036854775807" }}
   {{- else if eq $mode "periodic" }}
     {{- $env = append $env (dict "name" "METASTORE_HISTORY_RETENTION" "value" (regexReplaceAll `\d$` $amount "${0}h")) }}
