@@ -73,7 +73,7 @@ class Help(Case):
             "list -o yaml": "table|json|raw", "put k v --ttl 1 --lease 1": "--lease", "del '' --prefix": "empty",
             "watch k --": "COMMAND", "history": "KEY", "txn": "empty", "lease": "grant", "lease grant x": "SECONDS",
             "lease show 0": "hexadecimal", "lock ''": "empty", "elect k -- true": "VALUE", "export a b": "PREFIX",
-            "import f --from h:1": "--from", "list -e ftp://h": "ftp", "list -e h:1,": "endpoint",
+            "import f --from h:1": "--from", "list -e ftp://h": "ftp", "list -e ,": "endpoint",
             "list --cacert nowhere": "nowhere", "get" + " k" * 200: "arguments", "list --password x": "--user",
             "list --user :x": "empty", "list --user x --password-file nowhere": "nowhere", "user add x": "empty",
             "role add ''": "empty", "role grant-permission r all k": "readwrite", "role revoke-permission r ''": "--prefix",

@@ -5,8 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/decimal.h"
 #include "common/base/exit_codes.h"
+#include "common/base/text.h"
+#include "common/base/value.h"
 
 static int add_positional(struct arguments *arguments, char *arg, struct ms_err *err)
 {
@@ -93,6 +94,7 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
     char *value = NULL;
     const enum option_id id = find_option(arguments->positional[0], argv[*at], &value);
     bool wants_value;
+    uint64_t is_on;
     int rc = MS_OK;
 
     if (id == OPTION_END) {
@@ -102,14 +104,13 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
     if (wants_value && value == NULL) {
         value = argv[++*at];
     }
-    /* Scripts for etcdutl write its switches in Go's syntax. */
-    if ((OPTION_BIT(id) & (OPTION(MARK_COMPACTED) | OPTION(SKIP_HASH_CHECK))) != 0 &&
-        value != NULL) {
-        if (strcmp(value, "false") == 0) {
+    /* Scripts for etcdctl write --prefix=true. A number, as in --count=1, is a mistake. */
+    if (!wants_value && value != NULL && ms_value_parse_choice(value, "false|true", &is_on)) {
+        if (is_on == 0) {
             arguments->given &= ~OPTION_BIT(id);
             return MS_OK;
         }
-        value = strcmp(value, "true") == 0 ? NULL : value;
+        value = NULL;
     }
     if (wants_value != (value != NULL)) {
         return ms_err_set(err, MS_EUSAGE, 0, "%s %s value", options_row(id)->flag,
@@ -138,19 +139,51 @@ int arguments_read(struct arguments *arguments, int argc, char *const argv[], st
     return take_variables(arguments, err);
 }
 
-static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
+int arguments_parse_number(const struct option_row *row, const char *source, const char *text,
+                           uint64_t *out, struct ms_err *err)
 {
-    const char *choice = row->metavar;
+    static const struct {
+        bool (*parse)(const char *text, uint64_t *out);
+        uint64_t unit; /* That of a plain number, in the unit of `parse`. */
+        const char *hint;
+    } kinds[] = {
+        [VALUE_PLAIN] = {ms_value_parse_number, 1, ""},
+        [VALUE_SECONDS] = {ms_value_parse_duration, 1000000000,
+                           " (whole seconds, as in 90 or 1m30s)"},
+        [VALUE_BYTES] = {ms_value_parse_size, 1, " (bytes, as in 4096 or 2GiB)"},
+        [VALUE_MIB] = {ms_value_parse_size, 1 << 20, " (whole MiB, as in 100 or 1GiB)"},
+    };
+    const uint64_t unit = kinds[row->value].unit;
+    bool is_valid = ms_value_parse_number(text, out);
 
-    for (*position = 0; *choice != '\0'; ++*position) {
-        const size_t choice_bytes = strcspn(choice, "|");
-
-        if (strncmp(choice, text, choice_bytes) == 0 && text[choice_bytes] == '\0') {
-            return true;
-        }
-        choice += choice_bytes + (choice[choice_bytes] == '|');
+    if (!is_valid && kinds[row->value].parse(text, out)) {
+        is_valid = *out % unit == 0;
+        *out /= unit;
     }
-    return false;
+    if (!is_valid || *out < row->min || *out > row->max) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "%s must be a number from %" PRIu64 " to %" PRIu64 "%s, not \"%.64s\"",
+                          source, row->min, row->max, kinds[row->value].hint, text);
+    }
+    return MS_OK;
+}
+
+/* Replaces the list at *text with a copy that has nothing but a comma between its items. */
+static int tidy_list(struct arguments *arguments, const char *source, const char **text,
+                     struct ms_err *err)
+{
+    char *copy = arguments->lists + arguments->lists_bytes;
+    const size_t space_bytes = sizeof(arguments->lists) - 1 - arguments->lists_bytes;
+
+    if (!ms_text_append_items(ms_text_unquote(ms_bytes_of_text(*text)), copy, space_bytes)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s is too long", source);
+    }
+    if (copy[0] == '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s requires a value", source);
+    }
+    arguments->lists_bytes += strlen(copy) + 1;
+    *text = copy;
+    return MS_OK;
 }
 
 static int bind_option(struct arguments *arguments, enum option_id id, struct ms_err *err)
@@ -168,14 +201,14 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
         source = row->variable;
     }
     arguments->text[id] = text;
-    if (text != NULL && row->max != 0 &&
-        (!ms_decimal_parse(text, strlen(text), number) || *number < row->min ||
-         *number > row->max)) {
-        return ms_err_set(err, MS_EUSAGE, 0,
-                          "%s must be a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"",
-                          source, row->min, row->max, text);
+    if (text != NULL && row->is_list) {
+        MS_TRY(tidy_list(arguments, source, &arguments->text[id], err));
     }
-    if (text != NULL && strchr(row->metavar, '|') != NULL && !find_choice(row, text, number)) {
+    if (text != NULL && row->max != 0) {
+        MS_TRY(arguments_parse_number(row, source, text, number, err));
+    }
+    if (text != NULL && strchr(row->metavar, '|') != NULL &&
+        !ms_value_parse_choice(text, row->metavar, number)) {
         return ms_err_set(err, MS_EUSAGE, 0, "%s must be one of %s, not \"%.64s\"", source,
                           row->metavar, text);
     }
@@ -234,8 +267,10 @@ bool arguments_has(const struct arguments *arguments, enum option_id id)
 bool arguments_want_json(const struct arguments *arguments)
 {
     const char *output = arguments->text[OPTION_OUTPUT];
+    uint64_t position;
 
-    return arguments_has(arguments, OPTION_JSON) || (output != NULL && strcmp(output, "json") == 0);
+    return arguments_has(arguments, OPTION_JSON) ||
+           (output != NULL && ms_value_parse_choice(output, "json", &position));
 }
 
 int arguments_forbid(const struct arguments *arguments, option_set options, const char *what,

@@ -20,6 +20,9 @@
 /* Limit on the total size of the credentials on the command line and in the environment. */
 #define ARGUMENTS_CREDENTIALS_BYTES 16384
 
+/* Limit on the total size of the options that are lists. */
+#define ARGUMENTS_LISTS_BYTES 32768
+
 /* The syntax of one command. */
 struct syntax {
     const char *name;
@@ -38,7 +41,7 @@ struct syntax {
 
 /*
  * A parsed command line. All strings are borrowed from argv, the environment or the option table,
- * except for credentials, which are copied into the struct.
+ * except for credentials and lists, which are copied into the struct.
  */
 struct arguments {
     char *positional[ARGUMENTS_MAX + 1]; /* Positional arguments, NULL-terminated. */
@@ -59,6 +62,8 @@ struct arguments {
      * selected choice. 0 if the option is not set.
      */
     uint64_t number[OPTION_END];
+    char lists[ARGUMENTS_LISTS_BYTES]; /* Storage for the copied lists. */
+    size_t lists_bytes;
 };
 
 /*
@@ -95,5 +100,12 @@ int arguments_usage_error(const struct arguments *arguments, const char *text);
 
 /* Returns an optional operand, or an empty string if it was omitted. */
 struct ms_bytes arguments_operand(const struct arguments *arguments, size_t index);
+
+/*
+ * Parses `text` as a value of the numeric option `row`, into the unit of that option. Returns
+ * MS_EUSAGE, with a message about `source`, if the text is invalid or out of range.
+ */
+int arguments_parse_number(const struct option_row *row, const char *source, const char *text,
+                           uint64_t *out, struct ms_err *err);
 
 #endif

@@ -8,7 +8,7 @@
 #include "common/kv/import.h"
 
 #define POSITIVE .min = 1, .max = INT64_MAX
-#define SECONDS  .min = 1, .max = OPTION_SECONDS_MAX
+#define SECONDS  .min = 1, .max = OPTION_SECONDS_MAX, .value = VALUE_SECONDS
 
 static const struct option_row rows[OPTION_END] = {
     [OPTION_PREFIX] = {"--prefix", "", .help = "apply to all keys that start with KEY"},
@@ -18,7 +18,8 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_REVISION] = {"--revision", "N", "read at revision N", POSITIVE},
     [OPTION_SINCE_TIME] = {"--since", "TIME", "only events at or after TIME", .command = "events"},
     [OPTION_UNTIL] = {"--until", "TIME", .help = "only events at or before TIME"},
-    [OPTION_KIND] = {"--kind", "KINDS", .help = "only events of these comma-separated kinds"},
+    [OPTION_KIND] = {"--kind", "KINDS", .help = "only events of these comma-separated kinds",
+                     .is_list = true},
     [OPTION_SINCE] = {"--since", "N", "start with the changes at revision N", POSITIVE},
     [OPTION_LIMIT] = {"--limit", "N", "stop after N results", POSITIVE},
     [OPTION_KEYS_ONLY] = {"--keys-only", "", .help = "omit the values"},
@@ -31,7 +32,7 @@ static const struct option_row rows[OPTION_END] = {
                             POSITIVE, .excludes = OPTION(PREFIX) | OPTION(IF_ABSENT)},
     [OPTION_IF_ABSENT] = {"--if-absent", "", .help = "only if the key does not exist"},
     [OPTION_WAIT] = {"--wait", "SECONDS", "maximum time to wait; 0 means do not wait",
-                     .max = OPTION_SECONDS_MAX},
+                     .max = OPTION_SECONDS_MAX, .value = VALUE_SECONDS},
     [OPTION_FOLLOW] = {"--follow", "", .help = "keep running and print each new leader"},
     [OPTION_DETAIL] = {"--detail", "", .help = "also show the permissions of the user's roles"},
     [OPTION_NO_PASSWORD] = {"--no-password", "", "the user logs in only with a client certificate",
@@ -41,7 +42,8 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_INTERACTIVE] = {"--interactive", "false|true",
                             "if false, ask for the new password only once",
                             .default_value = "true"},
-    [OPTION_FROM] = {"--from", "URLS", .help = "running etcd or metastore to copy and follow"},
+    [OPTION_FROM] = {"--from", "URLS", .help = "running etcd or metastore to copy and follow",
+                     .is_list = true},
     [OPTION_FROM_CACERT] = {"--from-cacert", "FILE", .help = "like --cacert, for the source"},
     [OPTION_FROM_CERT] = {"--from-cert", "FILE", .help = "like --cert, for the source"},
     [OPTION_FROM_KEY] = {"--from-key", "FILE", .help = "like --key, for the source"},
@@ -56,7 +58,7 @@ static const struct option_row rows[OPTION_END] = {
                                    .excludes = OPTION(FROM_PASSWORD),
                                    .credential = CREDENTIAL_FILE},
     [OPTION_MAX_RATE] = {"--max-rate", "MIB", "MiB per second for snapshots and comparisons",
-                         .min = 1, .max = UINT32_MAX},
+                         .min = 1, .max = UINT32_MAX, .value = VALUE_MIB},
     [OPTION_ABORT] = {"--abort", "", "undo an unfinished takeover", .excludes = OPTION(DRY_RUN)},
     [OPTION_ONCE] = {"--once", "", .help = "run once and exit"},
     [OPTION_INTERVAL] = {"--interval", "SECONDS", "how often to print the lag", SECONDS,
@@ -80,9 +82,10 @@ static const struct option_row rows[OPTION_END] = {
                          .excludes = OPTION(DATA_DIR)},
     [OPTION_NAME] = {"--name", "NAME", .help = "the new node's name in --initial-cluster"},
     [OPTION_INITIAL_CLUSTER] = {"--initial-cluster", "MEMBERS",
-                                .help = "NAME=URL pairs of all members of the new cluster"},
+                                .help = "NAME=URL pairs of all members of the new cluster",
+                                .is_list = true},
     [OPTION_INITIAL_PEER_URLS] = {"--initial-advertise-peer-urls", "URLS",
-                                  .help = "the new node's peer URLs"},
+                                  .help = "the new node's peer URLs", .is_list = true},
     [OPTION_INITIAL_TOKEN] = {"--initial-cluster-token", "TEXT",
                               .help = "etcdutl's name for --token", .excludes = OPTION(TOKEN)},
     [OPTION_STORAGE] = {"--storage", "memory|rocksdb", .help = "storage engine of the new node"},
@@ -104,7 +107,8 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_SKIP_HASH_CHECK] = {"--skip-hash-check", "",
                                 .help = "ignore the SHA-256 of an etcd snapshot"},
     [OPTION_MEMORY_MAP_SIZE] = {"--initial-memory-map-size", "BYTES",
-                                "has no effect; for scripts that use etcdutl", .max = UINT64_MAX},
+                                "has no effect; for scripts that use etcdutl", .max = UINT64_MAX,
+                                .value = VALUE_BYTES},
     [OPTION_WRITE_OUT] = {"--write-out", "FORMAT", "json is the same as --json", 'w',
                           .command = "restore"},
     [OPTION_ETCD_WAL_DIR] = {"--etcd-wal-dir", "DIR",
@@ -122,7 +126,7 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_LEARNER] = {"--learner", "", .help = NULL},
     [OPTION_ENDPOINTS] = {"--endpoints", "URLS",
                           "comma-separated node URLs (default: the local node)", 'e',
-                          .variable = MS_CLIENT_ENDPOINTS},
+                          .variable = MS_CLIENT_ENDPOINTS, .is_list = true},
     [OPTION_CACERT] = {"--cacert", "FILE", "CA certificates to trust instead of the system's",
                        .variable = MS_CLIENT_CACERT},
     [OPTION_CERT] = {"--cert", "FILE", "client certificate", .variable = MS_CLIENT_CERT},

@@ -136,6 +136,14 @@ enum option_credential {
     CREDENTIAL_FILE, /* The path of a file that contains a password. */
 };
 
+/* The unit of a numeric option. Its value may also be written with other units of that kind. */
+enum option_value {
+    VALUE_PLAIN,
+    VALUE_SECONDS,
+    VALUE_BYTES,
+    VALUE_MIB,
+};
+
 struct option_row {
     const char *flag; /* Long name, including the leading dashes. */
     /*
@@ -152,7 +160,9 @@ struct option_row {
     const char *variable;      /* Environment variable that supplies the value, or NULL. */
     const char *default_value; /* Default value, or NULL. */
     uint64_t min;
-    uint64_t max;        /* Largest allowed number, or 0 if the value is not numeric. */
+    uint64_t max; /* Largest allowed number, or 0 if the value is not numeric. */
+    enum option_value value;
+    bool is_list;
     option_set excludes; /* Set of options that cannot be combined with this option. */
     enum option_credential credential;
     /*

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/decimal.h"
 #include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/commands.h"
@@ -22,11 +21,7 @@ int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
     const char *text = ctx->arguments->operands[0];
     struct client_lease lease = {0};
 
-    if (!ms_decimal_parse(text, strlen(text), &lease.ttl_s) || lease.ttl_s == 0 ||
-        lease.ttl_s > OPTION_SECONDS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "SECONDS must be a number from 1 to %" PRIu64,
-                          OPTION_SECONDS_MAX);
-    }
+    MS_TRY(arguments_parse_number(options_row(OPTION_TTL), "SECONDS", text, &lease.ttl_s, err));
     MS_TRY(client_lease_grant(&lease, &ctx->client, err));
     output_fields(&ctx->output, fields_of(&lease));
     return MS_OK;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/decimal.h"
+#include "common/base/text.h"
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"
@@ -148,8 +149,16 @@ static int parse_operation(const struct line *line, struct v3_arena *arena,
                       "[LEASE]");
 }
 
+/* A key or a value may start with #, so a comment can begin only where neither is expected. */
+static bool may_start_comment(const struct line *line)
+{
+    const size_t needed = token_is(line, 0, "if") ? 5 : token_is(line, 1, "put") ? 4 : 3;
+
+    return line->count == 0 || line->count >= needed;
+}
+
 /*
- * Splits text into tokens, decoding them into buf, which must be as large as text. A comment line
+ * Splits text into tokens, decoding them into buf, which must be as large as text. A comment
  * yields no tokens. Returns false for invalid quotes or escapes.
  */
 static bool split(struct ms_bytes text, char *buf, struct line *line)
@@ -158,7 +167,7 @@ static bool split(struct ms_bytes text, char *buf, struct line *line)
         struct ms_bytes *token = &line->tokens[line->count];
         const int rc = quote_next_token(&text, buf, token);
 
-        if (rc != MS_OK || (line->count == 0 && token->len_bytes > 0 && token->data[0] == '#')) {
+        if (rc != MS_OK || (may_start_comment(line) && ms_bytes_starts_with(*token, "#"))) {
             return rc != MS_EINVAL;
         }
         buf += token->len_bytes;
@@ -194,13 +203,14 @@ static int add_line(struct message *request, const struct line *line, struct ms_
                         : parse_operation(line, &request->arena, item, err);
 }
 
-/* The request points into buf, in which each line has the same offset as in text. */
+/* The request points into buf, which must be as large as text. */
 static int add_lines(struct message *request, struct ms_bytes text, char *buf, struct ms_err *err)
 {
     bool is_empty = true;
+    struct ms_bytes one;
 
-    for (size_t number = 1; text.len_bytes > 0; number++) {
-        const struct ms_bytes one = ms_bytes_split(&text, '\n');
+    MS_TRY(ms_text_begin(&text, "the input", err));
+    for (size_t number = 1; ms_text_take_line(&text, &one); number++) {
         struct line line = {.count = 0};
         struct ms_err why;
         int rc = MS_OK;
@@ -214,7 +224,7 @@ static int add_lines(struct message *request, struct ms_bytes text, char *buf, s
         if (rc != MS_OK) {
             return ms_err_set(err, rc, 0, "line %zu: %s", number, why.text);
         }
-        buf += one.len_bytes + 1;
+        buf += one.len_bytes;
     }
     return is_empty ? ms_err_set(err, MS_EUSAGE, 0, "the transaction is empty") : MS_OK;
 }

@@ -1,6 +1,6 @@
 /*
- * Parses the input of `metastorectl txn`. Each line is empty, a # comment, or one of the forms
- * below. supervisor/ctl/keys/quote.h describes the quoting rules.
+ * Parses the input of `metastorectl txn`. Each line is empty or has one of the forms below, and
+ * may end with a # comment. supervisor/ctl/keys/quote.h describes the quoting rules.
  *
  *   if         value|version|create|mod|lease  KEY  =|!=|<|>  OPERAND
  *   then|else  get KEY | list PREFIX | put KEY VALUE [LEASE] | del KEY | del-prefix PREFIX
