@@ -8,149 +8,16 @@
 
 #include "common/base/ascii.h"
 #include "common/base/decimal.h"
+#include "common/base/time_text.h"
 #include "common/status/member_names.h"
 #include "supervisor/admin/response.h"
 
-#define MS_PER_S      UINT64_C(1000)
-#define MS_PER_MINUTE (60 * MS_PER_S)
-#define MS_PER_HOUR   (60 * MS_PER_MINUTE)
-#define MS_PER_DAY    (24 * MS_PER_HOUR)
+#define MS_PER_S UINT64_C(1000)
 /* The last millisecond of the year 9999. */
 #define TIME_MS_MAX UINT64_C(253402300799999)
 #define TIME_BYTES  sizeof("9999-12-31T23:59:59.999Z")
 
 /* ---- parsing ---- */
-
-/* Consumes exactly `digits` digits whose value is at most `max`. */
-static bool read_number(const char **at, size_t digits, uint64_t max, uint64_t *out)
-{
-    if (strnlen(*at, digits) < digits || !ms_decimal_parse(*at, digits, out) || *out > max) {
-        return false;
-    }
-    *at += digits;
-    return true;
-}
-
-/* Consumes one character if it is one of `choices`. */
-static bool accept_one_of(const char **at, const char *choices)
-{
-    const bool is_found = **at != '\0' && strchr(choices, **at) != NULL;
-
-    *at += is_found;
-    return is_found;
-}
-
-/* Consumes YYYY-MM-DD, and sets *out_ms to the start of that day. */
-static bool read_date(const char **at, uint64_t *out_ms)
-{
-    uint64_t year;
-    uint64_t month;
-    uint64_t day;
-    struct tm date;
-
-    if (!read_number(at, 4, 9999, &year) || year < 1970 || !accept_one_of(at, "-") ||
-        !read_number(at, 2, 12, &month) || !accept_one_of(at, "-") ||
-        !read_number(at, 2, 31, &day)) {
-        return false;
-    }
-    date = (struct tm){.tm_year = (int)year - 1900, .tm_mon = (int)month - 1, .tm_mday = (int)day};
-    *out_ms = (uint64_t)timegm(&date) * MS_PER_S;
-    /*
-     * Reject a day that does not exist, such as February 30. timegm() moves such a day to another
-     * month.
-     */
-    return date.tm_mon == (int)month - 1;
-}
-
-/* Consumes H:MM or HH:MM. */
-static bool read_hours_and_minutes(const char **at, uint64_t *out_ms)
-{
-    uint64_t hours;
-    uint64_t minutes;
-
-    if (!read_number(at, strcspn(*at, ":") == 1 ? 1 : 2, 23, &hours) || !accept_one_of(at, ":") ||
-        !read_number(at, 2, 59, &minutes)) {
-        return false;
-    }
-    *out_ms = hours * MS_PER_HOUR + minutes * MS_PER_MINUTE;
-    return true;
-}
-
-/* Consumes a time of day and its zone, and adds it to *ms. */
-static bool add_time_of_day(const char **at, uint64_t *ms)
-{
-    uint64_t number;
-
-    if (!read_hours_and_minutes(at, &number)) {
-        return false;
-    }
-    *ms += number;
-    if (accept_one_of(at, ":")) {
-        if (!read_number(at, 2, 60, &number)) {
-            return false;
-        }
-        *ms += number * MS_PER_S;
-        for (uint64_t unit = accept_one_of(at, ".") ? MS_PER_S : 0;
-             unit > 0 && read_number(at, 1, 9, &number);) {
-            *ms += number * (unit / 10);
-            unit = MAX(unit / 10, 1);
-        }
-    }
-    if (accept_one_of(at, "+-")) {
-        const bool is_east = (*at)[-1] == '+';
-
-        if (!read_hours_and_minutes(at, &number)) {
-            return false;
-        }
-        *ms = is_east ? *ms - MIN(number, *ms) : *ms + number;
-    } else {
-        (void)accept_one_of(at, "Zz");
-    }
-    return true;
-}
-
-/* Parses one or more numbers with units, such as 1h30m. */
-static bool parse_duration(const char *text, uint64_t *out_ms)
-{
-    static const char units[] = "smhd";
-    static const uint64_t unit_ms[] = {MS_PER_S, MS_PER_MINUTE, MS_PER_HOUR, MS_PER_DAY};
-
-    *out_ms = 0;
-    do {
-        uint64_t number;
-
-        if (!read_number(&text, strspn(text, "0123456789"), UINT32_MAX, &number) ||
-            !accept_one_of(&text, units)) {
-            return false;
-        }
-        *out_ms = MIN(*out_ms + number * unit_ms[strchr(units, text[-1]) - units], TIME_MS_MAX);
-    } while (*text != '\0');
-    return true;
-}
-
-int admin_events_parse_time(const char *text, uint64_t now_ms, uint64_t *out_ms)
-{
-    const bool has_date = strcspn(text, "-") == strlen("YYYY") && strcspn(text, ":") > 4;
-    uint64_t ms = now_ms - now_ms % MS_PER_DAY;
-    uint64_t ago_ms;
-    bool is_valid;
-
-    if (parse_duration(text, &ago_ms)) {
-        *out_ms = now_ms - MIN(ago_ms, now_ms);
-        return MS_OK;
-    }
-    if (has_date) {
-        is_valid = read_date(&text, &ms) &&
-                   (*text == '\0' || (accept_one_of(&text, "Tt ") && add_time_of_day(&text, &ms)));
-    } else {
-        is_valid = add_time_of_day(&text, &ms);
-    }
-    if (!is_valid || *text != '\0') {
-        return MS_EINVAL;
-    }
-    *out_ms = ms;
-    return MS_OK;
-}
 
 static int parse_kinds(const char *text, struct ms_event_filter *out, struct ms_err *err)
 {
@@ -161,7 +28,7 @@ static int parse_kinds(const char *text, struct ms_event_filter *out, struct ms_
             return MS_EUSAGE;
         }
         text += name_bytes;
-    } while (accept_one_of(&text, ","));
+    } while (*text++ == ',');
     return MS_OK;
 }
 
@@ -171,13 +38,8 @@ static int parse_option(const char *name, const char *value, uint64_t now_ms,
     const bool is_until = strcmp(name, "--until") == 0;
 
     if (is_until || strcmp(name, "--since") == 0) {
-        if (admin_events_parse_time(value, now_ms, is_until ? &out->until_ms : &out->since_ms) !=
-            MS_OK) {
-            return ms_err_set(err, MS_EUSAGE, 0,
-                              "%s must be a duration such as 10m, or a time such as 10:04 or "
-                              "2026-11-21T10:04:00Z, not \"%.64s\"",
-                              name, value);
-        }
+        MS_TRY(ms_time_text_parse(name, value, now_ms, is_until ? &out->until_ms : &out->since_ms,
+                                  err));
         out->until_ms += is_until && out->until_ms == 0; /* 0 would mean no limit. */
         return MS_OK;
     }

@@ -13,13 +13,6 @@
 #define ADMIN_EVENTS_USAGE "events [--since TIME] [--until TIME] [--kind KINDS] [--limit N]"
 
 /*
- * Parses a time into Unix milliseconds. The forms are a duration before now_ms (90s, 10m, 2h, 7d),
- * a time of the current day (10:04), a date, and a date with a time (RFC 3339; the seconds and the
- * zone are optional). The default zone is UTC. Returns MS_EINVAL for any other text.
- */
-int admin_events_parse_time(const char *text, uint64_t now_ms, uint64_t *out_ms);
-
-/*
  * Parses the options in ADMIN_EVENTS_USAGE from `count` words. Returns MS_EUSAGE, with a message
  * for the user, if they are invalid.
  */

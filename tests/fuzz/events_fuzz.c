@@ -1,7 +1,7 @@
 /*
- * Fuzzes the inputs of the event history: a worker's event, a slot of the file, a peer's report of
- * a leader change, and a time on the command line. An accepted event must survive a round trip
- * through a slot, and must be printed as one line.
+ * Fuzzes the inputs of the event history: a worker's event, a slot of the file, and a peer's report
+ * of a leader change. An accepted event must survive a round trip through a slot, and must be
+ * printed as one line.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -58,10 +58,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     uint8_t slot[MS_EVENT_SLOT_BYTES] = {0};
     char why[LEADER_CHANGE_TEXT_BYTES];
-    char *text = strndup((const char *)data, size);
     struct leader_change change;
     struct ms_node_event event;
-    uint64_t time_ms;
 
     fuzz_event(data, size);
     memcpy(slot, data, MIN(size, sizeof(slot)));
@@ -71,9 +69,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (leader_change_decode(data, size, &change) == MS_OK) {
         leader_change_explain(&change, why);
     }
-    if (text != NULL) {
-        (void)admin_events_parse_time(text, UINT64_C(1795219200000), &time_ms);
-    }
-    free(text);
     return 0;
 }
