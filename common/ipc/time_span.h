@@ -8,6 +8,12 @@
 
 #define MS_TIME_SPANS_MAX 1000
 
+/*
+ * A timestamp with this value is no time. It says that the leader's clock was set forward, so that
+ * the writes before it may be later than their timestamps.
+ */
+#define MS_TIME_CLOCK_SET_MS 1000
+
 /* Selects the first spans that end at or after `revision`. */
 struct ms_time_query {
     uint64_t revision;

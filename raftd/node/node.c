@@ -140,7 +140,8 @@ static void init_queues(struct raftd_node *node)
                                              .storage = &node->storage,
                                              .disk = &node->disk,
                                              .transfer = &node->transfer,
-                                             .version = &node->version};
+                                             .version = &node->version,
+                                             .reports = &node->reports};
     raftd_requests_init(&node->requests);
     node->outbox = (struct raftd_outbox){.env = &node->env,
                                          .store = &node->storage.store,

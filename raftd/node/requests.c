@@ -4,10 +4,15 @@
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/ipc/time_span.h"
 #include "common/kv/command.h"
 #include "common/kv/command_rules.h"
 #include "common/node/version.h"
 #include "raftd/api/proposals_rejected.h"
+
+/* A smaller step of the clock is not logged. Up to a second of it is the rounding of timestamp_s.
+ */
+#define CLOCK_STEP_MS_MIN 3000
 
 void raftd_requests_init(struct raftd_requests *requests)
 {
@@ -56,12 +61,41 @@ static bool propose_internal(struct raftd_requests *requests, const uint8_t *com
     return rc == MS_OK;
 }
 
+static bool propose_timestamp(struct raftd_requests *requests, uint64_t time_ms)
+{
+    const struct ms_command command = {.kind = MS_COMMAND_TIMESTAMP, .time_ms = time_ms};
+    uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.time_ms)];
+
+    ms_command_encode(&command, bytes);
+    return propose_internal(requests, bytes, sizeof(bytes));
+}
+
+static uint64_t cluster_time_ms(const struct raftd_requests *requests)
+{
+    const struct raftd_env *env = requests->env;
+
+    return member_reports_wall_ms(requests->reports, env->options.wall_ms(), env->now);
+}
+
+/*
+ * Logs that the leader's clock was set forward since its last timestamp. The log would show a step
+ * back by itself, but a step forward looks like a time without writes.
+ */
+static void log_clock_step(struct raftd_requests *requests, uint64_t now_ms)
+{
+    /* The monotonic clock is read last, so that a pause of this process is no step. */
+    const uint64_t elapsed_ms = ms_clock_elapsed_ms(requests->timestamp_at, ms_clock_now());
+
+    if (now_ms > requests->timestamp_s * 1000 + elapsed_ms + CLOCK_STEP_MS_MIN &&
+        propose_timestamp(requests, MS_TIME_CLOCK_SET_MS)) {
+        requests->timestamp_term = 0;
+    }
+}
+
 void raftd_requests_log_time(struct raftd_requests *requests, const uint8_t *next,
                              size_t next_bytes)
 {
     const struct raftd_env *env = requests->env;
-    struct ms_command command;
-    uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.time_ms)];
     struct raft_basic_status basic;
     uint64_t now_ms;
 
@@ -70,17 +104,19 @@ void raftd_requests_log_time(struct raftd_requests *requests, const uint8_t *nex
         ms_command_outline(next, next_bytes).is_bookkeeping) {
         return;
     }
-    now_ms = env->options.wall_ms();
+    now_ms = cluster_time_ms(requests);
     raft_basic_status(env->raft, &basic); /* env->basic lags by up to one iteration. */
     if (basic.state != RAFT_STATE_LEADER ||
         (basic.term == requests->timestamp_term && now_ms / 1000 == requests->timestamp_s)) {
         return;
     }
-    command = (struct ms_command){.kind = MS_COMMAND_TIMESTAMP, .time_ms = now_ms};
-    ms_command_encode(&command, bytes);
-    if (propose_internal(requests, bytes, sizeof(bytes))) {
+    if (basic.term == requests->timestamp_term) {
+        log_clock_step(requests, now_ms);
+    }
+    if (propose_timestamp(requests, now_ms)) {
         requests->timestamp_term = basic.term;
         requests->timestamp_s = now_ms / 1000;
+        requests->timestamp_at = env->now;
     }
 }
 
@@ -261,6 +297,10 @@ void raftd_requests_tick(struct raftd_requests *requests)
 {
     if (requests->repropose_at.ns != 0 && requests->env->now.ns >= requests->repropose_at.ns) {
         raftd_requests_send_lost(requests);
+    }
+    if (requests->env->basic.state == RAFT_STATE_LEADER &&
+        requests->env->basic.term == requests->timestamp_term) {
+        log_clock_step(requests, cluster_time_ms(requests));
     }
 }
 

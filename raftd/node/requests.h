@@ -14,6 +14,7 @@
 #include "raftd/leader/transfer.h"
 #include "raftd/node/storage.h"
 #include "raftd/reports/cluster_version.h"
+#include "raftd/reports/members.h"
 
 /* Set the pointers in the first group, which are borrowed, and call raftd_requests_init(). */
 struct raftd_requests {
@@ -22,6 +23,7 @@ struct raftd_requests {
     const struct disk_pressure *disk;
     const struct leader_transfer *transfer;
     struct cluster_version *version;
+    const struct member_reports *reports;
 
     struct api_clients api;
     struct proposals proposals;
@@ -42,6 +44,7 @@ struct raftd_requests {
     /* The term and the Unix time of the last timestamp that this node has logged. */
     raft_term timestamp_term;
     uint64_t timestamp_s;
+    struct ms_instant timestamp_at; /* No later than the reading of that time. */
 };
 
 /* Initializes the empty queues, without links to the apids. */
@@ -84,7 +87,8 @@ void raftd_requests_send_lost(struct raftd_requests *requests);
 /* Schedules PROPOSALS_LOST, because forwarded proposals might have been lost. */
 void raftd_requests_schedule_lost(struct raftd_requests *requests);
 
-/* Sends a scheduled PROPOSALS_LOST if it is due. Call this function on every tick. */
+/* Sends a scheduled PROPOSALS_LOST if it is due, and logs a step of the leader's clock. Call this
+ * function on every tick. */
 void raftd_requests_tick(struct raftd_requests *requests);
 
 /* Asks the apids to resend the proposals that a stall or a backlog has deferred, if it is over. */

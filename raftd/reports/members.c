@@ -1,9 +1,11 @@
 #include "raftd/reports/members.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
+#include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
@@ -317,9 +319,12 @@ static void check_clock(const struct member_reports *reports, struct observed_me
     if (theirs_ms == 0 ||
         skew_ms <= SKEW_MS_MAX + network->round_trip_us(network->peers, member->id) / 1000) {
         member->skew_warning_at.ns = 0;
+        member->is_skewed = false;
     } else if (member->skew_warning_at.ns == 0 || !has_report(reports, member, now)) {
         member->skew_warning_at = ms_clock_add_ms(now, reports->silence_ms);
+        member->is_skewed = false;
     } else if (now.ns >= member->skew_warning_at.ns) {
+        member->is_skewed = true;
         member->skew_warning_at = ms_clock_add_ms(now, SKEW_WARNING_INTERVAL_MS);
         ms_log(
             MS_LOG_WARN,
@@ -327,6 +332,27 @@ static void check_clock(const struct member_reports *reports, struct observed_me
             MS_F_MEMBER("member", member->id), MS_F_U64("skew_ms", skew_ms),
             MS_F_STR("its_clock", theirs_ms > ours_ms ? "ahead" : "behind"));
     }
+}
+
+uint64_t member_reports_wall_ms(const struct member_reports *reports, uint64_t own_ms,
+                                struct ms_instant now)
+{
+    uint64_t clocks_ms[MS_STATUS_MEMBERS_MAX + 1];
+    size_t count = 0;
+
+    clocks_ms[count++] = own_ms;
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct observed_member *member = &reports->members[i];
+
+        if (member->voter_bit != 0) {
+            clocks_ms[count++] =
+                member->is_skewed && has_report(reports, member, now)
+                    ? member->report.wall_ms + ms_clock_elapsed_ms(member->report_at, now)
+                    : own_ms;
+        }
+    }
+    qsort(clocks_ms, count, sizeof(clocks_ms[0]), ms_array_compare_u64);
+    return MIN(MAX(own_ms, clocks_ms[(count - 1) / 2]), clocks_ms[count / 2]);
 }
 
 int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,

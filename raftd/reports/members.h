@@ -40,6 +40,7 @@ struct observed_member {
     bool is_down; /* True if the outgoing connection has failed and is not back yet. */
     /* The time at which to warn if the member's clock still differs, or 0 if it does not differ. */
     struct ms_instant skew_warning_at;
+    bool is_skewed; /* True once the member's clock has differed for silence_ms. */
     uint64_t lag;
     struct ms_member_report report;
     uint64_t voter_bit; /* The member's bit in a set of voters, or 0 for a learner. */
@@ -86,6 +87,14 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
 /* Handles a PEERS_CONTROL_HEALTH_REPORT message. Returns MS_EPROTO if it is malformed. */
 int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,
                           size_t len_bytes, struct ms_instant now);
+
+/*
+ * Returns the cluster's Unix time. That is own_ms, this node's clock, unless a majority of the
+ * voters have clocks that differ from it in one direction. It is then the nearest clock of that
+ * majority.
+ */
+uint64_t member_reports_wall_ms(const struct member_reports *reports, uint64_t own_ms,
+                                struct ms_instant now);
 
 /* Records that a peer has stored the log of this node, which is the leader, up to `index`. */
 void member_reports_acknowledged(struct member_reports *reports, node_id peer, raft_index index,

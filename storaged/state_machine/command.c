@@ -34,8 +34,10 @@ static int do_timestamp(struct apply_step *step)
 
     MS_TRY(revision_times_prune(times, step->meta->compact_revision, engine, step->err));
     MS_TRY(revision_times_end(times, step->meta->revision, engine, step->err));
-    MS_TRY(revision_times_begin(times, step->meta->revision, time_ms, step->apply->entry_term,
-                                engine, step->err));
+    MS_TRY(time_ms == MS_TIME_CLOCK_SET_MS
+               ? revision_times_forget(step->meta->revision, engine, step->err)
+               : revision_times_begin(times, step->meta->revision, time_ms, step->apply->entry_term,
+                                      engine, step->err));
     timeline_advance(&step->apply->timeline, step->index, time_ms);
     return timeline_store(&step->apply->timeline, engine, step->err);
 }

@@ -136,6 +136,11 @@ int revision_times_begin(struct revision_times *times, uint64_t revision, uint64
     return put_span(engine, times->open, err);
 }
 
+int revision_times_forget(uint64_t revision, struct engine *engine, struct ms_err *err)
+{
+    return remove_span(engine, (struct ms_time_span){.last_revision = revision}, err);
+}
+
 int revision_times_prune(struct revision_times *times, uint64_t compact_revision,
                          struct engine *engine, struct ms_err *err)
 {

@@ -45,6 +45,12 @@ int revision_times_end(struct revision_times *times, uint64_t revision, struct e
 int revision_times_begin(struct revision_times *times, uint64_t revision, uint64_t time_ms,
                          raft_term term, struct engine *engine, struct ms_err *err);
 
+/*
+ * Removes the span that ends at `revision`, if there is one, in the engine's open batch. No time
+ * between the adjacent spans then resolves to a revision. Call revision_times_end() first.
+ */
+int revision_times_forget(uint64_t revision, struct engine *engine, struct ms_err *err);
+
 /* Removes some of the spans that end before compact_revision, in the engine's open batch. */
 int revision_times_prune(struct revision_times *times, uint64_t compact_revision,
                          struct engine *engine, struct ms_err *err);

@@ -347,3 +347,22 @@ Test(member_reports, follower_counts_only_the_voters_that_the_leader_confirms)
     (void)peer();
     cr_assert(status.lacks_confirmation, "the report has expired");
 }
+
+Test(member_reports, only_a_majority_of_the_voters_overrules_the_own_clock)
+{
+    struct ms_conf_state conf = {.member_count = 3,
+                                 .members = {{.id = 1, .flags = MS_CONF_VOTER},
+                                             {.id = 2, .flags = MS_CONF_VOTER},
+                                             {.id = 3, .flags = MS_CONF_VOTER}}};
+    const uint64_t own_ms = ms_clock_wall_ms();
+
+    member_reports_set_members(&reports, &conf, now);
+    receive_clock(60000, 2 * SILENCE_MS);
+    cr_assert_eq(member_reports_wall_ms(&reports, own_ms, now), own_ms);
+    reports.members[1] = reports.members[0];
+    reports.members[1].id = 3;
+    cr_assert_geq(member_reports_wall_ms(&reports, own_ms, now), own_ms + 60000);
+    conf.members[2].flags = 0;
+    member_reports_set_members(&reports, &conf, now);
+    cr_assert_eq(member_reports_wall_ms(&reports, own_ms, now), own_ms);
+}

@@ -9,6 +9,7 @@
 enum event {
     WRITE,
     TIMESTAMP,
+    CLOCK_SET,
     OLD_RELEASE_TIMESTAMP,
     NEW_TERM,
     OLD_RELEASE_NEW_TERM,
@@ -22,7 +23,7 @@ struct time_model {
     struct ms_store_meta meta;
     raft_term term;
     uint64_t now_ms; /* the time of the next write, or 0 if it is unknown */
-    uint64_t time_ms[MS_TIME_SPANS_MAX];
+    uint64_t time_ms[4 * EVENTS * EVENTS * EVENTS];
 };
 
 static void restart(struct machine *m)
@@ -46,6 +47,15 @@ static void apply_in_term(struct time_model *model, const struct ms_command *com
     fixture_free_entry(&entry);
 }
 
+/* Forgets the times of the last revisions, as far as they are time_ms, and that of the next. */
+static void forget_last(struct time_model *model, uint64_t time_ms)
+{
+    for (uint64_t at = model->meta.revision; at > 0 && model->time_ms[at] == time_ms; at--) {
+        model->time_ms[at] = 0;
+    }
+    model->now_ms = 0;
+}
+
 /* Release 0.3.0 updates only the timeline and the term, so the end of the open span is lost. */
 static void apply_as_old_release(struct time_model *model)
 {
@@ -57,10 +67,7 @@ static void apply_as_old_release(struct time_model *model)
     MUST(timeline_store(&m->apply->timeline, m->engine, err));
     MUST(engine_commit(m->engine, &model->meta, err));
     restart(m);
-    for (uint64_t at = model->meta.revision; at > 0 && model->time_ms[at] == model->now_ms; at--) {
-        model->time_ms[at] = 0;
-    }
-    model->now_ms = 0;
+    forget_last(model, model->now_ms);
 }
 
 static void play(struct time_model *model, enum event event)
@@ -69,7 +76,7 @@ static void play(struct time_model *model, enum event event)
         .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
     /* This clock jumps in both directions. */
     const struct ms_command timestamp = {.kind = MS_COMMAND_TIMESTAMP,
-                                         .time_ms = 1000 * (1 + (model->meta.applied ^ 5))};
+                                         .time_ms = 1000 * (2 + (model->meta.applied ^ 5))};
     const struct ms_command compaction = {.kind = MS_COMMAND_COMPACT,
                                           .revision = model->meta.revision};
     struct machine *m = model->m;
@@ -83,6 +90,11 @@ static void play(struct time_model *model, enum event event)
         apply_in_term(model, &timestamp);
         apply_in_term(model, NULL); /* A membership change logs one within a term. */
         model->now_ms = timestamp.time_ms;
+        break;
+    case CLOCK_SET:
+        apply_in_term(model, &(struct ms_command){.kind = MS_COMMAND_TIMESTAMP,
+                                                  .time_ms = MS_TIME_CLOCK_SET_MS});
+        forget_last(model, model->time_ms[model->meta.revision]);
         break;
     case OLD_RELEASE_TIMESTAMP:
         timeline_advance(&m->apply->timeline, model->meta.applied + 1, timestamp.time_ms);
