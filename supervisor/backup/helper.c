@@ -19,14 +19,13 @@
 #include "common/os/file.h"
 #include "common/sandbox/sandbox.h"
 #include "supervisor/backup/job.h"
+#include "supervisor/backup/lineage.h"
 #include "supervisor/worker/process.h"
 
 #define REPORT_INTERVAL_MS 1000
 
 /* Nice value of the helper and its verifier. Client requests take precedence over a backup. */
 #define NICE 10
-
-#define LINEAGE_MAX 256
 
 /* What the checks may list and read again in one archive interval. */
 #define LISTED_FILES_PER_TICK 500
@@ -70,26 +69,15 @@ static int read_file(const struct backup_helper_request *request, const struct b
                      struct ms_offline_response *info, struct ms_err *err)
 {
     char path[PATH_MAX];
-    struct verifier verifier = {.name = backup_dir_path(dir, file, path),
-                                .monitor = dir->monitor,
+    struct verifier verifier = {.monitor = dir->monitor,
                                 .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
-    const int fd = dir->s3 != NULL ? ms_file_open_temporary(request->config.node_dir)
-                                   : ms_file_open(AT_FDCWD, path, O_RDONLY);
-    int rc;
+    const int rc =
+        verifier_check_stored(&verifier, dir, file, &request->keys, request->config.node_dir, err);
 
-    if (fd < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
-        goto out;
-    }
-    if (dir->s3 != NULL) {
-        MS_TRY_GOTO(out, s3_download(dir->s3, path, fd, err));
-    }
-    MS_TRY_GOTO(out, verifier_check_file(&verifier, fd, &request->keys, err));
-    rc = backup_name_check_content(file, path, &verifier.info, previous_hash, err);
-out:
-    ms_file_close(fd);
     *info = verifier.info;
-    return rc;
+    MS_TRY(rc);
+    return backup_name_check_content(file, backup_dir_path(dir, file, path), info, previous_hash,
+                                     err);
 }
 
 static bool has_space_to_read(const struct backup_helper_request *request,
@@ -276,53 +264,6 @@ static uint32_t former_data_id(const struct backup_name *file,
 }
 
 /*
- * Data ids that have belonged to this cluster. Two restores of one backup have the same cluster id
- * and origin, but no data id in common. Like file names, the list has only their low 32 bits.
- */
-struct lineage {
-    uint32_t data_ids[LINEAGE_MAX];
-    size_t count;
-};
-
-static bool is_in_lineage(const struct lineage *lineage, uint64_t data_id)
-{
-    for (size_t i = 0; i < lineage->count; i++) {
-        if (lineage->data_ids[i] == (uint32_t)data_id) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void add_data_id(struct lineage *lineage, uint32_t data_id)
-{
-    if (data_id != 0 && lineage->count < LINEAGE_MAX && !is_in_lineage(lineage, data_id)) {
-        lineage->data_ids[lineage->count++] = data_id;
-    }
-}
-
-static void add_members(struct lineage *lineage, const struct ms_offline_response *file)
-{
-    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        add_data_id(lineage, (uint32_t)file->data_ids[i]);
-    }
-}
-
-/* If one of the members in a file is in the lineage, adds the others and returns true. */
-static bool join_lineage(struct lineage *lineage, const struct ms_offline_response *file,
-                         uint32_t writer)
-{
-    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        if (is_in_lineage(lineage, file->data_ids[i])) {
-            add_members(lineage, file);
-            add_data_id(lineage, writer); /* Its last file can end after its removal. */
-            return true;
-        }
-    }
-    return false;
-}
-
-/*
  * Returns the backup at which this member's window begins. Returns NULL if the window is not full
  * yet, or if another member's branch shows that equal branch numbers can be different histories.
  */
@@ -347,18 +288,16 @@ static const struct backup_name *find_window(const struct backup_helper_request 
     return oldest;
 }
 
-/* Deletes each series of a former member that ends before the window, in the log and in time. */
+/* Deletes each series of a former member that ends before the window in the log. */
 static int prune_former_members(const struct backup_helper_request *request, struct backup_dir *dir,
                                 const struct backup_result *newest, struct ms_err *err)
 {
-    const uint64_t window_s =
-        request->config.backup_keep * request->config.backup_interval_ms / 1000;
     const struct backup_name *oldest;
     char cluster[BACKUP_NAME_BYTES];
-    struct lineage lineage = {0};
+    struct backup_lineage lineage = {0};
     int rc = MS_OK;
 
-    add_members(&lineage, &newest->info);
+    backup_lineage_add(&lineage, &newest->info, 0);
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64 "-m", newest->file.cluster_id);
     MS_TRY(backup_dir_list(dir, cluster, true, err));
     oldest = find_window(request, dir, &newest->file);
@@ -371,13 +310,15 @@ static int prune_former_members(const struct backup_helper_request *request, str
         const size_t known = lineage.count;
 
         for (; end < dir->count && backup_name_same_series(&files[end], &files[first]); end++) {
-            is_expired &= files[end].index <= oldest->index &&
-                          files[end].time_s + window_s < newest->file.time_s;
+            is_expired &= files[end].index <= oldest->index;
         }
         /* Only the content tells clusters with one id apart, so the file that is read goes last. */
         is_expired = is_expired && has_space_to_read(request, dir, &files[end - 1]) &&
                      read_file(request, dir, &files[end - 1], 0, &info, &unreadable) == MS_OK &&
-                     join_lineage(&lineage, &info, writer);
+                     backup_lineage_meets(&lineage, &info);
+        if (is_expired) {
+            backup_lineage_add(&lineage, &info, writer); /* Its last file can follow its removal. */
+        }
         for (size_t i = first; is_expired && i < end; i++) {
             if (backup_dir_delete(dir, &files[i], err) != MS_OK) {
                 rc = MS_EIO;

@@ -15,6 +15,7 @@
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/file.h"
+#include "supervisor/backup/lineage.h"
 #include "supervisor/backup/snapshot.h"
 
 /*
@@ -64,6 +65,11 @@ static int write_stdout(const uint8_t *data, size_t len_bytes, struct ms_err *er
     return MS_OK;
 }
 
+static bool is_manual(const struct backup_options *options)
+{
+    return options->dir != NULL && strcmp(options->source, BACKUP_SOURCE_CLI) == 0;
+}
+
 /* Names the backup after its header. An upload needs the name before the backup is complete. */
 static void update_name(const struct backup_job *job)
 {
@@ -74,6 +80,13 @@ static void update_name(const struct backup_job *job)
     result->file.index = info->index;
     result->file.revision = info->revision;
     result->term = info->term;
+    for (size_t i = 0; is_manual(job->options) && i < MS_STATUS_MEMBERS_MAX; i++) {
+        if (info->data_ids[i] != 0) {
+            (void)snprintf(result->file.source, sizeof(result->file.source),
+                           BACKUP_SOURCE_CLI ".%08" PRIx32, (uint32_t)info->data_ids[i]);
+            break;
+        }
+    }
     if (job->options->dir != NULL && info->format != 0) {
         (void)backup_dir_path(&job->dir, &result->file, result->path);
     }
@@ -387,6 +400,21 @@ static int publish_in_dir(struct backup_job *job, struct ms_err *err)
     return rc;
 }
 
+static bool read_old_backup(void *ctx, const struct backup_name *file,
+                            struct ms_offline_response *info)
+{
+    const struct backup_job *job = ctx;
+    const struct backup_options *options = job->options;
+    struct verifier verifier = {.monitor = &options->monitor,
+                                .is_sandboxed = options->is_sandboxed};
+    struct ms_err unreadable; /* Another cluster's backup may well have another key. */
+    const int rc = verifier_check_stored(&verifier, &job->dir, file, options->keys,
+                                         ms_file_temporary_dir(), &unreadable);
+
+    *info = verifier.info;
+    return rc == MS_OK;
+}
+
 static int finish(struct backup_job *job, struct ms_err *err)
 {
     const struct backup_options *options = job->options;
@@ -402,9 +430,14 @@ static int finish(struct backup_job *job, struct ms_err *err)
     update_name(job);
     result->is_complete = true;
     result->info = job->verifier.info;
-    return options->dir != NULL && options->keep > 0
-               ? backup_series_prune(&job->dir, &result->file, options->keep, &result->deleted, err)
-               : MS_OK;
+    if (options->dir == NULL || options->keep == 0) {
+        return MS_OK;
+    }
+    return is_manual(options)
+               ? backup_lineage_prune(&job->dir, &result->file, &result->info, options->keep,
+                                      read_old_backup, job, &result->deleted, err)
+               : backup_series_prune(&job->dir, &result->file, options->keep, &result->deleted,
+                                     err);
 }
 
 int backup_job_run(const struct backup_options *options, backup_source_fn *source, void *ctx,

@@ -314,14 +314,17 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
     }
     /*
      * Schedule the next backup one interval after the newest backup. If there is no backup, or its
-     * timestamp is in the future so that its age is unknown, the next backup is due now.
+     * timestamp is in the future so that its age is unknown, the next backup is due now. The
+     * archive continues from it whatever its time is.
      */
-    if (report->has_backup && report->file.time_s <= now_ms / 1000) {
+    if (report->has_backup) {
         set_newest(schedule, &report->file);
         begin_archive(schedule, report);
         schedule->archive.is_unchecked |=
             report->end.index != 0 && schedule->key.err.status == MS_OK;
-        age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
+        if (report->file.time_s <= now_ms / 1000) {
+            age_ms = MIN(age_ms, now_ms - report->file.time_s * 1000);
+        }
         backup_task_schedule(schedule->check.task, 0);
     } else {
         set_newest(schedule, &(struct backup_name){0});

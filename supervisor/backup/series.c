@@ -100,6 +100,13 @@ int backup_name_check_content(const struct backup_name *name, const char *path,
     return MS_OK;
 }
 
+uint32_t backup_name_data_id(const struct backup_name *name)
+{
+    const char *dot = strchr(name->source, '.');
+
+    return dot != NULL ? (uint32_t)strtoul(dot + 1, NULL, 16) : 0;
+}
+
 uint32_t backup_name_branch(const struct backup_name *name)
 {
     uint32_t branch;
@@ -258,10 +265,12 @@ int backup_series_find_newest(struct backup_dir *dir, const char *source, struct
                               struct ms_err *err)
 {
     const int rc = backup_dir_list(dir, "", false, err);
+    const size_t len_bytes = strlen(source) + (strcmp(source, BACKUP_SOURCE_CLI) != 0);
 
     *out = (struct backup_name){0};
     for (size_t i = 0; i < dir->count; i++) {
-        if (strcmp(dir->files[i].source, source) == 0 && dir->files[i].sequence > out->sequence) {
+        if (strncmp(dir->files[i].source, source, len_bytes) == 0 &&
+            dir->files[i].sequence > out->sequence) {
             *out = dir->files[i];
         }
     }
@@ -313,6 +322,24 @@ int backup_dir_delete(const struct backup_dir *dir, const struct backup_name *na
                : ms_err_set(err, MS_EIO, errno, "cannot delete old backup %s", path);
 }
 
+void backup_deletions_add(struct backup_deletions *deletions, const struct backup_dir *dir,
+                          const struct backup_name *name, struct ms_err *err)
+{
+    const struct ms_instant started_at = ms_clock_now();
+
+    if (backup_dir_delete(dir, name, err) == MS_OK) {
+        deletions->backups += !name->is_segment;
+    } else {
+        deletions->status = MS_EIO;
+        deletions->failed_ms += ms_clock_elapsed_ms(started_at, ms_clock_now());
+    }
+}
+
+bool backup_deletions_may_continue(const struct backup_deletions *deletions)
+{
+    return deletions->failed_ms < FAILED_DELETIONS_MS_MAX;
+}
+
 static bool replaces(const struct backup_name *newest, const struct backup_name *file)
 {
     return !file->is_segment && backup_name_same_series(file, newest) &&
@@ -325,16 +352,14 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
     char series[BACKUP_NAME_BYTES];
     uint64_t oldest_index = newest->index; /* Of the backups that are kept. */
     uint64_t count = 1;
-    uint64_t failed_ms = 0;
-    int rc = MS_OK;
+    struct backup_deletions deletions = {0};
 
     *deleted = 0;
     MS_TRY(backup_dir_list(dir, backup_name_series(newest, series), true, err));
     for (size_t i = 0; i < dir->count; i++) {
         count += replaces(newest, &dir->files[i]);
     }
-    for (size_t i = 0; i < dir->count && failed_ms < FAILED_DELETIONS_MS_MAX; i++) {
-        const struct ms_instant started_at = ms_clock_now();
+    for (size_t i = 0; i < dir->count && backup_deletions_may_continue(&deletions); i++) {
         const struct backup_name *file = &dir->files[i];
 
         if (!backup_name_same_series(file, newest)) {
@@ -343,14 +368,12 @@ int backup_series_prune(struct backup_dir *dir, const struct backup_name *newest
         if (file->is_segment ? file->index > oldest_index
                              : !replaces(newest, file) || count-- <= keep) {
             oldest_index = file->index != 0 ? MIN(oldest_index, file->index) : oldest_index;
-        } else if (backup_dir_delete(dir, file, err) == MS_OK) {
-            *deleted += !file->is_segment;
         } else {
-            rc = MS_EIO;
-            failed_ms += ms_clock_elapsed_ms(started_at, ms_clock_now());
+            backup_deletions_add(&deletions, dir, file, err);
         }
     }
-    return rc;
+    *deleted = deletions.backups;
+    return deletions.status;
 }
 
 /* ---- temporary files ---- */

@@ -16,6 +16,9 @@
  * series, the cluster was started from an older copy. It then begins the series
  * "mID.DATA_ID.BRANCH".
  *
+ * The SOURCE of metastorectl is "cli.DATA_ID", with the data ID of the first member in the backup.
+ * Up to release 0.4.0 it was "cli", which clusters with the same ID had in common.
+ *
  * All functions block, and may hang if the directory is on a network file system.
  */
 #ifndef METASTORE_SUPERVISOR_BACKUP_SERIES_H
@@ -34,6 +37,7 @@
 /* Start of the name of every backup. */
 #define BACKUP_NAME_PREFIX "metastore-"
 
+#define BACKUP_SOURCE_CLI  "cli"
 #define BACKUP_ARCHIVE_DIR "archive"
 
 /* Maximum number of files in a list: a year of archiving by three members. */
@@ -70,6 +74,9 @@ bool backup_name_continues(const struct backup_name *file, const struct backup_n
 int backup_name_check_content(const struct backup_name *name, const char *path,
                               const struct ms_offline_response *info, uint64_t previous_hash,
                               struct ms_err *err);
+
+/* Returns the DATA_ID in the source of a file, or 0 if there is none. */
+uint32_t backup_name_data_id(const struct backup_name *name);
 
 /* Returns the BRANCH in the source of a file, or 0 if there is none. */
 uint32_t backup_name_branch(const struct backup_name *name);
@@ -110,9 +117,24 @@ int backup_dir_list(struct backup_dir *dir, const char *series, bool with_segmen
 int backup_dir_delete(const struct backup_dir *dir, const struct backup_name *name,
                       struct ms_err *err);
 
+/* The outcome of several deletions. Zero it first. */
+struct backup_deletions {
+    int status; /* MS_EIO once a deletion has failed. */
+    uint64_t backups;
+    uint64_t failed_ms;
+};
+
+/* Deletes a file, and records the outcome. A failure sets *err. */
+void backup_deletions_add(struct backup_deletions *deletions, const struct backup_dir *dir,
+                          const struct backup_name *name, struct ms_err *err);
+
+/* Returns false once failed deletions have taken so long that the server seems not to respond. */
+bool backup_deletions_may_continue(const struct backup_deletions *deletions);
+
 /*
  * Finds the backup with the highest sequence number among those written by `source`, regardless of
- * their cluster id. *out is zeroed if there is none. Fails like backup_dir_list().
+ * their cluster id. BACKUP_SOURCE_CLI stands for all sources of metastorectl. *out is zeroed if
+ * there is none. Fails like backup_dir_list().
  */
 int backup_series_find_newest(struct backup_dir *dir, const char *source, struct backup_name *out,
                               struct ms_err *err);

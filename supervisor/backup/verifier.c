@@ -154,3 +154,28 @@ out:
     verifier_stop(verifier);
     return rc;
 }
+
+int verifier_check_stored(struct verifier *verifier, const struct backup_dir *dir,
+                          const struct backup_name *file, const struct ms_cluster_keys *keys,
+                          const char *scratch_dir, struct ms_err *err)
+{
+    char path[PATH_MAX];
+    int fd;
+    int rc;
+
+    verifier->name = backup_dir_path(dir, file, path);
+    fd = dir->s3 != NULL ? ms_file_open_temporary(scratch_dir)
+                         : ms_file_open(AT_FDCWD, path, O_RDONLY);
+    if (fd < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
+        goto out;
+    }
+    if (dir->s3 != NULL) {
+        MS_TRY_GOTO(out, s3_download(dir->s3, path, fd, err));
+    }
+    rc = verifier_check_file(verifier, fd, keys, err);
+out:
+    ms_file_close(fd);
+    verifier->name = NULL;
+    return rc;
+}

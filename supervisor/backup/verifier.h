@@ -9,6 +9,7 @@
 
 #include "common/tls/cluster_key.h"
 #include "supervisor/backup/monitor.h"
+#include "supervisor/backup/series.h"
 #include "supervisor/worker/offline.h"
 
 /* The caller zeroes the struct, and then sets the first three fields, which are borrowed. */
@@ -46,5 +47,13 @@ void verifier_stop(struct verifier *verifier);
  */
 int verifier_check_file(struct verifier *verifier, int fd, const struct ms_cluster_keys *keys,
                         struct ms_err *err);
+
+/*
+ * Like verifier_check_file(), for a file in a backup directory. An object is first downloaded to an
+ * unnamed file in scratch_dir. Needs no verifier->name, and clears it.
+ */
+int verifier_check_stored(struct verifier *verifier, const struct backup_dir *dir,
+                          const struct backup_name *file, const struct ms_cluster_keys *keys,
+                          const char *scratch_dir, struct ms_err *err);
 
 #endif

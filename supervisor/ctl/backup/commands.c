@@ -22,12 +22,6 @@
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/download.h"
 
-/*
- * The SOURCE part of the file name (supervisor/backup/series.h) for the backups that this command
- * writes to --backup-dir.
- */
-#define SOURCE "cli"
-
 struct command {
     const struct arguments *arguments;
     struct ms_cluster_keys keys;
@@ -77,7 +71,7 @@ static int begin(struct command *command, const struct arguments *arguments, str
 
     memset(command, 0, sizeof(*command));
     command->arguments = arguments;
-    command->options.source = SOURCE;
+    command->options.source = BACKUP_SOURCE_CLI;
     command->options.keys = &command->keys;
     *monitor = (struct backup_monitor){progress_callback, &command->progress, .cancel_fd = -1};
     progress_begin(&command->progress);
