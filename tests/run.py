@@ -351,6 +351,8 @@ def build(jobs):
         targets.append(f"{BUILD}/tests/ctl/unreadable.so")
     if any(job.name.endswith("/page_size") for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/large_pages.so")
+    if any(job.name.endswith("/clock") and isinstance(job, Unittest) for job in jobs):
+        targets.append(f"{BUILD}/tests/ctl/wrong_clock.so")
     if any(job.name.endswith("/upgrade") for job in jobs):
         targets.append(f"{BUILD}/metastore-v1")
     quiet = [] if os.environ.get("V") else ["--silent"]

@@ -67,7 +67,7 @@ class Clocks(ArchiveCase):
         self.kill(self.node)
         name = next(name for name in self.segments() if f"-r{revision}." in name)
         (self.backups / name).rename(self.backups / re.sub(r"-\d{8}T", "-20200101T", name))
-        self.rejects("a clock jumped", "--to-time", iso(second))
+        self.rejects("clock of m1.* went back", "--to-time", iso(second))
 
 
 class Stop(ArchiveCase):
@@ -110,8 +110,8 @@ class Retention(ArchiveCase):
         self.archived(self.put("k"), members=3)
         self.kill(down)
         names = {name for name in self.stored() if "-m1." in name}
-        expired = self.copy_series(names, "m1.00000001") | self.copy_series(names, "m9.00000001")
-        kept = names | self.copy_series(names, "cli") | self.copy_series(names, "m8.00000001", "2201")
+        expired = self.copy_series(names, "m1.00000001") | self.copy_series(names, "m9.00000001", "2201")
+        kept = names | self.copy_series(names, "cli")
         self.prune()
         self.assertEqual(set(self.stored()) & (kept | expired), kept)
         self.ctl("-e", self.node.url, "member", "remove", "1")

@@ -212,8 +212,10 @@ class Directory(Scenarios, ArchiveCase):
         self.assertEqual(self.state()[1], expected)
         for name in self.segments():
             self.remove(name)
-        self.assertEqual(self.plan(f"--to-revision={revision}")["revision"], revision)
-        self.assertIn("not in the archive", self.stderr)
+        for name in self.files()[1:-1]:
+            self.remove(name)
+        self.rejects("not in the archive; .*backup has the same keys", f"--to-revision={revision}")
+        self.assertEqual([each["to_revision"] for each in self.windows() if each["from_revision"] <= each["to_revision"]], [1])
 
     def test_check_finds_what_a_restore_would_miss(self):
         self.start()

@@ -41,7 +41,10 @@ class ArchiveSteps(RecoverySteps):
         return revision
 
     def choose_series(self, first, last):
-        """Returns a value of --series that covers two revisions."""
+        """Returns a value of --series that covers two revisions.
+
+        A range can begin one revision after its backup, which still serves a time or the newest state.
+        """
         windows = self.windows()
         covering = [window["series"] for window in windows
                     if window["from_revision"] <= first and last <= window["to_revision"]]
@@ -69,7 +72,7 @@ class ArchiveSteps(RecoverySteps):
         self.pause(1)
         self.end_cluster()
         newest = max(window["to_revision"] for window in self.windows())
-        revision, _ = self.restore_archive(self.choose_series(newest, newest))
+        revision, _ = self.restore_archive(self.choose_series(newest + 1, newest))
         require(revision == newest, "a restore missed its target", f"{revision} instead of {newest}")
 
     def step_restore_to_revision(self):
@@ -96,7 +99,7 @@ class ArchiveSteps(RecoverySteps):
         first_late = next(self.history.numbers)
         last = self.archive_a_write()
         self.end_cluster()
-        _, writes = self.restore_archive(self.choose_series(first, last), f"--to-time={iso(second)}")
+        _, writes = self.restore_archive(self.choose_series(first + 1, last), f"--to-time={iso(second)}")
         early = {write for write, time_s in cluster.acknowledged_at.items() if time_s < second}
         cluster.contents.require_none(early - writes, "a restore lacks writes before its time")
         cluster.contents.require_none({write for write in writes if write > first_late},

@@ -7,6 +7,7 @@
 
 #include "apid/store/page_query.h"
 #include "apid/v3/services/services.h"
+#include "common/base/clock.h"
 #include "common/ipc/time_span.h"
 
 struct times_call {
@@ -28,7 +29,8 @@ static void on_spans(struct rpc *rpc, const struct store_result *result)
                                                .time_s = span.time_ms / 1000};
     }
     rpc_respond(rpc, &(struct v3_times_response){.header = rpc_header(rpc, 0),
-                                                 .spans = {call->spans, count}});
+                                                 .spans = {call->spans, count},
+                                                 .now_ms = ms_clock_wall_ms()});
 }
 
 void v3_admin_revision_times(struct rpc *rpc)

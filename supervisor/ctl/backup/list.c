@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/array.h"
 #include "common/base/decimal.h"
@@ -23,8 +24,10 @@
 struct window {
     const struct backup_name *first; /* A backup. */
     const struct backup_name *last;
-    uint64_t end_hash; /* Of the timeline at last->index. */
-    bool is_verified;  /* If not, its further files are not read. */
+    struct time_range times;
+    uint64_t first_revision; /* Above last->revision if there is none. */
+    uint64_t end_hash;       /* Of the timeline at last->index. */
+    bool is_verified;        /* If not, its further files are not read. */
 };
 
 struct listing {
@@ -34,6 +37,9 @@ struct listing {
     struct window *windows;
     size_t window_count;
     size_t window_capacity;
+    struct time_range *ambiguous; /* The times that a restore of the current series rejects. */
+    size_t ambiguous_count;
+    size_t ambiguous_capacity;
     struct progress progress;
     uint64_t read_files;
     struct ms_err obstacle; /* Why this machine could not verify a file, which may be intact. */
@@ -43,6 +49,34 @@ static void warn(struct listing *listing, const struct ms_err *err)
 {
     progress_end(&listing->progress);
     (void)fprintf(stderr, "warning: %s\n", err->text);
+}
+
+static int add_ambiguous(void *ctx, struct time_range range, struct ms_err *err)
+{
+    struct listing *listing = ctx;
+
+    if (MS_ARRAY_RESERVE(&listing->ambiguous, &listing->ambiguous_capacity,
+                         listing->ambiguous_count + 1) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    listing->ambiguous[listing->ambiguous_count++] = range;
+    return MS_OK;
+}
+
+/* Notes the times at which the timestamps in a segment contradict the names of the series. */
+static int compare_clocks(struct listing *listing, const struct backup_name *before,
+                          const struct backup_name *segment, const struct ms_offline_response *info,
+                          struct ms_err *err)
+{
+    const uint64_t latest_s = info->latest_ms / 1000;
+
+    if (latest_s > segment->time_s + RESTORE_HISTORY_SLACK_S &&
+        !restore_history_is_backdated(segment, listing->dir.files, listing->dir.count)) {
+        return add_ambiguous(listing, (struct time_range){before->time_s, latest_s}, err);
+    }
+    return latest_s != 0 && info->earliest_ms / 1000 + RESTORE_HISTORY_SLACK_S < before->time_s
+               ? add_ambiguous(listing, (struct time_range){before->time_s, segment->time_s}, err)
+               : MS_OK;
 }
 
 /* Returns an error if the file is unusable. If it cannot tell, the window is no longer verified. */
@@ -65,6 +99,11 @@ static int verify_file(struct listing *listing, struct window *window,
     MS_TRY_GOTO(
         out, backup_name_check_content(file, path, &info, is_adjacent ? window->end_hash : 0, err));
     window->end_hash = info.end_hash;
+    if (file == window->first) {
+        window->first_revision += info.has_leases_or_users; /* They may be later than its write. */
+    } else if (file->is_segment) {
+        rc = compare_clocks(listing, window->last, file, &info, err);
+    }
 out:
     lacks_scratch = listing->dir.s3 != NULL && fd < 0;
     ms_file_close(fd);
@@ -122,6 +161,56 @@ static void extend_window(struct listing *listing, struct window *window, size_t
     }
 }
 
+static int add_window(struct listing *listing, struct window window, struct ms_err *err)
+{
+    if (MS_ARRAY_RESERVE(&listing->windows, &listing->window_capacity, listing->window_count + 1) !=
+        MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    listing->windows[listing->window_count++] = window;
+    return MS_OK;
+}
+
+/* Adds a window once for each range of its times that is not ambiguous, and at least once. */
+static int add_unambiguous(struct listing *listing, struct window window, struct ms_err *err)
+{
+    const size_t count = listing->window_count;
+    /* A backup can have writes of the second in which it began, so a window may contain no time. */
+    struct time_range rest = {window.first->time_s, window.last->time_s};
+
+    if (listing->ambiguous_count > 0) {
+        static_assert(offsetof(struct time_range, after_s) == 0);
+        qsort(listing->ambiguous, listing->ambiguous_count, sizeof(rest), ms_array_compare_u64);
+    }
+    for (size_t i = 0; i < listing->ambiguous_count; i++) {
+        window.times =
+            (struct time_range){rest.after_s, MIN(rest.until_s, listing->ambiguous[i].after_s)};
+        if (window.times.after_s < window.times.until_s) {
+            MS_TRY(add_window(listing, window, err));
+        }
+        rest.after_s = MAX(rest.after_s, MIN(rest.until_s, listing->ambiguous[i].until_s));
+    }
+    window.times = rest;
+    return rest.after_s < rest.until_s || listing->window_count == count
+               ? add_window(listing, window, err)
+               : MS_OK;
+}
+
+/* Replaces listing->ambiguous with the times that the names of a series leave ambiguous. */
+static int read_clock(struct listing *listing, const struct backup_name *files, size_t count,
+                      struct ms_err *err)
+{
+    struct time_order order = {0};
+    int rc;
+
+    listing->ambiguous_count = 0;
+    MS_TRY_GOTO(out, restore_history_read_clock(files, count, &order, err));
+    rc = time_order_find_ambiguous(&order, add_ambiguous, listing, err);
+out:
+    free(order.readings);
+    return rc;
+}
+
 /* Adds the windows of the series whose files are at the positions from `first` to before `end`. */
 static int find_windows(struct listing *listing, size_t first, size_t end, struct ms_err *err)
 {
@@ -131,19 +220,23 @@ static int find_windows(struct listing *listing, size_t first, size_t end, struc
         warn(listing, err);
         return MS_OK;
     }
+    MS_TRY(read_clock(listing, files + first, end - first, err));
     for (size_t i = first; i < end && !files[i].is_segment; i++) {
-        struct window window = {&files[i], &files[i],
+        struct window window = {&files[i], &files[i], .first_revision = files[i].revision,
                                 .is_verified = listing->obstacle.status != MS_EAGAIN};
 
         if (!check_file(listing, &window, i)) {
             continue;
         }
         extend_window(listing, &window, &i, end);
-        if (MS_ARRAY_RESERVE(&listing->windows, &listing->window_capacity,
-                             listing->window_count + 1) != MS_OK) {
-            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-        }
-        listing->windows[listing->window_count++] = window;
+        MS_TRY(add_unambiguous(listing, window, err));
+    }
+    if (listing->ambiguous_count > 0) {
+        (void)ms_err_set(err, MS_ERANGE, 0,
+                         "a clock jumped or was wrong while %s wrote its files, so some states can "
+                         "be restored only by their revision",
+                         files[first].source);
+        warn(listing, err);
     }
     return MS_OK;
 }
@@ -176,12 +269,6 @@ out:
                : ms_err_set(err, MS_EAGAIN, 0, "interrupted");
 }
 
-/* A backup can have writes of the second in which it began, so a window may contain no time. */
-static uint64_t first_time_s(const struct window *window)
-{
-    return window->first->time_s + 1;
-}
-
 static int print_json(const struct listing *listing)
 {
     const struct backup_dir *dir = &listing->dir;
@@ -206,14 +293,14 @@ static int print_json(const struct listing *listing)
     for (size_t i = 0; i < listing->window_count; i++) {
         const struct window window = listing->windows[i];
 
-        done |= json_array_append_new(json_object_get(result, "restorable"),
-                                      json_pack("{s:s, s:I, s:I, s:I, s:I, s:b}", "series",
-                                                backup_name_series(window.first, series),
-                                                "from_seconds", (json_int_t)first_time_s(&window),
-                                                "to_seconds", (json_int_t)window.last->time_s,
-                                                "from_revision", (json_int_t)window.first->revision,
-                                                "to_revision", (json_int_t)window.last->revision,
-                                                "verified", window.is_verified));
+        done |= json_array_append_new(
+            json_object_get(result, "restorable"),
+            json_pack("{s:s, s:I, s:I, s:I, s:I, s:b}", "series",
+                      backup_name_series(window.first, series), "from_seconds",
+                      (json_int_t)window.times.after_s + 1, "to_seconds",
+                      (json_int_t)window.times.until_s, "from_revision",
+                      (json_int_t)window.first_revision, "to_revision",
+                      (json_int_t)window.last->revision, "verified", window.is_verified));
     }
     done = done == 0 ? ctl_json_print(result) : done;
     json_decref(result);
@@ -247,13 +334,18 @@ static int print_text(const struct listing *listing)
     (void)printf("\n%-20s  %-20s  %-28s  %s\n", "RESTORABLE FROM", "TO", "SERIES", "REVISIONS");
     for (size_t i = 0; i < listing->window_count; i++) {
         const struct window window = listing->windows[i];
-        const bool has_times = first_time_s(&window) <= window.last->time_s;
+        const bool has_times = window.times.after_s < window.times.until_s;
+        char revisions[sizeof("18446744073709551615 to 18446744073709551615")] = "-";
 
-        (void)printf("%-20s  %-20s  %-28s  %" PRIu64 " to %" PRIu64 "%s\n",
-                     has_times ? ms_clock_format_time(first_time_s(&window), times[0]) : "-",
-                     has_times ? ms_clock_format_time(window.last->time_s, times[1]) : "-",
-                     backup_name_series(window.first, name), window.first->revision,
-                     window.last->revision, window.is_verified ? "" : " (not verified)");
+        if (window.first_revision <= window.last->revision) {
+            (void)snprintf(revisions, sizeof(revisions), "%" PRIu64 " to %" PRIu64,
+                           window.first_revision, window.last->revision);
+        }
+        (void)printf("%-20s  %-20s  %-28s  %s%s\n",
+                     has_times ? ms_clock_format_time(window.times.after_s + 1, times[0]) : "-",
+                     has_times ? ms_clock_format_time(window.times.until_s, times[1]) : "-",
+                     backup_name_series(window.first, name), revisions,
+                     window.is_verified ? "" : " (not verified)");
     }
     return ferror(stdout) ? -1 : 0;
 }
@@ -287,6 +379,7 @@ int ctl_backup_list(const struct arguments *arguments)
     }
 out:
     free(listing.windows);
+    free(listing.ambiguous);
     free(listing.is_unusable);
     backup_dir_close(&listing.dir);
     return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);

@@ -5,6 +5,8 @@
 #include <sys/param.h>
 
 #include "common/base/array.h"
+#include "common/base/clock.h"
+#include "supervisor/ctl/cli/time_order.h"
 #include "supervisor/ctl/client/watcher.h"
 
 #define LIST_BYTES_MAX ((size_t)2 << 30)
@@ -160,14 +162,21 @@ int client_times_seek(struct client_times *times, uint64_t revision,
                       const struct v3_time_span **out, struct ms_err *err)
 {
     const struct v3_times_request request = {.revision = revision};
+    uint64_t sent_ms;
     int rc;
 
     *out = seek_in_page(times, revision);
     if (*out != NULL || times->is_at_end) {
         return MS_OK;
     }
+    sent_ms = ms_clock_wall_ms();
     rc = client_read(times->client, V3_CALL_REVISION_TIMES, &request, &times->page, err);
     if (rc == MS_OK) {
+        const uint64_t server_ms = ((const struct v3_times_response *)times->page.fields)->now_ms;
+        const uint64_t received_ms = ms_clock_wall_ms();
+        const uint64_t nearest_ms = MIN(MAX(server_ms, sent_ms), received_ms);
+
+        times->skew_ms = server_ms != 0 ? (int64_t)(server_ms - nearest_ms) : 0;
         times->position = 0;
         *out = seek_in_page(times, revision);
     }
@@ -175,38 +184,79 @@ int client_times_seek(struct client_times *times, uint64_t revision,
     return rc == MS_EVERSION ? MS_OK : rc; /* etcd and release 0.3.0 do not have the call. */
 }
 
-int client_times_find(struct client_times *times, uint64_t time_s, uint64_t current, uint64_t *out,
+/* Adds the times of the revisions up to `current`. */
+static int read_order(struct client_times *times, uint64_t current, struct time_order *order,
                       struct ms_err *err)
 {
     const struct v3_time_span *span = NULL;
-    uint64_t before = 1;          /* The last revision that is known to precede the time. */
-    uint64_t after = current + 1; /* The first revision that is known not to. */
+    uint64_t server_s;
 
-    /* A clock can go back, so the spans are not sorted by time. */
     for (uint64_t done = 1; done < current; done = span->last_revision) {
         MS_TRY(client_times_seek(times, done + 1, &span, err));
         if (span == NULL || span->first_revision > current) {
             break;
         }
-        if (span->time_s < time_s) {
-            before = MIN(span->last_revision, current);
+        MS_TRY(time_order_add(order, span->time_s, span->first_revision,
+                              MIN(span->last_revision, current), err));
+    }
+    /* Only the present shows that the clock went back after the last write. */
+    server_s = (ms_clock_wall_ms() + (uint64_t)times->skew_ms) / 1000;
+    return order->count > 0 &&
+                   order->readings[order->count - 1].time_s > server_s + TIME_ORDER_SKEW_S
+               ? time_order_add(order, server_s, current + 1, current, err)
+               : MS_OK;
+}
+
+static int find_revision(struct time_order *order, uint64_t time_s, uint64_t current, uint64_t *out,
+                         struct ms_err *err)
+{
+    uint64_t before = 1;          /* The last revision that is known to precede the time. */
+    uint64_t after = current + 1; /* The first revision that is known not to. */
+
+    MS_TRY(time_order_check(order, time_s, "the cluster", err));
+    for (size_t i = 0; i < order->count; i++) {
+        if (order->readings[i].time_s < time_s) {
+            before = order->readings[i].last_revision;
         } else {
-            after = MIN(after, span->first_revision);
+            after = MIN(after, order->readings[i].first_revision);
         }
     }
-    if (before >= after) {
-        return ms_err_set(err, MS_ERANGE, 0,
-                          "the leader's clock went back, so that time could be revision %" PRIu64
-                          " or %" PRIu64 "; use --to-revision",
-                          after - 1, before);
-    }
     if (before + 1 != after) {
-        return ms_err_set(
-            err, MS_ECOMPACTED, 0,
-            "revisions %" PRIu64 " to %" PRIu64
-            " have been compacted or have no known time; use --to-revision, or a backup",
-            before + 1, after - 1);
+        return ms_err_set(err, MS_ECOMPACTED, 0,
+                          "revisions %" PRIu64 " to %" PRIu64
+                          " have been compacted or have no known time, as after a jump of the "
+                          "leader's clock; use --to-revision, or a backup",
+                          before + 1, after - 1);
     }
     *out = before;
     return MS_OK;
+}
+
+int client_times_find(struct client_times *times, uint64_t time_s, uint64_t current, uint64_t *out,
+                      struct ms_err *err)
+{
+    char skew[MS_CLOCK_DURATION_BYTES];
+    struct time_order order = {0};
+    uint64_t other = 0;
+    int64_t skew_s;
+    int rc;
+
+    MS_TRY_GOTO(out, read_order(times, current, &order, err));
+    MS_TRY_GOTO(out, find_revision(&order, time_s, current, out, err));
+    /* Nothing tells which of two clocks is right, so the result must not depend on that. */
+    skew_s = times->skew_ms / 1000;
+    if (imaxabs(skew_s) > TIME_ORDER_SKEW_S &&
+        (find_revision(&order, (uint64_t)MAX((int64_t)time_s + skew_s, 1), current, &other, err) !=
+             MS_OK ||
+         other != *out)) {
+        ms_clock_format_duration((uint64_t)imaxabs(times->skew_ms), skew);
+        rc = ms_err_set(err, MS_ERANGE, 0,
+                        "the server's clock is %s %s this machine's, so that time is ambiguous "
+                        "(as a time on the server's clock, it is revision %" PRIu64
+                        "); set the clocks, or use --to-revision",
+                        skew, skew_s > 0 ? "ahead of" : "behind", *out);
+    }
+out:
+    free(order.readings);
+    return rc;
 }

@@ -41,6 +41,7 @@ struct client_times {
     struct message page;
     size_t position;
     bool is_at_end;
+    int64_t skew_ms; /* How far the server's clock is known to be ahead of this machine's. */
 };
 
 /*
@@ -53,7 +54,7 @@ int client_times_seek(struct client_times *times, uint64_t revision,
 /*
  * Sets *out to the revision that the store had just before a Unix time. `current` is its revision
  * now, and the cursor must be unused. Returns MS_ECOMPACTED if the times are unknown, and MS_ERANGE
- * if that time occurred twice.
+ * if a clock jumped, or if the clocks of the server and of this machine give different revisions.
  */
 int client_times_find(struct client_times *times, uint64_t time_s, uint64_t current, uint64_t *out,
                       struct ms_err *err);

@@ -241,7 +241,8 @@ int ctl_revert(struct command_context *ctx, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0, "revert needs --to-revision or --to-time");
     }
     if (time_s > ms_clock_wall_ms() / 1000) {
-        return ms_err_set(err, MS_EUSAGE, 0, "--to-time is in the future; check its zone");
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "--to-time is in the future; check its zone, and this machine's clock");
     }
     MS_TRY(begin(&revert, ctx, arguments_operand(arguments, 0), err));
     revert.plan.covers_all_keys = true;

@@ -9,9 +9,13 @@
 
 #include "common/base/array.h"
 #include "common/os/file.h"
+#include "supervisor/backup/lineage.h"
 
 /* An election raises the term by one. A restore sets it from the clock, in milliseconds. */
 #define ELECTIONS_MAX 1000
+
+/* How long a segment may wait for its entries while a later backup overtakes it, or the reverse. */
+#define OVERLAP_S 10
 
 struct series {
     struct backup_name *files;
@@ -20,6 +24,7 @@ struct series {
     uint64_t last_revision;
     struct ms_offline_response info; /* Describes one of the files. Zeros if none was read. */
     bool is_unreadable;
+    bool is_ambiguous; /* True if the writer's clock gives the target time no place in the log. */
     bool has_base;
     bool reaches_target;
     bool is_chosen;
@@ -31,6 +36,7 @@ struct survey {
     struct series *series;
     size_t count;
     size_t capacity;
+    struct ms_err ambiguity; /* The reason for the last series that is ambiguous. */
 };
 
 bool restore_history_may_be_base(const struct ms_offline_target *target,
@@ -56,6 +62,60 @@ bool restore_history_is_backdated(const struct backup_name *file, const struct b
         }
     }
     return false;
+}
+
+/*
+ * A name has the time at which its job began, and a backup and a segment can be written at once.
+ * Returns true if that explains why a backup is out of order with the segments around it.
+ */
+static bool overlaps(const struct backup_name *backup, const struct backup_name *before,
+                     const struct backup_name *after)
+{
+    if (before != NULL && before->time_s > backup->time_s) {
+        return before->time_s - backup->time_s <= OVERLAP_S ||
+               (after != NULL && after->sequence <= backup->index + 1);
+    }
+    return after != NULL && after->time_s < backup->time_s &&
+           backup->time_s - after->time_s <= OVERLAP_S;
+}
+
+int restore_history_read_clock(const struct backup_name *files, size_t count,
+                               struct time_order *order, struct ms_err *err)
+{
+    const struct backup_name *before = NULL;
+    size_t backups = 0;
+
+    while (backups < count && !files[backups].is_segment) {
+        backups++;
+    }
+    for (size_t backup = 0, segment = backups; backup < backups || segment < count;) {
+        const struct backup_name *after = segment < count ? &files[segment] : NULL;
+        const struct backup_name *file = &files[backup];
+
+        if (backup == backups ||
+            (after != NULL && (after->index != file->index ? after->index < file->index
+                                                           : after->time_s <= file->time_s))) {
+            file = before = &files[segment++];
+        } else if (overlaps(&files[backup++], before, after)) {
+            continue;
+        }
+        MS_TRY(time_order_add(order, file->time_s, file->revision, file->revision, err));
+    }
+    return MS_OK;
+}
+
+static int check_clock(struct survey *survey, struct series *series, struct ms_err *err)
+{
+    struct time_order order = {0};
+    const int rc = restore_history_read_clock(series->files, series->count, &order, err);
+
+    series->is_ambiguous =
+        rc == MS_OK && time_order_check(&order, survey->target->time_s, series->files->source,
+                                        &survey->ambiguity) != MS_OK;
+    series->has_base &= !series->is_ambiguous;
+    series->reaches_target &= !series->is_ambiguous;
+    free(order.readings);
+    return rc;
 }
 
 /* --series is the start of a name. Only the full name selects a member's later branch. */
@@ -165,6 +225,8 @@ static bool are_separate_restores(const struct ms_offline_response *a,
 static bool same_history(const struct series *a, const struct series *b)
 {
     const char *source = a->files->source;
+    const size_t writer_bytes = strcspn(source, ".");
+    struct backup_lineage lineage = {0};
 
     if (a->files->cluster_id != b->files->cluster_id ||
         backup_name_branch(a->files) != backup_name_branch(b->files) ||
@@ -174,9 +236,36 @@ static bool same_history(const struct series *a, const struct series *b)
     if (a == b || (a->info.origin_ms != 0 && b->info.origin_ms != 0)) {
         return a->info.origin_ms == b->info.origin_ms;
     }
+    backup_lineage_add(&lineage, &a->info, 0);
+    if (backup_lineage_meets(&lineage, &b->info) || continues(a, b) || continues(b, a)) {
+        return true;
+    }
     /* A cluster that has lost its disks and started empty has members with two data directories. */
-    return strncmp(source, b->files->source, strcspn(source, ".") + 1) != 0 || continues(a, b) ||
-           continues(b, a);
+    return (lineage.count == 0 || b->info.data_ids[0] == 0) &&
+           (strcspn(b->files->source, ".") != writer_bytes ||
+            strncmp(source, b->files->source, writer_bytes) != 0);
+}
+
+/* Clusters with one ID could write to the series "cli". Compares its first and last backups. */
+static int check_unmixed(struct restore_source_env *env, const struct backup_dir *dir,
+                         const struct series *series, struct ms_err *err)
+{
+    struct series first = *series;
+    struct series last = *series;
+
+    if (series->count == 1 || strcmp(series->files->source, BACKUP_SOURCE_CLI) != 0) {
+        return MS_OK;
+    }
+    MS_TRY(read_origin(env, dir, &first, 0, err));
+    MS_TRY(read_origin(env, dir, &last, series->count - 1, err));
+    if (first.is_unreadable || last.is_unreadable || first.info.data_ids[0] == 0 ||
+        same_history(&first, &last)) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "several clusters have written to the series %016" PRIx64
+                      "-cli in %s; restore one file, or choose another --series",
+                      series->files->cluster_id, dir->path);
 }
 
 /* Returns a series that reaches the target from a backup of its history, or NULL. */
@@ -219,8 +308,8 @@ static bool may_be_meant(const struct series *series, const struct ms_offline_ta
     if (target->revision != 0) {
         return series->has_base && series->reaches_target;
     }
-    return target->time_s == 0 || series->has_base || series->files->is_segment ||
-           series->files->sequence > 1;
+    return target->time_s == 0 || series->has_base || series->is_ambiguous ||
+           series->files->is_segment || series->files->sequence > 1;
 }
 
 /* Prints the series from which the operator can choose. */
@@ -239,7 +328,8 @@ static void print_series(const struct survey *survey)
 }
 
 /* Chooses every series that may be meant, and fails unless they have one history. */
-static int choose_series(struct survey *survey, const struct series *complete, struct ms_err *err)
+static int choose_series(struct restore_source_env *env, struct survey *survey,
+                         const struct series *complete, struct ms_err *err)
 {
     for (size_t i = 0; i < survey->count; i++) {
         struct series *series = &survey->series[i];
@@ -259,6 +349,7 @@ static int choose_series(struct survey *survey, const struct series *complete, s
         }
         if (series->is_chosen) {
             MS_TRY(restore_history_check_order(series->files, series->count, err));
+            MS_TRY(check_unmixed(env, survey->dir, series, err));
         }
     }
     return MS_OK;
@@ -280,6 +371,9 @@ int restore_history_choose(struct restore_source_env *env, struct backup_dir *di
         series->reaches_target |=
             target->time_s != 0 && restore_history_is_backdated(&series->files[series->count - 1],
                                                                 series->files, series->count);
+        if (target->time_s != 0) {
+            MS_TRY_GOTO(out, check_clock(&survey, series, err));
+        }
         if (shares_id(&survey, i)) {
             MS_TRY_GOTO(out, read_origin(env, dir, series, series->count - 1, err));
         }
@@ -288,19 +382,24 @@ int restore_history_choose(struct restore_source_env *env, struct backup_dir *di
         }
     }
     complete = find_complete(&survey, &any_has_base);
-    rc = complete != NULL
-             ? choose_series(&survey, complete, err)
-             : ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; " RESTORE_HISTORY_HINT,
-                          target_text,
-                          any_has_base ? "that is after the end of the archive in"
-                                       : "there is no earlier backup in",
-                          dir->path);
+    if (complete != NULL) {
+        rc = choose_series(env, &survey, complete, err);
+    } else if (survey.ambiguity.status != MS_OK) {
+        rc = ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s", target_text,
+                        survey.ambiguity.text);
+    } else {
+        rc = ms_err_set(err, MS_ERANGE, 0, "cannot restore %s: %s %s; " RESTORE_HISTORY_HINT,
+                        target_text,
+                        any_has_base ? "that is after the end of the archive in"
+                                     : "there is no earlier backup in",
+                        dir->path);
+    }
 out:
     *count = 0;
     for (size_t i = 0; i < survey.count; i++) {
         const struct series *series = &survey.series[i];
 
-        for (size_t j = 0; series->is_chosen && j < series->count; j++) {
+        for (size_t j = 0; series->is_chosen && !series->is_ambiguous && j < series->count; j++) {
             const struct backup_name chosen = series->files[j];
 
             series->files[j] = dir->files[*count];

@@ -6,12 +6,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/ipc/time_span.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/cli/target_time.h"
 #include "supervisor/ctl/offline/restore_history.h"
-
-/* Tolerated difference between the clocks of two members. */
-#define CLOCK_SLACK_S 60
 
 struct search {
     struct restore_source_env *env;
@@ -20,14 +18,14 @@ struct search {
     struct backup_dir dir;
     size_t history_count; /* The number of files at the start of `dir` that may be used. */
     size_t count;         /* The first `count` files in `dir` have not been tried. */
-    /* A backup with the target revision can have later leases and users, so it is the last resort.
-     */
+    /* True once a backup with the target revision may be used, which is the last resort. */
     bool accepts_target_revision;
     struct ms_offline_target target;
     char target_text[MS_CLOCK_TIME_BYTES];
     /* Without a later entry, a state with this index and this revision counts as the target. */
     raft_index sufficient_index;
     uint64_t sufficient_revision;
+    raft_index dated_index;   /* No applied entry after this one is a write or a timestamp. */
     raft_index skipped_index; /* The furthest that an unreadable file would have reached. */
     struct ms_err skipped; /* The reason for the last file that is unreadable, but not corrupt. */
     struct ms_offline_request request;
@@ -158,6 +156,8 @@ static int apply_file(struct search *search, enum ms_offline_work work, const ch
                       struct ms_err *err)
 {
     const bool is_base = work == MS_OFFLINE_REPLAY_BASE;
+    const struct ms_offline_replay before = search->response.replay;
+    const struct ms_offline_replay *after = &search->response.replay;
     int fd = -1;
     int rc;
 
@@ -168,6 +168,9 @@ static int apply_file(struct search *search, enum ms_offline_work work, const ch
     MS_TRY_GOTO(out, restore_source_decrypt(search->env, path, &fd, err));
     MS_TRY_GOTO(out, restore_source_run(search->env, &search->request, fd, &search->response, err));
     search->point->segments += !is_base;
+    if (is_base || after->time_s != before.time_s || after->revision != before.revision) {
+        search->dated_index = after->index;
+    }
 out:
     ms_file_close(fd);
     if (restore_history_may_skip(rc, err) && (is_base || search->response.replay.index != 0)) {
@@ -179,10 +182,55 @@ out:
     return rc == MS_ERANGE && is_base ? MS_OK : rc;
 }
 
+/* Returns true if a name shows that all applied writes precede the target. `writer` may be NULL. */
+static bool is_confirmed(const struct search *search, const struct backup_name *writer)
+{
+    for (size_t i = 0; i < search->history_count; i++) {
+        const struct backup_name *file = &search->dir.files[i];
+
+        if (file->index >= search->dated_index && file->time_s < search->target.time_s &&
+            (writer == NULL || backup_name_same_series(file, writer)) &&
+            !restore_history_is_backdated(file, search->dir.files, search->history_count)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns a file whose name contradicts the timestamps at the end of the replay, or NULL. */
+static const struct backup_name *find_contradiction(const struct search *search)
+{
+    const struct ms_offline_replay *replay = &search->response.replay;
+    const struct backup_name *latest = NULL; /* Of the files that precede the last write. */
+
+    for (size_t i = 0; i < search->history_count; i++) {
+        const struct backup_name *file = &search->dir.files[i];
+
+        /* This segment cannot have been written before the entry that ended the replay. */
+        if (file->is_segment && file->index > replay->index &&
+            file->time_s + RESTORE_HISTORY_SLACK_S <
+                MAX(replay->next_time_s, search->target.time_s) &&
+            !restore_history_is_backdated(file, search->dir.files, search->history_count)) {
+            return file;
+        }
+        if (file->revision < replay->revision &&
+            (latest == NULL || file->time_s > latest->time_s)) {
+            latest = file;
+        }
+    }
+    /* A write that is dated long before an earlier file may well have followed the target. */
+    return latest != NULL && replay->time_s != 0 &&
+                   latest->time_s > replay->time_s + RESTORE_HISTORY_SLACK_S &&
+                   !is_confirmed(search, latest)
+               ? latest
+               : NULL;
+}
+
 /* Checks that the timestamps can be trusted to have stopped the replay at the right entry. */
 static int check_timestamps(const struct search *search, uint64_t base_revision, struct ms_err *err)
 {
     const struct ms_offline_replay *replay = &search->response.replay;
+    const struct backup_name *file = find_contradiction(search);
 
     if (replay->time_s == 0 && replay->revision != base_revision) {
         return ms_err_set(
@@ -190,19 +238,19 @@ static int check_timestamps(const struct search *search, uint64_t base_revision,
             "cannot restore %s: the log has no times before cluster version 3; use --to-revision",
             search->target_text);
     }
-    for (size_t i = 0; i < search->history_count; i++) {
-        const struct backup_name *file = &search->dir.files[i];
-
-        /* This segment cannot have been written before the entry that ended the replay. */
-        if (file->is_segment && file->index > replay->index &&
-            file->time_s + CLOCK_SLACK_S < MAX(replay->next_time_s, search->target.time_s) &&
-            !restore_history_is_backdated(file, search->dir.files, search->history_count)) {
-            return ms_err_set(
-                err, MS_ERANGE, 0,
-                "cannot restore %s: after revision %" PRIu64
-                ", a clock jumped, or those of the leader and of %s disagree; use --to-revision",
-                search->target_text, replay->revision, file->source);
-        }
+    if (replay->time_s == MS_TIME_CLOCK_SET_MS / 1000 && !is_confirmed(search, NULL)) {
+        return ms_err_set(
+            err, MS_ERANGE, 0,
+            "cannot restore %s: the leader's clock was set forward after revision %" PRIu64
+            ", so the writes up to it may be later; use --to-revision",
+            search->target_text, replay->revision);
+    }
+    if (file != NULL) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "cannot restore %s: near revision %" PRIu64
+                          ", a clock jumped, or those of the leader and of %s disagree; use "
+                          "--to-revision, or the --series of a member whose clock was right",
+                          search->target_text, replay->revision, file->source);
     }
     return MS_OK;
 }
@@ -272,7 +320,8 @@ static int replay_to_target(struct search *search, struct ms_err *err)
          (search->group != NULL && search->skipped_index > replay->index))) {
         return fail_short(search, err);
     }
-    search->point->last_write_s = replay->time_s;
+    search->point->last_write_s =
+        replay->time_s != MS_TIME_CLOCK_SET_MS / 1000 ? replay->time_s : 0;
     return search->target.time_s != 0 ? check_timestamps(search, base_revision, err) : MS_OK;
 }
 
@@ -296,10 +345,6 @@ static int load_target_revision(struct search *search, struct ms_err *err)
             "a machine that can read more files might restore %s differently; restore the file %s on all of them",
             search->target_text, search->point->base);
     }
-    (void)fprintf(
-        stderr,
-        "warning: the write of %s is not in the archive, so the leases and users are those of the first backup after it\n",
-        search->target_text);
     return MS_OK;
 }
 
@@ -331,6 +376,10 @@ static int open_state(struct search *search, struct source *source, struct ms_er
     for (size_t i = 0; i < search->dir.count; i++) {
         search->point->newest_time_s =
             MAX(search->point->newest_time_s, search->dir.files[i].time_s);
+        if (search->dir.files[i].cluster_id != started_id) {
+            search->point->highest_revision =
+                MAX(search->point->highest_revision, search->dir.files[i].revision);
+        }
     }
     request->target = search->target;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
@@ -340,6 +389,14 @@ static int open_state(struct search *search, struct source *source, struct ms_er
     request->work = MS_OFFLINE_REPLAY_END;
     MS_TRY(restore_source_run(env, request, source->fd, &search->response, err));
     MS_TRY(restore_source_verify(env, request, source, err));
+    /* They change without a new revision, so nothing tells whether they followed the target. */
+    if (search->accepts_target_revision && source->info.has_leases_or_users != 0) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "cannot restore %s: its write is not in the archive; %s has the same "
+                          "keys with the leases and users of a later time, so restore that file if "
+                          "you want those",
+                          search->target_text, search->point->base);
+    }
     if (search->group == NULL) {
         return MS_OK;
     }

@@ -14,8 +14,9 @@
 struct restore_point {
     char base[PATH_MAX];
     uint64_t segments;
-    uint64_t newest_time_s; /* Unix time of the newest file of any cluster. */
-    uint64_t last_write_s;  /* Unix time, or 0 if it is unknown. */
+    uint64_t newest_time_s;    /* Unix time of the newest file of any cluster. */
+    uint64_t highest_revision; /* Of the files of any cluster but the one that is being restored. */
+    uint64_t last_write_s;     /* Unix time, or 0 if it is unknown. */
 };
 
 /*
