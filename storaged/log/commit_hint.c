@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/node/files.h"
 #include "common/os/file.h"
@@ -39,13 +41,19 @@ static bool write_position(int fd, uint64_t data_id, struct ms_log_position posi
     return ms_file_write_at(fd, bytes, sizeof(bytes), 0);
 }
 
-/* Waits for a position other than *position. Returns false if the thread must stop instead. */
+/*
+ * Reports that *position is written, and waits for another. Returns false if the thread must stop
+ * instead.
+ */
 static bool await_change(struct commit_hint *hint, struct ms_log_position *position)
 {
     bool has_changed;
 
     (void)pthread_mutex_lock(&hint->lock);
+    hint->written_index = position->index;
+    (void)pthread_cond_signal(&hint->changed);
     while (hint->position.index == position->index && !hint->is_stopping) {
+        hint->is_stalled = false;
         (void)pthread_cond_wait(&hint->changed, &hint->lock);
     }
     has_changed = hint->position.index != position->index;
@@ -73,11 +81,8 @@ static void *run_writer(void *arg)
     return NULL;
 }
 
-void commit_hint_flush(struct commit_hint *hint)
+void commit_hint_write(struct commit_hint *hint, struct ms_log_position position)
 {
-    if (hint->pending.index == 0) {
-        return;
-    }
     if (!hint->is_started) {
         hint->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
         hint->changed = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
@@ -85,40 +90,42 @@ void commit_hint_flush(struct commit_hint *hint)
         hint->is_started = pthread_create(&hint->thread, NULL, run_writer, hint) == 0;
     }
     (void)pthread_mutex_lock(&hint->lock);
-    hint->position = hint->pending;
+    hint->position = position;
     (void)pthread_mutex_unlock(&hint->lock);
     (void)pthread_cond_signal(&hint->changed);
-    if (hint->is_started) {
-        hint->pending.index = 0;
-    }
 }
 
-void commit_hint_write(struct commit_hint *hint, struct ms_log_position position)
+void commit_hint_wait(struct commit_hint *hint)
 {
-    hint->pending = position;
-    if (++hint->batches <= COMMIT_HINT_BATCHES_PER_TICK && !hint->was_busy) {
-        commit_hint_flush(hint);
+    struct timespec until;
+
+    if (!hint->is_started) {
+        return;
     }
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_nsec += (long)(COMMIT_HINT_WAIT_MS * MS_CLOCK_NS_PER_MS);
+    until.tv_sec += until.tv_nsec / 1000000000L;
+    until.tv_nsec %= 1000000000L;
+    (void)pthread_mutex_lock(&hint->lock);
+    while (hint->written_index != hint->position.index && !hint->is_stalled) {
+        hint->is_stalled =
+            pthread_cond_clockwait(&hint->changed, &hint->lock, CLOCK_MONOTONIC, &until) != 0 &&
+            hint->written_index != hint->position.index;
+    }
+    (void)pthread_mutex_unlock(&hint->lock);
 }
 
 void commit_hint_resume(struct commit_hint *hint, struct ms_log_position applied)
 {
     /* After a loss of entries, the file knows more than the state. */
     if (applied.index > commit_hint_read(hint->node_dir, hint->data_id).index) {
-        hint->pending = applied;
+        commit_hint_write(hint, applied);
+        commit_hint_wait(hint);
     }
-}
-
-void commit_hint_tick(struct commit_hint *hint)
-{
-    hint->was_busy = hint->batches > COMMIT_HINT_BATCHES_PER_TICK;
-    hint->batches = 0;
-    commit_hint_flush(hint);
 }
 
 void commit_hint_close(struct commit_hint *hint)
 {
-    commit_hint_flush(hint);
     if (!hint->is_started) {
         return;
     }

@@ -527,7 +527,6 @@ int store_node_tick(struct store_node *node, struct ms_instant now, struct ms_er
     if (rc != MS_OK) {
         return node_fail(node, MS_EXIT_INTERNAL, rc); /* makes the apids close the placeholder */
     }
-    applier_tick(node->applier);
     publisher_publish_periodic(&node->publisher);
     backup_router_tick(&node->backups, is_disk_full(node));
     rc = store_node_run(node, now, err);

@@ -6,9 +6,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
-#include "common/auth/state.h"
 #include "common/base/clock.h"
 #include "common/kv/standby.h"
 #include "storaged/raft_link/private.h"
@@ -321,11 +319,7 @@ static int apply_batch(struct applier *applier, struct ms_err *err)
     }
     rc = apply_entries(applier->options.apply, applier->batch, applier->batch_count,
                        applier->results, &applier->result_count, err);
-    /* A restart must not bring back an old membership or old permissions. */
-    if (MAX(applier->conf_index, apply_auth(applier->options.apply)->index) >=
-        applier->batch[0].index) {
-        commit_hint_flush(&applier->hint);
-    }
+    commit_hint_wait(&applier->hint);
     api->apply_began_at = begin;
     api->reads.apply_ended_at = ms_clock_now();
     applier->result_next = 0;
@@ -519,11 +513,6 @@ void applier_flush(struct applier *applier)
     applier->needs_wakeup = false;
     applier->entries_since_wakeup = 0;
     applier->bytes_since_wakeup = 0;
-}
-
-void applier_tick(struct applier *applier)
-{
-    commit_hint_tick(&applier->hint);
 }
 
 bool applier_prepare_sleep(struct applier *applier)

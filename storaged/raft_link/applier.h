@@ -173,9 +173,6 @@ bool applier_send(struct applier *applier, enum ms_ipc_type type, const void *bo
  */
 void applier_flush(struct applier *applier);
 
-/* Brings the commit hint up to date. Call it on every tick. */
-void applier_tick(struct applier *applier);
-
 /*
  * Asks raftd to wake storaged when raftd next sends a message. Returns false if a message is
  * already waiting, in which case the caller must not sleep.

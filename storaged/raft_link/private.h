@@ -17,7 +17,6 @@ struct applier {
     struct commit_hint hint;
     /* false while this node has been the only voter, whose whole log is known to be committed */
     bool needs_hint;
-    raft_index conf_index; /* index of the last membership that raftd has sent */
 
     /* The state as of the last applied batch. */
     struct ms_store_meta meta;

@@ -143,7 +143,6 @@ static int handle_conf(struct applier *applier, struct ms_err *err)
 
     /* raftd cannot process the next configuration change until this one is acknowledged. */
     applier->needs_wakeup = true;
-    applier->conf_index = body->index;
     if (ms_conf_state_decode(message->payload, message->payload_bytes, &conf) == MS_OK) {
         applier->needs_hint |= ms_conf_state_has_other_voter(&conf, applier->options.self);
     }

@@ -2,8 +2,10 @@
 import os
 import pathlib
 import shutil
+import signal
+import tempfile
 
-from fixture import STORAGES, Process, free_ports, suspend, until
+from fixture import STORAGES, Process, b64, free_ports, suspend, until
 from mirror_fixture import REVISIONS_PER_S, MirrorCase, revision_by_clock
 
 
@@ -17,12 +19,6 @@ class Revisions(MirrorCase):
         peers = next(option for option in self.node.args if option.startswith("--cluster="))
         self.ctl("restore", source or os.path.dirname(self.node.socket), "--data-dir=restored", peers, *options)
         self.node = self.restart(self.node, "--data-dir=restored", "--force-new-cluster=false", *start)
-
-    def wait_for_commit_hint(self):
-        """Waits until the hint covers what self.node has applied. No response waits for that write."""
-        applied = self.local_status(self.node)["node"]["applied"]
-        hint = pathlib.Path(self.node.socket).with_name("commit-hint")
-        until(lambda: hint.exists() and int.from_bytes(hint.read_bytes()[8:16], "little") >= applied)
 
     def test_a_recovery_after_a_promotion_stays_below_a_later_restore(self):
         self.start_pair()
@@ -99,14 +95,45 @@ class Revisions(MirrorCase):
             self.put("/a")
             self.put("/b")
             before = self.json("-e", self.node.url, "list")
-            if is_killed:
-                self.wait_for_commit_hint()
-            else:
+            if not is_killed:
                 self.node.stop()
             for node in self.node, *others:
                 self.kill(node)
             self.node = self.restart(self.node, "--force-new-cluster")
             self.assertEqual(self.json("-e", self.node.url, "list"), before)
+
+    def kill_a_busy_cluster(self, *options):
+        """Returns the directories, that of self.node first, and the last revision that self.node has acknowledged."""
+        nodes = self.start_cluster(3, "--liveness-deadline=10m", *options)
+        self.wait_for_cluster_version(2, *(node.socket for node in nodes))
+        self.node = nodes[0]
+        workers = [self.worker(node, "storaged") for node in nodes]
+        for _ in range(100):
+            revision = self.call("kv/put", key=b64("/lock"))["header"]["revision"]
+        for pid in workers:
+            os.kill(pid, signal.SIGSTOP)
+        for node in nodes:
+            self.kill(node)
+        return [os.path.dirname(node.socket) for node in nodes], int(revision)
+
+    def restored_revision(self, *sources):
+        (port, peer), directory = free_ports(2), tempfile.mkdtemp(dir=self.dir)
+        options = (f"--data-dir={directory}", f"--cluster=http://127.0.0.1:{peer}")
+        self.ctl("restore", *sources, *options)
+        node = self.start_node(port, f"{directory}/1", *options)
+        key, = self.json("-e", node.url, "get", "/lock")
+        self.kill(node)
+        return key["mod_revision"]
+
+    def test_the_last_write_of_a_busy_cluster_keeps_its_revision(self):
+        for storage in STORAGES:
+            directories, revision = self.kill_a_busy_cluster(*storage)
+            self.assertEqual(self.restored_revision(directories[0]), revision)
+            self.node = self.restart(self.node)
+            backup = f"{directories[0]}.backup"
+            self.ctl("backup", backup, "--local", "-e", self.node.url)
+            self.kill(self.node)
+            self.assertEqual(self.restored_revision(backup), revision)
 
     def test_writes_from_the_log_keep_their_revisions_on_request(self):
         self.node, = self.start_cluster(1)

@@ -1,8 +1,9 @@
 /*
- * Tests that a failed write of the commit hint is only logged, and that later writes still work.
+ * Tests the writer of the commit hint, also with a disk that fails or stalls.
  */
 #include <criterion/criterion.h>
 #include <poll.h>
+#include <sys/syscall.h>
 
 #include "common/base/log.h"
 #include "common/node/files.h"
@@ -16,6 +17,16 @@ static char dir[FIXTURE_PATH_BYTES];
 static char path[FIXTURE_PATH_BYTES + 16];
 static struct commit_hint hint = {.node_dir = dir, .data_id = DATA_ID};
 static int log_fd;
+
+/* The disk stalls while a test holds this lock. */
+static pthread_mutex_t disk = PTHREAD_MUTEX_INITIALIZER;
+
+ssize_t pwrite(int fd, const void *data, size_t len_bytes, off_t offset)
+{
+    (void)pthread_mutex_lock(&disk);
+    (void)pthread_mutex_unlock(&disk);
+    return syscall(SYS_pwrite64, fd, data, len_bytes, offset);
+}
 
 static void setup(void)
 {
@@ -81,23 +92,28 @@ Test(commit_hint, failed_writes_are_logged_once)
     (void)close(reader);
 }
 
-Test(commit_hint, frequent_batches_wait_for_a_tick_or_the_exit)
+Test(commit_hint, the_file_is_current_after_every_wait)
 {
-    for (raft_index index = 1; index <= 100; index++) {
+    for (raft_index index = 1; index <= 1000; index++) {
         write_index(index);
-    }
-    cr_assert_eq(hint.position.index, COMMIT_HINT_BATCHES_PER_TICK);
-    commit_hint_tick(&hint);
-    write_index(101);
-    cr_assert_eq(hint.position.index, 100);
-    commit_hint_tick(&hint);
-    write_index(102);
-    cr_assert_eq(hint.position.index, 102, "batches have become rare");
-    for (raft_index index = 103; index <= 200; index++) {
-        write_index(index);
+        commit_hint_wait(&hint);
+        cr_assert_eq(commit_hint_read(dir, DATA_ID).index, index);
     }
     commit_hint_close(&hint);
-    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 200);
+}
+
+Test(commit_hint, a_stalled_disk_delays_only_one_batch, .timeout = TEST_TIMEOUT_MS / 1000.0)
+{
+    (void)pthread_mutex_lock(&disk);
+    for (raft_index index = 1; index <= 1000; index++) {
+        write_index(index);
+        commit_hint_wait(&hint);
+    }
+    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 0);
+    (void)pthread_mutex_unlock(&disk);
+    write_index(1001);
+    commit_hint_close(&hint);
+    cr_assert_eq(commit_hint_read(dir, DATA_ID).index, 1001);
 }
 
 Test(commit_hint, a_restart_only_raises_the_hint)

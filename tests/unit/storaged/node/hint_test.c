@@ -1,7 +1,6 @@
 /*
- * Tests when a busy storaged passes the commit hint to the thread that writes it.
+ * Tests that a busy storaged writes the commit hint before it reports a batch as applied.
  */
-#include "common/kv/auth_change.h"
 #include "common/node/conf_state.h"
 #include "common/node/identity_file.h"
 #include "common/node/version.h"
@@ -13,10 +12,10 @@ static struct node_fixture f;
 
 static raft_index hinted_index(void)
 {
-    return f.node->applier->hint.position.index;
+    return commit_hint_read(f.config.node_dir, f.node->applier->hint.data_id).index;
 }
 
-/* Appends and applies a command as one batch, without a tick. */
+/* Appends and applies a command as one batch. */
 static void commit(const struct ms_command *command)
 {
     const struct ms_log_append append = {.seq = ++f.seq,
@@ -69,7 +68,7 @@ static void set_voters(uint32_t count)
     put();
 }
 
-static void start_busy_node(void)
+static void start_node(void)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
     struct ms_apply_state apply;
@@ -84,10 +83,6 @@ static void start_busy_node(void)
     set_voters(2);
     commit(&(struct ms_command){.kind = MS_COMMAND_CLUSTER_VERSION,
                                 .cluster_version = MS_CLUSTER_VERSION_2});
-    while (f.index <= COMMIT_HINT_BATCHES_PER_TICK) {
-        put();
-    }
-    cr_assert_lt(hinted_index(), f.index);
 }
 
 static void stop_node(void)
@@ -95,32 +90,18 @@ static void stop_node(void)
     fixture_fini(&f);
 }
 
-TestSuite(node_hint, .init = start_busy_node, .fini = stop_node);
+TestSuite(node_hint, .init = start_node, .fini = stop_node);
 
-Test(node_hint, a_put_waits_for_the_tick)
+Test(node_hint, every_batch_is_recorded)
 {
-    fixture_tick(&f);
-    cr_assert_eq(hinted_index(), f.index);
+    while (f.index < 100) {
+        put();
+        cr_assert_eq(hinted_index(), f.index);
+    }
 }
 
-Test(node_hint, a_membership_change_does_not_wait)
+Test(node_hint, the_removal_of_the_last_other_voter_is_recorded)
 {
     set_voters(1);
     cr_assert_eq(hinted_index(), f.index);
-}
-
-Test(node_hint, an_auth_change_does_not_wait)
-{
-    const struct ms_auth_change change = {.action = MS_AUTH_ADD_ROLE,
-                                          .name = ms_bytes_of_text("role")};
-    uint8_t body[64];
-
-    ms_auth_change_encode(&change, body);
-    commit(&(struct ms_command){.kind = MS_COMMAND_AUTH,
-                                .user = MS_USER_SYSTEM,
-                                .body = body,
-                                .body_bytes = ms_auth_change_encoded_bytes(&change)});
-    cr_assert_eq(hinted_index(), f.index);
-    put();
-    cr_assert_lt(hinted_index(), f.index);
 }
