@@ -52,6 +52,27 @@ static int find_committed(const struct extract_source *source,
     return replay_log_raise_commit(source->log, source->member, info, out, err);
 }
 
+/* Sets *source->quorum as extract_run() describes. */
+static int find_quorum(const struct extract_source *source, const struct engine_snapshot_info *info,
+                       struct ms_err *err)
+{
+    struct ms_conf_state conf;
+    uint32_t voter_count = 0;
+    bool is_voter = false;
+    bool is_joint = false;
+    raft_index index;
+
+    MS_TRY(replay_log_newest_conf(source->log, info, &conf, &index, err));
+    for (const struct ms_conf_member *at = conf.members; at < conf.members + conf.member_count;
+         at++) {
+        voter_count += (at->flags & MS_CONF_VOTER) != 0 ? 1 : 0;
+        is_voter |= (at->flags & MS_CONF_VOTER) != 0 && at->id == source->member;
+        is_joint |= (at->flags & MS_CONF_VOTER_OUTGOING) != 0;
+    }
+    *source->quorum = is_voter && !is_joint ? voter_count / 2 + 1 : 0;
+    return MS_OK;
+}
+
 /* Omits the log suffix of a state that is itself a backup. */
 static int copy_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                        size_t value_bytes, struct ms_err *err)
@@ -90,6 +111,9 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
     raft_index committed;
 
     MS_TRY(find_committed(extract->source, &info, &committed, err));
+    if (extract->source->quorum != NULL) {
+        MS_TRY(find_quorum(extract->source, &info, err));
+    }
     MS_TRY(snapshot_log_suffix_base(extract->source->log, &info, err));
     MS_TRY(snapshot_writer_begin(extract->writer, &info, summary->engine_name, err));
     snapshot_writer_sink(extract->writer, &extract->sink);
@@ -177,7 +201,7 @@ out:
     return rc;
 }
 
-int extract_run(const struct check_options *options, int fd, struct ms_err *err)
+int extract_run(const struct check_options *options, int fd, uint64_t *quorum, struct ms_err *err)
 {
     struct check check = {.options = options};
     struct saved_state state = {.kind = SAVED_STATE_NONE};
@@ -200,6 +224,7 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
         MS_TRY_GOTO(out, saved_state_locate(options->config, check.base_name, &state, err));
     }
     source.log = check.log;
+    source.quorum = quorum;
     source.hint = commit_hint_read(options->config->node_dir, options->data_id);
     rc = extract_write(&source, fd, err);
 out:

@@ -8,8 +8,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/node/conf_state.h"
-
 /* Initial size of the replay buffer. The buffer grows if a single entry is larger. */
 #define REPLAY_BYTES (UINT64_C(1) << 20)
 
@@ -188,32 +186,45 @@ static bool scan_entry(void *ctx, const struct log_entry *entry)
     return !scan->found_conf_change;
 }
 
-int replay_log_raise_commit(struct log_store *store, node_id self,
-                            const struct engine_snapshot_info *info, raft_index *committed,
-                            struct ms_err *err)
+int replay_log_newest_conf(struct log_store *store, const struct engine_snapshot_info *info,
+                           struct ms_conf_state *conf, raft_index *index, struct ms_err *err)
 {
-    struct commit_scan scan = {.last = 0};
     uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
-    struct ms_conf_state conf;
     size_t conf_bytes = 0;
     struct log_state log;
     int rc;
 
     log_store_state(store, &log);
-    rc = log_store_conf(store, log.last_index, encoded, sizeof(encoded), &conf_bytes, &scan.last,
-                        err);
+    rc = log_store_conf(store, log.last_index, encoded, sizeof(encoded), &conf_bytes, index, err);
     if (rc != MS_OK && rc != MS_ENOENT) {
         return rc;
     }
-    if (rc == MS_ENOENT || (scan.last <= info->meta.applied && info->meta.applied > 0)) {
-        scan.last = info->meta.applied;
-        rc = ms_conf_state_decode(info->conf, info->conf_bytes, &conf);
+    if (rc == MS_ENOENT || (*index <= info->meta.applied && info->meta.applied > 0)) {
+        *index = info->meta.applied;
+        rc = ms_conf_state_decode(info->conf, info->conf_bytes, conf);
     } else {
-        rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
+        rc = ms_conf_state_decode(encoded, conf_bytes, conf);
     }
-    if (rc != MS_OK || !is_sole_voter(&conf, self)) {
-        return MS_OK; /* A node that has only begun to join has no configuration. */
+    if (rc != MS_OK) {
+        conf->member_count = 0; /* A node that has only begun to join has no configuration. */
     }
+    return MS_OK;
+}
+
+int replay_log_raise_commit(struct log_store *store, node_id self,
+                            const struct engine_snapshot_info *info, raft_index *committed,
+                            struct ms_err *err)
+{
+    struct commit_scan scan = {.last = 0};
+    struct ms_conf_state conf;
+    struct log_state log;
+    int rc = MS_OK;
+
+    MS_TRY(replay_log_newest_conf(store, info, &conf, &scan.last, err));
+    if (!is_sole_voter(&conf, self)) {
+        return MS_OK;
+    }
+    log_store_state(store, &log);
     while (!scan.found_conf_change && scan.last < log.last_index) {
         const struct log_store_range range = {
             .low = scan.last + 1, .high = log.last_index + 1, .max_bytes = REPLAY_BYTES};

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/types.h"
+#include "common/node/conf_state.h"
 #include "storaged/log/store.h"
 #include "storaged/startup/rebuild.h"
 
@@ -16,6 +17,13 @@
  */
 int replay_log_init(struct rebuild_log *log, struct log_store *store, raft_index committed,
                     bool *is_corrupt, struct ms_err *err);
+
+/*
+ * Finds the newest membership in the log or in the state that `info` describes, and the index at
+ * which it holds. *conf has no members if there is none. Returns the store's errors.
+ */
+int replay_log_newest_conf(struct log_store *store, const struct engine_snapshot_info *info,
+                           struct ms_conf_state *conf, raft_index *index, struct ms_err *err);
 
 /*
  * Raises *committed if member `self` is the only voter. The commit index in the log can lag, but

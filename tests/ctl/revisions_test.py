@@ -129,6 +129,12 @@ class Revisions(MirrorCase):
         for storage in STORAGES:
             directories, revision = self.kill_a_busy_cluster(*storage)
             self.assertEqual(self.restored_revision(directories[0]), revision)
+            # A power failure can lose the hints.
+            for directory in directories:
+                pathlib.Path(directory, "commit-hint").rename(f"{directory}.hint")
+            self.assertEqual(self.restored_revision(*directories), revision)
+
+            os.rename(f"{directories[0]}.hint", f"{directories[0]}/commit-hint")
             self.node = self.restart(self.node)
             backup = f"{directories[0]}.backup"
             self.ctl("backup", backup, "--local", "-e", self.node.url)

@@ -16,6 +16,7 @@
 #include "supervisor/backup/verifier.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/offline/restore_quorum.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
@@ -155,7 +156,9 @@ static int extract(struct restore_source_env *env, struct ms_offline_request *re
     MS_TRY_GOTO(out, open_directory(env, source->name, request, &lock_fd, err));
     MS_TRY_GOTO(out, restore_source_scratch(env, &source->fd, err));
     request->work = MS_OFFLINE_EXTRACT;
-    rc = restore_source_run(env, request, source->fd, &source->info, err);
+    MS_TRY_GOTO(out, restore_source_run(env, request, source->fd, &source->info, err));
+    source->quorum = source->info.quorum;
+    source->member = request->config.id;
 out:
     ms_file_close(lock_fd);
     return rc;
@@ -432,6 +435,7 @@ struct selection {
     struct source next;
     struct source best;
     bool has_several;
+    struct restore_quorum quorum;
     /* Only for a salvage: */
     const char *directories; /* The name of the combined directories, or NULL if there are none. */
     struct ms_offline_salvage known;
@@ -447,6 +451,9 @@ static int consider_next(struct selection *selection, struct ms_err *err)
         (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
                       next->info.last_index, next->info.last_term);
     }
+    restore_quorum_add(
+        &selection->quorum, next->member, next->quorum,
+        (struct ms_log_position){.term = next->info.last_term, .index = next->info.last_index});
     return compare(&selection->next, &selection->best, err);
 }
 
@@ -519,6 +526,7 @@ int restore_source_open_best(struct restore_source_env *env, char *const names[]
                              struct source *out, struct ms_err *err)
 {
     struct selection *selection = calloc(1, sizeof(*selection) + (size_t)count * sizeof(int));
+    struct ms_log_position committed;
     int rc = MS_OK;
 
     if (selection == NULL) {
@@ -541,6 +549,11 @@ int restore_source_open_best(struct restore_source_env *env, char *const names[]
     }
     *out = selection->best;
     out->info.salvage = selection->known;
+    committed = restore_quorum_committed(&selection->quorum);
+    if (committed.index > out->info.commit_index) {
+        out->info.commit_index = committed.index;
+        out->info.commit_term = committed.term;
+    }
     selection->best.fd = -1;
 out:
     ms_file_close(selection->best.fd);

@@ -26,6 +26,8 @@ struct source {
     int fd;           /* Descriptor of a verified backup, owned by this struct. */
     bool is_dir;      /* True for the data directory of a metastore node. */
     bool is_etcd;
+    node_id member;  /* The member whose directory this is, or 0. */
+    uint64_t quorum; /* See restore_quorum_add(). */
     struct ms_offline_response info;
 };
 

@@ -84,7 +84,7 @@ static int extract(struct site *site, struct ms_err *cause)
 
     cr_assert_geq(fd, 0);
     site->finding_count = 0;
-    rc = extract_run(&options, fd, cause);
+    rc = extract_run(&options, fd, NULL, cause);
     (void)close(fd);
     return rc;
 }
