@@ -128,7 +128,9 @@ static void add_to_tally(struct slow_log *log, const struct slow_request *reques
 void slow_log_report(struct slow_log *log, const struct slow_request *request)
 {
     const struct ms_instant end = {.ns = request->started.ns + request->duration_ns};
-    const struct ms_key_range *keys = &request->keys;
+    /* Whoever reads the log may have no permission to list the keys. */
+    const struct ms_key_range *keys =
+        ms_log_get_level() == MS_LOG_DEBUG ? &request->keys : &(struct ms_key_range){0};
     struct store_trace trace = {.since = request->started, .stage = STORE_STAGE_EXECUTION};
     struct ms_log_field fields[OTHER_FIELDS_MAX + STORE_STAGE_COUNT];
     struct audit_origin origin = {0};

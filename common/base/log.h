@@ -5,8 +5,7 @@
  *   2026-11-21T02:20:00.123Z info raftd msg="became leader" term=2 commit=6
  *
  * Each line is written with a single write(2), so lines from different processes never interleave.
- * Stored values are never logged. Stored keys are logged only at debug level, and for slow
- * requests.
+ * Stored values are never logged. Stored keys are logged only at debug level.
  */
 #ifndef METASTORE_COMMON_BASE_LOG_H
 #define METASTORE_COMMON_BASE_LOG_H

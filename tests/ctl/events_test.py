@@ -231,11 +231,12 @@ class OneNode(EventsCase):
 
 
 class SlowRequests(EventsCase):
-    def start(self, size, *options):
+    def start(self, size, *options, is_default_level=False):
         self.config = f"{self.dir}/node.ini"
         self.set_threshold(100)
         nodes = self.start_cluster(size, f"--config={self.config}", "--liveness-deadline=10m", "--log-format=json",
-                                   *options, each=[[f"--log-file={self.dir}/{number}.log"] for number in range(size)])
+                                   *([] if is_default_level else ["--log-level=debug"]), *options,
+                                   each=[[f"--log-file={self.dir}/{number}.log"] for number in range(size)])
         self.node = nodes[0]
         self.ctl("list", f"--endpoints={self.node.url}")  # Unlike a write, a read is retried after a timeout.
         return nodes
@@ -286,6 +287,17 @@ class SlowRequests(EventsCase):
             self.assertLessEqual({"apid_ms", "replication_ms", "apply_ms", "response_ms"}, line.keys())
         self.assertEqual(self.lines("/watched"), [])
         self.assertNotIn("secret-value", str(self.lines()))
+
+    def test_the_default_level_names_no_key(self):
+        self.start(1, is_default_level=True)
+        with self.suspended(self.node, "storaged"):
+            pending = self.begin("POST", "/v3/kv/deleterange",
+                                 json.dumps({"key": b64("/hidden"), "range_end": b64("/hidden0")}))
+            self.outlast_threshold(1)
+        self.assertEqual(pending.getresponse().status, 200)
+        until(lambda: "DeleteRange" in str(self.lines()))
+        with open(f"{self.dir}/0.log") as log:
+            self.assertNotIn("hidden", log.read())
 
     def test_timeouts_rate_limit_and_reload(self):
         self.start(1, "--request-timeout=300")
