@@ -22,7 +22,8 @@
 /* Delay before sending again after the socket was full. */
 #define RETRY_MS 1
 
-/* Time limit for sending the remaining records when apid stops. */
+/* Time limits for sending records when the buffer is full, and when apid stops. */
+#define FULL_TIMEOUT_MS 500
 #define STOP_TIMEOUT_MS 1000
 
 struct audit {
@@ -30,6 +31,7 @@ struct audit {
     uint64_t dropped; /* dropped records that the supervisor has not been told about */
     size_t start;     /* the bytes from `start` to `end` have not been sent */
     size_t end;
+    bool is_stalled; /* true if the supervisor has read nothing since a wait for it timed out */
     struct ms_instant untrusted_bucket; /* see ms_clock_take_token() */
     uint8_t buffer[BUFFER_BYTES];
 };
@@ -61,6 +63,23 @@ static bool append(struct audit *audit, const struct ms_audit_record *record)
         return false;
     }
     audit->end += ms_audit_encode(record, audit->buffer + audit->end);
+    return true;
+}
+
+/* Blocks until at most left_bytes are in the buffer. Returns false after timeout_ms. */
+static bool drain(struct audit *audit, size_t left_bytes, uint64_t timeout_ms)
+{
+    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), timeout_ms);
+
+    for (audit_pump(audit); audit->end > left_bytes; audit_pump(audit)) {
+        const uint64_t left_ms = ms_clock_elapsed_ms(ms_clock_now(), deadline);
+
+        if (left_ms == 0 ||
+            (poll(&(struct pollfd){.fd = audit->fd, .events = POLLOUT}, 1, (int)left_ms) < 0 &&
+             errno != EINTR)) {
+            return false;
+        }
+    }
     return true;
 }
 
@@ -120,6 +139,12 @@ void audit_write(const struct audit_origin *origin, const struct ms_audit_record
     } else if (!is_operation(&full, origin->method)) {
         ms_audit_set_text(&full, MS_AUDIT_REQUEST, origin->method);
     }
+    if (append(origin->audit, &full)) {
+        return;
+    }
+    /* The supervisor reads even while the file stalls, so this waits only for its CPU time. */
+    origin->audit->is_stalled =
+        origin->audit->is_stalled || !drain(origin->audit, BUFFER_BYTES / 2, FULL_TIMEOUT_MS);
     if (!append(origin->audit, &full)) {
         origin->audit->dropped++;
     }
@@ -137,6 +162,7 @@ void audit_pump(struct audit *audit)
         /* Keep the records, and try to send them again in the next call. */
         return;
     }
+    audit->is_stalled = false;
     audit->start += (size_t)sent;
     /*
      * Move the unsent bytes to the front of the buffer, but only once at least half of the data has
@@ -164,18 +190,9 @@ int audit_next_due_ms(const struct audit *audit)
 
 void audit_destroy(struct audit *audit)
 {
-    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), STOP_TIMEOUT_MS);
-
-    for (audit_pump(audit); audit_next_due_ms(audit) >= 0; audit_pump(audit)) {
-        const uint64_t left_ms = ms_clock_elapsed_ms(ms_clock_now(), deadline);
-
-        if (left_ms == 0 ||
-            (poll(&(struct pollfd){.fd = audit->fd, .events = POLLOUT}, 1, (int)left_ms) < 0 &&
-             errno != EINTR)) {
-            ms_log(MS_LOG_ERROR, "audit records were lost, because the supervisor is not reading",
-                   MS_F_U64("bytes", audit->end - audit->start));
-            break;
-        }
+    if (audit != NULL && !drain(audit, 0, STOP_TIMEOUT_MS)) {
+        ms_log(MS_LOG_ERROR, "audit records were lost, because the supervisor is not reading",
+               MS_F_U64("bytes", audit->end - audit->start));
     }
     free(audit);
 }

@@ -2,7 +2,8 @@
  * Sends audit records (common/ipc/audit_record.h) to the supervisor, which writes the audit log.
  *
  * Each request has an origin, which says who sent it. Without --audit-log, all origins are NULL and
- * nothing is recorded. Records wait in a bounded buffer, and are dropped if that buffer is full.
+ * nothing is recorded. Records wait in a bounded buffer. If it is full, apid waits for the
+ * supervisor, and drops records only if the supervisor has stopped reading.
  */
 #ifndef METASTORE_APID_AUDIT_AUDIT_H
 #define METASTORE_APID_AUDIT_AUDIT_H

@@ -82,8 +82,8 @@ static size_t piece_bytes(const struct audit_file *file, const char *lines, size
     return (size_t)((const char *)memrchr(lines, '\n', AUDIT_LINE_BYTES_MAX) - lines) + 1;
 }
 
-/* Removes the incomplete line that a failed write has left at the end of the file. */
-static void remove_partial_line(struct audit_file *file, const char *lines, size_t done_bytes)
+/* Removes the incomplete line that a failed write has left in the file, and returns its length. */
+static size_t remove_partial_line(struct audit_file *file, const char *lines, size_t done_bytes)
 {
     const char *newline = memrchr(lines, '\n', done_bytes);
     const off_t partial_bytes = lines + done_bytes - (newline != NULL ? newline + 1 : lines);
@@ -93,6 +93,7 @@ static void remove_partial_line(struct audit_file *file, const char *lines, size
             file->is_shared ||
             ftruncate(file->fd, lseek(file->fd, 0, SEEK_CUR) - partial_bytes) != 0;
     }
+    return (size_t)partial_bytes;
 }
 
 int audit_file_append(struct audit_file *file, const char *lines, size_t len_bytes,
@@ -113,7 +114,7 @@ int audit_file_append(struct audit_file *file, const char *lines, size_t len_byt
             file->ends_in_partial_line = false;
         } else if (written == 0 || errno != EAGAIN) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot write the audit log");
-            remove_partial_line(file, lines, at);
+            at -= remove_partial_line(file, lines, at);
             break;
         } else if (poll(&writable, 1, FULL_WAIT_MS) <= 0) {
             rc = MS_EAGAIN;

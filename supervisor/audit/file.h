@@ -28,8 +28,7 @@ int audit_file_open(struct audit_file *file, const char *path, struct ms_err *er
 
 /*
  * Appends complete lines, and sets *done_bytes to the number of bytes written. Returns MS_EAGAIN if
- * a FIFO stays full, in which case the caller passes the remaining bytes again. Returns MS_EIO if
- * the remaining lines cannot be written.
+ * a FIFO stays full, or MS_EIO if a write fails. The caller then passes the remaining bytes again.
  */
 int audit_file_append(struct audit_file *file, const char *lines, size_t len_bytes,
                       size_t *done_bytes, struct ms_err *err);

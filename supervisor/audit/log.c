@@ -31,6 +31,7 @@
  */
 #define FINAL_READS_MAX 256
 
+#define SYNC_INTERVAL_MS    1000
 #define STOP_TIMEOUT_MS     2000
 #define WARNING_INTERVAL_MS 60000
 
@@ -67,12 +68,16 @@ struct source {
 };
 
 struct audit_log {
-    uv_poll_t done; /* reports the end of a job */
+    uv_poll_t done;        /* reports the end of a job */
+    uv_timer_t sync;       /* runs while lines are unwritten or not durable */
+    unsigned closed_count; /* how many of these two handles are closed */
     struct ms_metrics *metrics;
     node_id node;
     uint64_t seq; /* number of the last line, counting dropped lines */
     struct ms_instant warn_at;
     bool must_reopen;
+    bool must_sync;
+    bool is_failing; /* true if the last write has failed */
     struct source *sources[MS_API_WORKERS_MAX];
     struct ms_work_thread thread;
     struct job job;
@@ -137,11 +142,13 @@ static uint64_t discard(struct buffer *buffer)
     return count;
 }
 
+static void on_sync_due(uv_timer_t *timer);
+
 /*
  * Starts a background job if the audit log must be written to, reopened or synced. Does nothing
  * while another job is running.
  */
-static void start_job(struct audit_log *log, bool must_sync)
+static void start_job(struct audit_log *log)
 {
     struct job *job = &log->job;
 
@@ -155,13 +162,24 @@ static void start_job(struct audit_log *log, bool must_sync)
         job->lines = log->pending;
         log->pending = written;
     }
-    if (!is_empty(job->lines) || log->must_reopen || must_sync) {
+    if (!is_empty(job->lines) && !uv_is_active((uv_handle_t *)&log->sync)) {
+        (void)uv_timer_start(&log->sync, on_sync_due, SYNC_INTERVAL_MS, 0);
+    }
+    if ((!is_empty(job->lines) && !log->is_failing) || log->must_reopen || log->must_sync) {
         job->must_reopen = log->must_reopen;
-        job->must_sync = must_sync;
+        job->must_sync = log->must_sync;
         job->sync_err.status = job->open_err.status = job->write_err.status = MS_OK;
-        log->must_reopen = false;
+        log->must_reopen = log->must_sync = false;
         ms_work_thread_start(&log->thread);
     }
+}
+
+static void on_sync_due(uv_timer_t *timer)
+{
+    struct audit_log *log = timer->data;
+
+    log->must_sync = true;
+    start_job(log);
 }
 
 /* Reports the errors of the job, if it has finished. */
@@ -179,9 +197,11 @@ static void finish_job(struct audit_log *log)
         ms_log_err(MS_LOG_ERROR, "cannot reopen the audit log; still writing to the previous file",
                    &job->open_err);
     }
-    if (job->write_err.status != MS_OK) {
-        count_dropped(log, discard(job->lines), job->write_err.text);
+    if (job->write_err.status != MS_OK && !log->is_failing) {
+        ms_log_err(MS_LOG_ERROR, "audit log lines are kept in memory until they can be written",
+                   &job->write_err);
     }
+    log->is_failing = job->write_err.status != MS_OK;
 }
 
 static void on_job_done(uv_poll_t *poll, int status, int events)
@@ -189,7 +209,7 @@ static void on_job_done(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     finish_job(poll->data);
-    start_job(poll->data, false);
+    start_job(poll->data);
 }
 
 /* Appends a line. `worker` is NULL for a record of the supervisor. */
@@ -219,7 +239,7 @@ void audit_log_write(struct audit_log *log, const struct ms_audit_record *record
 {
     if (log != NULL) {
         append(log, NULL, record);
-        start_job(log, false);
+        start_job(log);
     }
 }
 
@@ -227,7 +247,7 @@ void audit_log_reopen(struct audit_log *log)
 {
     if (log != NULL) {
         log->must_reopen = true;
-        start_job(log, false);
+        start_job(log);
     }
 }
 
@@ -278,7 +298,7 @@ static int receive(struct source *source)
 out:
     source->used_bytes -= at;
     memmove(source->input, source->input + at, source->used_bytes);
-    start_job(source->log, false);
+    start_job(source->log);
     return rc == MS_EAGAIN ? MS_OK : rc;
 }
 
@@ -403,6 +423,8 @@ int audit_log_create(uv_loop_t *loop, const struct ms_config *config, struct ms_
         goto fail;
     }
     log->done.data = log;
+    (void)uv_timer_init(loop, &log->sync); /* This call cannot fail. */
+    log->sync.data = log;
     /* This call fails only if another handle polls the same descriptor. */
     (void)uv_poll_start(&log->done, UV_READABLE, on_job_done);
     *out = log;
@@ -427,6 +449,15 @@ static bool wait_for_job(struct audit_log *log, struct ms_instant deadline)
     return !log->thread.busy;
 }
 
+static void on_closed(uv_handle_t *handle)
+{
+    struct audit_log *log = handle->data;
+
+    if (++log->closed_count == 2) {
+        free(log);
+    }
+}
+
 void audit_log_destroy(struct audit_log *log)
 {
     const struct ms_instant give_up_at = ms_clock_add_ms(ms_clock_now(), STOP_TIMEOUT_MS);
@@ -436,11 +467,13 @@ void audit_log_destroy(struct audit_log *log)
     if (log == NULL) {
         return;
     }
-    while (wait_for_job(log, deadline) && ms_clock_now().ns < give_up_at.ns &&
+    log->is_failing = false; /* The disk may have space again. */
+    while (wait_for_job(log, deadline) && ms_clock_now().ns < give_up_at.ns && !log->is_failing &&
            !(is_empty(log->job.lines) && is_empty(log->pending))) {
-        start_job(log, false);
+        start_job(log);
     }
-    start_job(log, true);
+    log->must_sync = true;
+    start_job(log);
     if (!wait_for_job(log, deadline)) {
         /*
          * The background thread is blocked in a system call. Do not free the memory that it is
@@ -448,6 +481,7 @@ void audit_log_destroy(struct audit_log *log)
          */
         ms_log(MS_LOG_ERROR, "the audit log's disk is not responding; the last lines may be lost",
                MS_F_STR("file", log->job.path));
+        uv_close((uv_handle_t *)&log->sync, NULL);
         uv_close((uv_handle_t *)&log->done, NULL);
         return;
     }
@@ -456,7 +490,8 @@ void audit_log_destroy(struct audit_log *log)
         ms_log(MS_LOG_ERROR, "the last lines of the audit log could not be written",
                MS_F_STR("file", log->job.path), MS_F_U64("lines", lost));
     }
-    uv_close((uv_handle_t *)&log->done, free_data);
+    uv_close((uv_handle_t *)&log->sync, on_closed);
+    uv_close((uv_handle_t *)&log->done, on_closed);
     ms_work_thread_fini(&log->thread);
     ms_file_close(log->job.file.fd);
 }

@@ -3,7 +3,8 @@
  * them as lines of JSON.
  *
  * The event loop only appends lines to a bounded buffer. A background thread writes them, so a slow
- * file delays nothing. A line is dropped and counted if the buffer is full or the write fails.
+ * file delays nothing. Once a second, it syncs the file, or repeats a failed write. A line is
+ * dropped and counted if the buffer is full.
  *
  * Without --audit-log there is no struct audit_log. Each function then takes NULL and does nothing.
  */

@@ -1,6 +1,7 @@
 """Tests of the audit log, of resetting the root password, and of the warnings about an exposed port."""
 import json
 import os
+import pathlib
 import re
 import resource
 import signal
@@ -258,17 +259,28 @@ class Audit(ApiCase):
         with open(self.path, "rb") as fifo:
             self.assertIn("LogLevel", (json.loads(line)["operation"] for line in fifo))
 
-    def test_a_full_disk_drops_whole_lines(self):
-        self.start()
+    def test_a_full_disk_only_postpones_lines(self):
+        log = f"{self.dir}/node.log"
+        self.start(f"--log-file={log}")
         self.write_many(1)
         self.take(128)
         limits = resource.prlimit(self.node.pid, resource.RLIMIT_FSIZE)
         resource.prlimit(self.node.pid, resource.RLIMIT_FSIZE, (os.path.getsize(self.path) + 20, limits[1]))
-        self.send("PUT", "/lost", "v")
-        until(lambda: self.metric(DROPPED) == 1)
+        self.send("PUT", "/first", "v")
+        until(lambda: "kept in memory" in pathlib.Path(log).read_text())
+        self.send("PUT", "/second", "v")
         resource.prlimit(self.node.pid, resource.RLIMIT_FSIZE, limits)
-        self.send("PUT", "/kept", "v")
-        self.assertEqual(self.expect("rest Put key=/kept ok")["seq"], 130)
+        self.assertEqual(self.expect("rest Put key=/first ok", "rest Put key=/second ok")["seq"], 130)
+        self.assertEqual(self.metric(DROPPED), 0)
+
+    def test_a_stopped_supervisor_blocks_nothing(self):
+        self.start()
+        suspend(self.node.pid)
+        try:
+            self.write_many(30)
+        finally:
+            os.kill(self.node.pid, signal.SIGCONT)
+        until(lambda: len(self.lines()) + self.metric(DROPPED) == 30 * 128)
 
     def test_the_root_password_can_be_reset(self):
         self.start()
