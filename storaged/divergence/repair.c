@@ -35,11 +35,7 @@ struct repair {
     int status;
     struct ms_err err;
 
-    /*
-     * applied index of the state that was last saved for the operator to inspect; this member saves
-     * its state when the members' state hashes disagree
-     */
-    raft_index kept_index;
+    bool holds_snapshot; /* true while a received snapshot waits until the state is saved */
     /* a snapshot from the leader must have at least this log index to be used for the repair */
     raft_index min_index;
     /*
@@ -85,6 +81,14 @@ static void store_quarantine(struct repair *repair)
     }
 }
 
+/* Lets raftd install the received snapshot. */
+static void release_snapshot(struct repair *repair)
+{
+    repair->holds_snapshot = false;
+    checker_mark_copy(repair->options.checker);
+    snapshot_incoming_hold(repair->options.in, false);
+}
+
 /*
  * Ends the repair step that saves a copy of the diverged state for the operator. The step counts as
  * finished even if it failed. The repair does not need the copy, because the majority has the
@@ -98,6 +102,9 @@ static void end_keeping(struct repair *repair)
     if (repair->options.quarantine->is_active) {
         repair->options.quarantine->is_state_kept = true;
         store_quarantine(repair);
+    }
+    if (repair->holds_snapshot) {
+        release_snapshot(repair);
     }
 }
 
@@ -125,20 +132,26 @@ static void start_keeping(struct repair *repair)
     }
 }
 
-void repair_keep_disputed(struct repair *repair)
+void repair_on_snapshot_received(struct repair *repair)
 {
     const struct state_check *check =
         apply_state_check(applier_state_machine(repair->options.applier));
-    const raft_index applied = applier_meta(repair->options.applier)->applied;
+    const struct quarantine *quarantine = repair->options.quarantine;
 
-    if ((check->latest.disputed || check->decision.has_conflict) &&
-        !repair->options.quarantine->is_active && !repair->thread.busy &&
-        repair->kept_index != applied) {
+    /* A copy of another member's state must not displace the saved state that it has replaced. */
+    if (!(check->latest.disputed || check->decision.has_conflict) || quarantine->is_active ||
+        quarantine->is_copy) {
+        release_snapshot(repair);
+        return;
+    }
+    /* Once raftd has reset the log to the snapshot, a restart would discard the state. */
+    repair->holds_snapshot = true;
+    snapshot_incoming_hold(repair->options.in, true);
+    if (!repair->thread.busy) {
         ms_log_plain(
             MS_LOG_WARN,
             "the members disagree on the correct state, and the leader's snapshot is "
             "about to replace this member's state; saving a copy of the old state in " NODE_DIR_DIVERGED);
-        repair->kept_index = applied;
         start_keeping(repair);
     }
 }

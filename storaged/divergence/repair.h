@@ -67,11 +67,11 @@ void repair_begin(struct repair *repair);
 bool repair_begin_unreadable(struct repair *repair, const struct ms_err *err);
 
 /*
- * Call this function before a received snapshot replaces the state. If the members' state hashes
- * disagree and it is unknown which state is correct, it saves a copy of the current state for the
- * operator.
+ * Call this function when a snapshot has arrived, before raftd is told. Records that the state
+ * becomes a copy. If it is unknown which member's state is correct, first saves the current state
+ * for the operator, and withholds the snapshot from raftd meanwhile.
  */
-void repair_keep_disputed(struct repair *repair);
+void repair_on_snapshot_received(struct repair *repair);
 
 /* Returns the current restrictions, which the caller must enforce. */
 struct repair_restrictions repair_restrictions(const struct repair *repair);

@@ -31,8 +31,7 @@ static int collect_received(struct store_node *node, struct ms_err *err)
         return node_fail(node, MS_EXIT_CANNOT_RUN, rc);
     }
     if (snapshot_incoming_completed(node->in, &file)) {
-        checker_mark_copy(node->checker);
-        repair_keep_disputed(node->repair);
+        repair_on_snapshot_received(node->repair);
     }
     return MS_OK;
 }

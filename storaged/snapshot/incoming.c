@@ -39,6 +39,7 @@ struct snapshot_incoming {
      * sent.
      */
     struct ms_snap_progress progress;
+    bool is_held; /* see snapshot_incoming_hold() */
 };
 
 int snapshot_incoming_create(const struct snapshot_receiver_options *options,
@@ -223,13 +224,26 @@ void snapshot_incoming_reset(struct snapshot_incoming *in)
 
 /* ---- messages to raftd ---- */
 
+void snapshot_incoming_hold(struct snapshot_incoming *in, bool is_held)
+{
+    in->is_held = is_held;
+}
+
+static bool is_withheld(const struct snapshot_incoming *in)
+{
+    return in->is_held && in->progress.complete != 0;
+}
+
 bool snapshot_incoming_is_due(const struct snapshot_incoming *in)
 {
-    return in->due;
+    return in->due && !is_withheld(in);
 }
 
 int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link *link)
 {
+    if (is_withheld(in)) {
+        return MS_OK;
+    }
     if (in->due) {
         MS_TRY(ms_link_send(link, MS_IPC_SNAP_PROGRESS, &in->progress));
         in->due = false;

@@ -60,6 +60,9 @@ void snapshot_incoming_abandon(struct snapshot_incoming *in, const struct ms_sna
 /* Cancels the active transfer. Call it when the link to raftd is lost. */
 void snapshot_incoming_reset(struct snapshot_incoming *in);
 
+/* While is_held is true, raftd is not told of a complete snapshot, and so does not install it. */
+void snapshot_incoming_hold(struct snapshot_incoming *in, bool is_held);
+
 /* Returns true if a SNAP_PROGRESS message is waiting to be sent. */
 bool snapshot_incoming_is_due(const struct snapshot_incoming *in);
 

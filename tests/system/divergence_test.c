@@ -8,8 +8,8 @@
 
 CLUSTER_SUITE(divergence);
 
-static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
-static const char *const on_rocksdb[] = {"--state-check-interval", "100", "--storage", "rocksdb",
+static const char *const on_memory[] = {"--state-check-interval", "100ms", NULL};
+static const char *const on_rocksdb[] = {"--state-check-interval", "100ms", "--storage", "rocksdb",
                                          NULL};
 static const char *const rarely_on_rocksdb[] = {"--storage", "rocksdb", NULL};
 static const char *const passive[] = {"--state-check-interval", "0", NULL};
@@ -306,33 +306,12 @@ Test(divergence, learner_is_repaired)
     finish_idle();
 }
 
-/*
- * All three members have different states, so no state has a majority. One member then falls so far
- * behind that it needs a snapshot from the leader.
- */
-Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
+/* Stops the member at index 1, and starts it again once it needs a snapshot. */
+static void make_member_install_a_snapshot(void)
 {
-    static const char *const short_log[] = {"--state-check-interval",
-                                            "0",
-                                            "--snapshot-count",
-                                            "1",
-                                            "--snapshot-catch-up-entries",
-                                            "0",
-                                            NULL};
-    static const char *const checking[] = {"--state-check-interval", "100", NULL};
-    char names[2][256];
-    char path[FILES_PATH_BYTES];
     uint64_t applied;
 
-    begin_idle(NODES, short_log);
-    flip_in_lmdb(0, 'X');
-    flip_in_lmdb(1, 'Y');
-    node_stop(node_at(2));
-    cluster.node_arguments[2] = checking;
-    cluster_spawn(&cluster, 2);
-    WAIT_FOR(node_log_has(node_at(1), "there is no clear majority"));
     node_stop(node_at(1));
-
     /*
      * Make both running members compact away log entries that the stopped member needs. Each PUT
      * fails but still adds a log entry, so the PUTs eventually trigger snapshots and log
@@ -351,10 +330,43 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
     (void)admin_kill_worker(node_at(0), "raftd", SIGKILL);
     (void)admin_kill_worker(node_at(2), "raftd", SIGKILL);
     cluster_spawn(&cluster, 1);
-    WAIT_FOR(node_log_has(node_at(1), "snapshot installed"));
+    WAIT_FOR(request(1, "GET", "/livez", NULL) == 200 &&
+             admin_status_number(node_at(1), "applied") > applied + 10);
+}
+
+/*
+ * All three members have different states, so no state has a majority. One member then falls so far
+ * behind that it needs a snapshot from the leader.
+ */
+Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
+{
+    static const char *const short_log[] = {"--state-check-interval",
+                                            "0",
+                                            "--snapshot-count",
+                                            "1",
+                                            "--snapshot-catch-up-entries",
+                                            "0",
+                                            NULL};
+    static const char *const checking[] = {"--state-check-interval", "100ms", NULL};
+    char names[2][256];
+    char later[2][256];
+    char path[FILES_PATH_BYTES];
+
+    begin_idle(NODES, short_log);
+    flip_in_lmdb(0, 'X');
+    flip_in_lmdb(1, 'Y');
+    node_stop(node_at(2));
+    cluster.node_arguments[2] = checking;
+    cluster_spawn(&cluster, 2);
+    WAIT_FOR(node_log_has(node_at(1), "there is no clear majority"));
+    make_member_install_a_snapshot();
     files_path(path, sizeof(path), "%s/diverged-state", node_at(1)->node_dir);
     cr_assert_eq(files_list(path, "", names, 2), 1, "the disputed state is kept");
     cr_assert(lists_alarm(1, true), "a copy does not decide the dispute");
+
+    make_member_install_a_snapshot();
+    cr_assert_eq(files_list(path, "", later, 2), 1);
+    cr_assert_str_eq(later[0], names[0], "the copy must not displace the disputed state");
     finish_idle();
 }
 

@@ -203,6 +203,31 @@ static size_t files_in(const char *dir, const char *suffix)
     return count;
 }
 
+Test(snapshot_in, a_complete_snapshot_is_reported_only_after_its_release)
+{
+    struct ms_snap_write last = {.transfer = 1};
+    struct ms_ipc_message message;
+    struct snapshot_file file;
+    struct world world;
+
+    world_init(&world, "held");
+    snapshot_incoming_hold(world.in, true);
+    last.offset = feed(&world, begin(&world, 1), world.file.size_bytes - 1).offset;
+    snapshot_incoming_write(world.in, &last, world.data + last.offset, 1);
+    while (!snapshot_incoming_completed(world.in, &file)) {
+        struct pollfd wait = {.fd = snapshot_incoming_fd(world.in), .events = POLLIN};
+
+        cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1);
+        cr_assert_eq(snapshot_incoming_collect(world.in, NULL), MS_OK);
+    }
+    cr_assert_not(snapshot_incoming_is_due(world.in));
+    cr_assert_eq(snapshot_incoming_send_progress(world.in, &world.local_end), MS_OK);
+    cr_assert_eq(ms_link_receive(&world.remote_end, &message), MS_EAGAIN);
+    snapshot_incoming_hold(world.in, false);
+    cr_assert_neq(next_progress(&world).complete, 0);
+    world_fini(&world);
+}
+
 Test(snapshot_in, complete_snapshot_can_be_adopted_and_loaded)
 {
     struct ms_snap_progress progress;
