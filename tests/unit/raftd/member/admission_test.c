@@ -484,6 +484,46 @@ Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
     cr_assert_eq(admission_member_status(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
 }
 
+/* Member `b` has never run, so it admits the wiped member `c`, before or after `a` rejects it. */
+Test(admission, a_wiped_member_forms_no_second_cluster_while_the_first_is_reachable)
+{
+    for (int is_b_first = 0; is_b_first < 2; is_b_first++) {
+        struct admission a;
+        struct admission c;
+
+        init_member(&a, 1, true, 7);
+        init(&c, 3, THREE, false);
+        c.data_id = 0xeeee;
+        admission_set_bootstrapping(&c, true);
+        if (is_b_first) {
+            admission_connected(&c, 2);
+        }
+        cr_assert_eq(dial(&a, &c, 0), PEERS_REJECTED_DATA);
+        if (!is_b_first) {
+            admission_connected(&c, 2);
+        }
+        cr_assert(admission_elections_disabled(&c, after_ms(ELECTION_MS)));
+        cr_assert_eq(admission_member_status(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
+    }
+}
+
+Test(admission, a_member_that_was_wiped_before_the_first_election_can_bootstrap)
+{
+    struct admission a;
+    struct admission c;
+
+    init_member(&a, 1, false, 3);
+    admission_set_bootstrapping(&a, true);
+    admission_pin_data_id(&a, 3, data_of(3));
+    init(&c, 3, THREE, false);
+    c.data_id = 0xeeee;
+    admission_set_bootstrapping(&c, true);
+    cr_assert_eq(dial(&a, &c, 0), PEERS_REJECTED_DATA);
+    admission_connected(&c, 2);
+    cr_assert_not(admission_elections_disabled(&c, after_ms(2 * ELECTION_MS)));
+    cr_assert_eq(admission_member_status(&c, after_ms(2 * ELECTION_MS)), ADMISSION_ACTIVE);
+}
+
 Test(admission, readded_node_survives_rejection_by_lagging_member)
 {
     struct admission a;
