@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "common/base/clock.h"
+#include "common/base/text.h"
 #include "common/tls/verify.h"
 
 /*
@@ -47,7 +48,11 @@ const char *ms_tls_take_error(void)
 static int file_error(const struct ms_tls_bundle *bundle, enum ms_tls_file file, struct ms_err *err)
 {
     const char *reason = ms_tls_take_error();
+    struct ms_bytes text = ms_bytes_of(bundle->files[file].data, bundle->files[file].len_bytes);
 
+    if (file != MS_TLS_CRL && ms_text_begin(&text, "", NULL) != MS_OK) {
+        reason = "it is in UTF-16 or DER, or is not text; save it as PEM in UTF-8";
+    }
     return ms_err_set(err, MS_EINVAL, 0, "cannot load %s %s: %s", ms_tls_file_name(file),
                       bundle->settings->paths[file], reason != NULL ? reason : "invalid format");
 }

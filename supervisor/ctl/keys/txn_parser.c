@@ -146,7 +146,7 @@ static int parse_operation(const struct line *line, struct v3_arena *arena,
     }
     return ms_err_set(err, MS_EUSAGE, 0,
                       "expected an operation: get|list|del|del-prefix KEY, or put KEY VALUE "
-                      "[LEASE]");
+                      "[LEASE]; put a key or value with spaces in double quotes");
 }
 
 /* A key or a value may start with #, so a comment can begin only where neither is expected. */
@@ -187,7 +187,8 @@ static int add_line(struct message *request, const struct line *line, struct ms_
     } else if (token_is(line, 0, "else")) {
         list = (struct v3_list *)&txn->failure;
     } else if (!is_condition) {
-        return ms_err_set(err, MS_EUSAGE, 0, "a line must start with if, then or else");
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "a line must start with if, then or else, and an ASCII space");
     }
     if (list->count == MS_TXN_TREE_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "the transaction has more than %d \"%.*s\" lines",
