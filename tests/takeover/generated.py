@@ -64,7 +64,8 @@ def prepare(site, plan, rng):
     changes = Changes(client, rng)
 
     def change(round_number, count):
-        if plan.login != "none" and plan.toggles[round_number]:
+        # A standby keeps its authentication, so disabling it in the source would be an obstacle.
+        if plan.login != "none" and plan.toggles[round_number] and (plan.mirror == "none" or not client.metadata):
             changes.toggle_authentication()
         changes.make(count)
 

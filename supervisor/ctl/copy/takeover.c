@@ -353,7 +353,7 @@ int ctl_mirror_takeover(struct command_context *ctx, struct ms_err *err)
                         ctx->arguments->program[0]);
         goto out;
     }
-    takeover.follower.is_takeover = takeover.follower.users.may_disable = true;
+    takeover.follower.is_takeover = true;
     rc = run(&takeover, err);
 out:
     copy_members_fini(&takeover.members);

@@ -116,7 +116,7 @@ static const char *find_reason_to_skip(const struct pass *pass, const struct ms_
         (change->action == MS_AUTH_REVOKE_ROLE && ms_bytes_equal(change->argument, MS_AUTH_ROOT));
 
     if (change->action == MS_AUTH_DISABLE || (is_root && demotes)) {
-        return "authentication is disabled in the source, but stays enabled in the standby until a takeover";
+        return "authentication is disabled in the source, but stays enabled in the standby, whose clients will need a login";
     }
     if (is_root && change->action == MS_AUTH_DELETE_ROLE) {
         return "only the standby has a role named root; add that role in the source";
@@ -174,7 +174,7 @@ static int run_pass(struct pass *pass, struct ms_err *err)
     } else {
         connection_common_name(grpc_connection(target->channel), pass->login, sizeof(pass->login));
     }
-    pass->is_protected = found.is_enabled && (users->wanted.is_enabled || !users->may_disable);
+    pass->is_protected = found.is_enabled;
     if (!users->is_wanted_exact) {
         pass->difference =
             "a password, role or permission of the source cannot be converted; the mirror's log or --dry-run names it";
@@ -277,11 +277,6 @@ int copy_users_try(struct copy_users *users, struct copy_findings *findings, str
         copy_report(
             findings, COPY_FORCIBLE,
             "cannot read the auth revision in etcd's /metrics, so a change of users behind the fence would be lost unnoticed");
-    }
-    if (!now.source_has_auth && now.target % 2 == 1) {
-        copy_report(
-            findings, COPY_WARNING,
-            "authentication is disabled in the source, so the takeover disables it in the target");
     }
     if (now.source_has_auth && users->source->is_etcd) {
         copy_report(

@@ -15,7 +15,6 @@ struct copy_users {
     struct copy_sink *sink;
     struct copy_activity *activity;
 
-    bool may_disable;          /* The caller sets this to copy `auth disable` too. */
     struct ms_instant poll_at; /* When an etcd 3.4 is checked next. The caller may advance this. */
     const char *difference;    /* What the last copy had to leave different, or NULL. */
 
@@ -26,8 +25,8 @@ struct copy_users {
 
 /*
  * Copies the users and roles, unless both clusters are unchanged since an exact copy. This command
- * never loses its access to the standby. Fails if the source requires authentication, and the
- * standby cannot be made to.
+ * never loses its access to the standby, and never disables authentication there. Fails if the
+ * source requires authentication, and the standby cannot be made to.
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
 
