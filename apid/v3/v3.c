@@ -65,6 +65,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_ROLE_DELETE] = v3_auth_role_delete,
     [V3_CALL_ROLE_GRANT_PERMISSION] = v3_auth_role_grant_permission,
     [V3_CALL_ROLE_REVOKE_PERMISSION] = v3_auth_role_revoke_permission,
+    [V3_CALL_IDENTIFY] = v3_admin_identify,
     [V3_CALL_CLUSTER_STATUS] = v3_admin_cluster_status,
     [V3_CALL_CHANGE_MEMBER] = v3_admin_change_member,
     [V3_CALL_MIRROR] = v3_import,

@@ -100,6 +100,23 @@ static bool is_argon2id(const char *hash)
                0;
 }
 
+int ms_password_digest(struct ms_bytes password, uint64_t salt, uint64_t *out)
+{
+    uint8_t padded[crypto_pwhash_argon2id_SALTBYTES] = {0};
+    uint8_t digest[crypto_pwhash_argon2id_BYTES_MIN];
+    struct ms_wire wire = ms_wire_writer(padded, sizeof(padded));
+
+    MS_WIRE_U64(&wire, &salt);
+    if (crypto_pwhash_argon2id(digest, sizeof(digest), text_of(password), password.len_bytes,
+                               padded, ARGON2_PASSES, MS_PASSWORD_MEMORY_BYTES,
+                               crypto_pwhash_argon2id_ALG_ARGON2ID13) != 0) {
+        return MS_ENOMEM;
+    }
+    wire = ms_wire_reader(digest, sizeof(digest));
+    MS_WIRE_U64(&wire, out);
+    return MS_OK;
+}
+
 bool ms_password_hash_is_supported(struct ms_bytes hash)
 {
     char text[MS_PASSWORD_HASH_BYTES] = "";

@@ -34,6 +34,12 @@ int ms_password_hash(struct ms_bytes password, uint32_t bcrypt_cost,
                      char hash[MS_PASSWORD_HASH_BYTES]);
 
 /*
+ * Computes a short Argon2id digest that depends only on the password and the salt. It serves to
+ * recognize a password, and never to log in. Returns MS_ENOMEM on failure.
+ */
+int ms_password_digest(struct ms_bytes password, uint64_t salt, uint64_t *out);
+
+/*
  * Returns true if a hash from a client can be stored. Hashes that would take too much time or
  * memory to verify are not supported, because they would delay the logins of other users.
  */

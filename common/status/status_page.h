@@ -55,7 +55,7 @@ struct ms_status_member {
      */
     uint32_t leader_backoff_s;
     uint32_t stage; /* enum ms_member_stage */
-    uint32_t pad;
+    uint32_t tag;   /* the low half of the member's data ID, or 0 until that is recorded */
     char peer_url[MS_PEER_URL_BYTES]; /* comma-separated */
     /* comma-separated; empty until the member reports its client URLs */
     char client_urls[MS_CLIENT_URLS_BYTES];
@@ -199,6 +199,7 @@ struct ms_supervisor_status {
     struct ms_status_hold archive_hold;        /* not a revision, but the last archived log index */
     struct ms_status_value wants_to_stop;      /* 1 once the node waits for raftd's may_stop */
     struct ms_status_value awaits_auth;        /* 1 while clients on other machines must wait */
+    struct ms_status_value requires_auth;      /* 1 if the node was told to wait for a password */
 };
 
 struct ms_raftd_status {
@@ -227,10 +228,13 @@ struct ms_storaged_status {
     struct ms_status_value revision;
     struct ms_status_value compact_revision;
     struct ms_status_value is_auth_enabled;
-    struct ms_status_value is_full;      /* 1 if the storage engine has no space for writes */
-    struct ms_status_value cannot_apply; /* 1 if it has none even for committed entries */
-    struct ms_status_value alarms;       /* the MS_ALARM_BIT() of each kind of active alarm */
-    struct ms_status_value is_promoted;  /* 1 if the standby role is MS_STANDBY_PROMOTED */
+    struct ms_status_value ensured_cluster_id; /* see struct ms_ensured */
+    struct ms_status_value ensured_digest;
+    struct ms_status_value is_full;           /* 1 if the storage engine has no space for writes */
+    struct ms_status_value cannot_apply;      /* 1 if it has none even for committed entries */
+    struct ms_status_value alarms;            /* the MS_ALARM_BIT() of each kind of active alarm */
+    struct ms_status_value is_promoted;       /* 1 if the standby role is MS_STANDBY_PROMOTED */
+    struct ms_status_value copied_cluster_id; /* the source of a standby, even a promoted one */
     struct ms_status_value is_standby;
     struct ms_status_value is_standby_inconsistent;
     struct ms_status_value has_standby_diverged;

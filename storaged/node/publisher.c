@@ -1,6 +1,6 @@
 #include "storaged/node/publisher.h"
 
-#include "common/auth/state.h"
+#include "common/auth/ensured.h"
 #include "common/base/clock.h"
 #include "common/kv/standby.h"
 #include "common/os/disk.h"
@@ -34,8 +34,20 @@ static void publish_standby(struct ms_storaged_status *status, const struct ms_s
     ms_status_set(&status->standby_lag_revisions, ms_standby_lag_revisions(position));
     ms_status_set(&status->standby_lag_s,
                   now_ms > standby->synced_ms ? (now_ms - standby->synced_ms) / 1000 : 0);
+    ms_status_set(&status->copied_cluster_id, standby->position.source_id);
     ms_status_set(&status->is_standby, is_active);
     ms_status_set(&status->is_promoted, standby->role == MS_STANDBY_PROMOTED);
+}
+
+static void publish_auth(struct ms_storaged_status *status, const struct ms_auth *auth)
+{
+    if (auth->is_enabled) {
+        const struct ms_ensured ensured = ms_ensured_find(auth);
+
+        ms_status_set(&status->ensured_cluster_id, ensured.cluster_id);
+        ms_status_set(&status->ensured_digest, ensured.digest);
+    }
+    ms_status_set(&status->is_auth_enabled, auth->is_enabled);
 }
 
 void publisher_publish_store(const struct publisher *publisher)
@@ -47,7 +59,7 @@ void publisher_publish_store(const struct publisher *publisher)
     struct engine_stats stats;
 
     publish_standby(status, apply_standby(apply));
-    ms_status_set(&status->is_auth_enabled, apply_auth(apply)->is_enabled);
+    publish_auth(status, apply_auth(apply));
     ms_status_set(&status->is_full, publisher->options.api->memory_full);
     ms_status_set(&status->cannot_apply, applier_is_out_of_space(publisher->options.applier));
     ms_status_set(&status->alarms, publisher->options.api->alarms);

@@ -29,7 +29,8 @@ struct merge {
     size_t source_count;
     struct ms_event_list *lists[SOURCES_MAX];
     struct client *clients[MS_STATUS_MEMBERS_MAX];
-    json_t *unreachable; /* endpoints that failed; NULL if no endpoints are queried */
+    struct identity cluster; /* of the endpoints that have responded */
+    json_t *unreachable;     /* endpoints that failed; NULL if no endpoints are queried */
 };
 
 static int parse_filter(const struct arguments *arguments, struct ms_event_filter *out,
@@ -334,6 +335,7 @@ static int add_endpoint(struct merge *merge, const struct client_options *option
         }
     }
     client->sends_password = true;
+    client->known = merge->cluster;
     rc = client_invoke(client, CLIENT_LOCAL, V3_CALL_EVENTS, &request, err);
     if (rc == MS_EVERSION) {
         return ms_err_set(err, rc, 0,
@@ -341,6 +343,7 @@ static int add_endpoint(struct merge *merge, const struct client_options *option
                           "0.2.0 or later");
     }
     MS_TRY(rc);
+    merge->cluster = client->known;
     return merge_add(merge, client->response.fields, err);
 }
 

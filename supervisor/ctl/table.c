@@ -262,14 +262,16 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTIONS_DATA | OPTION(SOCKET) | OPTION(NODE_DIR)},
      "require authentication, with this password for root",
      "Creates root and enables authentication, unless that has been done. If root has\n"
-     "another password, replaces it through the admin socket, which must belong to\n"
-     "the cluster at --endpoints. It is safe to run this at every start of a node.\n"
+     "another password, replaces it through the admin socket of a member. Once set, a\n"
+     "password is not set again, so a later \"user passwd root\" lasts until you pass a\n"
+     "new one here. It is safe to run this at every start of a node.\n"
      "\n"
      "With --node-dir, only links that directory to --password-file, an absolute path.\n"
-     "A node that starts there serves only its loopback and Unix URLs until\n"
-     "authentication is enabled. Add such a URL to its --listen-client-urls, and run\n"
-     "the command there without --node-dir. To undo this, delete the link\n"
-     "root-password from the directory, and restart the node.\n",
+     "A node that starts there rejects \"auth disable\". It serves only its loopback and\n"
+     "Unix URLs until authentication is enabled, and after a restore until this\n"
+     "command has run. Add such a URL to its --listen-client-urls, and run the command\n"
+     "there without --node-dir. To undo this, delete the link root-password from the\n"
+     "directory, and restart the node.\n",
      .run_data = ctl_auth_ensure},
     {{"auth", "disable", 0, 0, "auth disable", .options = OPTIONS_DATA},
      "give all clients full access",

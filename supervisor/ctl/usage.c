@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "common/base/decimal.h"
-#include "common/config/listen_urls.h"
 #include "common/os/file.h"
 #include "common/read/usage.h"
 #include "common/status/member_names.h"
@@ -334,8 +333,11 @@ int ctl_du(struct command_context *ctx, struct ms_err *err)
 
 /* ---- top ---- */
 
-/* Counts the member that responds at `url`. Several URLs may lead to one member. */
-static int sample_url(const struct client *model, const char *url,
+/*
+ * Counts the member that responds at `url`. Several URLs may lead to one member. `advertiser` is 0
+ * for an endpoint.
+ */
+static int sample_url(const struct client *model, const char *url, node_id advertiser,
                       const struct v3_usage_request *request, struct tally *tally,
                       struct ms_err *err)
 {
@@ -343,7 +345,7 @@ static int sample_url(const struct client *model, const char *url,
     struct client client;
     int rc;
 
-    MS_TRY_GOTO(out, client_init_like(&client, model, url, err));
+    MS_TRY_GOTO(out, client_init_advertised(&client, model, url, advertiser, err));
     client.sends_password = true;
     client.options.timeout_ms = model->options.timeout_ms / tally->member_count + 1;
     MS_TRY_GOTO(out, client_invoke(&client, CLIENT_LOCAL, V3_CALL_TOP, request, err));
@@ -365,20 +367,11 @@ out:
                : rc;
 }
 
-static bool is_on_this_machine(const char *text)
-{
-    struct ms_peer_url url;
-
-    return ms_peer_url_parse(text, strlen(text), &url) == MS_OK &&
-           (ms_peer_url_is_loopback(&url) || ms_listen_url_is_wildcard(&url));
-}
-
 /* Tries the URLs that a member advertises, until it is counted. */
 static void sample_member(const struct client *model, const struct v3_member *listed,
                           const struct v3_usage_request *request, struct tally *tally,
                           struct tally_member *member)
 {
-    const char *endpoint = model->endpoints[model->current];
     struct ms_err why = {.text = "its client URL is unknown"};
 
     for (size_t i = 0; member->period_s == 0 && i < listed->client_urls.count; i++) {
@@ -386,18 +379,8 @@ static void sample_member(const struct client *model, const struct v3_member *li
         char url[MS_CLIENT_URLS_BYTES];
 
         (void)snprintf(url, sizeof(url), "%.*s", (int)text.len_bytes, ms_bytes_chars(text));
-        url[strcspn(url, ",")] = '\0';
-        /*
-         * A password that is meant for TLS must not travel without it. One for a remote cluster
-         * must not go to whoever listens on a local port.
-         */
-        if (ms_url_is_https(endpoint) && !ms_url_is_https(url)) {
-            (void)ms_err_set(&why, MS_EPERM, 0, "%s has no TLS; add it to --endpoints", url);
-        } else if (model->options.user != NULL && is_on_this_machine(url) &&
-                   !is_on_this_machine(endpoint)) {
-            (void)ms_err_set(&why, MS_EPERM, 0,
-                             "%s is a local address; add the member to --endpoints", url);
-        } else if (sample_url(model, url, request, tally, &why) == MS_OK && member->period_s == 0) {
+        if (sample_url(model, url, member->id, request, tally, &why) == MS_OK &&
+            member->period_s == 0) {
             (void)ms_err_set(&why, MS_EPROTO, 0, "%s leads to another member", url);
         }
     }
@@ -459,7 +442,7 @@ static int sample_cluster(struct command_context *ctx, const struct v3_usage_req
     list = client->response.fields;
     /* The endpoints come first, because they may be tunnels to members that are out of reach. */
     for (size_t i = 0; i < client->endpoint_count; i++) {
-        rc = sample_url(client, client->endpoints[i], request, tally, err);
+        rc = sample_url(client, client->endpoints[i], 0, request, tally, err);
     }
     for (size_t i = 0; !arguments_has(ctx->arguments, OPTION_LOCAL) && i < tally->member_count;
          i++) {

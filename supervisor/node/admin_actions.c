@@ -159,6 +159,26 @@ static int do_reset_root(void *ctx, struct ms_control_reset_root *request, struc
                              &request->deadline_ns, err);
 }
 
+static int do_find_ensured(void *ctx, uint64_t cluster_id, node_id member, uint64_t tag,
+                           uint64_t *digest, struct ms_err *err)
+{
+    struct supervisor *s = ctx;
+    const struct ms_raft_status *raft = &s->last_status;
+
+    /* If the page is unreadable, last_status keeps the last consistent copy. */
+    (void)ms_status_page_read(s->status_page, true, &s->last_status);
+    for (uint32_t i = 0; raft->cluster_id == cluster_id && i < raft->member_count; i++) {
+        if (raft->members[i].id == member && raft->members[i].tag == tag) {
+            *digest = ms_status_get(&s->status_page->storaged.ensured_digest);
+            return MS_OK;
+        }
+    }
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "the node at the admin socket belongs to another cluster than --endpoints, "
+                      "so no password was changed; run the command on a member, or name its "
+                      "socket with --socket");
+}
+
 static void do_audit(void *ctx, const struct ms_audit_record *record)
 {
     audit_log_write(((struct supervisor *)ctx)->audit_log, record);
@@ -179,5 +199,6 @@ const struct admin_actions admin_actions = {.get_status = do_get_status,
                                             .request_read_index = do_request_read_index,
                                             .take_snapshot = do_take_snapshot,
                                             .reset_root = do_reset_root,
+                                            .find_ensured = do_find_ensured,
                                             .audit = do_audit,
                                             .is_worker = is_worker};

@@ -2,7 +2,8 @@
  * Gives the API workers the client sockets that must not serve as soon as the node starts.
  *
  *   - If the data directory expects a password (MS_NODE_PASSWORD_LINK), the sockets that other
- *     machines can reach wait until authentication is enabled. Their clients wait in the backlog.
+ *     machines can reach wait until authentication is enabled and, in a restored cluster, until
+ *     `auth ensure` has replaced the backup's password. Their clients wait in the backlog.
  *   - The addresses in --takeover-client-urls are bound once the cluster is promoted and they are
  *     free.
  *
@@ -128,6 +129,7 @@ static int check_password_link(struct supervisor *s, struct ms_err *err)
                    "serving only loopback and Unix URLs until this node has caught up "
                    "and authentication is enabled; see \"metastorectl auth ensure --help\"",
                    MS_F_STR("link", path));
+            ms_status_set(&s->status_page->supervisor.requires_auth, true);
             set_awaits_auth(s, true);
             break;
         }
@@ -146,6 +148,18 @@ int late_sockets_init(struct supervisor *s, struct ms_err *err)
     return MS_OK;
 }
 
+/* Returns true unless root's password was last ensured in the cluster that a backup came from. */
+static bool has_own_password(struct supervisor *s)
+{
+    const struct ms_storaged_status *storaged = &s->status_page->storaged;
+    const uint64_t ensured_in = ms_status_get(&storaged->ensured_cluster_id);
+
+    /* A standby has its source's password, and cannot record another one. */
+    return ensured_in == 0 || ms_status_get(&storaged->is_standby) != 0 ||
+           (ms_status_page_read(s->status_page, true, &s->last_status) == MS_OK &&
+            s->last_status.cluster_id == ensured_in);
+}
+
 void late_sockets_check(uv_timer_t *timer)
 {
     struct supervisor *s = timer->data;
@@ -156,7 +170,7 @@ void late_sockets_check(uv_timer_t *timer)
         return;
     }
     if (s->listeners.awaits_auth) {
-        if (ms_status_get(&storaged->is_auth_enabled) == 0) {
+        if (ms_status_get(&storaged->is_auth_enabled) == 0 || !has_own_password(s)) {
             return;
         }
         release_exposed(s);

@@ -39,6 +39,7 @@ LOCK = {"name": (1, b"lock"), "lease": (2, 99)}
 LEADER = {"leader": (1, {"name": (1, b"lock"), "key": (2, b"lock/1"), "rev": (3, 1)})}
 RPCS = [
     ("probe", "REFLECT REFLECT_ALPHA", {"list_services": (7, "*")}),
+    ("probe", "IDENTIFY", {}),
     ("health", "HEALTH_CHECK HEALTH_WATCH", {}),
     ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP TIMELINE DEFRAGMENT", {}),
     ("login", "AUTHENTICATE", {}),

@@ -87,9 +87,7 @@ class Usage(ApiCase):
         until(lambda: top("-e", f"{one},{far},{one}") == ["one", "two", "far"])
         until(lambda: top("-e", one) == ["one", "two"])
         self.assertEqual(top("-e", one, "--local"), ["one"])
-        remote = one.replace("127.0.0.1", "127.1")  # metastorectl takes this for a host name.
-        self.assertRegex(self.ctl("top", "-e", remote, "--user=root:secret"),
-                         r"member two is not counted: \S+ is a local address")
+        until(lambda: top("-e", one, "--user=root:unused") == ["one", "two"])
         for node in nodes[1:]:
             self.kill(node)
         self.assertRegex(self.ctl("top", "-e", f"{two},{one}"),

@@ -123,6 +123,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_MIRROR, ROOT, NULL, "", "invalid import request"},
     {ID_DEMOTE_CLUSTER, ROOT, NULL, "", "invalid import request"},
     {ID_PROMOTE_STANDBY, ROOT, NULL, "", "invalid import request"},
+    {ID_IDENTIFY, PUBLIC, NULL, "", NULL},
     {ID_HEALTH_CHECK, PUBLIC, NULL, "", NULL},
     {ID_HEALTH_WATCH, PUBLIC, NULL, "", NULL},
     {ID_REFLECT, PUBLIC, NULL, "\072\001*", NULL},

@@ -32,6 +32,7 @@ static const struct rule rules[V3_CALL_COUNT] = {
                               .is_public = true},
     [V3_CALL_HEALTH_CHECK] = {GATE_PROBE, .is_public = true},
     [V3_CALL_HEALTH_WATCH] = {GATE_PROBE, .is_public = true},
+    [V3_CALL_IDENTIFY] = {GATE_PROBE, .is_public = true},
     [V3_CALL_REFLECT] = {GATE_PROBE, .is_public = true, .is_costly = true},
     [V3_CALL_REFLECT_ALPHA] = {GATE_PROBE, .is_public = true, .is_costly = true},
 

@@ -1,9 +1,12 @@
 /*
- * The calls of metastore's own Admin service that show the cluster's status and change its members.
+ * The calls of metastore's own Admin service that identify a member, show the cluster's status and
+ * change its members.
  */
 #include <string.h>
 
 #include "apid/v3/services/services.h"
+#include "common/auth/ensured.h"
+#include "common/auth/proof.h"
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/config/options.h"
@@ -13,15 +16,49 @@ static_assert((int)V3_OPERATION_ADD_VOTER == (int)MS_MEMBER_ADD_VOTER &&
                   (int)V3_OPERATION_REPLACE_IF_NEEDED == (int)MS_MEMBER_REPLACE_IF_NEEDED,
               "the operations must have the same numbers");
 
+void v3_admin_identify(struct rpc *rpc)
+{
+    const struct ms_bytes challenge = ((const struct v3_identify_request *)rpc->request)->challenge;
+    const struct ms_auth *auth = store_auth(rpc->v3->store);
+    struct v3_member_tag members[MS_STATUS_MEMBERS_MAX];
+    struct v3_identify_response response = {
+        .header = rpc_header(rpc, 0),
+        .members.items = members,
+        .source_cluster_id = ms_status_get(&rpc->v3->status_page->storaged.copied_cluster_id)};
+    struct ms_raft_status raft;
+    struct ms_proof proof;
+
+    if (ms_status_page_read(rpc->v3->status_page, true, &raft) != MS_OK) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    for (uint32_t i = 0; i < raft.member_count; i++) {
+        members[response.members.count++] =
+            (struct v3_member_tag){.id = raft.members[i].id, .tag = raft.members[i].tag};
+    }
+    if (auth != NULL && challenge.len_bytes == MS_PROOF_CHALLENGE_BYTES &&
+        ms_proof_sign(auth, response.header->member_id, challenge.data, &proof)) {
+        response.key = ms_bytes_of(proof.key, sizeof(proof.key));
+        response.signature = ms_bytes_of(proof.signature, sizeof(proof.signature));
+    }
+    rpc_respond(rpc, &response);
+}
+
+static bool is_root(const struct rpc *rpc)
+{
+    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
+    struct store_result denial;
+
+    return store_authorize(rpc->v3->store, rpc->user, &root, &denial);
+}
+
 /* Lists for root the options that clients depend on. Returns false if out of memory. */
 static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *response)
 {
-    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
     const struct ms_config *config = rpc->v3->config;
-    struct store_result denial;
     size_t count = 0;
 
-    if (config == NULL || !store_authorize(rpc->v3->store, rpc->user, &root, &denial)) {
+    if (config == NULL || !is_root(rpc)) {
         return true;
     }
     while (ms_option_at(count) != NULL) {
@@ -53,12 +90,11 @@ static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *resp
  */
 static void hide_slow_sources(const struct rpc *rpc, struct ms_node_status *node)
 {
-    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
     const bool is_behind = node->outage != MS_OUTAGE_NONE;
     struct ms_raft_status *raft = &node->raft;
     struct store_result denial;
 
-    if (!is_behind && store_authorize(rpc->v3->store, rpc->user, &root, &denial)) {
+    if (!is_behind && is_root(rpc)) {
         return;
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
@@ -80,7 +116,9 @@ static void hide_slow_sources(const struct rpc *rpc, struct ms_node_status *node
 void v3_admin_cluster_status(struct rpc *rpc)
 {
     struct ms_node_status *node = rpc_alloc_state(rpc, sizeof(*node));
+    const struct ms_auth *auth = store_auth(rpc->v3->store);
     struct v3_cluster_status_response response;
+    char key[MS_ENSURED_KEY_BYTES];
 
     if (node == NULL) {
         return;
@@ -91,6 +129,10 @@ void v3_admin_cluster_status(struct rpc *rpc)
         !add_options(rpc, &response)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
+    }
+    /* The digest would let a client guess the password offline. */
+    if (auth != NULL && auth->is_enabled && is_root(rpc) && ms_ensured_find(auth).cluster_id != 0) {
+        response.ensured_key = ms_ensured_key(ms_ensured_find(auth), key);
     }
     response.header = rpc_header(rpc, node->revision);
     rpc_respond(rpc, &response);

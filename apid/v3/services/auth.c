@@ -57,7 +57,13 @@ void v3_auth_enable(struct rpc *rpc)
 
 void v3_auth_disable(struct rpc *rpc)
 {
-    propose(rpc, MS_AUTH_DISABLE, nothing, nothing);
+    if (ms_status_get(&rpc->v3->status_page->supervisor.requires_auth) != 0) {
+        rpc_end(rpc, V3_FAILED_PRECONDITION,
+                "this node requires authentication; to disable it, first delete the link "
+                "root-password from the data directory, and restart the node");
+    } else {
+        propose(rpc, MS_AUTH_DISABLE, nothing, nothing);
+    }
 }
 
 void v3_auth_user_delete(struct rpc *rpc)

@@ -59,8 +59,8 @@ rpc_handler v3_admin_revision_times;
 /* Handlers of the DiskUsage, Top and Timeline calls (usage.c). */
 rpc_handler v3_admin_disk_usage, v3_admin_top, v3_admin_timeline;
 
-/* Handlers of the Admin service's ClusterStatus and ChangeMember methods (admin.c). */
-rpc_handler v3_admin_cluster_status, v3_admin_change_member;
+/* Handlers of the Admin service's Identify, ClusterStatus and ChangeMember methods (admin.c). */
+rpc_handler v3_admin_identify, v3_admin_cluster_status, v3_admin_change_member;
 
 /* Handler of all calls of the Migration service (import.c). */
 rpc_handler v3_import;

@@ -192,7 +192,7 @@ int ctl_admin(const struct arguments *arguments)
 }
 
 int ctl_admin_set_root_password(const struct arguments *arguments, const char *password,
-                                struct ms_err *err)
+                                const char *conditions, struct ms_err *err)
 {
     char hash[MS_PASSWORD_HASH_BYTES];
     char line[ADMIN_LINE_BYTES_MAX];
@@ -204,7 +204,8 @@ int ctl_admin_set_root_password(const struct arguments *arguments, const char *p
     if (ms_password_hash(ms_bytes_of_text(password), 0, hash) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
     }
-    (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
+    (void)snprintf(line, sizeof(line), "auth %s %s %s%s\n",
+                   conditions[0] != '\0' ? "ensure-root" : "reset-root", hash, conditions,
                    arguments_want_json(arguments) ? " --json" : "");
     return ctl_admin_send(arguments, line, err);
 }
@@ -216,7 +217,7 @@ int ctl_reset_root(const struct arguments *arguments)
     int rc;
 
     MS_TRY_GOTO(out, credentials_load_new(&root, "root", arguments, &err));
-    rc = ctl_admin_set_root_password(arguments, root.password, &err);
+    rc = ctl_admin_set_root_password(arguments, root.password, "", &err);
 out:
     explicit_bzero(&root, sizeof(root));
     if (rc == MS_EUSAGE) {

@@ -32,10 +32,11 @@ int ctl_admin_execute(const struct arguments *arguments, const struct admin_comm
 
 /*
  * Sends the hash of a new password for root to the admin socket, and prints the response. Returns
- * MS_EUSAGE if the password is too long.
+ * MS_EUSAGE if the password is too long. `conditions` is empty, or has the remaining arguments of
+ * the socket's command `auth ensure-root`.
  */
 int ctl_admin_set_root_password(const struct arguments *arguments, const char *password,
-                                struct ms_err *err);
+                                const char *conditions, struct ms_err *err);
 
 /* Runs `auth reset-root`: reads a new password for root, and sends its hash to the node. */
 int ctl_reset_root(const struct arguments *arguments);

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/auth/ensured.h"
+#include "common/auth/password.h"
 #include "common/base/utf8.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
@@ -125,17 +127,101 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
     return rc;
 }
 
-/* Makes the client's password that of root, if the node rejects it. */
-static int ensure_password(struct command_context *ctx, struct ms_err *err)
+/* Logs in, unless authentication is disabled. A wrong password is not an error. */
+static int try_password(struct client *client, bool *is_accepted, struct ms_err *err)
 {
     const struct v3_member_list_request request = {.linearizable = true};
-    const int rc =
-        client_invoke(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &request, err);
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &request, err);
 
-    if (rc == MS_OK || !message_error_has(err, "authentication failed")) {
-        return rc;
+    *is_accepted = rc == MS_OK;
+    return rc != MS_OK && message_error_has(err, "authentication failed") ? MS_OK : rc;
+}
+
+static int make_record(const struct client *client, const char *password, struct ms_ensured *out,
+                       struct ms_err *err)
+{
+    out->cluster_id = client->known.cluster_id;
+    return ms_password_digest(ms_bytes_of_text(password), out->cluster_id, &out->digest) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
+}
+
+/*
+ * Makes the client's password that of root, if the cluster rejects it. The node at the admin socket
+ * checks that it is of that cluster, and keeps a password that has replaced this one.
+ */
+static int ensure_password(struct command_context *ctx, bool *is_accepted, struct ms_err *err)
+{
+    const struct identity *server = &ctx->client.known;
+    char conditions[4 * sizeof("18446744073709551615")];
+    struct ms_ensured record;
+
+    MS_TRY(try_password(&ctx->client, is_accepted, err));
+    if (*is_accepted) {
+        return MS_OK;
     }
-    return ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, err);
+    if (identity_tag_of(server, server->member_id) == 0) {
+        return ms_err_set(err, MS_EPERM, 0,
+                          "%s rejects the password, and does not identify itself; run "
+                          "\"metastorectl auth reset-root\" on one of its members",
+                          ctx->client.endpoints[ctx->client.current]);
+    }
+    MS_TRY(make_record(&ctx->client, ctx->client.options.password, &record, err));
+    (void)snprintf(conditions, sizeof(conditions), "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
+                   record.cluster_id, server->member_id, identity_tag_of(server, server->member_id),
+                   record.digest);
+    MS_TRY(
+        ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, conditions, err));
+    return try_password(&ctx->client, is_accepted, err);
+}
+
+/* Replaces the record with the key `old`, which may be empty. */
+static int write_record(struct client *client, struct ms_bytes old, struct ms_bytes key,
+                        struct ms_err *err)
+{
+    struct v3_permission permission = {.key = key};
+    const struct v3_auth_role_grant_permission_request grant = {.name = MS_BYTES_LITERAL(ROOT),
+                                                                .perm = &permission};
+    const struct v3_auth_role_revoke_permission_request revoke = {.role = grant.name, .key = old};
+    int rc = old.len_bytes > 0 ? client_invoke(client, CLIENT_IDEMPOTENT,
+                                               V3_CALL_ROLE_REVOKE_PERMISSION, &revoke, err)
+                               : grant_root_role(client, err);
+
+    /* Another node may be doing the same. */
+    if (rc == MS_OK || message_error_has(err, "not granted")) {
+        rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GRANT_PERMISSION, &grant, err);
+    }
+    /* Otherwise a pod would stay out of the Service through which the alarm is cleared. */
+    if (rc == MS_EINVAL && message_error_has(err, "corrupt")) {
+        (void)fprintf(stderr, "warning: cannot record the password: %s\n", err->text);
+        return MS_OK;
+    }
+    return rc;
+}
+
+/* Records a password as the ensured one (common/auth/ensured.h), unless it is that. */
+static int record_password(struct client *client, const char *password, struct ms_err *err)
+{
+    const struct v3_cluster_status_response *status;
+    struct message response = {0};
+    struct ms_ensured record;
+    char buffer[MS_ENSURED_KEY_BYTES];
+    struct ms_bytes key;
+    int rc;
+
+    MS_TRY(make_record(client, password, &record, err));
+    key = ms_ensured_key(record, buffer);
+    MS_TRY_GOTO(out, client_read(client, V3_CALL_CLUSTER_STATUS,
+                                 &(struct v3_cluster_status_request){}, &response, err));
+    status = response.fields;
+    /* Only its mirror may change a standby's roles. */
+    if (status->node != NULL && status->node->standby == NULL &&
+        !ms_bytes_equal(status->ensured_key, key)) {
+        rc = write_record(client, status->ensured_key, key, err);
+    }
+out:
+    message_fini(&response);
+    return rc;
 }
 
 /* Sets the password before authentication is enabled, so that an older one never gets access. */
@@ -172,7 +258,9 @@ int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
 {
     const struct client_options *login = &ctx->client.options;
     const char *node_dir = ctx->arguments->text[OPTION_NODE_DIR];
+    const char *password = login->password; /* A login can replace it with other_password. */
     struct v3_auth_status_response status;
+    bool is_accepted;
 
     if (login->user == NULL || strcmp(login->user, ROOT) != 0 || login->password[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0,
@@ -183,14 +271,21 @@ int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
     }
     /* A token can need a write. If nothing is missing, the command must succeed without one. */
     ctx->client.sends_password = true;
-    MS_TRY(ensure_password(ctx, err));
+    MS_TRY(ensure_password(ctx, &is_accepted, err));
+    if (!is_accepted) {
+        return MS_OK;
+    }
     MS_TRY(client_auth_status(&ctx->client, &status, err));
     if (!status.enabled) {
         MS_TRY(ensure_root_exists(&ctx->client, err));
         MS_TRY(ctl_auth_enable(ctx, err));
     }
     /* The first check proved nothing if authentication was still disabled. */
-    return ensure_password(ctx, err);
+    MS_TRY(ensure_password(ctx, &is_accepted, err));
+    /* A server that lists no members in its identity does not read the record either. */
+    return is_accepted && ctx->client.known.member_count > 0
+               ? record_password(&ctx->client, password, err)
+               : MS_OK;
 }
 
 int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)

@@ -13,6 +13,7 @@
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
 #include "common/node/outage.h"
+#include "supervisor/ctl/client/introduction.h"
 
 /*
  * Initial timeout for one attempt on one endpoint. The timeout doubles each time all endpoints have
@@ -108,9 +109,26 @@ static int receive(const struct client *client, struct grpc_call *call, enum v3_
     return client_check_cluster(client, message_header(response), err);
 }
 
+/* Asks the server at the other end of a new connection who it is. See introduction_check(). */
+static int introduce(const struct client *client, struct grpc_channel *channel,
+                     enum v3_call_id method, const struct connection_wait *wait,
+                     struct identity *found, struct ms_err *err)
+{
+    const struct introduction expected = {
+        .url = client->endpoints[client->current],
+        .known = &client->known,
+        .cluster_id = client->cluster_id,
+        .prover = client->options.user != NULL ? client->advertiser : 0,
+        /* A gRPC proxy sends each request to the next member, and a download needs a given one. */
+        .may_ask_status = method != V3_CALL_SNAPSHOT};
+
+    return introduction_check(channel, &expected, wait, found, err);
+}
+
 /*
- * Checks who is at the other end of a new connection, before `method` is sent there. Its own
- * response would come too late for a write, and errors and some responses of etcd have no header.
+ * If the caller demands a cluster or a member, checks that after the login and before `method` is
+ * sent. Its own response would come too late for a write, and errors and some responses of etcd
+ * have no header.
  */
 static int identify(const struct client *client, struct grpc_channel *channel,
                     enum v3_call_id method, const struct connection_wait *wait, struct ms_err *err)
@@ -151,14 +169,29 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     const struct connection_wait wait = client_wait(client, until);
     const struct grpc_request request = request_of(client, call);
     struct grpc_call *started = NULL;
+    struct identity found;
     bool was_sent = false;
     int rc;
 
     MS_TRY_GOTO(out, grpc_connect(client->channel, client->endpoints[client->current], &wait, err));
+    rc = introduce(client, client->channel, call->method, &wait, &found, err);
+    if (rc != MS_OK) {
+        /* Nothing has been sent, and another endpoint may still lead to the right cluster. */
+        rc = rc == MS_EPROTO && client->endpoint_count > 1 && client->cluster_id == 0
+                 ? MS_EUNAVAILABLE
+                 : rc;
+        goto out;
+    }
+    if (found.cluster_id != 0 && client->advertiser == 0) {
+        client->known = found;
+    }
     MS_TRY_GOTO(out, identify(client, client->channel, call->method, &wait, err));
     MS_TRY_GOTO(out, grpc_begin(client->channel, &request, &started, err));
     rc = receive(client, started, call->method, &wait, &client->response, err);
     was_sent = grpc_was_sent(started);
+    if (rc == MS_OK && client->known.cluster_id == 0 && message_header(&client->response) != NULL) {
+        client->known.cluster_id = message_header(&client->response)->cluster_id;
+    }
 out:
     grpc_end(client->last_call);
     client->last_call = rc == MS_OK ? started : NULL;
@@ -237,10 +270,22 @@ static int log_in(struct client *client, enum client_call kind, struct ms_instan
     free(client->token);
     client->token = NULL;
     /* HTTP Basic credentials cannot hold a user name with a colon. */
-    if (client->sends_password && strchr(client->options.user, ':') == NULL) {
+    if (client->sends_password && client->options.other_password == NULL &&
+        strchr(client->options.user, ':') == NULL) {
         return keep_password(client, err);
     }
     rc = request_token(client, kind, until, err);
+    if (rc == MS_EINVAL && message_error_has(err, "authentication failed") &&
+        client->options.other_password != NULL) {
+        const struct client_options first = client->options;
+
+        client->options.password = first.other_password;
+        client->options.other_password = first.password;
+        rc = request_token(client, kind, until, err);
+        if (rc != MS_OK) {
+            client->options = first;
+        }
+    }
     if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
         rc = MS_OK;
     }
@@ -258,7 +303,9 @@ static int log_in(struct client *client, enum client_call kind, struct ms_instan
 bool client_handle_denial(struct client *client, struct ms_err *err)
 {
     if (client->options.user == NULL) {
-        if (message_error_has(err, "user name is empty")) {
+        if (client->advertiser != 0 && message_error_has(err, "user name is empty")) {
+            (void)introduction_reject(client->endpoints[client->current], err);
+        } else if (message_error_has(err, "user name is empty")) {
             (void)ms_err_set(err, MS_EPERM, 0, "%s requires authentication; specify a user with %s",
                              client->endpoints[client->current], client->options.user_option);
         }
@@ -340,8 +387,12 @@ static int verify_endpoint(struct client *client, const struct call *call, struc
 int client_check_cluster(const struct client *client, const struct v3_response_header *header,
                          struct ms_err *err)
 {
-    if (client->cluster_id == 0 || header == NULL) {
+    if (header == NULL) {
         return MS_OK;
+    }
+    if (client->cluster_id == 0) {
+        return identity_check(&client->known, &(struct identity){.cluster_id = header->cluster_id},
+                              client->endpoints[client->current], err);
     }
     if (header->cluster_id == client->cluster_id) {
         return client->member_id == 0 || header->member_id == client->member_id
@@ -504,6 +555,7 @@ int client_begin_stream(const struct client *client, struct grpc_channel *channe
 
     grpc_disconnect(channel);
     MS_TRY_GOTO(out, grpc_connect(channel, client->endpoints[client->current], &wait, err));
+    MS_TRY_GOTO(out, introduce(client, channel, method, &wait, &(struct identity){0}, err));
     MS_TRY_GOTO(out, identify(client, channel, method, &wait, err));
     rc = client_add_stream(client, channel, kind, method, request, out, err);
 out:

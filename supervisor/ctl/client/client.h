@@ -8,6 +8,9 @@
  * node has an unknown outcome, so it cannot be retried. To avoid such nodes, the client first
  * checks a node with a linearizable read before it sends writes there.
  *
+ * A client keeps to the cluster that it reaches first. On each new connection, it asks the server
+ * who it is (identity.h) before it sends a credential or a request, and skips other clusters.
+ *
  * A client that has a user logs in before its first request, and again whenever the server rejects
  * its token. It uses tokens because etcd does not accept HTTP Basic authentication.
  */
@@ -19,6 +22,7 @@
 #include "common/base/err.h"
 #include "common/base/types.h"
 #include "supervisor/ctl/client/grpc.h"
+#include "supervisor/ctl/client/identity.h"
 #include "supervisor/ctl/client/message.h"
 
 #define CLIENT_NEVER ((struct ms_instant){.ns = UINT64_MAX})
@@ -32,6 +36,8 @@ struct client_options {
     struct connection_tls tls;
     const char *user; /* The user to log in as, or NULL. */
     const char *password;
+    /* Another reading of the same password file, which is tried if `password` fails, or NULL. */
+    const char *other_password;
     const char *user_option; /* The command-line option that sets `user`, for error messages. */
     uint64_t timeout_ms;     /* Time limit for one call, including retries. */
 };
@@ -57,7 +63,10 @@ struct client {
     /* If the caller sets these, calls to any other cluster or member fail with MS_EPROTO. */
     uint64_t cluster_id;
     uint64_t member_id;
+    /* The server that was reached last. The caller may zero this, to accept any cluster again. */
+    struct identity known;
 
+    node_id advertiser; /* See client_init_advertised(); otherwise 0. */
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
     size_t endpoint_count;
@@ -87,9 +96,19 @@ struct client {
  */
 int client_init(struct client *client, const struct client_options *options, struct ms_err *err);
 
-/* Like client_init(), with the login, cluster ID, ticker and interrupt of `model`. */
+/* Like client_init(), with the login, cluster, ticker and interrupt of `model`. */
 int client_init_like(struct client *client, const struct client *model, const char *endpoints,
                      struct ms_err *err);
+
+/*
+ * Like client_init_like(), for a URL that the member `advertiser` advertises. Anything may listen
+ * there, so unless the URL is an endpoint of `model`, the server gets the login only if it proves
+ * to be that member. If the cluster offers no proofs, the certificate of an https URL must do, and
+ * for an http URL, options.user becomes NULL. `advertiser` is 0 if the caller has another reason to
+ * trust the URL. Returns MS_EPERM if only `model` uses TLS.
+ */
+int client_init_advertised(struct client *client, const struct client *model, const char *url,
+                           node_id advertiser, struct ms_err *err);
 
 /* Closes the client's connections and frees its memory. */
 void client_fini(struct client *client);

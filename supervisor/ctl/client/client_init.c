@@ -92,10 +92,37 @@ int client_init_like(struct client *client, const struct client *model, const ch
     client->interrupt_fd = model->interrupt_fd;
     client->ticker = model->ticker;
     client->cluster_id = model->cluster_id;
+    client->known = model->known;
     /* A login needs a quorum, so it is put off until the server asks for it. */
     client->token = model->token != NULL ? strdup(model->token) : NULL;
     client->needs_login = model->needs_login || (model->token != NULL && client->token == NULL);
     return rc;
+}
+
+int client_init_advertised(struct client *client, const struct client *model, const char *url,
+                           node_id advertiser, struct ms_err *err)
+{
+    MS_TRY(client_init_like(client, model, url, err));
+    for (size_t i = 0; i < model->endpoint_count; i++) {
+        if (client->endpoint_count == 1 && strcmp(model->endpoints[i], client->endpoints[0]) == 0) {
+            return MS_OK;
+        }
+    }
+    client->endpoint_count = 1;
+    client->advertiser = advertiser;
+    if (ms_url_is_https(client->endpoints[0])) {
+        return MS_OK;
+    }
+    if (ms_url_is_https(model->endpoints[model->current])) {
+        return ms_err_set(err, MS_EPERM, 0, "%s has no TLS; add it to --endpoints", url);
+    }
+    if (advertiser != 0 && !model->known.has_proof) {
+        free(client->token);
+        client->token = NULL;
+        client->options.user = NULL;
+        client->needs_login = false;
+    }
+    return MS_OK;
 }
 
 void client_fini(struct client *client)

@@ -40,9 +40,11 @@ struct connection_wait {
 /* To initialize this struct, set `tls`, set `fd` to -1, and zero all other fields. */
 struct connection {
     struct connection_tls tls;
-    int keepalive_s;    /* Idle time before each TCP keepalive probe, or 0 for the default. */
-    int fd;             /* -1 if the connection is closed. */
-    bool is_identified; /* For the caller, who has checked the server. Closing clears it. */
+    int keepalive_s; /* Idle time before each TCP keepalive probe, or 0 for the default. */
+    int fd;          /* -1 if the connection is closed. */
+    /* For the caller, who has checked the server without and with a login. Closing clears them. */
+    bool is_introduced;
+    bool is_identified;
     SSL_CTX *context;
     BIO_METHOD *writer;
     SSL *ssl; /* NULL without TLS. */

@@ -185,8 +185,9 @@ static int check_source(struct copy_source *from, const struct copy_standby *tar
     return MS_OK;
 }
 
-int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
-                                struct ms_err *err)
+/* Updates *cluster from one endpoint. Returns MS_EPROTO if that belongs to another cluster. */
+static int read_endpoint(const struct client *all, size_t endpoint, struct identity *cluster,
+                         struct ms_err *err)
 {
     const struct v3_status_response *status = NULL;
     struct client client;
@@ -194,34 +195,40 @@ int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint6
 
     MS_TRY_GOTO(out, client_init_like(&client, all, all->endpoints[endpoint], err));
     client.options.timeout_ms /= all->endpoint_count;
-    client.cluster_id = 0;
+    client.cluster_id = cluster->cluster_id;
+    client.known = *cluster;
     MS_TRY_GOTO(out, copy_source_status(&(struct copy_source){.client = &client}, &status, err));
-    *cluster_id = status->header->cluster_id;
+    *cluster = client.known;
 out:
     client_fini(&client);
     return rc;
 }
 
+int copy_attach_read_cluster_id(const struct client *all, size_t endpoint, uint64_t *cluster_id,
+                                struct ms_err *err)
+{
+    struct identity cluster = {0};
+
+    MS_TRY(read_endpoint(all, endpoint, &cluster, err));
+    *cluster_id = cluster.cluster_id;
+    return MS_OK;
+}
+
 int copy_attach_check_endpoints(const struct client *client, struct ms_err *err)
 {
-    uint64_t first_id = 0;
-    size_t first = 0;
+    struct identity first = {0};
 
     for (size_t i = 0; client->endpoint_count > 1 && i < client->endpoint_count; i++) {
-        uint64_t id = 0;
-        const int rc = copy_attach_read_cluster_id(client, i, &id, err);
+        const int rc = read_endpoint(client, i, &first, err);
 
+        if (rc == MS_EPROTO) {
+            const struct ms_err why = *err;
+
+            return ms_err_set(err, MS_EUSAGE, 0, "%s; list the members of only one cluster",
+                              why.text);
+        }
         if (rc != MS_OK && rc != MS_EUNAVAILABLE) {
             return rc;
-        }
-        if (first_id == 0) {
-            first_id = id;
-            first = i;
-        } else if (id != 0 && id != first_id) {
-            return ms_err_set(err, MS_EUSAGE, 0,
-                              "%s belongs to cluster %" PRIx64 ", but %s to cluster %" PRIx64
-                              "; list the members of only one cluster",
-                              client->endpoints[first], first_id, client->endpoints[i], id);
         }
     }
     return MS_OK;
@@ -235,6 +242,7 @@ static int read_identity(const struct copy_source *source, struct ms_err *err)
     int rc;
 
     client->cluster_id = 0;
+    client->known = (struct identity){0};
     rc = copy_source_probe(source, &now, err);
     client->cluster_id = now.cluster_id;
     MS_TRY(rc);
@@ -279,6 +287,8 @@ int copy_attach_check(struct copy_attachment *attachment, struct copy_standby *t
     struct copier *copier = attachment->copier;
     struct client *source = copier->source.client;
 
+    /* A target that has been replaced is recognized below, by its standby state. */
+    copier->sink.client->known = (struct identity){0};
     /*
      * This mirror must stop if the standby was promoted or taken over by another mirror. Check the
      * standby before contacting the source, so that the mirror stops even if the source is down.

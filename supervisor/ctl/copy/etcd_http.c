@@ -101,6 +101,28 @@ uint64_t etcd_http_metric(const struct client *source, uint64_t member_id, const
     return value;
 }
 
+bool etcd_http_is_running(const struct client *source, uint64_t member_id)
+{
+    struct etcd_http http;
+    struct ms_err ignored;
+    bool is_running = false;
+
+    if (etcd_http_init(&http, source, &ignored) == MS_OK &&
+        etcd_http_get(&http, source->endpoints[source->current], "/metrics", &ignored) == MS_OK) {
+        static const char prefix[] = "\netcd_network_active_peers{";
+        const char *metrics = http.connection.body;
+        char active[64];
+
+        (void)snprintf(active, sizeof(active), ",Remote=\"%" PRIx64 "\"} 1\n", member_id);
+        is_running = etcd_http_find_metric(metrics, member_id, "etcd_server_has_leader") != 0;
+        for (const char *at = metrics; !is_running && (at = strstr(at, prefix)) != NULL; at++) {
+            is_running = strncmp(at + strcspn(at, ","), active, strlen(active)) == 0;
+        }
+    }
+    etcd_http_fini(&http);
+    return is_running;
+}
+
 bool etcd_http_is_metastore(const struct etcd_http *http)
 {
     return strcmp(fetch_header(&http->connection, "Server"), "metastore") == 0;

@@ -35,6 +35,9 @@ uint64_t etcd_http_metric(const struct client *source, uint64_t member_id, const
 /* Returns a value in a page of metrics, or 0 if it has none or is another member's. */
 uint64_t etcd_http_find_metric(const char *metrics, uint64_t member_id, const char *name);
 
+/* Returns true if the current endpoint is this member, or has a working connection to it. */
+bool etcd_http_is_running(const struct client *source, uint64_t member_id);
+
 /*
  * Returns true if the server at peer_url is not of the cluster of `member`. Returns false if that
  * is unknown, because the server requires a peer certificate or `member` is not an etcd.

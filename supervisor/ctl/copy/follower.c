@@ -465,11 +465,12 @@ int follower_init(struct follower *follower, struct command_context *ctx, struct
     MS_TRY(ctl_signals_open(&ctx->client.interrupt_fd, err));
     client->interrupt_fd = ctx->client.interrupt_fd;
     client->ticker = ctx->client.ticker = (struct connection_ticker){print_if_due, follower};
+    /* The target gets the source's users. It is sent this password only once it demands a login. */
     if (ctx->client.options.user == NULL && ctx->client.options.tls.cert == NULL &&
         client->options.user != NULL) {
         ctx->client.options.user = client->options.user;
         ctx->client.options.password = client->options.password;
-        ctx->client.needs_login = true;
+        ctx->client.options.other_password = client->options.other_password;
     }
     return MS_OK;
 }

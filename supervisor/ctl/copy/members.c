@@ -7,6 +7,7 @@
 #include "common/base/array.h"
 #include "common/base/clock.h"
 #include "supervisor/ctl/copy/auth_state.h"
+#include "supervisor/ctl/copy/etcd_http.h"
 #include "supervisor/ctl/copy/verifier.h"
 
 /*
@@ -40,9 +41,12 @@ static struct copy_member *member_of(const struct copy_members *members, uint64_
     return NULL;
 }
 
-/* Gives the URL to whichever member responds there. Returns MS_OK or MS_EINTR. */
+/*
+ * Gives the URL to whichever member responds there. See client_init_advertised(). Returns
+ * MS_OK or MS_EINTR.
+ */
 static int try_url(struct copy_members *members, const struct client *source, const char *url,
-                   bool is_thorough, struct ms_err *err)
+                   node_id advertiser, bool is_thorough, struct ms_err *err)
 {
     const struct v3_status_response *status = NULL;
     struct copy_member *member;
@@ -50,7 +54,11 @@ static int try_url(struct copy_members *members, const struct client *source, co
     const struct copy_source endpoint = {.client = &client};
     int rc;
 
-    MS_TRY_GOTO(discard, client_init_like(&client, source, url, err));
+    MS_TRY_GOTO(discard, client_init_advertised(&client, source, url, advertiser, err));
+    /* The member is of no use without the login, so look for it among the endpoints. */
+    if (source->token != NULL && client.options.user == NULL) {
+        goto discard;
+    }
     client.not_after = ms_clock_add_ms(ms_clock_now(), is_thorough ? source->options.timeout_ms / 3
                                                                    : QUICK_RESPONSE_MS);
     MS_TRY_GOTO(discard, copy_source_status(&endpoint, &status, err));
@@ -95,17 +103,15 @@ static int try_advertised(struct copy_members *members, const struct client *sou
                           struct ms_err *err)
 {
     const struct v3_member *listed = &list->members.items[index];
-    /* A password that is meant for TLS must not travel without it. */
-    const char *scheme =
-        strncmp(source->endpoints[0], "https", strlen("https")) == 0 ? "https" : "http";
+    /* etcd offers no proofs, but a member that runs holds its own addresses. */
+    const bool is_trusted = source->token != NULL && etcd_http_is_running(source, listed->id);
 
     for (size_t i = 0; !members->at[index].is_reached && i < listed->client_urls.count; i++) {
         char url[MS_CLIENT_URLS_BYTES];
 
         copy_text(url, sizeof(url), listed->client_urls.items[i]);
-        if (strncmp(url, scheme, strlen(scheme)) == 0 && strchr(url, ',') == NULL &&
-            !is_shared(list, url)) {
-            MS_TRY(try_url(members, source, url, true, err));
+        if (strncmp(url, "http", strlen("http")) == 0 && !is_shared(list, url)) {
+            MS_TRY(try_url(members, source, url, is_trusted ? 0 : listed->id, true, err));
         }
     }
     return MS_OK;
@@ -157,8 +163,8 @@ int copy_members_find(struct copy_members *members, struct client *source, bool 
         const struct copy_member *member = &members->at[i];
 
         while (!member->is_reached && endpoint < source->endpoint_count) {
-            MS_TRY_GOTO(out,
-                        try_url(members, source, source->endpoints[endpoint++], is_thorough, err));
+            MS_TRY_GOTO(
+                out, try_url(members, source, source->endpoints[endpoint++], 0, is_thorough, err));
         }
         if (!member->is_reached && !member->is_learner) {
             copy_report(

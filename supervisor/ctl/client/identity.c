@@ -1,0 +1,61 @@
+#include "supervisor/ctl/client/identity.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+int identity_parse(const struct v3_identify_response *response, struct identity *out,
+                   struct ms_err *err)
+{
+    if (response->header == NULL || response->members.count > MS_STATUS_MEMBERS_MAX) {
+        return ms_err_set(err, MS_EPROTO, 0, "the server sent an invalid identity");
+    }
+    *out = (struct identity){.cluster_id = response->header->cluster_id,
+                             .member_id = response->header->member_id,
+                             .source_id = response->source_cluster_id,
+                             .has_proof = response->key.len_bytes == MS_PROOF_KEY_BYTES &&
+                                          response->signature.len_bytes == MS_PROOF_SIGNATURE_BYTES,
+                             .member_count = response->members.count};
+    for (size_t i = 0; i < out->member_count; i++) {
+        out->members[i] = response->members.items[i];
+    }
+    if (out->has_proof) {
+        memcpy(out->proof.key, response->key.data, MS_PROOF_KEY_BYTES);
+        memcpy(out->proof.signature, response->signature.data, MS_PROOF_SIGNATURE_BYTES);
+    }
+    return MS_OK;
+}
+
+uint64_t identity_tag_of(const struct identity *identity, node_id member)
+{
+    for (size_t i = 0; i < identity->member_count; i++) {
+        if (identity->members[i].id == member) {
+            return identity->members[i].tag;
+        }
+    }
+    return 0;
+}
+
+int identity_check(const struct identity *known, const struct identity *found, const char *url,
+                   struct ms_err *err)
+{
+    if (known->cluster_id == 0 || found->cluster_id == 0 || found->source_id == known->cluster_id ||
+        known->source_id == found->cluster_id) {
+        return MS_OK;
+    }
+    if (found->cluster_id != known->cluster_id) {
+        return ms_err_set(err, MS_EPROTO, 0,
+                          "%s belongs to cluster %" PRIx64 " instead of %" PRIx64, url,
+                          found->cluster_id, known->cluster_id);
+    }
+    /* A member keeps its data directory for life. */
+    for (size_t i = 0; i < found->member_count; i++) {
+        const uint64_t tag = identity_tag_of(known, found->members[i].id);
+
+        if (tag != 0 && found->members[i].tag != 0 && found->members[i].tag != tag) {
+            return ms_err_set(err, MS_EPROTO, 0,
+                              "%s belongs to another cluster that also has the ID %" PRIx64, url,
+                              found->cluster_id);
+        }
+    }
+    return MS_OK;
+}
