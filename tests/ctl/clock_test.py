@@ -1,12 +1,13 @@
 """Tests that a wrong clock never makes a time select the wrong revision."""
 import json
 import os
+import signal
 import subprocess
 import time
 import unittest
 
 from archive_fixture import ArchiveCase, iso, next_second
-from fixture import CTL, FAILED, NODE, TIMEOUT_S, until
+from fixture import CTL, FAILED, NODE, TIMEOUT_S, suspend, until
 
 LIBRARY = os.path.join(os.path.dirname(NODE), "tests/ctl/wrong_clock.so")
 DAY = 86400
@@ -63,7 +64,8 @@ class Clock(ArchiveCase):
 
     def test_one_boot_with_a_clock_that_is_behind(self):
         self.start()
-        self.write(), self.write()
+        self.write()
+        self.write()
         self.node = self.boot(self.node, -2 * DAY)
         self.write()
         until(lambda: len(self.files()) == 2)
@@ -85,7 +87,8 @@ class Clock(ArchiveCase):
         self.node = self.boot(self.node, 2 * DAY)
         self.write()
         self.node = self.boot(self.node, 0)
-        self.write(), self.write()
+        self.write()
+        self.write()
         self.check(early)
         self.assertEqual(self.plan()["revision"], max(self.expected.values()) + 1)
 
@@ -96,7 +99,7 @@ class Clock(ArchiveCase):
         until(self.files)
         wrong = self.write()
         self.write()
-        self.ctl("revert", "k", "--dry-run", "--to-time=1s", status=FAILED)
+        self.ctl("revert", "k", "--dry-run", "--to-time=1m", status=FAILED)
         self.assertIn("behind this machine's", self.stderr)
         count = len(self.segments())
         self.set_clock(0)
@@ -118,6 +121,20 @@ class Clock(ArchiveCase):
             self.resolve(second, "-e", leader.url, "revert", "k")
             self.resolve(second, "restore", self.store)
 
+    def test_a_paused_leader_has_no_wrong_clock(self):
+        self.start()
+        revision = self.expected[self.write()] + 1
+        raftd = self.worker(self.node, "raftd")
+        suspend(raftd)
+        for _ in range(5):
+            self.expected[next_second()] = revision
+        os.kill(raftd, signal.SIGCONT)
+        self.write()
+        self.write()
+        seconds = sorted(self.expected)[:-1]
+        self.check(*seconds)
+        self.assertTrue(all(self.resolve(second, "revert", "k") for second in seconds))
+
     def test_a_client_with_a_wrong_clock(self):
         self.start()
         self.write()
@@ -127,5 +144,9 @@ class Clock(ArchiveCase):
             self.ctl("revert", "k", "--dry-run", "--to-time", "5m" if offset_s > 0 else "0s", status=FAILED,
                      **self.wrong_clock())
             self.assertIn("set the clocks", self.stderr)
+        self.ctl("restore", self.store, "--dry-run", "--to-time=1s", status=FAILED, **self.wrong_clock())
+        self.assertIn("dated in the future", self.stderr)
+        window, = self.json("backup", "list", self.store, **self.wrong_clock())[0]["restorable"]
+        self.assertGreater(window["from_seconds"], window["to_seconds"])
         # Both clocks agree that nothing had been written an hour ago.
         self.assertEqual(self.json("revert", "k", "--dry-run", "--to-time=1h", **self.wrong_clock())[-1]["to_revision"], 1)

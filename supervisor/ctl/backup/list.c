@@ -205,7 +205,9 @@ static int read_clock(struct listing *listing, const struct backup_name *files, 
 
     listing->ambiguous_count = 0;
     MS_TRY_GOTO(out, restore_history_read_clock(files, count, &order, err));
-    rc = time_order_find_ambiguous(&order, add_ambiguous, listing, err);
+    rc = time_order_ends_after(&order, ms_clock_wall_ms() / 1000)
+             ? add_ambiguous(listing, (struct time_range){0, UINT64_MAX}, err)
+             : time_order_find_ambiguous(&order, add_ambiguous, listing, err);
 out:
     free(order.readings);
     return rc;
@@ -233,7 +235,7 @@ static int find_windows(struct listing *listing, size_t first, size_t end, struc
     }
     if (listing->ambiguous_count > 0) {
         (void)ms_err_set(err, MS_ERANGE, 0,
-                         "a clock jumped or was wrong while %s wrote its files, so some states can "
+                         "the clock of %s jumped or disagrees with another, so some states can "
                          "be restored only by their revision",
                          files[first].source);
         warn(listing, err);

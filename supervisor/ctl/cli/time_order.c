@@ -45,6 +45,11 @@ int time_order_find_ambiguous(struct time_order *order, time_range_fn *visit, vo
     return done_s < UINT64_MAX ? visit(ctx, (struct time_range){done_s, UINT64_MAX}, err) : MS_OK;
 }
 
+bool time_order_ends_after(const struct time_order *order, uint64_t now_s)
+{
+    return order->count > 0 && order->readings[order->count - 1].time_s > now_s + TIME_ORDER_SKEW_S;
+}
+
 static int reject_if_within(void *ctx, struct time_range range, struct ms_err *)
 {
     const uint64_t time_s = *(const uint64_t *)ctx;

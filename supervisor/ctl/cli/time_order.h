@@ -49,6 +49,9 @@ int time_order_add(struct time_order *order, uint64_t time_s, uint64_t first_rev
 int time_order_find_ambiguous(struct time_order *order, time_range_fn *visit, void *ctx,
                               struct ms_err *err);
 
+/* Returns true if the last reading is clearly later than the Unix time now_s. */
+bool time_order_ends_after(const struct time_order *order, uint64_t now_s);
+
 /* Returns MS_ERANGE if time_s has no place. The message calls the clock that of `owner`. */
 int time_order_check(struct time_order *order, uint64_t time_s, const char *owner,
                      struct ms_err *err);

@@ -201,8 +201,7 @@ static int read_order(struct client_times *times, uint64_t current, struct time_
     }
     /* Only the present shows that the clock went back after the last write. */
     server_s = (ms_clock_wall_ms() + (uint64_t)times->skew_ms) / 1000;
-    return order->count > 0 &&
-                   order->readings[order->count - 1].time_s > server_s + TIME_ORDER_SKEW_S
+    return time_order_ends_after(order, server_s)
                ? time_order_add(order, server_s, current + 1, current, err)
                : MS_OK;
 }

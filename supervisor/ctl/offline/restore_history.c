@@ -109,9 +109,16 @@ static int check_clock(struct survey *survey, struct series *series, struct ms_e
     struct time_order order = {0};
     const int rc = restore_history_read_clock(series->files, series->count, &order, err);
 
-    series->is_ambiguous =
-        rc == MS_OK && time_order_check(&order, survey->target->time_s, series->files->source,
-                                        &survey->ambiguity) != MS_OK;
+    if (time_order_ends_after(&order, ms_clock_wall_ms() / 1000)) {
+        series->is_ambiguous = true;
+        (void)ms_err_set(&survey->ambiguity, MS_ERANGE, 0,
+                         "the last file of %s is dated in the future, so its clock or this "
+                         "machine's is wrong; set the clock, or use --to-revision",
+                         series->files->source);
+    } else {
+        series->is_ambiguous = time_order_check(&order, survey->target->time_s,
+                                                series->files->source, &survey->ambiguity) != MS_OK;
+    }
     series->has_base &= !series->is_ambiguous;
     series->reaches_target &= !series->is_ambiguous;
     free(order.readings);
