@@ -145,6 +145,13 @@ static int check_path(const struct ms_option *option, const struct ms_option_sou
             "mean in quotes",
             path, value);
     }
+    /* ETCD_DATA_DIR arrives as an argument, and as in etcd it has no comments. */
+    if (!exists_verbatim && source->kind == MS_OPTION_SOURCE_ARGUMENT &&
+        ms_text_strip_comment(ms_bytes_of_text(value), "#").len_bytes < strlen(value)) {
+        return reject_value(
+            option, source, err,
+            "seems to end with a comment: %.128s; remove the comment, or create that path", value);
+    }
     if (!exists_verbatim && (path[0] == '~' || path[0] == '$')) {
         return reject_value(
             option, source, err,

@@ -63,6 +63,12 @@ static void expect_yaml_error(const char *text, const char *expected)
     expect_error("--config-file " YAML_PATH, expected);
 }
 
+Test(etcd_command, a_comment_in_a_variable_does_not_name_a_new_directory)
+{
+    expect_error("ETCD_DATA_DIR=/srv/x\t#fast", "ETCD_DATA_DIR seems to end with a comment");
+    must_load("ETCD_DATA_DIR=/srv/x#fast");
+}
+
 Test(etcd_command, go_syntax)
 {
     static const char *const bad_integers[] = {"",   "-",  "0x", "_1",  "1_",
