@@ -18,6 +18,12 @@ void store_read_backup(struct store *store, struct store_backup *backup)
     if (!call_passes_gate(store, call, GATE_LOCAL)) {
         return;
     }
+    /* storaged would reject this too, but only after it has taken a snapshot. */
+    if (backup->request_id == 0 && backup->format == MS_BACKUP_ETCD &&
+        (store_gate_state(store) & GATE_BIT(GATE_SEEDING)) != 0) {
+        call->done(call->ctx, &(struct store_result){.status = STORE_SEEDING});
+        return;
+    }
     if (backup->request_id == 0 && store->backups_count == STORE_BACKUPS_MAX) {
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return;
@@ -107,6 +113,8 @@ static enum store_status status_of(int32_t status)
         return STORE_BUSY;
     case MS_ENOSPC:
         return STORE_LOG_FULL;
+    case MS_EBUSY:
+        return STORE_SEEDING;
     case MS_ENOENT:
         return STORE_CLOSED;
     default:

@@ -71,7 +71,8 @@ static void end_backup(struct api_backup *backup)
 static void fail_backup(struct api_backup *backup, const struct ms_err *err)
 {
     ms_log_err(MS_LOG_WARN, "cannot create the snapshot that a client requested", err);
-    backup->status = err->status == MS_ENOSPC ? MS_ENOSPC : MS_EUNAVAILABLE;
+    backup->status =
+        err->status == MS_ENOSPC || err->status == MS_EBUSY ? err->status : MS_EUNAVAILABLE;
     release_snapshot(backup);
 }
 

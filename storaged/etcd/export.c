@@ -13,6 +13,7 @@
 #include "common/auth/state.h"
 #include "common/base/array.h"
 #include "common/base/be.h"
+#include "common/kv/standby.h"
 #include "storaged/engine/discard.h"
 #include "storaged/etcd/schema.h"
 #include "storaged/state_machine/lease_table.h"
@@ -36,6 +37,7 @@ struct exporter {
     struct etcd_export_summary *summary;
     struct engine_snapshot_info info;
     struct ms_auth auth;
+    struct ms_standby standby;
     struct message message;
     struct message nested;  /* a message that becomes a field of `message` */
     uint64_t last_revision; /* revision of the last change so far, or 0 */
@@ -335,6 +337,22 @@ static int collect_auth(struct exporter *exporter, const uint8_t *name, size_t n
     return rc == MS_OK ? MS_OK : auth_failed(rc, err);
 }
 
+/* Rejects an incomplete copy, which etcd would serve as a complete store. */
+static int collect_standby(struct exporter *exporter, const uint8_t *, size_t, const uint8_t *value,
+                           size_t value_bytes, struct ms_err *err)
+{
+    const struct ms_standby *standby = &exporter->standby;
+
+    if (!ms_standby_decode(value, value_bytes, &exporter->standby)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the standby record");
+    }
+    if (standby->role == MS_STANDBY_ACTIVE &&
+        (standby->position.flags & MS_STANDBY_INCONSISTENT) != 0) {
+        return ms_err_set(err, MS_EBUSY, 0, "this standby does not have a complete copy yet");
+    }
+    return MS_OK;
+}
+
 static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
 {
@@ -349,6 +367,19 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     return MS_OK;
 }
 
+static int put_standby(struct exporter *exporter, struct ms_err *err)
+{
+    struct ms_standby standby = exporter->standby;
+    uint8_t value[sizeof(uint64_t) + MS_STANDBY_BYTES_MAX];
+
+    /* Staged keys are not exported. The mirror sends them again. */
+    standby.staged_parts = 0;
+    standby.staged_keys = standby.staged_bytes = 0;
+    ms_be_put_u64(value, exporter->info.meta.applied);
+    return put_named(exporter, ETCD_META_STANDBY, value,
+                     sizeof(uint64_t) + ms_standby_encode(&standby, value + sizeof(uint64_t)), err);
+}
+
 static int write_meta(struct exporter *exporter, struct ms_err *err)
 {
     const struct ms_store_meta *meta = &exporter->info.meta;
@@ -358,6 +389,11 @@ static int write_meta(struct exporter *exporter, struct ms_err *err)
     if (meta->compact_revision > 0) {
         encode_revision(meta->compact_revision, 0, compacted);
         MS_TRY(put_named(exporter, ETCD_META_FINISHED_COMPACT, compacted, sizeof(compacted), err));
+    }
+    if (exporter->standby.role == MS_STANDBY_ACTIVE) {
+        MS_TRY(put_standby(exporter, err));
+    }
+    if (meta->compact_revision > 0) {
         MS_TRY(put_named(exporter, ETCD_META_SCHEDULED_COMPACT, compacted, sizeof(compacted), err));
     }
     return bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_META, err);

@@ -30,7 +30,8 @@ struct etcd_export_summary {
  * the same *summary, and writes the bbolt file without its SHA-256.
  *
  * Memory use is proportional to the largest value, plus the users and roles. Returns MS_ECORRUPT if
- * the snapshot is invalid. Errors from the input and the output are passed on.
+ * the snapshot is invalid, and MS_EBUSY if it is of a standby whose copy is incomplete. Errors from
+ * the input and the output are passed on.
  */
 int etcd_export(const struct snapshot_input *input, const struct snapshot_output *output,
                 struct etcd_export_summary *summary, struct ms_err *err);

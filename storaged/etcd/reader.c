@@ -17,6 +17,7 @@
 #include "common/base/be.h"
 #include "common/base/decimal.h"
 #include "common/kv/revision_jump.h"
+#include "common/kv/standby.h"
 #include "common/node/version.h"
 #include "common/os/file.h"
 #include "storaged/engine/version_record.h"
@@ -45,6 +46,7 @@ struct reader {
     struct etcd_wal_database database;
     struct etcd_auth auth;
     struct etcd_keys *keys;
+    struct ms_standby standby; /* zeroed unless the file is a snapshot of a standby */
     struct etcd_summary summary;
     struct engine_snapshot_info info;
 };
@@ -206,6 +208,22 @@ static int on_version(void *ctx, struct ms_bytes name, struct ms_bytes value, st
                                                                 : MS_OK;
 }
 
+static int read_standby(struct reader *reader, struct ms_bytes value, struct ms_err *err)
+{
+    const size_t index_bytes = sizeof(uint64_t);
+
+    if (value.len_bytes < index_bytes ||
+        !ms_standby_decode(value.data + index_bytes, value.len_bytes - index_bytes,
+                           &reader->standby)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the record " ETCD_META_STANDBY " is malformed");
+    }
+    /* An etcd that has run on the file keeps the record, but is no standby. */
+    if (ms_be_get_u64(value.data) != reader->database.consistent_index) {
+        reader->standby.role = MS_STANDBY_NEVER;
+    }
+    return MS_OK;
+}
+
 static int on_meta(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     struct reader *reader = ctx;
@@ -214,7 +232,11 @@ static int on_meta(void *ctx, struct ms_bytes name, struct ms_bytes value, struc
     if (ms_bytes_equal_text(name, ETCD_META_CONSISTENT_INDEX)) {
         return raise_to(&reader->database.consistent_index, value, sizeof(uint64_t), err);
     }
+    if (ms_bytes_equal_text(name, ETCD_META_STANDBY)) {
+        return read_standby(reader, value, err);
+    }
     if (ms_bytes_equal_text(name, ETCD_META_TERM)) {
+        reader->standby.role = MS_STANDBY_NEVER; /* Only etcd writes the term. */
         reader->database.records_every_index = true;
         /*
          * Reject a huge term. A restore multiplies the term by MS_REVISION_CLOCK_LONG_PER_MS to
@@ -340,6 +362,18 @@ static int check_member(struct reader *reader, struct ms_err *err)
 
 /* ---- the converted snapshot ---- */
 
+static int export_standby(const struct reader *reader, const struct engine_sink *sink,
+                          struct ms_err *err)
+{
+    static const uint8_t name[] = {ENGINE_RECORD_STANDBY};
+    uint8_t value[MS_STANDBY_BYTES_MAX];
+
+    return reader->standby.role == MS_STANDBY_ACTIVE
+               ? sink->record(sink->ctx, name, sizeof(name), value,
+                              ms_standby_encode(&reader->standby, value), err)
+               : MS_OK;
+}
+
 /* Verifies the converted items, and passes them to `next` unless it is NULL. */
 static int export_items(struct reader *reader, const struct engine_sink *next, struct ms_err *err)
 {
@@ -349,6 +383,7 @@ static int export_items(struct reader *reader, const struct engine_sink *next, s
 
     MS_TRY(content_verifier_create(next, &verifier, err));
     content_verifier_sink(verifier, &sink);
+    MS_TRY_GOTO(out, export_standby(reader, &sink, err));
     MS_TRY_GOTO(out, etcd_auth_export(&reader->auth, reader->info.meta.applied, &sink, err));
     MS_TRY_GOTO(out, version_record_export(&sink, reader->info.cluster_version, err));
     MS_TRY_GOTO(out, etcd_keys_export(reader->keys, &sink, err));
@@ -392,8 +427,9 @@ static int convert(struct reader *reader, struct ms_err *err)
         MS_TRY(check_member(reader, err));
     }
     MS_TRY(etcd_keys_create(&keys, &info->meta, &reader->keys, err));
-    /* metastore supports users and roles from its cluster version 2 on. */
-    info->cluster_version = MS_CLUSTER_VERSION_2;
+    /* metastore supports users and roles from its cluster version 2 on, and standbys from 3 on. */
+    info->cluster_version =
+        reader->standby.role == MS_STANDBY_ACTIVE ? MS_CLUSTER_VERSION_3 : MS_CLUSTER_VERSION_2;
     /* Subtract 1, because a watch can start at the compact revision and needs its deletions. */
     info->compacted_to = MAX(info->meta.compact_revision, 1) - 1;
     reader->summary.meta = info->meta;

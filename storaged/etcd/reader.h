@@ -2,8 +2,9 @@
  * Converts etcd's data to a snapshot in metastore's format (storaged/snapshot/format.h).
  *
  * The source is a snapshot of etcd 3.4 to 3.7, or the database of a stopped member. It is only
- * read. The result contains the keys, their history, the leases, the users and the roles. It has no
- * membership and no alarms. The same source always produces the same bytes.
+ * read. The result contains the keys, their history, the leases, the users and the roles, and the
+ * state of a metastore standby. It has no membership and no alarms. The same source always produces
+ * the same bytes.
  */
 #ifndef METASTORE_STORAGED_ETCD_READER_H
 #define METASTORE_STORAGED_ETCD_READER_H
