@@ -1,7 +1,6 @@
 #include "common/kv/revision_jump.h"
 
-/* The plausible readings: from the start of 2025, and small enough to be multiplied. */
-#define CLOCK_MS_MIN UINT64_C(157766400000)
+/* A plausible reading is small enough to be multiplied. */
 #define CLOCK_MS_END (UINT64_C(1) << 48)
 
 uint64_t ms_revision_clock_ms(uint64_t wall_ms)
@@ -11,7 +10,7 @@ uint64_t ms_revision_clock_ms(uint64_t wall_ms)
 
 uint64_t ms_revision_by_clock(uint64_t clock_ms, uint64_t highest)
 {
-    if (clock_ms < CLOCK_MS_MIN || clock_ms >= CLOCK_MS_END) {
+    if (clock_ms < MS_REVISION_CLOCK_MS_MIN || clock_ms >= CLOCK_MS_END) {
         return 0;
     }
     return clock_ms *

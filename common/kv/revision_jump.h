@@ -17,6 +17,9 @@
  */
 #define MS_REVISION_CLOCK_EPOCH_MS UINT64_C(1577836800000)
 
+/* The lowest plausible reading of the clock: the start of 2025. */
+#define MS_REVISION_CLOCK_MS_MIN UINT64_C(157766400000)
+
 /*
  * Revisions per millisecond of the clock. Lua clients print at most 14 digits of a number, and this
  * factor keeps revisions that short until 2069.

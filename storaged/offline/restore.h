@@ -35,6 +35,8 @@ struct restore_options {
     const char *token;
     /* All revisions that the new cluster assigns are higher than this value. May be 0. */
     uint64_t min_revision;
+    /* Like min_revision, but it may differ between the nodes, because it only raises the term. */
+    uint64_t used_revision;
     /*
      * If true, the new cluster continues at the backup's revision and keeps its history, instead of
      * raising the revision (storaged/state_machine/revision_bump.h). min_revision must then be 0.

@@ -24,6 +24,21 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term)
     return ms_revision_by_clock(last_term, 0) != 0 ? last_term + TERM_STEP : last_term;
 }
 
+raft_term revision_bump_term_above(raft_term term, uint64_t highest, uint64_t used)
+{
+    const bool is_long = highest >= MS_REVISION_LONG;
+    const uint64_t reading =
+        used / (is_long ? MS_REVISION_CLOCK_LONG_PER_MS : MS_REVISION_CLOCK_PER_MS);
+    const raft_term above = MAX(reading, MS_REVISION_CLOCK_MS_MIN) + TERM_STEP;
+
+    /* Only an unrelated cluster has long revisions while this one has short ones. */
+    if (ms_revision_jump(term, highest) > used || (used >= MS_REVISION_LONG && !is_long) ||
+        ms_revision_by_clock(above, highest) <= used) {
+        return term;
+    }
+    return MAX(term, above);
+}
+
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup)
 {
     const uint64_t now = ms_revision_clock_ms(wall_ms);

@@ -65,6 +65,13 @@ int revision_bump_decode(size_t name_bytes, const uint8_t *value, size_t value_b
 raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 
 /*
+ * Returns the first term `term`, unless the jump from the revision `highest` would then not pass
+ * `used`, a revision of a later history. The clock is behind in that case, and the result is the
+ * reading of one day after `used`.
+ */
+raft_term revision_bump_term_above(raft_term term, uint64_t highest, uint64_t used);
+
+/*
  * Returns true if a restore at time wall_ms can derive the cluster's first revision from the clock.
  * A revision derived from the clock is higher than the first revision of any earlier restore.
  * `backup` is the store metadata in the backup.

@@ -70,6 +70,21 @@ class Revisions(MirrorCase):
         self.assertEqual(self.json("get", "/k")[0]["mod_revision"], committed)
         self.assertGreater(self.put("/k"), minimum)
 
+    def test_a_restore_passes_the_revisions_in_the_backup_directory_whatever_the_clock_says(self):
+        self.node, = self.start_cluster(1)
+        self.put("/k", "early")
+        os.mkdir(f"{self.dir}/backups")
+        early, = self.json("backup", "--backup-dir=backups")
+        # Compared with this restore, the clock of the next one is behind.
+        self.restore(f"--min-revision={revision_by_clock(86400)}", source=early["file"])
+        later = self.put("/k", "later")
+        self.ctl("backup", "--backup-dir=backups")
+        self.kill(self.node)
+        shutil.rmtree(f"{self.dir}/restored")
+        self.restore("--series=" + os.path.basename(early["file"]).split("-")[1], source="backups")
+        self.assertEqual(self.raw("get", "/k"), "early")
+        self.assertGreater(self.put("/k"), later)
+
     def test_a_single_node_keeps_all_revisions_through_a_series_of_recoveries(self):
         for storage in STORAGES:
             self.node, = self.start_cluster(1, *storage)

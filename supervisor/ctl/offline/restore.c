@@ -140,6 +140,7 @@ static int write_data(struct restore *restore, struct ms_err *err)
     request->commit_term = restore->source.info.commit_term;
     request->min_revision = min_revision(restore);
     request->keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
+    request->used_revision = request->keep_revision != 0 ? 0 : restore->point.highest_revision;
     MS_TRY(restore_source_run(&restore->env, request, restore->source.fd, &restore->event, err));
     return restore_target_commit(&restore->target, err);
 }

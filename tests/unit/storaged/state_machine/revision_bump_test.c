@@ -114,6 +114,26 @@ Test(revision_bump, later_restores_begin_with_later_revisions)
     cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * MS_REVISION_CLOCK_PER_MS, UINT64_C(1) << 53);
 }
 
+Test(revision_bump, the_jump_passes_a_used_revision_whatever_the_clock_says)
+{
+    const uint64_t year_ms = UINT64_C(365) * 86400000;
+    const uint64_t clocks_ms[] = {1000, NOW_MS - year_ms, NOW_MS, NOW_MS + year_ms};
+
+    for (size_t i = 0; i < 32; i++) {
+        const uint64_t highest = i < 16 ? 100 : MS_REVISION_LONG;
+        const raft_term earlier = revision_bump_first_term(clocks_ms[i % 4], 5);
+        const raft_term by_clock = revision_bump_first_term(clocks_ms[i / 4 % 4], 5);
+        const uint64_t used = ms_revision_jump(earlier, highest) + 1000;
+        const raft_term term = revision_bump_term_above(by_clock, highest, used);
+
+        cr_assert_gt(ms_revision_jump(term, highest), used, "case %zu", i);
+        cr_assert(term == by_clock || ms_revision_jump(by_clock, highest) <= used, "case %zu", i);
+    }
+    cr_assert_eq(revision_bump_term_above(5, 100, 0), 5);
+    cr_assert_eq(revision_bump_term_above(5, 100, MS_REVISION_LONG), 5);
+    cr_assert_eq(revision_bump_term_above(5, MS_REVISION_LONG, UINT64_MAX), 5);
+}
+
 /* Simulates a machine whose clock is not set. */
 Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
 {
