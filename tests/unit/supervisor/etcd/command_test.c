@@ -65,7 +65,14 @@ static void expect_yaml_error(const char *text, const char *expected)
 
 Test(etcd_command, a_comment_in_a_variable_does_not_name_a_new_directory)
 {
-    expect_error("ETCD_DATA_DIR=/srv/x\t#fast", "ETCD_DATA_DIR seems to end with a comment");
+    char *const argv[] = {(char *)"etcd"};
+    char *const environment[] = {(char *)"ETCD_DATA_DIR=/srv/x  # fast disk", NULL};
+    enum ms_config_action action;
+
+    cr_assert_eq(etcd_command_load(&command, 1, argv, environment, &config, &action, &err),
+                 MS_EUSAGE);
+    cr_assert_not_null(strstr(err.text, "ETCD_DATA_DIR seems to end with a comment"), "%s",
+                       err.text);
     must_load("ETCD_DATA_DIR=/srv/x#fast");
 }
 
