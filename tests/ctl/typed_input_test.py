@@ -38,3 +38,35 @@ class TypedInput(NodeCase):
         self.execute(*self.node_command(f"--port={port}", f"--cluster=http://127.0.0.1:{peer_port}", "--tls-cert=a.pem",
                                         "--tls-key=a.pem"), status=FAILED)
         self.assertIn("UTF-16", self.stderr)
+
+
+class Passwords(NodeCase):
+    def setUp(self):
+        super().setUp()
+        self.ctl("user", "add", "root", stdin=f"{BOM}secret\r\n")
+        self.ctl("auth", "enable")
+
+    def log_in(self, saved, *command, status=0):
+        self.ctl("--user=root", "--password-file=-", *command or ["user", "list"], stdin=saved, status=status)
+
+    def test_a_file_logs_in_however_it_was_saved(self):
+        self.ctl("--user=root:secret", "user", "list")
+        for saved in "secret", f"{BOM}secret\r\n", " secret\t\n":
+            self.log_in(saved)
+        self.log_in(f"{BOM}wrong\n", status=FAILED)
+        self.log_in("secret\n".encode("utf-16"), status=USAGE)
+        self.assertIn("UTF-16", self.stderr)
+
+    def test_a_stored_password_keeps_its_byte_order_mark_or_spaces(self):
+        current = "secret"
+        for stored in f"{BOM}old", " old ":
+            self.ctl(f"--user=root:{current}", "user", "passwd", "root", f"--new-user-password={stored}")
+            self.log_in(f"{stored}\n")
+            self.log_in(f"{stored}\n", "auth", "ensure", "-S", self.node.socket)
+            self.ctl(f"--user=root:{stored}", "user", "list")
+            current = stored
+
+    def test_a_new_password_with_spaces_around_it_is_ambiguous(self):
+        self.ctl("--user=root:secret", "user", "add", "a", stdin="two words \n", status=USAGE)
+        self.assertIn("white space", self.stderr)
+        self.ctl("--user=root:secret", "user", "add", "a", stdin="two words\n")

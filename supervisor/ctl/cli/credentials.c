@@ -11,6 +11,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/os/file.h"
 
@@ -66,10 +67,11 @@ static int begin(struct credentials *out, const char *user, const char *colon, s
 /* ---- reading a password ---------------------------------------------------------------------- */
 
 /*
- * Reads one line, which may end in CRLF. Reads one byte at a time, so that the rest of standard
- * input remains for the command.
+ * Reads one line, which may end in CRLF, and points *text to the part after any byte order mark.
+ * Reads one byte at a time, so that the rest of standard input remains for the command.
  */
-static int read_line(int fd, char dst[static CREDENTIALS_TEXT_BYTES], struct ms_err *err)
+static int read_line(int fd, char dst[static CREDENTIALS_TEXT_BYTES], struct ms_bytes *text,
+                     struct ms_err *err)
 {
     size_t len_bytes = 0;
 
@@ -85,7 +87,24 @@ static int read_line(int fd, char dst[static CREDENTIALS_TEXT_BYTES], struct ms_
         }
         len_bytes++;
     }
+    *text = ms_bytes_of(dst, len_bytes);
+    MS_TRY(ms_text_begin(text, "the password", err));
     return store(dst, dst, len_bytes, err);
+}
+
+/* Reads both forms of a password from a file or a pipe. */
+static int read_saved(int fd, struct credentials *out, struct ms_err *err)
+{
+    char line[CREDENTIALS_TEXT_BYTES];
+    struct ms_bytes text;
+    struct ms_bytes other;
+
+    MS_TRY(read_line(fd, line, &text, err));
+    other = text.len_bytes < strlen(line) ? ms_bytes_of_text(line) : ms_text_trim(text);
+    if (!ms_bytes_equal(other, text)) {
+        MS_TRY(store(out->other_password, ms_bytes_chars(other), other.len_bytes, err));
+    }
+    return store(out->password, ms_bytes_chars(text), text.len_bytes, err);
 }
 
 /*
@@ -116,7 +135,7 @@ static int prompt_once(int terminal, const sigset_t *stops, const char *prompt,
     if (TEMP_FAILURE_RETRY(poll(fds, 2, -1)) < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot wait for the password");
     } else {
-        rc = fds[1].revents != 0 ? MS_EINTR : read_line(terminal, dst, err);
+        rc = fds[1].revents != 0 ? MS_EINTR : read_line(terminal, dst, &(struct ms_bytes){}, err);
     }
     if (rc != MS_OK) {
         /* Discard a partly typed password, so that the shell does not display it. */
@@ -178,7 +197,7 @@ static int read_file(const char *path, const struct login_options *options, stru
         return ms_err_set(err, MS_EUSAGE, errno, "cannot read %s", path);
     }
     rc = isatty(fd) == 1 ? prompt_for(fd, options->prompt, out->user, out->password, err)
-                         : read_line(fd, out->password, err);
+                         : read_saved(fd, out, err);
     if (!is_stdin) {
         ms_file_close(fd);
     }
@@ -245,7 +264,13 @@ static int read_new_password(const struct arguments *arguments, struct credentia
     char again[CREDENTIALS_TEXT_BYTES];
 
     if (isatty(STDIN_FILENO) != 1) {
-        return read_line(STDIN_FILENO, out->password, err);
+        MS_TRY(read_saved(STDIN_FILENO, out, err));
+        if (ms_text_trim(ms_bytes_of_text(out->password)).len_bytes < strlen(out->password)) {
+            return ms_err_set(
+                err, MS_EUSAGE, 0,
+                "the new password starts or ends with white space; remove that, or type the password at the prompt if it belongs there");
+        }
+        return MS_OK;
     }
     MS_TRY(prompt_for(STDIN_FILENO, "New password", out->user, out->password, err));
     if (arguments->number[OPTION_INTERACTIVE] == 0) {

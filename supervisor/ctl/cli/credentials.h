@@ -17,7 +17,18 @@ struct credentials {
     bool is_set; /* False if no user was given. */
     char user[CREDENTIALS_TEXT_BYTES];
     char password[CREDENTIALS_TEXT_BYTES];
+    /*
+     * Empty, unless a password file can be read in a second way: with its byte order mark, which
+     * may have been stored as part of the password, or else without its surrounding spaces.
+     */
+    char other_password[CREDENTIALS_TEXT_BYTES];
 };
+
+/* Returns the second reading of the password, or NULL if there is none. */
+static inline const char *credentials_other_password(const struct credentials *credentials)
+{
+    return credentials->other_password[0] != '\0' ? credentials->other_password : NULL;
+}
 
 enum credentials_purpose {
     CREDENTIALS_OF_ENDPOINTS, /* --user and its password options */
@@ -36,7 +47,8 @@ int credentials_load(struct credentials *out, const struct arguments *arguments,
 /*
  * Gets a new password for `user`, which is an operand of the command or a fixed name. It comes
  * from the command line, from a prompt with confirmation, or from the next line of standard input.
- * It is empty only with --no-password. Returns MS_EUSAGE if the password is missing or invalid.
+ * It is empty only with --no-password. Returns MS_EUSAGE if the password is missing or invalid, or
+ * if that line has white space around it.
  */
 int credentials_load_new(struct credentials *out, const char *user,
                          const struct arguments *arguments, struct ms_err *err);

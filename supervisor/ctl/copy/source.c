@@ -38,6 +38,7 @@ int copy_source_login_init(struct copy_source_login *login, const struct argumen
 
     MS_TRY(credentials_load(&login->credentials, arguments, CREDENTIALS_OF_SOURCE, err));
     options.user = login->credentials.is_set ? login->credentials.user : NULL;
+    options.other_password = credentials_other_password(&login->credentials);
     return client_init(&login->client, &options, err);
 }
 

@@ -78,6 +78,7 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
     }
     MS_TRY_GOTO(out, credentials_load(&credentials, arguments, CREDENTIALS_OF_ENDPOINTS, &err));
     options.user = credentials.is_set ? credentials.user : NULL;
+    options.other_password = credentials_other_password(&credentials);
     MS_TRY_GOTO(out, client_init(&ctx.client, &options, &err));
     rc = command(&ctx, &err);
 out:
