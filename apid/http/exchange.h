@@ -105,9 +105,12 @@ void *http_alloc(struct http_exchange *exchange, size_t size_bytes);
  */
 void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_gone)(void *memory));
 
+#define HTTP_EXEMPT_FACTOR 3
+
 /*
  * Returns true if a response body of body_bytes fits within the memory limit for unsent responses.
- * Small responses always fit.
+ * Small responses always fit. One response at a time is exempt from the limit, if it is at most
+ * HTTP_EXEMPT_FACTOR times as large. Thus a lone large response is sent, and displaces no other.
  *
  * If the body does not fit, this function also frees memory. It disconnects each client that has
  * stopped reading while a lot of data is waiting to be sent to it.
@@ -121,7 +124,7 @@ bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
 
-/* Returns the size of all unsent responses, which counts toward their memory limit. */
+/* Returns the size of the unsent responses that count toward their memory limit. */
 size_t http_unsent_total(const struct http_server *server);
 
 /* Sends a complete response and ends the exchange. For a HEAD request, the body is omitted. */

@@ -84,6 +84,7 @@ struct store {
     bool is_draining;
 
     struct inflight proposals;
+    struct ms_queue postponed;     /* the proposals whose results were discarded, oldest first */
     size_t proposal_count;         /* includes those that wait in `shares` */
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
     /* true if storaged has reported that the storage engine is full */
@@ -398,6 +399,9 @@ void proposals_send_again(struct store *store);
  * once per election timeout.
  */
 void proposals_repeat(struct store *store, struct ms_instant now);
+
+/* Queues for resending the proposals whose discarded results now have space. */
+void proposals_fetch_postponed(struct store *store);
 
 /*
  * Sets *out to the time at which proposals_repeat() is next due. Returns false if no sent proposal

@@ -6,7 +6,8 @@
  *
  *   - raftd or storaged restarts,
  *   - raftd sends PROPOSALS_LOST,
- *   - it has been waiting for a leader, and there is one now, or
+ *   - it has been waiting for a leader, and there is one now,
+ *   - there was no memory for its response, and there is now, or
  *   - this member is a follower and has had no result for an election timeout.
  */
 #include <sys/param.h>
@@ -24,6 +25,9 @@
 #define QUOTA_PUT_BYTES   256
 #define QUOTA_LEASE_BYTES 64
 
+/* Discarded results are fetched again in batches of about this size. */
+#define FETCH_BYTES ((size_t)1 << 20)
+
 static struct store_proposal *proposal_of(struct inflight_op *inflight)
 {
     return inflight == NULL ? NULL : MS_CONTAINER_OF(inflight, struct store_proposal, inflight);
@@ -35,6 +39,9 @@ static void detach(struct store_call *call)
 
     call->store->proposal_count--;
     fair_queue_remove(&call->store->shares, &proposal->share);
+    if (ms_queue_is_linked(&proposal->postponed)) {
+        ms_queue_remove(&proposal->postponed);
+    }
     if (proposal->inflight.seq != 0) {
         inflight_remove(&call->store->proposals, &proposal->inflight);
     }
@@ -389,6 +396,38 @@ static void trace_result(struct store_trace *trace, const struct ms_apply_result
     }
 }
 
+/*
+ * A write that has been applied cannot be rejected as busy, and keeping its result would take the
+ * memory that is lacking. The state machine can produce the result again, as for any duplicate.
+ */
+static void postpone(struct store *store, struct store_proposal *proposal, size_t result_bytes)
+{
+    fair_queue_remove(&store->shares, &proposal->share);
+    proposal->result_bytes = (uint32_t)result_bytes;
+    proposal->is_fetching = false;
+    if (!ms_queue_is_linked(&proposal->postponed)) {
+        ms_queue_append(&store->postponed, &proposal->postponed);
+    }
+}
+
+void proposals_fetch_postponed(struct store *store)
+{
+    size_t batch_bytes = 0;
+
+    MS_QUEUE_FOR_EACH(proposal, &store->postponed, struct store_proposal, postponed) {
+        const bool is_batch_full = batch_bytes >= FETCH_BYTES;
+
+        batch_bytes += proposal->result_bytes;
+        if (is_batch_full || !proposal->has_space(proposal->call.ctx, batch_bytes)) {
+            return;
+        }
+        if (!proposal->is_fetching) {
+            proposal->is_fetching = true;
+            inflight_resend(&store->proposals, &proposal->inflight);
+        }
+    }
+}
+
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *applied,
                           const uint8_t *body, size_t body_bytes)
 {
@@ -424,7 +463,14 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
         if (ms_op_result_decode(body, body_bytes, &op) != MS_OK) {
             return false;
         }
+        if (proposal->has_space != NULL && !proposal->has_space(proposal->call.ctx, body_bytes)) {
+            postpone(store, proposal, body_bytes);
+            return true;
+        }
         result.op = &op;
+    } else if (ms_queue_is_linked(&proposal->postponed)) {
+        /* The write has succeeded, but its result is lost, for example to a compaction. */
+        result = (struct store_result){.status = STORE_TIMEOUT};
     }
     trace_result(proposal->call.trace, applied);
     call_finish(&proposal->call, &result);

@@ -19,6 +19,7 @@ void store_pump(struct store *store, struct ms_instant now)
     call_expire_due(store, now);
     renewals_pump(store, now);
     proposals_repeat(store, now);
+    proposals_fetch_postponed(store);
     proposals_send(store);
     members_send(store);
     remote_send(store);
@@ -99,6 +100,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
     ms_queue_init(&store->parked);
+    ms_queue_init(&store->postponed);
     ms_queue_init(&store->renewals);
     ms_queue_init(&store->fallbacks);
     ms_queue_init(&store->changes_unsent);

@@ -170,11 +170,19 @@ struct store_proposal {
      * its result after the data has been repaired.
      */
     void (*on_overdue)(void *ctx);
+    /*
+     * Optional callback that returns true if there is memory to respond with a result of `op` that
+     * has result_bytes. If not, the store discards the result, and fetches it again once there is.
+     */
+    bool (*has_space)(void *ctx, size_t result_bytes);
     /* The remaining fields are private to the store. */
     struct store_admission admission;
     struct fair_item share;
-    struct inflight_op inflight; /* in its table once `share` is admitted */
-    uint32_t op_cost;            /* of its operations, in the fair queue */
+    struct inflight_op inflight;    /* in its table once `share` is admitted */
+    struct ms_queue_node postponed; /* in store.postponed once a result has been discarded */
+    uint32_t result_bytes;          /* the size of that result */
+    bool is_fetching;               /* it has been resent since then */
+    uint32_t op_cost;               /* of its operations, in the fair queue */
     bool exceeds_quota; /* if true, the NOSPACE alarm is proposed in place of the command */
 };
 

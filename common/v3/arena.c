@@ -46,6 +46,7 @@ static int add_block(struct v3_arena *arena, size_t size_bytes)
     arena->blocks = block;
     arena->free = block->data;
     arena->free_bytes = data_bytes;
+    arena->size_bytes += data_bytes;
     return 0;
 }
 

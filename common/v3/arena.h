@@ -14,6 +14,7 @@ struct v3_arena {
     uint8_t *free;                 /* Start of the unused part of the newest block. */
     size_t free_bytes;
     size_t limit_bytes; /* Number of bytes that may still be allocated. */
+    size_t size_bytes;  /* Total size of the blocks. */
 };
 
 /*

@@ -19,6 +19,7 @@
 
 struct http_server;
 struct ms_event_page;
+struct rpc;
 struct rpc_frame;
 struct ticket_table;
 
@@ -78,12 +79,14 @@ struct v3 {
     struct ms_queue decompress_waiters;
     size_t decompressed_in_iteration;
     size_t decompressed_bytes; /* Total decompressed size of the requests in progress. */
+    /* Memory of the calls that wait, and the one call that is exempt; see rpc_hold_memory(). */
+    size_t held_bytes;
+    const struct rpc *exempt_call;
     /* The calls that send a large read result in pages; see apid/v3/services/pager.h. */
     struct {
         size_t count;
         struct ms_queue waiting; /* Calls that wait for their turn to produce a page. */
         size_t reading;          /* Number of pages that are being read. */
-        size_t order_bytes;      /* Memory for the keys of sorted ranges, at most responses_max. */
     } pagers;
     /*
      * Tickets of ended Lock and Campaign calls whose keys might still have to be deleted. A ticket

@@ -10,9 +10,21 @@
 /* The trailers are grpc-status, grpc-message and grpc-accept-encoding. */
 #define TRAILERS_MAX 3
 
+/*
+ * An encoded response is at most this many times larger than the store result that it is built
+ * from. Tiny keys are the worst case.
+ */
+#define PROTO_GROWTH 2
+#define JSON_GROWTH  5
+
 bool reply_is_grpc(const struct reply *reply)
 {
     return reply->codec == &v3_proto;
+}
+
+size_t reply_bytes_max(const struct reply *reply, size_t result_bytes)
+{
+    return result_bytes * (reply_is_grpc(reply) ? PROTO_GROWTH : JSON_GROWTH);
 }
 
 /* ---- messages ---------------------------------------------------------------------------- */

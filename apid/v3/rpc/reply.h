@@ -55,6 +55,9 @@ struct reply {
 /* Returns true if the call uses gRPC rather than JSON. */
 bool reply_is_grpc(const struct reply *reply);
 
+/* Returns an upper bound on the size of the response for a store result of result_bytes. */
+size_t reply_bytes_max(const struct reply *reply, size_t result_bytes);
+
 /*
  * Builds the complete response to a unary call. Returns false if the response does not fit within
  * the server's memory limit for unsent responses.

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/decompress.h"
@@ -14,8 +15,9 @@
  * in memory.
  */
 #define REQUEST_ARENA_BYTES(body_bytes) ((body_bytes) + ((size_t)1 << 20))
-/* Arena limit for building a response, which needs one struct per key. */
-#define RESPONSE_ARENA_BYTES ((size_t)MS_READ_BODY_MAX)
+/* Arena limit for building a response. Even in base64, its content can then be exempt and sent. */
+#define RESPONSE_ARENA_BYTES(responses_max) \
+    MIN(MAX((HTTP_EXEMPT_FACTOR - 1) * (responses_max), MS_RESULT_BODY_MAX), MS_READ_BODY_MAX)
 /*
  * A gRPC message that exceeds the request size limit by more than this many bytes is rejected
  * without being decoded.
@@ -86,7 +88,7 @@ static void serve(struct rpc *rpc)
             /* Do not propose a waiting write long after its client has given up. */
             http_detect_disconnect(rpc->reply.exchange);
         }
-        rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
+        rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES(rpc->v3->responses_max);
         access_serve(rpc);
     }
 }

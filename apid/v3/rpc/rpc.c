@@ -13,6 +13,9 @@
  */
 #define BACKUP_CHUNK_TIMEOUT_MS 3600000
 
+/* An arena may grow by this much without being counted, so a small call is never rejected. */
+#define UNCOUNTED_ARENA_BYTES ((size_t)5 << 10)
+
 bool rpc_is_long_lived(const struct v3_call *call)
 {
     return call->streams != V3_STREAMS_NOTHING || call->id == V3_CALL_LOCK ||
@@ -27,6 +30,48 @@ struct rpc_frame *rpc_frame_of(const struct rpc *rpc)
         frame = frame->outer;
     }
     return frame;
+}
+
+/* ---- the memory of waiting calls ---- */
+
+static void release_memory(struct rpc *rpc)
+{
+    rpc->v3->held_bytes -= rpc->held_bytes;
+    rpc->held_bytes = 0;
+    if (rpc->v3->exempt_call == rpc) {
+        rpc->v3->exempt_call = NULL;
+    }
+}
+
+bool rpc_hold_memory(struct rpc *rpc)
+{
+    struct v3 *v3 = rpc->v3;
+    const size_t size_bytes = rpc->arena.size_bytes;
+
+    if (size_bytes <= rpc->held_bytes + UNCOUNTED_ARENA_BYTES) {
+        return true;
+    }
+    release_memory(rpc);
+    /* Calls that collect results leave a quarter to those that hold only their request. */
+    if (v3->held_bytes + size_bytes <= v3->responses_max / 4 * (rpc->next != NULL ? 3 : 4)) {
+        v3->held_bytes += size_bytes;
+        rpc->held_bytes = size_bytes;
+        return true;
+    }
+    if (v3->exempt_call == NULL) {
+        v3->exempt_call = rpc;
+    }
+    return v3->exempt_call == rpc;
+}
+
+/* Returns true if the call has the memory to wait. Otherwise rejects it. */
+static bool may_wait(struct rpc *rpc)
+{
+    if (rpc_hold_memory(rpc)) {
+        return true;
+    }
+    rpc_reject(rpc, V3_ERROR_BUSY);
+    return false;
 }
 
 /* ---- ending a call ---- */
@@ -96,6 +141,7 @@ void rpc_release_request(struct rpc *rpc)
         rpc->on_health_change = NULL;
         rpc->on_sent = NULL;
     }
+    release_memory(rpc);
     v3_arena_fini(&rpc->arena);
     release_request_buffer(rpc);
     if (rpc->charged_bytes > 0) {
@@ -310,14 +356,29 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
                                .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
 }
 
+static bool has_space_for_result(void *ctx, size_t result_bytes)
+{
+    const struct rpc *rpc = ctx;
+    const size_t estimate_bytes = reply_bytes_max(&rpc->reply, result_bytes);
+    const size_t exempt_bytes = HTTP_EXEMPT_FACTOR * rpc->v3->responses_max;
+
+    /* The estimate is generous, so it must not rule out a response that would be exempt. */
+    return http_has_space(rpc->reply.exchange,
+                          estimate_bytes < exempt_bytes ? estimate_bytes : exempt_bytes);
+}
+
 /* Proposes `command`. `op` is the operation of an MS_COMMAND_OP command, and NULL otherwise. */
 static void propose(struct rpc *rpc, const struct ms_command *command, const struct ms_op *op,
                     rpc_next *next)
 {
+    if (!may_wait(rpc)) {
+        return;
+    }
     rpc->proposal = (struct store_proposal){
         .call = begin_store_call(rpc, &rpc->proposal.call, on_proposed, next),
         .command = *command,
-        .op = op};
+        .op = op,
+        .has_space = has_space_for_result};
     rpc->proposal.command.user = rpc->user;
     rpc->may_have_written = true;
     store_propose(rpc->v3->store, &rpc->proposal);
@@ -331,6 +392,9 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 /* Starts the read that `request` describes. Its `call` field is ignored. */
 static void read(struct rpc *rpc, const struct store_read_request *request, rpc_next *next)
 {
+    if (!may_wait(rpc)) {
+        return;
+    }
     rpc->read_request = *request;
     rpc->read_request.user = rpc->user;
     rpc->read_request.scan_deadline = rpc->scan_deadline;
@@ -405,6 +469,9 @@ void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 
 void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_next *next)
 {
+    if (!may_wait(rpc)) {
+        return;
+    }
     rpc->lease_time = (struct store_lease_time){
         .call = begin_store_call(rpc, &rpc->lease_time.call, on_store, next),
         .lease = info->lease,
@@ -415,6 +482,9 @@ void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
                        struct ms_bytes peer_url, rpc_next *next)
 {
+    if (!may_wait(rpc)) {
+        return;
+    }
     rpc->change = (struct store_member_change){
         .call = begin_store_call(rpc, &rpc->change.call, on_member_changed, next),
         .operation = operation,
@@ -428,6 +498,9 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
 
 void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 {
+    if (!may_wait(rpc)) {
+        return;
+    }
     rpc->backup.call = begin_store_call(rpc, &rpc->backup.call, on_store, next);
     if (!rpc->has_client_deadline) {
         rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
@@ -440,7 +513,7 @@ struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next)
 {
     struct auth_call *call = v3_arena_alloc(&rpc->arena, sizeof(*call));
 
-    if (call == NULL) {
+    if (call == NULL || !rpc_hold_memory(rpc)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return NULL;
     }

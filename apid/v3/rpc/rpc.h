@@ -100,6 +100,7 @@ struct rpc {
     bool is_counted;      /* The current request is valid, and counts as activity when it ends. */
     size_t message_bytes; /* Size of the current request and of its unary response. */
     size_t charged_bytes; /* What the current request has passed to http_add_decoded_bytes(). */
+    size_t held_bytes;    /* The call's part of v3->held_bytes. */
     struct ms_queue_node stream; /* Node in v3->streams, the queue of long-lived calls. */
     /* Node in v3->decompress_waiters, the queue of RPCs that wait to decompress a request. */
     struct ms_queue_node decompress_wait;
@@ -130,6 +131,15 @@ struct rpc {
  * On failure, ends the call with an error and returns NULL.
  */
 void *rpc_alloc_state(struct rpc *rpc, size_t size_bytes);
+
+/*
+ * Counts the call's arena toward the memory of all waiting calls, which is limited to
+ * v3->responses_max. One call at a time is exempt, so that a lone call always succeeds. Returns
+ * false if there is no space, and the caller must then reject the call as busy.
+ *
+ * The store operations below do this. A service needs it only before it waits in another way.
+ */
+bool rpc_hold_memory(struct rpc *rpc);
 
 /* ---- store operations (each calls `next` on success, or ends the call with an error) ---- */
 

@@ -98,6 +98,9 @@ void v3_election_leader(struct rpc *rpc)
 
 /* ---- Observe ---- */
 
+/* A leader's value of up to this size is sent even if the memory for streams is used up. */
+#define SMALL_VALUE_BYTES 4096
+
 struct observer {
     struct wait_queue queue;
     /* Create revision of the election leader's key, or 0 if the election has no candidate. */
@@ -144,6 +147,10 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 
     observer->leader_revision = 0;
     if (ms_kv_list_next(&found, &first)) {
+        if (first.value_bytes > SMALL_VALUE_BYTES && !http_streams_have_space(rpc->v3->http, 0)) {
+            rpc_reject(rpc, V3_ERROR_BUSY);
+            return;
+        }
         observer->leader_revision = first.create_revision;
         watch.range = (struct ms_key_range){.key = first.key, .key_bytes = first.key_bytes};
         send_leader(rpc, &first, result->op->revision);

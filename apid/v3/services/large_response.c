@@ -29,13 +29,6 @@
 #define RESULT_BYTES_MIN ((size_t)4 << 10)
 
 /*
- * An encoded response is at most this many times larger than the store result that it is built
- * from. Tiny keys are the worst case.
- */
-#define PROTO_GROWTH 2
-#define JSON_GROWTH  5
-
-/*
  * If an error interrupts a gRPC response, the rest of the message is filled with padding fields.
  * Each starts with this tag and a 3-byte length. Clients ignore these fields, because RangeResponse
  * has no field number 15.
@@ -252,6 +245,8 @@ static void on_outline(struct rpc *rpc, const struct store_result *result)
     error = skeleton_build(rpc, result->op, &response->skeleton);
     if (error != V3_ERROR_NONE) {
         rpc_reject(rpc, error);
+    } else if (!rpc_hold_memory(rpc)) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
     } else if (response->skeleton.gap_count == 0) {
         finish(rpc);
     }
@@ -280,14 +275,13 @@ void large_response_prepare(struct rpc *rpc)
 static bool has_space(const struct rpc *rpc, const struct ms_op_result *result)
 {
     const size_t result_bytes = result->kvs.left_bytes + result->list.left_bytes;
-    const size_t growth = reply_is_grpc(&rpc->reply) ? PROTO_GROWTH : JSON_GROWTH;
     const size_t used_bytes = http_unsent_total(rpc->v3->http);
 
     if (result_bytes > PAGER_PAGE_BYTES && used_bytes + result_bytes > lists_share_bytes(rpc->v3)) {
         return false;
     }
     return result_bytes <= RESULT_BYTES_MIN ||
-           used_bytes + growth * result_bytes <= rpc->v3->responses_max;
+           used_bytes + reply_bytes_max(&rpc->reply, result_bytes) <= rpc->v3->responses_max;
 }
 
 bool large_response_begin(struct rpc *rpc, const struct store_result *result)

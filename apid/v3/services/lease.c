@@ -64,33 +64,24 @@ void v3_lease_revoke(struct rpc *rpc)
 
 /* ---- TimeToLive and Leases ---- */
 
-static struct ms_bytes copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
-{
-    uint8_t *saved = v3_arena_alloc(&rpc->arena, len_bytes);
-
-    if (saved != NULL && len_bytes > 0) {
-        memcpy(saved, data, len_bytes);
-    }
-    return (struct ms_bytes){.data = saved, .len_bytes = len_bytes};
-}
-
 /* Appends copies of the keys in one store result to `keys`. Returns false if the arena is full. */
 static bool collect_keys(struct rpc *rpc, const struct store_result *result, struct v3_list *keys)
 {
-    struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
-    const uint8_t *key;
-    size_t key_bytes;
+    uint8_t *copy = v3_arena_alloc(&rpc->arena, result->body_bytes);
+    struct ms_lease_payload payload = {.at = copy, .left_bytes = result->body_bytes};
+    struct ms_bytes key;
 
-    while (ms_lease_payload_next_key(&payload, &key, &key_bytes)) {
+    if (copy == NULL) {
+        return false;
+    }
+    memcpy(copy, result->body, result->body_bytes);
+    while (ms_lease_payload_next_key(&payload, &key.data, &key.len_bytes)) {
         struct ms_bytes *saved = v3_list_add(&rpc->arena, keys, sizeof(*saved));
 
         if (saved == NULL) {
             return false;
         }
-        *saved = copy(rpc, key, key_bytes);
-        if (saved->data == NULL) {
-            return false;
-        }
+        *saved = key;
     }
     return true;
 }

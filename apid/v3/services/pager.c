@@ -74,7 +74,6 @@ static void close_pager(struct rpc *rpc)
     }
     end_reading(pager);
     store_cursor_close(&pager->cursor);
-    rpc->v3->pagers.order_bytes -= pager->order_bytes;
     set_count(rpc->v3, rpc->v3->pagers.count - 1);
 }
 
@@ -137,7 +136,6 @@ void *pager_begin(struct rpc *rpc, size_t size_bytes, const struct pager_events 
 enum v3_error pager_add_range(struct pager *pager, const struct ms_op *range,
                               const struct ms_op_result *result, struct ms_outline *out)
 {
-    struct v3 *v3 = pager->rpc->v3;
     size_t order_bytes;
 
     if (result->kind != MS_OP_RANGE || ms_outline_decode(&result->kvs, out) != MS_OK) {
@@ -145,16 +143,12 @@ enum v3_error pager_add_range(struct pager *pager, const struct ms_op *range,
     }
     order_bytes = out->order.left_bytes;
     if (order_bytes > 0) {
-        void *copy = order_bytes <= v3->responses_max - v3->pagers.order_bytes
-                         ? v3_arena_alloc(&pager->rpc->arena, order_bytes)
-                         : NULL;
+        void *copy = v3_arena_alloc(&pager->rpc->arena, order_bytes);
 
         if (copy == NULL) {
             return V3_ERROR_BUSY;
         }
         out->order.at = memcpy(copy, out->order.at, order_bytes);
-        pager->order_bytes += order_bytes;
-        v3->pagers.order_bytes += order_bytes;
     }
     store_cursor_hold(&pager->cursor, range);
     return V3_ERROR_NONE;

@@ -34,7 +34,6 @@ struct pager {
     struct rpc *rpc;
     const struct pager_events *events;
     struct ms_queue_node waiting; /* Node in v3->pagers.waiting. */
-    size_t order_bytes;           /* Memory that pager_add_range() has allocated. */
     bool is_reading;
     bool has_unsent_page;
 };

@@ -171,6 +171,65 @@ Test(resend, a_write_without_memory_for_its_response_is_not_repeated)
     cr_assert_not(is_resent_after(response()), "%s", client.log);
 }
 
+/* Sends the result of a DeleteRange with one large previous value. */
+static void apply_with_large_result(struct ms_op_id id)
+{
+    static uint8_t value[2500];
+    const struct ms_kv kv = {
+        .key = value, .key_bytes = 1, .value = value, .value_bytes = sizeof(value)};
+    const struct ms_apply_result result = {.id = id, .revision = 2};
+    struct ms_result_writer body = {.limit = 2 * sizeof(value)};
+    size_t at;
+
+    memset(value, 'v', sizeof(value));
+    cr_assert_eq(ms_result_begin(&body, MS_OP_DELETE_RANGE, &at), MS_OK);
+    cr_assert_eq(ms_result_kv(&body, &kv), MS_OK);
+    ms_result_end(&body, at, &(struct ms_result_summary){.revision = 2, .keys = 1, .count = 1});
+    cr_assert_eq(
+        ms_link_send_payload(&fixture.storaged, MS_IPC_APPLY_RESULT, &result, body.data, body.used),
+        MS_OK);
+    ms_link_flush(&fixture.storaged);
+    ms_result_writer_fini(&body);
+}
+
+/* Applies a write while there is no memory for its response, and waits until it is sent again. */
+static struct ms_op_id postpone_result(void)
+{
+    const struct ms_op_id id = propose(&writes[1]);
+    struct http_server *http = fixture.apid.http;
+    struct ms_ipc_message message;
+    struct ms_propose again;
+
+    http->exempt_bytes = 1;
+    http->response_bytes += FIXTURE_UNSENT_MAX;
+    apply_with_large_result(id);
+    RUN_UNTIL(ms_link_backlog_bytes(&fixture.storaged) == 0);
+    http2_run_once(&client);
+    cr_assert_neq(ms_link_receive(&fixture.raftd, &message), MS_OK);
+    cr_assert_null(strstr(client.log, "grpc-status"), "%s", client.log);
+
+    http->exempt_bytes = 0;
+    http->response_bytes -= FIXTURE_UNSENT_MAX;
+    RUN_UNTIL(ms_link_receive(&fixture.raftd, &message) == MS_OK);
+    memcpy(&again, message.body, sizeof(again));
+    ms_link_release(&fixture.raftd);
+    cr_assert_eq(again.id.seq, id.seq, "another ID would apply the write twice");
+    return id;
+}
+
+Test(resend, a_result_without_memory_is_fetched_again)
+{
+    apply_with_large_result(postpone_result());
+    RUN_UNTIL(memmem(client.log, client.log_bytes, "grpc-status=0", 13) != NULL);
+    cr_assert_gt(client.log_bytes, 2500);
+}
+
+Test(resend, a_result_that_is_lost_meanwhile_has_an_unknown_outcome)
+{
+    fixture_apply(postpone_result(), MS_RESULT_BODY_LOST, 2);
+    cr_assert_not_null(strstr(response(), "request timed out"), "%s", client.log);
+}
+
 Test(resend, a_write_without_effect_is_repeated)
 {
     client.header = "hasleader";
