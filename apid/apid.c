@@ -128,6 +128,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;
     http_options.ctx = apid;
     MS_TRY(http_create(&http_options, &apid->http, err));
+    store_options.value_bytes_max = rest->body_max;
     store_options.loop =
         (struct store_loop){.watch = watch, .unwatch = unwatch, .loop = apid->http};
     MS_TRY(store_create(&store_options, &apid->store, err));

@@ -154,7 +154,8 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
         call_reject(&call, API_ERROR_NOT_FOUND);
         return;
     }
-    if (request_translate(input, rest->body_max, scratch, &call.request, &error) != MS_OK) {
+    if (request_translate(input, rest->body_max + STORE_REQUEST_SLACK_BYTES, scratch, &call.request,
+                          &error) != MS_OK) {
         call_reject(&call, error);
         return;
     }

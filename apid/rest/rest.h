@@ -41,7 +41,7 @@ struct rest {
     uint64_t election_timeout_ms;
     /* If raftd or storaged is down for longer than this, the health endpoints report a failure. */
     uint64_t down_limit_ms;
-    size_t body_max;
+    size_t body_max; /* --max-request-bytes; see STORE_REQUEST_SLACK_BYTES. */
     enum ms_storage_kind storage;
     struct rest_metrics last_metrics;
     bool draining;

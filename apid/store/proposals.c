@@ -98,6 +98,7 @@ static uint32_t cost_of_range(const struct ms_key_range *range)
 /* What a list of operations needs at most, whichever branches its transactions take. */
 struct op_totals {
     uint64_t quota_bytes;
+    size_t value_bytes; /* of the largest value */
     uint32_t cost;
     bool has_own_lease;
 };
@@ -114,6 +115,8 @@ static struct op_totals total_ops(const struct ms_op *ops, size_t count)
             const struct op_totals failure = total_ops(op->txn.failure.ops, op->txn.failure.count);
 
             totals.quota_bytes += MAX(success.quota_bytes, failure.quota_bytes);
+            totals.value_bytes =
+                MAX(totals.value_bytes, MAX(success.value_bytes, failure.value_bytes));
             totals.has_own_lease |= success.has_own_lease || failure.has_own_lease;
             totals.cost += MAX(success.cost, failure.cost);
             for (size_t j = 0; j < op->txn.compare_count; j++) {
@@ -124,13 +127,15 @@ static struct op_totals total_ops(const struct ms_op *ops, size_t count)
         }
         if (op->kind == MS_OP_PUT) {
             totals.quota_bytes += QUOTA_PUT_BYTES + op->range.key_bytes + op->put.value_bytes;
+            totals.value_bytes = MAX(totals.value_bytes, op->put.value_bytes);
             totals.has_own_lease |= (op->flags & MS_OP_OWN_LEASE) != 0;
         }
     }
     return totals;
 }
 
-static void set_admission(struct store_proposal *proposal)
+/* Returns false if the proposal has a value that is too large. */
+static bool set_admission(const struct store *store, struct store_proposal *proposal)
 {
     const struct ms_command *command = &proposal->command;
     const struct op_totals totals =
@@ -145,6 +150,7 @@ static void set_admission(struct store_proposal *proposal)
 #include "common/kv/commands.def"
     }
     proposal->op_cost = totals.cost;
+    return MAX(command->value_bytes, totals.value_bytes) <= store->options.value_bytes_max;
 }
 
 /*
@@ -242,7 +248,10 @@ void store_propose(struct store *store, struct store_proposal *proposal)
         .is_permitted = may_be_permitted, .start = start, .audit = audit_records_proposal};
     struct store_result denial;
 
-    set_admission(proposal);
+    if (!set_admission(store, proposal)) {
+        proposal->call.done(proposal->call.ctx, &(struct store_result){.status = STORE_TOO_LARGE});
+        return;
+    }
     proposal->command.user =
         store_current_user(store, proposal->call.client, proposal->command.user);
     if (!store->auth.is_enabled || may_be_permitted(store, &proposal->call, &denial)) {

@@ -49,6 +49,13 @@ struct store;
 /* Maximum number of pending store calls. Further calls fail with STORE_BUSY. */
 #define STORE_CALLS_MAX 16384
 
+/*
+ * --max-request-bytes limits a value. The request around it may be larger by this much, so that
+ * every value that one API has stored can be written again through any other, with the longest key
+ * and a comparison of that key, or with a mirror's position.
+ */
+#define STORE_REQUEST_SLACK_BYTES (2 * (size_t)MS_KEY_BYTES_MAX + 2048)
+
 /* Maximum number of pending membership changes. */
 #define STORE_MEMBER_CHANGES_MAX 32
 
@@ -478,6 +485,7 @@ struct store_options {
     uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
     /* limit on the result size of one read; see struct ms_read_scheduler */
     size_t result_bytes_max;
+    size_t value_bytes_max; /* --max-request-bytes */
     size_t calls_bytes_max; /* limit on the memory held by pending calls */
     /*
      * Limit on the bytes read from the memory engine in one event loop iteration. Without the

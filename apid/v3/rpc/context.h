@@ -42,7 +42,7 @@ struct v3 {
     const struct ms_event_page *event_page; /* NULL without a supervisor. */
     uint64_t timeout_ms;                    /* Request timeout. */
     uint64_t election_timeout_ms;
-    size_t request_max; /* Maximum size of a request in its protobuf encoding. */
+    size_t request_max; /* --max-request-bytes; see STORE_REQUEST_SLACK_BYTES. */
     size_t txn_ops_max; /* --max-txn-ops */
     bool uses_bcrypt;   /* true with --password-hash bcrypt */
     /* Limit on the total decompressed size of the requests in progress (decompressed_bytes). */

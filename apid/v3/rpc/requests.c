@@ -24,12 +24,6 @@
  */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
-/*
- * Mirror requests may exceed the size limit by this much, so that they can carry any key
- * and value that a Put can.
- */
-#define MIRROR_SLACK_BYTES 1536
-
 /* A stream's requests are not processed while its unsent responses exceed this size, or while it
  * has any and the memory for streamed responses is used up. */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
@@ -100,8 +94,7 @@ static void serve(struct rpc *rpc)
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
-    const enum v3_call_id id = rpc->reply.call->id;
-    const size_t max_bytes = rpc->v3->request_max + (id == V3_CALL_MIRROR ? MIRROR_SLACK_BYTES : 0);
+    const size_t max_bytes = rpc->v3->request_max + STORE_REQUEST_SLACK_BYTES;
 
     return len_bytes > max_bytes &&
            v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) > max_bytes;

@@ -112,6 +112,18 @@ static void encode(const struct rpc *rpc, const struct ms_import *header, uint8_
     }
 }
 
+static bool has_oversized_value(const struct rpc *rpc)
+{
+    const struct v3_import_request *request = rpc->request;
+
+    for (size_t i = 0; i < request->kvs.count; i++) {
+        if (request->kvs.items[i].value.len_bytes > rpc->v3->request_max) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_imported(struct rpc *rpc, const struct store_result *result)
 {
     rpc_respond(rpc, &(struct v3_import_response){.header = rpc_header(rpc, result->revision),
@@ -127,6 +139,10 @@ void v3_import(struct rpc *rpc)
 
     if (!read_header(rpc, &import)) {
         rpc_reject(rpc, V3_ERROR_BAD_IMPORT);
+        return;
+    }
+    if (has_oversized_value(rpc)) {
+        rpc_reject(rpc, V3_ERROR_TOO_LARGE);
         return;
     }
     command.body_bytes = encoded_bytes(rpc->request, &import);

@@ -427,6 +427,11 @@ void ticket_write(struct ticket *ticket)
                                          .compare_count = 2,
                                          .success = {&ticket->ops[1], 2},
                                          .failure = {ticket->ops, 3}}};
+    if (options->value.len_bytes > ticket->v3->request_max / 2) {
+        /* A log entry cannot hold this value twice. No key has this revision, so the put runs. */
+        ticket->compares[0].number = UINT64_MAX;
+        ticket->txn.txn.compare_count = 1;
+    }
     code = ms_op_check(&ticket->txn);
     if (code != MS_RESULT_OK) {
         rpc_reject(ticket->rpc, v3_error_of_result(code));
