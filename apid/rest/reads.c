@@ -55,6 +55,11 @@ static void on_list_read(void *ctx, const struct store_result *result)
         return;
     }
     kvs = result->op->kvs;
+    /* A listing is larger than its result, so do not spend the time to build it in vain. */
+    if (!http_has_space(read->call.exchange, kvs.left_bytes)) {
+        call_reject(&read->call, API_ERROR_BUSY);
+        return;
+    }
     list_init(&list, read->call.request.limit);
     list.is_truncated = (result->op->flags & MS_OP_RESULT_MORE) != 0;
     while (ms_kv_list_next(&kvs, &kv)) {

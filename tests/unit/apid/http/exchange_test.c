@@ -86,6 +86,14 @@ Test(exchange, a_slow_reader_is_closed_once_it_blocks_other_streams)
     http2_server_run_once();
     cr_assert_eq(gone_count, 0);
 
+    /* As after a long iteration of the event loop, which is not the client's fault. */
+    server->polled_since = (struct ms_instant){0};
+    cr_assert_not(http_streams_have_space(server, left_bytes + 1));
+    http2_server_run_once();
+    http2_server_run_once();
+    cr_assert_eq(gone_count, 0);
+
+    server->evicted_at = (struct ms_instant){0};
     cr_assert_not(http_streams_have_space(server, left_bytes + 1));
     start = ms_clock_now();
     while (gone_count == 0) {
