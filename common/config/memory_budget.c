@@ -1,5 +1,6 @@
 #include "common/config/memory_budget.h"
 
+#include <malloc.h>
 #include <sys/param.h>
 
 #include "common/auth/password.h"
@@ -39,6 +40,11 @@
 #define CORES_PER_APID    4
 #define BYTES_PER_APID    (2048 * MIB)
 #define DEFAULT_APIDS_MAX 8
+
+/* A larger cgroup can afford the free memory that malloc keeps, which saves page faults. */
+#define SMALL_CGROUP_BYTES (512 * MIB)
+#define MAPPED_BLOCK_BYTES (512 << 10)
+#define KEPT_FREE_BYTES    (4 << 20)
 
 static uint64_t api_workers(const struct ms_config *config)
 {
@@ -105,4 +111,12 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
         budget.engine_data_bytes = file_bytes - MIN(file_bytes / 5, ENGINE_RESERVE_BYTES);
     }
     return budget;
+}
+
+void ms_memory_budget_limit_malloc(const struct ms_config *config)
+{
+    if (config->cgroup_limit_bytes != 0 && config->cgroup_limit_bytes <= SMALL_CGROUP_BYTES) {
+        (void)mallopt(M_MMAP_THRESHOLD, MAPPED_BLOCK_BYTES);
+        (void)mallopt(M_TRIM_THRESHOLD, KEPT_FREE_BYTES);
+    }
 }

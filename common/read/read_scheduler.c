@@ -8,9 +8,9 @@
 /*
  * A read is first tried in a single step, and is queued if it scans more than TRY_BYTES.
  *
- * The queue is busy if it holds at least BUSY_QUEUE_LENGTH reads. To save memory, a read that joins
- * a busy queue discards its partial result. To waste less work, the first try then scans only
- * BUSY_TRY_BYTES.
+ * The queue is busy if it holds at least BUSY_QUEUE_LENGTH reads, or its share of the memory. To
+ * save memory, a read that joins a busy queue discards its partial result. To waste less work, the
+ * first try then scans only BUSY_TRY_BYTES.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)
@@ -66,7 +66,8 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
                           const struct ms_op *op, struct ms_result_writer *writer,
                           enum ms_result_code *code, size_t *cost_bytes)
 {
-    const bool is_busy = scheduler->count >= BUSY_QUEUE_LENGTH;
+    const bool is_busy = scheduler->count >= BUSY_QUEUE_LENGTH ||
+                         scheduler->held_bytes >= result_bytes_max(scheduler) / HELD_SHARE;
     const size_t try_bytes = is_page_for_thread(scheduler, op) ? 0 : TRY_BYTES;
     struct ms_incremental_scan *scan = &scheduler->tried_scan;
     struct ms_kv_reader step_reader;
