@@ -1,6 +1,9 @@
 #include "supervisor/ctl/copy/batch.h"
 
+#include <sys/param.h>
+
 #include "common/kv/op.h"
+#include "supervisor/ctl/client/trial.h"
 
 /*
  * Maximum size of one batch of writes. This value is well below the default request size limits of
@@ -32,25 +35,40 @@ int batch_add(struct batch *batch, const struct record *record, struct ms_err *e
     return records_add(&batch->pending, &kv, false, err);
 }
 
-int batch_flush(struct batch *batch, struct ms_err *err)
+static int send_txn(struct client *client, const struct record *records, size_t count,
+                    struct ms_err *err)
 {
     struct v3_put_request puts[MS_TXN_OPS_DEFAULT];
     struct v3_request_op operations[MS_TXN_OPS_DEFAULT];
-    const struct v3_txn_request request = {.success = {operations, batch->pending.count}};
-    int rc = MS_OK;
+    const struct v3_txn_request request = {.success = {operations, count}};
 
-    for (size_t i = 0; i < batch->pending.count; i++) {
-        const struct record *record = &batch->pending.at[i];
+    for (size_t i = 0; i < count; i++) {
+        const struct record *record = &records[i];
 
         puts[i] = (struct v3_put_request){
             .key = record->key, .value = record->value, .lease = (int64_t)record->lease};
         operations[i] = (struct v3_request_op){.which = V3_REQUEST_PUT, .request_put = &puts[i]};
     }
-    if (batch->pending.count > 0) {
-        rc = client_invoke(batch->client, CLIENT_ONCE, V3_CALL_TXN, &request, err);
-    }
-    if (rc == MS_OK) {
-        batch->written += batch->pending.count;
+    return client_invoke(client, CLIENT_ONCE, V3_CALL_TXN, &request, err);
+}
+
+int batch_flush(struct batch *batch, struct ms_err *err)
+{
+    size_t keys_max = MS_TXN_OPS_DEFAULT;
+    int rc = MS_OK;
+
+    for (size_t done = 0; done < batch->pending.count;) {
+        const size_t count = MIN(batch->pending.count - done, keys_max);
+
+        rc = send_txn(batch->client, &batch->pending.at[done], count, err);
+        if (rc == MS_OK) {
+            done += count;
+            batch->written += count;
+        } else if (count > 1 && client_txn_is_too_large(rc, err)) {
+            keys_max = count / 2; /* The node has lower limits than the default. */
+        } else {
+            break;
+        }
     }
     batch_fini(batch);
     return rc;

@@ -15,6 +15,7 @@ struct copier {
     /* Is called before changes are written. None of them is later than `revision`. */
     int (*before_write)(void *ctx, uint64_t revision, struct ms_err *err);
     void *ctx;
+    bool tries_first_seed; /* If true, no key is written unless the standby accepts them all. */
 
     struct copy_source source;
     struct copy_sink sink;

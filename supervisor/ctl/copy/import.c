@@ -14,8 +14,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/text.h"
+#include "common/config/config.h"
+#include "common/kv/command.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/trial.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/lease_mirror.h"
@@ -27,12 +31,16 @@
 #define SPOOL_MEMORY_BYTES ((off_t)16 << 20)
 #define COPY_BYTES         65536
 
+/* JSON can need six bytes for each byte of the largest key and value. */
+#define LINE_BYTES_MAX (6 * (MS_CONFIG_REQUEST_BYTES_MAX + 2 * (size_t)MS_KEY_BYTES_MAX))
+
 #define INCOMPLETE_ADVICE "; export again, or pass --unchecked if the file was edited on purpose"
 
 /* One pass over the input. */
 struct import {
     struct command_context *ctx;
     bool writes; /* False while the input is only checked. */
+    struct client_trial trial;
     struct batch batch;
     struct lease_mirror leases;
     uint64_t line_number;
@@ -70,6 +78,16 @@ static int write_record(struct import *import, const struct record_line *line, s
     return lease_mirror_renew(&import->leases, err);
 }
 
+static int check_record(struct import *import, const struct record_line *line, struct ms_err *err)
+{
+    if (line->ttl_s > MS_LEASE_TTL_MAX_S) {
+        (void)ms_err_set(err, MS_EINVAL, 0, "its \"ttl\" is above %" PRIu64 " seconds",
+                         (uint64_t)MS_LEASE_TTL_MAX_S);
+        return client_trial_blame(line->record.key, import->line_number, err);
+    }
+    return client_trial_add(&import->trial, &line->record, import->line_number, err);
+}
+
 static int import_line(struct import *import, struct ms_bytes text, bool has_newline,
                        struct ms_err *err)
 {
@@ -100,7 +118,7 @@ static int import_line(struct import *import, struct ms_bytes text, bool has_new
     }
     if (line.record.key.len_bytes > 0) {
         import->keys++;
-        rc = import->writes ? write_record(import, &line, err) : MS_OK;
+        rc = import->writes ? write_record(import, &line, err) : check_record(import, &line, err);
     }
 out:
     record_fini(&line.record);
@@ -109,9 +127,27 @@ out:
     return rc;
 }
 
+/* Imports the text before a line feed, or at the end. Carriage returns can split it further. */
+static int import_text(struct import *import, struct ms_bytes text, bool has_line_feed,
+                       struct ms_err *err)
+{
+    const bool has_line_end =
+        has_line_feed || (text.len_bytes > 0 && text.data[text.len_bytes - 1] == '\r');
+    struct ms_bytes line = {0};
+
+    if (ms_text_begin(&text, "the input", err) != MS_OK) {
+        return MS_EINVAL; /* The command line is not at fault. */
+    }
+    do {
+        (void)ms_text_take_line(&text, &line);
+        MS_TRY(import_line(import, line, has_line_end || text.len_bytes > 0, err));
+    } while (text.len_bytes > 0);
+    return MS_OK;
+}
+
 static int import_lines(struct import *import, int fd, struct ms_err *err)
 {
-    struct buffer input = {.limit_bytes = COMMAND_INPUT_BYTES_MAX};
+    struct buffer input = {.limit_bytes = LINE_BYTES_MAX};
     bool is_at_end = false;
     int rc;
 
@@ -119,10 +155,10 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
         struct ms_bytes line;
 
         MS_TRY_GOTO(out, buffer_take_line(&input, &line)
-                             ? import_line(import, line, true, err)
+                             ? import_text(import, line, true, err)
                              : buffer_read(&input, fd, &is_at_end, err));
     }
-    MS_TRY_GOTO(out, import_line(import, buffer_take_rest(&input), false, err));
+    MS_TRY_GOTO(out, import_text(import, buffer_take_rest(&input), false, err));
     MS_TRY_GOTO(out, end_export(import, err));
     if (import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
         rc = ms_err_set(
@@ -130,9 +166,8 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
             "the input is empty, but a complete export has at least one line; export again");
         goto out;
     }
-    if (import->writes) {
-        rc = batch_flush(&import->batch, err);
-    }
+    rc = import->writes ? batch_flush(&import->batch, err)
+                        : client_trial_finish(&import->trial, err);
 out:
     buffer_fini(&input);
     return rc;
@@ -200,10 +235,12 @@ static int spool(int fd, int *out, struct ms_err *err)
 /* Checks the rest of the regular file `fd`, and restores its position. */
 static int check_file(struct command_context *ctx, int fd, struct ms_err *err)
 {
-    struct import import = {.ctx = ctx};
+    struct import import = {.ctx = ctx, .trial.client = &ctx->client};
     const off_t start = lseek(fd, 0, SEEK_CUR);
+    const int rc = import_lines(&import, fd, err);
 
-    MS_TRY(import_lines(&import, fd, err));
+    client_trial_fini(&import.trial);
+    MS_TRY(rc);
     if (lseek(fd, start, SEEK_SET) < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot read the input again");
     }

@@ -27,6 +27,7 @@ int ctl_migrate(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     MS_TRY_GOTO(out, follower_init(&follower, ctx, err));
+    follower.copier.tries_first_seed = true;
     /* An outage at the start is probably a wrong address, which a mirror would retry forever. */
     if (client_find_node(&ctx->client, err) == MS_EUNAVAILABLE ||
         client_find_node(&follower.source.client, err) == MS_EUNAVAILABLE) {

@@ -60,6 +60,16 @@ static int next_item(struct seed *seed, struct ms_err *err)
     return MS_OK;
 }
 
+static int rewind_items(struct seed *seed, struct ms_err *err)
+{
+    (void)buffer_take(&seed->input, buffer_peek(&seed->input).len_bytes);
+    seed->activity->done = 0;
+    if (lseek(seed->snapshot.fd, 0, SEEK_SET) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot rewind the temporary file");
+    }
+    return MS_OK;
+}
+
 static bool has_old_key(const struct seed *seed)
 {
     return seed->item.key.len_bytes > 0 && seed->item.mod_revision <= seed->revision;
@@ -93,12 +103,7 @@ static int find_survivors(struct seed *seed, struct ms_err *err)
         qsort(seed->survivors, seed->survivor_count, sizeof(*seed->survivors),
               ms_array_compare_u64);
     }
-    (void)buffer_take(&seed->input, buffer_peek(&seed->input).len_bytes);
-    seed->activity->done = 0;
-    if (lseek(seed->snapshot.fd, 0, SEEK_SET) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot rewind the temporary file");
-    }
-    return MS_OK;
+    return rewind_items(seed, err);
 }
 
 static bool is_survivor(const struct seed *seed, const struct record *record)
@@ -190,6 +195,26 @@ static int write_changes(struct seed *seed, struct ms_err *err)
     return copy_sink_store(sink, err);
 }
 
+/* Checks that an empty standby would accept all items, and rewinds the file. */
+static int try_items(struct seed *seed, struct ms_err *err)
+{
+    struct copy_sink *real = seed->sink;
+    struct copy_trial trial = {0};
+    struct copy_sink sink = {.client = real->client, .trial = &trial, .position = real->position};
+    int rc;
+
+    seed->sink = &sink;
+    do {
+        MS_TRY_GOTO(out, next_item(seed, err));
+    } while (has_old_key(seed));
+    MS_TRY_GOTO(out, write_changes(seed, err));
+    rc = rewind_items(seed, err);
+out:
+    copy_sink_fini(&sink);
+    seed->sink = real;
+    return rc;
+}
+
 /* Opens the changes after the revision `base`. Call close_seed() even after an error. */
 static int open_seed(struct seed *seed, const struct copy_source *source, uint64_t base,
                      struct ms_err *err)
@@ -232,6 +257,8 @@ int copy_seed(struct copier *copier, uint64_t revision, struct copy_activity *ac
     begin_activity(&seed, "writing");
     if (revision > 1) {
         MS_TRY_GOTO(out, find_survivors(&seed, err));
+    } else if (copier->tries_first_seed) {
+        MS_TRY_GOTO(out, try_items(&seed, err));
     }
     MS_TRY_GOTO(out, next_item(&seed, err));
     MS_TRY_GOTO(out, compare_old_keys(&seed, err));

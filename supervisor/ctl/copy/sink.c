@@ -16,27 +16,30 @@
 #define SHOWN_BYTES_MAX 200
 
 /*
- * Sends only a request that is larger than all before it. Its epoch is 0, which a standby rejects
- * after it has made its other checks.
+ * Sends only a request that is larger than all before it, or has a larger value. Its epoch is 0,
+ * which a standby rejects after it has made its other checks.
  */
 static int try_request(const struct copy_sink *sink, const struct v3_import_request *request,
                        struct ms_err *err)
 {
     struct copy_trial *trial = sink->trial;
     uint64_t size_bytes = MS_IMPORT_HEADER_BYTES;
+    size_t value_bytes = 0;
     int rc = MS_EPEER;
 
     for (size_t i = 0; i < request->kvs.count; i++) {
         size_bytes += MS_IMPORT_KEY_BYTES + request->kvs.items[i].key.len_bytes +
                       request->kvs.items[i].value.len_bytes;
+        value_bytes = MAX(value_bytes, request->kvs.items[i].value.len_bytes);
     }
-    if (size_bytes > trial->accepted_bytes) {
+    if (size_bytes > trial->accepted_bytes || value_bytes > trial->accepted_value_bytes) {
         rc = client_invoke(sink->client, CLIENT_IDEMPOTENT, V3_CALL_MIRROR, request, err);
     }
     if (rc != MS_EPEER) {
         return rc;
     }
     trial->accepted_bytes = MAX(trial->accepted_bytes, size_bytes);
+    trial->accepted_value_bytes = MAX(trial->accepted_value_bytes, value_bytes);
     trial->added_bytes += size_bytes;
     return MS_OK;
 }

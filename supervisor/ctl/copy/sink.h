@@ -11,8 +11,9 @@
 
 /* The state of a trial, which finds out whether the standby would accept the writes. */
 struct copy_trial {
-    uint64_t added_bytes;    /* Estimates how much the standby would grow. */
-    uint64_t accepted_bytes; /* The largest write so far. */
+    uint64_t added_bytes;        /* Estimates how much the standby would grow. */
+    uint64_t accepted_bytes;     /* The largest write so far. */
+    size_t accepted_value_bytes; /* The largest value so far. */
 };
 
 /* To initialize this struct, set the `client` field and zero all other fields. */

@@ -9,6 +9,7 @@
 #include "common/base/le.h"
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/client/trial.h"
 
 /* The limits of one transaction, which are within a node's default limits. */
 #define BATCH_KEYS  ((size_t)MS_TXN_OPS_DEFAULT)
@@ -280,22 +281,6 @@ static size_t fill(struct transaction *txn, const struct revert_plan *plan, size
     return next;
 }
 
-typedef int send_fn(struct revert_plan *plan, struct transaction *txn, struct ms_err *err);
-
-/* The server checks the permissions and limits of a transaction even if its condition is false. */
-static int send_trial(struct revert_plan *plan, struct transaction *txn, struct ms_err *err)
-{
-    const struct v3_txn_request request = {.compare = {txn->compares, 1},
-                                           .success = {txn->operations, txn->count}};
-
-    txn->compares[0].mod_revision = -1;
-    /* Keep the values out of the log, except for a single one, which may be too large. */
-    for (size_t i = 0; txn->count > 1 && i < txn->count; i++) {
-        txn->puts[i].value.len_bytes = 0;
-    }
-    return client_invoke(plan->history.client, CLIENT_IDEMPOTENT, V3_CALL_TXN, &request, err);
-}
-
 static int send_writes(struct revert_plan *plan, struct transaction *txn, struct ms_err *err)
 {
     const struct v3_txn_request request = {.compare = {txn->compares, txn->count},
@@ -316,23 +301,22 @@ static int send_writes(struct revert_plan *plan, struct transaction *txn, struct
     return MS_OK;
 }
 
-static int send_all(struct revert_plan *plan, send_fn *send, const char *label, struct ms_err *err)
+static int write_all(struct revert_plan *plan, struct ms_err *err)
 {
     size_t keys_max = BATCH_KEYS;
     struct transaction txn;
 
     for (size_t done = 0; done < plan->changes.count;) {
         const size_t next = fill(&txn, plan, done, keys_max);
-        const int rc = txn.count > 0 ? send(plan, &txn, err) : MS_OK;
+        const int rc = txn.count > 0 ? send_writes(plan, &txn, err) : MS_OK;
 
-        if (txn.count > 1 && (rc == MS_ERANGE ||
-                              (rc == MS_EINVAL && message_error_has(err, "too many operations")))) {
+        if (txn.count > 1 && client_txn_is_too_large(rc, err)) {
             keys_max = txn.count / 2; /* The node has lower limits than the default. */
             continue;
         }
         MS_TRY(rc);
         done = next;
-        progress_show_keys(plan->progress, label, done, plan->changes.count);
+        progress_show_keys(plan->progress, "writing", done, plan->changes.count);
     }
     progress_end(plan->progress);
     return MS_OK;
@@ -340,7 +324,20 @@ static int send_all(struct revert_plan *plan, send_fn *send, const char *label, 
 
 int revert_plan_try(struct revert_plan *plan, struct ms_err *err)
 {
-    return send_all(plan, send_trial, "checking", err);
+    struct client_trial trial = {.client = plan->history.client, .compares_keys = true};
+    int rc;
+
+    for (size_t i = 0; i < plan->changes.count; i++) {
+        if (is_write(&plan->steps[i])) {
+            MS_TRY_GOTO(out, client_trial_add(&trial, &plan->steps[i].wanted, 0, err));
+            progress_show_keys(plan->progress, "checking", i, plan->changes.count);
+        }
+    }
+    rc = client_trial_finish(&trial, err);
+out:
+    progress_end(plan->progress);
+    client_trial_fini(&trial);
+    return rc;
 }
 
 static int on_lease_lost_after_preview(struct revert_step *step, struct ms_err *err)
@@ -355,7 +352,7 @@ int revert_plan_apply(struct revert_plan *plan, struct ms_err *err)
     MS_TRY(client_history_extend(&plan->history, err));
     MS_TRY(client_history_replay(&plan->history, on_change_after_preview, plan, err));
     plan->revision = plan->history.last;
-    return send_all(plan, send_writes, "writing", err);
+    return write_all(plan, err);
 }
 
 void revert_plan_fini(struct revert_plan *plan)
