@@ -245,9 +245,9 @@ out:
 
 /* ---- the admin socket ---- */
 
-/* Builds the command line from a filter that is known to be valid. */
-static int make_line(const struct arguments *arguments, char line[static ADMIN_LINE_BYTES_MAX],
-                     struct ms_err *err)
+/* Builds the command line. Times are sent resolved, because the node may be in another zone. */
+static int make_line(const struct arguments *arguments, const struct ms_event_filter *filter,
+                     char line[static ADMIN_LINE_BYTES_MAX], struct ms_err *err)
 {
     size_t used = (size_t)snprintf(line, ADMIN_LINE_BYTES_MAX, "events%s",
                                    arguments_want_json(arguments) ? " --json" : "");
@@ -255,23 +255,24 @@ static int make_line(const struct arguments *arguments, char line[static ADMIN_L
     for (size_t i = 0; i < FILTER_OPTION_COUNT; i++) {
         const char *flag = options_row(filter_options[i])->flag;
         const char *value = arguments->text[filter_options[i]];
-        char *space;
+        char resolved[MS_CLOCK_TIME_BYTES + sizeof(".000")];
 
         if (value == NULL) {
             continue;
+        }
+        if (filter_options[i] == OPTION_SINCE_TIME || filter_options[i] == OPTION_UNTIL) {
+            const uint64_t ms =
+                filter_options[i] == OPTION_UNTIL ? filter->until_ms : filter->since_ms;
+
+            (void)ms_clock_format_time(ms / 1000, resolved);
+            (void)snprintf(strchrnul(resolved, 'Z'), sizeof(".000Z"), ".%03uZ",
+                           (unsigned)(ms % 1000));
+            value = resolved;
         }
         if (used + strlen(flag) + strlen(value) + sizeof("  \n") > ADMIN_LINE_BYTES_MAX) {
             return ms_err_set(err, MS_EUSAGE, 0, "the value of %s is too long", flag);
         }
         used += (size_t)snprintf(line + used, ADMIN_LINE_BYTES_MAX - used, " %s %s", flag, value);
-        /*
-         * If the value is a date and a time, replace the space between them with 'T'. The node
-         * would otherwise split the value into two words.
-         */
-        space = strchr(line + used - strlen(value), ' ');
-        if (space != NULL) {
-            *space = 'T';
-        }
     }
     memcpy(line + used, "\n", sizeof("\n"));
     return MS_OK;
@@ -285,7 +286,7 @@ static int show_local(const struct arguments *arguments, struct ms_err *err)
     int rc;
 
     MS_TRY(parse_filter(arguments, &filter, err));
-    MS_TRY(make_line(arguments, line, err));
+    MS_TRY(make_line(arguments, &filter, line, err));
     rc = ctl_admin_send(arguments, line, &why);
     if (rc == MS_OK) {
         return MS_OK;
