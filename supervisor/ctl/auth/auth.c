@@ -8,6 +8,7 @@
 
 #include "common/auth/ensured.h"
 #include "common/auth/password.h"
+#include "common/base/clock.h"
 #include "common/base/utf8.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
@@ -18,6 +19,8 @@
 #include "supervisor/ctl/offline/password_link.h"
 
 #define ROOT "root"
+
+#define TAG_POLL_MS 100
 
 int auth_check_names(const struct command_context *ctx, size_t count, struct ms_err *err)
 {
@@ -131,10 +134,21 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
 static int try_password(struct client *client, bool *is_accepted, struct ms_err *err)
 {
     const struct v3_member_list_request request = {.linearizable = true};
-    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &request, err);
+    const struct ms_instant due = ms_clock_add_ms(ms_clock_now(), client->options.timeout_ms);
 
-    *is_accepted = rc == MS_OK;
-    return rc != MS_OK && message_error_has(err, "authentication failed") ? MS_OK : rc;
+    for (;;) {
+        const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &request, err);
+
+        *is_accepted = rc == MS_OK;
+        if (rc == MS_OK || !message_error_has(err, "authentication failed")) {
+            return rc;
+        }
+        /* A member that has just joined or been restored gets its tag a moment later. */
+        if (grpc_connection(client->channel)->is_introduced || client_has_passed(due)) {
+            return MS_OK;
+        }
+        MS_TRY(client_pause(client, ms_clock_add_ms(ms_clock_now(), TAG_POLL_MS), err));
+    }
 }
 
 static int make_record(const struct client *client, const char *password, struct ms_ensured *out,

@@ -119,8 +119,12 @@ static int introduce(const struct client *client, struct grpc_channel *channel,
         .known = &client->known,
         .cluster_id = client->cluster_id,
         .prover = client->options.user != NULL ? client->advertiser : 0,
-        /* A gRPC proxy sends each request to the next member, and a download needs a given one. */
-        .may_ask_status = method != V3_CALL_SNAPSHOT};
+        /*
+         * An anonymous Status is checked by its own response. A gRPC proxy sends each request to
+         * the next member, and a download needs a given one.
+         */
+        .may_ask_status =
+            (method != V3_CALL_STATUS || client->token != NULL) && method != V3_CALL_SNAPSHOT};
 
     return introduction_check(channel, &expected, wait, found, err);
 }

@@ -18,13 +18,13 @@ static int ask(struct grpc_channel *channel, enum v3_call_id method, const void 
 
     MS_TRY(grpc_begin(channel, &request, &call, err));
     rc = grpc_receive(call, wait, &encoded, err);
-    if (rc == MS_OK) {
-        MS_TRY_GOTO(out, message_decode(&decoded, v3_calls[method].response, encoded, err));
-        rc = message_copy(response, &decoded, err);
-    } else if (rc != MS_EAGAIN && rc != MS_EINTR && grpc_is_usable(channel)) {
+    if (rc != MS_OK) {
         /* A proxy that passes only etcd's calls may reject this one in any way. */
-        rc = MS_OK;
+        rc = rc != MS_EAGAIN && rc != MS_EINTR && grpc_is_usable(channel) ? MS_OK : rc;
+        goto out;
     }
+    MS_TRY_GOTO(out, message_decode(&decoded, v3_calls[method].response, encoded, err));
+    rc = message_copy(response, &decoded, err);
 out:
     message_fini(&decoded);
     grpc_end(call);
