@@ -157,7 +157,8 @@ const struct ctl_command ctl_commands[] = {
     {{"import", NULL, 0, 1, "import [FILE | --from URLS]",
       .options = OPTIONS_DATA | OPTIONS_MIGRATE | OPTION(UNCHECKED)},
      "load an export, or migrate from a running etcd",
-     "An export is checked first. Nothing is written if it is invalid or incomplete.\n\n"
+     "An export is checked first. Nothing is written if it is invalid or incomplete,\n"
+     "or if it exceeds a limit, the free space or the user's permissions.\n\n"
      "With --from, follows the source into an empty cluster, as mirror does. On SIGINT\n"
      "or SIGTERM, compares every key and promotes the cluster. Stop the writers first,\n"
      "because the source is not fenced. For a switch in seconds, see mirror takeover.\n"
@@ -303,11 +304,11 @@ const struct ctl_command ctl_commands[] = {
      "show elections, crashes, stalls and other events",
      "With several --endpoints, merges the members' events by time. With DIR, reads a\n"
      "data directory instead, which also works for a stopped node. --limit keeps the\n"
-     "newest events. TIME is a duration before now (10m, 2h, 7d), a time of today\n"
-     "(10:04) or a date and time (2026-11-21T10:04), in UTC unless it has an offset.\n"
+     "newest events. TIME is a date and time (2026-11-21T10:04+01:00), a time in the\n"
+     "last 12 hours (10:04Z), or an age (15m).\n"
      "The kinds are election, node, worker, slow, slow_fsync, write_stall, membership,\n"
      "alarm, quarantine, cluster_version, backup and standby.\n"
-     "  metastorectl events --kind election --since 10:00 --until 10:10\n",
+     "  metastorectl events --kind election --since 10:00Z --until 10:10Z\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},
     {{"backup", "list", 1, 1, "backup list DIR", .options = OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
