@@ -241,6 +241,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "backup --descriptor [--local]",
                                         "archive INDEX [--local]",
                                         "auth reset-root HASH",
+                                        "auth ensure-root HASH",
                                         "stop",
                                         "help"};
     json_t *parsed;
