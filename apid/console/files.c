@@ -10,6 +10,7 @@
     X(base, css, CSS)       \
     X(screens, css, CSS)    \
     X(access, js, SCRIPT)   \
+    X(align, js, SCRIPT)    \
     X(api, js, SCRIPT)      \
     X(app, js, SCRIPT)      \
     X(bytes, js, SCRIPT)    \
@@ -36,6 +37,7 @@
     X(tree, js, SCRIPT)     \
     X(usage, js, SCRIPT)    \
     X(users, js, SCRIPT)    \
+    X(views, js, SCRIPT)    \
     X(widgets, js, SCRIPT)
 
 /* clang-format off */

@@ -2,16 +2,23 @@
  * Diff of two values: by lines for text, and by bytes for binary data. The cost is bounded for any
  * input.
  */
-import {indentJson, isJson, toText} from './bytes.js';
+import {align} from './align.js';
+import {compactJson, indentJson, isJson, toText} from './bytes.js';
 import {h} from './dom.js';
 import {plural} from './format.js';
 import {dumpLine, lineBytes} from './hex.js';
 
-const CELLS_MAX = 4e6;
 const CONTEXT_LINES = 2;
 const LINES_SHOWN = 300;
 const LINE_CHARS = 200;
-const LINE_CHUNK = new RegExp(`[^]{1,${LINE_CHARS}}`, 'gu');
+/** Long lines are split after commas, so that an insertion does not shift all later parts. */
+const LINE_CHUNK = new RegExp(`[^,]{1,${LINE_CHARS}},?|,`, 'gu');
+
+/** Matches what a reader cannot see or count. A single space between words is plain enough. */
+const INVISIBLE = /(^ +| {2,}| (?=[\r\n]|$)|(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}])/u;
+/** Also matches combining marks, with which different bytes can look the same. */
+const INVISIBLE_OR_COMBINING = new RegExp(`${INVISIBLE.source.slice(0, -1)}|\\p{M})`, 'u');
+const CHARACTER_NAMES = {'\n': 'LF', '\r': 'CR', '\t': 'TAB', '\ufeff': 'BOM'};
 
 /** After a difference, binary values count as equal again once this many bytes match. */
 const MATCH_BYTES = 4;
@@ -21,58 +28,45 @@ const DUMP_LINES_SHOWN = 32;
 
 const tagged = (tag, lines) => lines.map((text) => ({tag, text}));
 
-/**
- * Aligns two lists of lines by their longest common subsequence. If that is too expensive, reports
- * all of a as deleted and all of b as inserted.
- */
-function align(a, b) {
-    const width = b.length + 1;
-    const lines = [];
-    let [i, j] = [0, 0];
-
-    if (a.length * b.length <= CELLS_MAX) {
-        const lengths = new Uint16Array((a.length + 1) * width);
-        const common = (row, column) => lengths[row * width + column];
-
-        for (let row = a.length - 1; row >= 0; row--) {
-            for (let column = b.length - 1; column >= 0; column--) {
-                lengths[row * width + column] = a[row] === b[column]
-                    ? common(row + 1, column + 1) + 1
-                    : Math.max(common(row + 1, column), common(row, column + 1));
-            }
-        }
-        while (i < a.length && j < b.length) {
-            if (a[i] === b[j]) {
-                lines.push({tag: 'span', text: a[i++]});
-                j++;
-            } else if (common(i + 1, j) >= common(i, j + 1)) {
-                lines.push({tag: 'del', text: a[i++]});
-            } else {
-                lines.push({tag: 'ins', text: b[j++]});
-            }
-        }
-    }
-    return lines.concat(tagged('del', a.slice(i)), tagged('ins', b.slice(j)));
-}
-
 /** Returns all lines as {tag, text}. The tag is 'del' (only in a), 'ins' (only in b) or 'span'. */
 export function compare(a, b) {
-    const shorter = Math.min(a.length, b.length);
-    let [head, tail] = [0, 0];
+    const parts = [];
+    let at = 0;
 
-    while (head < shorter && a[head] === b[head]) head++;
-    while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
-    return tagged('span', a.slice(0, head)).concat(
-        align(a.slice(head, a.length - tail), b.slice(head, b.length - tail)),
-        tagged('span', a.slice(a.length - tail)));
+    for (const [old, fresh] of align(a, b).changes) {
+        parts.push(tagged('span', a.slice(at, old.from)), tagged('del', a.slice(old.from, old.to)),
+            tagged('ins', b.slice(fresh.from, fresh.to)));
+        at = old.to;
+    }
+    return parts.flat().concat(tagged('span', a.slice(at)));
 }
 
-/** Splits the texts into lines. JSON is indented if all texts are JSON. Long lines are split. */
-function linesOf(texts) {
-    const areJson = texts.every((text) => !text || isJson(text));
+/** Only JSON without inner white space can be indented without hiding a difference. */
+const isCompactJson = (text) => isJson(text) && compactJson(text) === text.trimEnd();
 
-    return texts.map((text) => !text ? [] : (areJson ? indentJson(text) : text)
-        .split('\n').flatMap((line) => line.match(LINE_CHUNK) ?? ''));
+/** Splits a text into lines, each with the line ending that it has in the value. */
+function linesOf(text, isIndented) {
+    if (!text) return [];
+    const lines = isIndented ? indentJson(text).split('\n') : text.split(/(?<=\n|\r(?!\n))/);
+
+    if (isIndented) lines.push(lines.pop() + text.slice(text.trimEnd().length));
+    return lines.flatMap((line) => line.length > LINE_CHARS ? line.match(LINE_CHUNK) : line);
+}
+
+function symbolOf(invisible) {
+    const code = invisible.codePointAt(0).toString(16).toUpperCase().padStart(4, '0');
+
+    return invisible[0] === ' '
+        ? '·'.repeat(invisible.length) : h('span.symbol', CHARACTER_NAMES[invisible] ?? `U+${code}`);
+}
+
+/** Returns the content of a changed line, with symbols for white space and invisible characters. */
+function revealed(line, isIndented) {
+    const [indent] = isIndented ? line.match(/^ */) : [''];
+    const parts = line.slice(indent.length)
+        .split(line === line.normalize() ? INVISIBLE : INVISIBLE_OR_COMBINING);
+
+    return [indent, parts.map((part, i) => i % 2 === 0 ? part : symbolOf(part))];
 }
 
 const gap = (text) => h('span.muted', '⋯', text && ` ${text}`);
@@ -80,16 +74,17 @@ const frame = (selector, lines) =>
     h(selector, {role: 'group', 'aria-label': 'Differences', tabindex: 0}, lines);
 
 function textDifference(texts) {
-    const lines = compare(...linesOf(texts));
+    const isIndented = texts.every((text) => !text || isCompactJson(text));
+    const lines = compare(...texts.map((text) => linesOf(text, isIndented)));
+    const row = ({tag, text}) => h(tag, tag === 'span' ? text : revealed(text, isIndented));
     const kept = [...lines.keys()].filter((at) => lines
         .slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
         .some(({tag}) => tag !== 'span'));
     const hidden = kept.length - LINES_SHOWN;
 
-    if (kept.length === 0) return h('p.muted', 'Only whitespace differs.');
     return frame('div.diff.mono', [
         kept.slice(0, LINES_SHOWN).map((at, i) =>
-            [at > (kept[i - 1] ?? -1) + 1 && gap(), h(lines[at].tag, lines[at].text)]),
+            [at > (kept[i - 1] ?? -1) + 1 && gap(), row(lines[at])]),
         hidden > 0 && gap(`and ${plural(hidden, 'more line')}`),
     ]);
 }

@@ -1,46 +1,45 @@
 /*
  * Shows one value as JSON, text or a hex dump, and edits it as JSON, text or hex digits. Switching
- * the format never changes the value.
+ * the format never changes the value, and an edit changes only the edited bytes.
  */
 import * as bytes from './bytes.js';
 import {h, render} from './dom.js';
 import {size} from './format.js';
 import {HexDump} from './hex.js';
+import {jsonView, textView} from './views.js';
 import {button, choice} from './widgets.js';
 
 /** A textarea takes seconds to lay out megabytes, so longer values are shown only on request. */
 const CHARS_SHOWN = 50000;
 const ROWS = {min: 4, max: 18};
 
+/** Converts a view of views.js to one of bytes. */
+function viewOf(create, value) {
+    const view = create(bytes.toText(value));
+
+    return {...view, apply: (edited) => bytes.fromText(view.apply(edited))};
+}
+
 /*
- * The formats, in order of preference. show() may omit what follows the first maxChars + 1
- * characters. parse() gets the edited text and the original value.
+ * The formats, in order of preference. view() returns {text, apply}: the text to show, which may end
+ * after maxChars + 1 characters, and a function that converts the edited text to the new value.
  */
 const FORMATS = {
     JSON: {
         suits: (value) => bytes.isJson(bytes.toText(value)),
-        show: (value) => bytes.indentJson(bytes.toText(value)),
-        parse(text, original) {
-            JSON.parse(text);
-            const wasOneLine = !original.trimEnd().includes('\n');
-
-            return FORMATS.Text.parse(wasOneLine ? bytes.compactJson(text) : text, original);
-        },
+        view: (value) => viewOf(jsonView, value),
+        check: JSON.parse,
     },
     Text: {
-        /* A textarea converts line endings to \n. That is reversible only if they were uniform. */
-        suits: (value) => bytes.toText(value) !== null &&
-            !(value.includes('\r') && /\r(?!\n)|(?<!\r)\n/.test(value)),
-        show: bytes.toText,
-        parse: (text, original) =>
-            bytes.fromText(original.includes('\r\n') ? text.replaceAll('\n', '\r\n') : text),
+        suits: (value) => bytes.toText(value) !== null,
+        view: (value) => viewOf(textView, value),
     },
     /* The dump is read-only, so its offsets and its text column can never end up in the value. */
-    'Hex dump': {suits: () => true, show: () => '', isDump: true},
+    'Hex dump': {suits: () => true, view: () => ({text: ''}), isDump: true},
     'Edit hex': {
         suits: () => true,
-        show: (value, maxChars) => bytes.toHex(value.slice(0, maxChars)),
-        parse: bytes.fromHex,
+        view: (value, maxChars) =>
+            ({text: bytes.toHex(value.slice(0, maxChars)), apply: bytes.fromHex}),
     },
 };
 
@@ -54,6 +53,7 @@ export class Editor {
     #dump = new HexDump();
     #value = '';
     #format = null;
+    #view = null;
     #isDirty = false;
 
     element = h('div.stack.tight', this.#tools, this.#field, this.#dump.element, this.#note);
@@ -69,10 +69,11 @@ export class Editor {
     }
 
     /** Returns the value. If the input is invalid, shows a validation error and returns null. */
-    read() {
+    read({checksSyntax = true} = {}) {
         if (!this.#isDirty) return this.#value;
         try {
-            return FORMATS[this.#format].parse(this.#field.value, this.#value);
+            if (checksSyntax) FORMATS[this.#format].check?.(this.#field.value);
+            return this.#view.apply(this.#field.value);
         } catch (error) {
             this.#field.setCustomValidity(error.message);
             this.#field.reportValidity();
@@ -86,8 +87,8 @@ export class Editor {
         this.#value = value;
         this.#format = formats.includes(format) ? format : formats[0];
         this.#isDirty = false;
-        const {show, isDump = false} = FORMATS[this.#format];
-        const text = show(value, maxChars);
+        const {view, isDump = false} = FORMATS[this.#format];
+        const {text, isIndented} = this.#view = view(value, maxChars);
         const isTruncated = text.length > maxChars;
 
         this.#field.hidden = isDump;
@@ -102,16 +103,13 @@ export class Editor {
             choice('Show as', formats, this.#format, (name) => this.#switchTo(name)));
         render(this.#size, size(value.length));
         render(this.#note, isTruncated && ['Only the start of the value is shown.',
-            button('Show and edit all', () => this.show(value, {maxChars: Infinity}))]);
+            button('Show and edit all', () => this.show(value, {maxChars: Infinity}))],
+        isIndented && !isTruncated && 'Indented for display. The value stays on one line.');
     }
 
     #switchTo(format) {
-        if (this.#isDirty && this.#format === 'JSON' && format === 'Text') {
-            /* Skip JSON validation, so that the user can save text that is no longer JSON. */
-            this.show(FORMATS.Text.parse(this.#field.value, this.#value), {format});
-            return;
-        }
-        const value = this.read();
+        /* The user may save text that is no longer JSON. */
+        const value = this.read({checksSyntax: format !== 'Text'});
 
         if (value !== null) this.show(value, {format});
     }
