@@ -63,7 +63,7 @@ async function fetchRanges() {
     if (session.user === null) return EVERYTHING;
     const {enabled} = await call('auth/status', {}, LIMITS);
 
-    if (!enabled || !session.token) {
+    if (!enabled) {
         session.end();
         return EVERYTHING;
     }

@@ -1,7 +1,7 @@
 /*
  * HTTP access to the node. All requests go to the public API of the origin that served the page.
  *
- * If the node requires a login, a request waits until the user has logged in and is then sent again.
+ * If the node requires a login, a request waits, and is sent again if the same user logs in.
  */
 import {fromText} from './bytes.js';
 import {session} from './session.js';
@@ -112,15 +112,17 @@ export async function getText(path, limits) {
 /** Calls the v3 API. Responses omit zero values and encode numbers as strings. */
 export async function call(path, message = {}, limits = {}) {
     for (;;) {
-        const {token} = session;
+        const token = await session.credentials();
 
         try {
             const response = await post(path, [message], token, withDeadline(limits));
 
+            /* This call needs no login, and reveals nothing. */
+            if (path !== 'auth/status') session.isUsed = true;
             return await response.json().catch(rethrow);
         } catch (error) {
             if (!(error instanceof TokenError)) throw error;
-            await session.renew(token);
+            session.reject(token);
         }
     }
 }
@@ -197,13 +199,13 @@ async function* streamWith(token, path, messages, signal) {
  */
 export async function* stream(path, messages, signal) {
     for (;;) {
-        const {token} = session;
+        const token = await session.credentials();
 
         try {
             return yield* streamWith(token, path, messages, signal);
         } catch (error) {
             if (!(error instanceof TokenError)) throw error;
-            await session.renew(token);
+            session.reject(token);
         }
     }
 }

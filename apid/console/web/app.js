@@ -37,6 +37,7 @@ const byId = (id) => document.getElementById(id);
 let shown = null;
 
 function route() {
+    if (session.isClosed) return;
     const [, name, argument] = location.hash.match(/^#?(\w*):?(.*)/);
     const screen = SCREENS.find((each) => each.name === name) ?? SCREENS[0];
 
@@ -129,6 +130,11 @@ session.addEventListener('login', ({detail}) => {
     /* Open the screen again, because its pending requests assumed access to all keys. */
     shown.screen = null;
     route();
+});
+session.addEventListener('close', () => {
+    shown.controller.abort();
+    document.body.hidden = true;
+    document.querySelectorAll('#screen > *, .toast, dialog').forEach((element) => element.remove());
 });
 render(byId('account'), account());
 byId('theme').append(icon('theme'));

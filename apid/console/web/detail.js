@@ -12,6 +12,7 @@ import {h, render} from './dom.js';
 import {Editor} from './editor.js';
 import {count, duration, leaseName} from './format.js';
 import {KeyHistory} from './history.js';
+import {session} from './session.js';
 import {get, getLease, swap} from './store.js';
 import {badge, button, card, confirmDialog, icon, notice, toast} from './widgets.js';
 
@@ -21,7 +22,7 @@ const LEASE_EVERY_MS = 1000;
 const drafts = new Map();
 
 addEventListener('beforeunload', (event) => {
-    if (drafts.size > 0) event.preventDefault();
+    if (drafts.size > 0 && !session.isClosed) event.preventDefault();
 });
 
 /** Isolates each path segment, so that right-to-left names do not reorder the path. */

@@ -9,6 +9,8 @@ import {button, confirmDialog, field, icon} from './widgets.js';
 export const nameInput = (attributes) =>
     h('input', {required: true, autocapitalize: 'off', spellcheck: 'false', ...attributes});
 
+const logOutButton = () => button('Log out', () => session.logOut(), {class: 'quiet'});
+
 /** Shows the login dialog. If isRequired is true, it hides the page and cannot be dismissed. */
 export function askToLogIn({isRequired}) {
     const hasExpired = session.user !== null;
@@ -19,7 +21,8 @@ export function askToLogIn({isRequired}) {
     confirmDialog({
         title: 'Log in to metastore',
         body: [
-            hasExpired && h('p', 'Your session has ended. Log in again to continue.'),
+            hasExpired && h('div.bar',
+                h('p.grow', 'Your session has ended. Log in again to continue.'), logOutButton()),
             field('User', name),
             field('Password', password),
         ],
@@ -28,23 +31,14 @@ export function askToLogIn({isRequired}) {
         async act() {
             const user = name.value;
 
-            if (!session.begin(user, await authenticate(user, password.value))) {
-                /* Nothing that the previous user saw or started may carry over. */
-                location.reload();
-                throw new Error('The page must be reloaded to switch to another user.');
-            }
+            session.begin(user, await authenticate(user, password.value));
         },
     });
     if (hasExpired) password.focus();
 }
 
-function logOut() {
-    session.end();
-    location.reload();
-}
-
 /** Returns the header's content for the current session. */
 export const account = () => session.token && [
     h('span.user', icon('user'), h('bdi', session.user)),
-    button('Log out', logOut, {class: 'quiet'}),
+    logOutButton(),
 ];

@@ -116,6 +116,7 @@ export function confirmDialog({title, body, verb, isDangerous = false, isRequire
         try {
             await act();
             mayClose = true;
+            dialog.classList.remove('required'); /* A hidden page cannot take the focus back. */
             dialog.close();
         } catch (error) {
             if (!dialog.open) throw error;
