@@ -3,7 +3,7 @@
  * it.
  *
  * Every write is conditional on the version that the user saw, so it never overwrites an unseen
- * change.
+ * change. A key that had a lease is written with it, or not at all.
  */
 import {isRemote, pause} from './api.js';
 import {showKey} from './bytes.js';
@@ -13,7 +13,7 @@ import {Editor} from './editor.js';
 import {count, duration, leaseName} from './format.js';
 import {KeyHistory} from './history.js';
 import {session} from './session.js';
-import {get, getLease, swap} from './store.js';
+import {get, getLease, lastVersion, swap} from './store.js';
 import {badge, button, card, confirmDialog, icon, notice, toast} from './widgets.js';
 
 const LEASE_EVERY_MS = 1000;
@@ -35,6 +35,8 @@ export class Detail {
     #history;
     /** The latest known version. null if the key does not exist, undefined until loaded. */
     #current;
+    /** The lease of the latest version that this view has seen, even if it was deleted since. */
+    #lastLease;
     #isSaving = false;
     #info = h('span.muted');
     #lease = h('span', {role: 'timer'});
@@ -90,6 +92,7 @@ export class Detail {
             this.#editor.show(version.value);
         }
         this.#current = version;
+        if (version) this.#lastLease = version.lease;
         this.#draw();
     }
 
@@ -166,17 +169,27 @@ export class Detail {
         if (value === null || this.#isSaving) return;
         this.#isSaving = this.#editor.element.inert = true;
         try {
-            await this.#write(base, value, 'Saved');
+            const lease = base ? base.lease : await this.#formerLease();
+
+            await this.#write(base, {value, lease}, 'Saved');
         } finally {
             this.#isSaving = this.#editor.element.inert = false;
             this.#draw();
         }
     }
 
-    /** Writes value if the key is still at version base. Returns true on success. */
-    async #write(base, value, verb) {
-        const {succeeded, current} = await swap(this.key, base, value);
-        const undo = () => this.#replace(current, base?.value ?? null, 'Reverted');
+    /** Returns the lease that the key had when it was deleted, or else when the edit began. */
+    async #formerLease() {
+        const {base} = drafts.get(this.key);
+        const last = await lastVersion(this.key, this.#signal);
+
+        return (last ? last.lease : this.#lastLease) ?? base?.lease;
+    }
+
+    /** Writes wanted, as swap() does, if the key is still at version base. Returns true if it was. */
+    async #write(base, wanted, verb) {
+        const {succeeded, current} = await swap(this.key, base, wanted);
+        const undo = () => this.#replace(current, base, 'Reverted');
 
         this.#setCurrent(current);
         this.#onwrite();
@@ -187,8 +200,8 @@ export class Detail {
         return succeeded;
     }
 
-    async #replace(base, value, verb) {
-        if (!await this.#write(base, value, verb)) {
+    async #replace(base, wanted, verb) {
+        if (!await this.#write(base, wanted, verb)) {
             toast('Not applied: another client changed the key in the meantime.', {tone: 'bad'});
         }
     }
@@ -201,7 +214,7 @@ export class Detail {
             body: [
                 h('p.mono', pathOf(this.key)),
                 h('p', 'You can restore it until its history is compacted',
-                    base.lease ? ', but without its TTL.' : '.'),
+                    base.lease ? ' or its lease ends.' : '.'),
             ],
             verb: 'Delete',
             isDangerous: true,
@@ -209,18 +222,21 @@ export class Detail {
         });
     }
 
-    #askToRestore({revision, value, lease}) {
+    #askToRestore(version) {
+        const {revision, value} = version;
         const base = this.#current;
+        const lease = base?.lease ?? version.lease;
 
         confirmDialog({
             title: `Restore the value from revision ${count(revision)}?`,
             body: [
-                h('p', 'The value is written as a new version. Existing history is kept.',
-                    lease && !base?.lease && ' The restored key will not have its former TTL.'),
+                h('p', 'The value is written as a new version. Existing history is kept. ', lease
+                    ? `The key will be deleted when the lease ${leaseName(lease)} ends.`
+                    : 'The key will have no lease, so it will not expire.'),
                 difference(base?.value, value),
             ],
             verb: 'Restore',
-            act: () => this.#replace(base, value, 'Restored'),
+            act: () => this.#replace(base, {value, lease}, 'Restored'),
         });
     }
 }

@@ -12,6 +12,7 @@
 import {access, clip, MIN_KEY, prefixEnd} from './access.js';
 import {call, ServerError, stream} from './api.js';
 import {filterFor} from './bytes.js';
+import {leaseName} from './format.js';
 
 const SHORT_PAGE_KEYS = 250;
 const LONG_PAGE_KEYS = 5000;
@@ -223,6 +224,13 @@ export async function previous({key, revision, number}, signal) {
     }
 }
 
+/** Returns the last version of a deleted key, or null if history contains none. */
+export async function lastVersion(key, signal) {
+    const deletion = await lastDeletion(key, signal);
+
+    return deletion && previous(deletion, signal);
+}
+
 /** Returns the Unix time in seconds at which a revision was written, or null if it is unknown. */
 export async function timeOf(revision, signal) {
     try {
@@ -238,21 +246,31 @@ export async function timeOf(revision, signal) {
 
 /* ---- writes ---- */
 
+class LeaseEndedError extends ServerError {
+    constructor(id) {
+        super('lease not found');
+        this.message = `Not applied: the lease ${leaseName(id)} has ended, and without it the key ` +
+            'would never expire. To store the value anyway, copy it into a new key or a new edit.';
+    }
+}
+
 /**
- * Compare-and-set: writes value (null deletes the key) if the key is still at version base (null if
- * it must not exist). The key keeps its lease. Returns {succeeded, current}, where current is the
- * key's version after the transaction.
+ * Compare-and-set: writes wanted, which is {value, lease} or null to delete the key, if the key is
+ * still at version base (null if it must not exist). Returns {succeeded, current}, where current is
+ * the key's version after the transaction. If the lease has ended, writes nothing and throws.
  */
-export async function swap(name, base, value, lease = base?.lease) {
+export async function swap(name, base, wanted) {
     const key = btoa(name);
     const read = {request_range: {key}};
-    const write = value === null
+    const write = wanted === null
         ? {request_delete_range: {key}}
-        : {request_put: {key, value: btoa(value), lease}};
+        : {request_put: {key, value: btoa(wanted.value), lease: wanted.lease}};
     const {succeeded = false, responses} = await call('kv/txn', {
         compare: [{key, target: 'MOD', result: 'EQUAL', mod_revision: base?.revision ?? 0}],
         success: [write, read],
         failure: [read],
+    }).catch((error) => {
+        throw error.message.includes('lease not found') ? new LeaseEndedError(wanted.lease) : error;
     });
 
     return {succeeded, current: versionOf(responses.at(-1).response_range.kvs?.[0])};
@@ -261,7 +279,7 @@ export async function swap(name, base, value, lease = base?.lease) {
 /** Creates a key, without expiry if ttlSeconds is 0. Returns false if the key already exists. */
 export async function create(key, value, ttlSeconds) {
     const lease = ttlSeconds ? (await call('lease/grant', {TTL: ttlSeconds})).ID : undefined;
-    const {succeeded} = await swap(key, null, value, lease);
+    const {succeeded} = await swap(key, null, {value, lease});
 
     if (!succeeded && lease) await revokeLease(lease);
     return succeeded;
