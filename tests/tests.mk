@@ -224,7 +224,7 @@ $(BUILD)/patroni:
 
 # Debian 13 has etcd 3.5, whose client has another import path.
 GO_ETCD := /usr/share/gocode/src/go.etcd.io/etcd
-$(BUILD)/tests/ctl/resend_client $(BUILD)/tests/lifetimes/go_client $(BUILD)/tests/takeover/workload: $(BUILD)/%: %.go
+$(BUILD)/tests/ctl/resend_client $(BUILD)/tests/ctl/guards_client $(BUILD)/tests/lifetimes/go_client $(BUILD)/tests/takeover/workload: $(BUILD)/%: %.go
 	@mkdir -p $(@D)
 	$(call step,GO,$<)
 	$(Q)sed '$(if $(wildcard $(GO_ETCD)/client/v3),s|etcd/clientv3|etcd/client/v3|)' $< >$@.go
@@ -235,7 +235,7 @@ $(BUILD)/tests/ctl/resend_client $(BUILD)/tests/lifetimes/go_client $(BUILD)/tes
 .PHONY: test-slow
 test-slow: deps
 	@deploy/install-deps.sh test golang-go golang-etcd-server-dev
-	@$(MAKE) $(BUILDING) all etcd $(BUILD)/tests/ctl/resend_client
+	@$(MAKE) $(BUILDING) all etcd $(BUILD)/tests/ctl/resend_client $(BUILD)/tests/ctl/guards_client
 	@if unshare -m true 2>/dev/null; then set -- env MS_TEST_MOUNTS=1 unshare -m; fi && \
 	    "$$@" python3 -B -m unittest discover -v -s tests/ctl -p '*_slow.py' $(if $(T),-k '$(T)')
 

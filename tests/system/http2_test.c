@@ -327,6 +327,34 @@ static void put_megabyte(void)
     ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
 }
 
+/* grpc-go replies to each DATA frame in this way, and can reset the stream of each call. */
+Test(http2, replies_to_data_and_resets_are_no_flood)
+{
+    static const char wide_open[] = "\0\x04\x40\0\0\0";
+    int fd;
+
+    node_start(&node, NULL);
+    put_megabyte();
+    fd = connect_h2(wide_open, 6);
+    for (uint32_t id = 1; id < 100; id += 2) {
+        cr_assert(send_request(fd, get, sizeof(get) - 1, "/big", END_STREAM, id));
+        for (int i = 0; i < 1000000 / 16384 + 1; i++) {
+            cr_assert(await_frame(fd, DATA), "the node closed the connection");
+            cr_assert(send_frame(fd, PING, 0, 0, "8 bytes.", 8) &&
+                      send_frame(fd, WINDOW_UPDATE, 0, 0, "\0\0\x40\0", 4) &&
+                      send_frame(fd, WINDOW_UPDATE, 0, id, "\0\0\x40\0", 4));
+        }
+    }
+    for (uint32_t id = 101; id < 30000; id += 2) {
+        cr_assert(send_request(fd, put, sizeof(put) - 1, "/canceled", 0, id) &&
+                  send_frame(fd, RST_STREAM, 0, id, "\0\0\0\x08", 4));
+    }
+    cr_assert(send_request(fd, get, sizeof(get) - 1, "/big", END_STREAM, 30001));
+    cr_assert(await_frame(fd, HEADERS), "the node closed the connection");
+    (void)close(fd);
+    node_finish(&node);
+}
+
 /*
  * Many streams send their headers but no body. Each stream's headers are within the per-request
  * limit, but the total memory must be bounded too.
