@@ -193,6 +193,7 @@ static int min_wait_ms(int a_ms, int b_ms)
 void apid_run_once(struct apid *apid, int wait_ms)
 {
     struct ms_instant now = ms_clock_now();
+    uint32_t gate_state;
 
     if (store_prepare_sleep(apid->store)) {
         wait_ms = min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
@@ -208,8 +209,9 @@ void apid_run_once(struct apid *apid, int wait_ms)
     http_run(apid->http, wait_ms);
     now = ms_clock_now();
     store_check_outage(apid->store, now);
-    http_limit_connection_age(apid->http,
-                              (store_gate_state(apid->store) & GATE_BIT(GATE_SUPERSEDED)) != 0);
+    gate_state = store_gate_state(apid->store);
+    http_limit_connection_age(apid->http, (gate_state & GATE_BIT(GATE_SUPERSEDED)) != 0);
+    http_set_diverting(apid->http, gate_diverts(gate_state, GATE_QUORUM));
     activity_pump(&apid->activity, now);
     auth_pump(apid->auth, now);
     v3_pump(&apid->v3, now);

@@ -7,6 +7,7 @@
 
 #include "apid/http/connection.h"
 #include "apid/http/dispatch.h"
+#include "apid/http/http2_divert.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/http2_stream.h"
 #include "apid/http/turns.h"
@@ -30,10 +31,6 @@
 #define QUEUED_ACKS_MAX 16384
 #define CREDIT_PER_S    1000
 #define CHECK_EVERY_MS  2000
-
-/* libnghttp2's default rate limit for RST_STREAM frames from a client (CVE-2023-44487). */
-#define RESETS_BURST 1000
-#define RESETS_PER_S 33
 
 /* Interval between PING frames, which keep a proxy from ending idle long-lived calls. */
 #define PING_EVERY_MS 20000
@@ -108,6 +105,9 @@ static void start_writing(struct http2_connection *connection)
 /* Sends pending frames. May destroy the connection. */
 static void flush(struct http2_connection *connection)
 {
+    if (connection->held_until.ns != 0) {
+        return;
+    }
     if (!collect_frames(connection)) {
         destroy(connection);
         return;
@@ -234,23 +234,6 @@ static bool is_idle(const struct http_connection *base)
 }
 
 /*
- * Sends a REFUSED_STREAM reset on every stream whose request has not been passed to an API front
- * end. The client can safely retry those requests. A rejected client also loses its long-lived
- * calls. gRPC reports this code as Unavailable, so the client resumes them on a new connection.
- */
-static void reject_incomplete(struct http2_connection *connection)
-{
-    for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
-         node = ms_queue_next(&connection->streams, node)) {
-        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
-
-        if (!stream->is_dispatched || (stream->is_long_lived && connection->base->is_rejected)) {
-            http2_reset(stream, NGHTTP2_REFUSED_STREAM);
-        }
-    }
-}
-
-/*
  * Asks an HTTP/2 connection to close. In a graceful shutdown, the first GOAWAY asks the client to
  * stop opening streams (RFC 9113 6.8). After the final GOAWAY, the connection accepts no new
  * streams, and closes when its open streams have ended.
@@ -262,14 +245,12 @@ static void close_connection(struct http_connection *base, enum http_close how)
     if (how == HTTP_CLOSE_ANNOUNCE) {
         (void)nghttp2_submit_shutdown_notice(connection->session);
     } else {
-        connection->is_closing = true;
-        (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE,
-                                    nghttp2_session_get_last_proc_stream_id(connection->session),
-                                    NGHTTP2_NO_ERROR, NULL, 0);
+        http2_send_goaway(connection, nghttp2_session_get_last_proc_stream_id(connection->session));
     }
     if (how == HTTP_CLOSE_REJECT_INCOMPLETE || how == HTTP_CLOSE_CERTIFICATE) {
-        reject_incomplete(connection);
+        http2_reject_incomplete(connection);
     }
+    connection->held_until.ns = 0;
     http2_schedule_flush(connection);
 }
 
@@ -371,6 +352,10 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
 
 static void measure_and_check(struct http2_connection *connection, struct http_usage *usage)
 {
+    if (connection->held_until.ns != 0) {
+        http2_check_hold(connection, usage->at);
+        return;
+    }
     if (!untrusted_is_limited(connection->base)) {
         http_usage_add(usage, connection->body_bytes);
     }
@@ -442,6 +427,7 @@ const struct http_protocol http2_protocol = {
     .set_retained_bytes = http2_set_retained_bytes,
     .stream_response = http2_stream_response,
     .admit = http2_admit,
+    .divert = http2_divert,
     .is_idle = is_idle,
     .close = close_connection,
     .abort = abort_connection,
@@ -451,7 +437,7 @@ const struct http_protocol http2_protocol = {
     .evict = evict,
 };
 
-static void set_options(nghttp2_option *option, uint32_t streams_max)
+static void set_options(nghttp2_option *option)
 {
     /*
      * Replenish flow control windows when data is consumed, not when it arrives. See
@@ -468,10 +454,11 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
      */
     nghttp2_option_set_max_outbound_ack(option, QUEUED_ACKS_MAX);
     /*
-     * Raise the rate limit for stream resets, because a legitimate client can cancel all its
-     * streams at once.
+     * Turn off the rate limit for stream resets, because etcd's client resets a stream for each
+     * single renewal and each wait for a lock. A reset cancels its request, so a flood of them
+     * (CVE-2023-44487) costs no more than the requests would.
      */
-    nghttp2_option_set_stream_reset_rate_limit(option, streams_max + RESETS_BURST, RESETS_PER_S);
+    nghttp2_option_set_stream_reset_rate_limit(option, UINT64_MAX, 0);
 }
 
 /* Creates the connection's libnghttp2 session. Returns false if memory is exhausted. */
@@ -484,7 +471,7 @@ static bool create_session(struct http2_connection *connection)
     if (ok) {
         http2_stream_setup(callbacks);
         http2_response_setup(callbacks);
-        set_options(option, connection->server->options.streams_max);
+        set_options(option);
         /* The session copies the callbacks and the options. */
         ok = nghttp2_session_server_new2(&connection->session, callbacks, connection, option) == 0;
     }
@@ -533,6 +520,7 @@ void http2_start(struct http_connection *base)
         destroy(connection);
         return;
     }
+    http2_hold(connection);
     if (server->is_draining) {
         close_connection(base, HTTP_CLOSE_ANNOUNCE);
     }

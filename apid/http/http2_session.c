@@ -10,13 +10,6 @@
 #define STREAM_ALLOWANCE_BYTES ((size_t)8 << 10)
 #define CONNECTION_BYTES_MIN   ((size_t)8 << 20)
 
-/*
- * Each connection has a budget for frames that do no useful work (see http2_charge()). Each open
- * stream raises the budget's maximum by this amount. The extra budget lets a client send a window
- * update or a reset for every open stream at once.
- */
-#define CREDIT_PER_STREAM 20
-
 /* Initial capacity of the output buffer. */
 #define WRITE_BYTES_START 2048
 
@@ -44,15 +37,12 @@ uint8_t *http2_extend_output(struct http2_connection *connection, size_t len_byt
 
 void http2_charge(struct http2_connection *connection, int32_t cost)
 {
-    const int32_t credit_max =
-        HTTP2_CREDIT_MAX + CREDIT_PER_STREAM * (int32_t)connection->stream_count;
-
     if (connection->credit < 0) {
         return; /* The connection is already being terminated. */
     }
     connection->credit -= cost;
-    if (connection->credit > credit_max) {
-        connection->credit = credit_max;
+    if (connection->credit > HTTP2_CREDIT_MAX) {
+        connection->credit = HTTP2_CREDIT_MAX;
     } else if (connection->credit < 0) {
         (void)nghttp2_session_terminate_session(connection->session, NGHTTP2_ENHANCE_YOUR_CALM);
         http2_schedule_flush(connection);
@@ -136,6 +126,25 @@ void http2_reset(struct http2_stream *stream, uint32_t code)
     (void)nghttp2_submit_rst_stream(stream->connection->session, NGHTTP2_FLAG_NONE, stream->id,
                                     code);
     http2_schedule_flush(stream->connection);
+}
+
+void http2_send_goaway(struct http2_connection *connection, int32_t last_id)
+{
+    connection->is_closing = true;
+    (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_NO_ERROR,
+                                NULL, 0);
+}
+
+void http2_reject_incomplete(struct http2_connection *connection)
+{
+    for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
+         node = ms_queue_next(&connection->streams, node)) {
+        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
+
+        if (!stream->is_dispatched || (stream->is_long_lived && connection->base->is_rejected)) {
+            http2_reset(stream, NGHTTP2_REFUSED_STREAM);
+        }
+    }
 }
 
 void http2_clear_pending(struct http2_stream *stream)

@@ -15,7 +15,7 @@
 #define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
 /*
  * Each connection has a budget for frames that do no useful work; see http2_charge(). This is the
- * budget's upper limit while the connection has no streams.
+ * budget's upper limit.
  */
 #define HTTP2_CREDIT_MAX 10000
 /*
@@ -59,6 +59,10 @@ struct http2_connection {
     struct ms_instant busy_at;    /* Time at which the last stream ended or the connection began. */
     bool has_announced_close;     /* The first GOAWAY was sent to an idle or old connection. */
     bool is_closing; /* The final GOAWAY has been submitted, but perhaps not sent yet. */
+    /* No output is sent before this time. 0 unless the connection is held; see http2_divert.h. */
+    struct ms_instant held_until;
+    bool is_exempt;      /* The client is neither held nor diverted. */
+    int32_t last_run_id; /* The highest ID of a stream whose request may have had an effect. */
     struct keepalive keepalive;
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
@@ -77,6 +81,11 @@ struct http2_connection {
      * the connection is closed if it drops below 0; see http2_charge().
      */
     int32_t credit;
+    /*
+     * The control frames that the client may still send at no cost, in reply to data or to cancel a
+     * call. Unlike `credit`, this has no cap, because any amount of data can be in transit.
+     */
+    uint64_t free_frames;
 };
 
 /*
@@ -166,6 +175,19 @@ bool http2_admit(struct http_exchange *exchange, unsigned eighths);
  * client would resend it.
  */
 void http2_reset(struct http2_stream *stream, uint32_t code);
+
+/*
+ * Sends the final GOAWAY frame. The connection accepts no new streams, and closes when its streams
+ * up to last_id have ended.
+ */
+void http2_send_goaway(struct http2_connection *connection, int32_t last_id);
+
+/*
+ * Sends a REFUSED_STREAM reset on every stream whose request has not been passed to an API front
+ * end. The client can safely retry those requests. A rejected client also loses its long-lived
+ * calls. gRPC reports this code as Unavailable, so the client resumes them on a new connection.
+ */
+void http2_reject_incomplete(struct http2_connection *connection);
 
 /* Removes the stream from the connection's count of pending responses, if it is counted. */
 void http2_clear_pending(struct http2_stream *stream);

@@ -5,10 +5,12 @@
 
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
+#include "apid/http/http2_divert.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/untrusted.h"
 
@@ -63,6 +65,16 @@
 #define RESET_COST   20
 #define REQUEST_GAIN 20
 #define DATA_GAIN    20
+
+/*
+ * A client may reply to each DATA frame with this many frames, and one more for each REPLY_BYTES.
+ * grpc-go sends a PING to measure the bandwidth, window updates for the connection and the stream,
+ * and SETTINGS to enlarge the windows.
+ */
+#define REPLY_FRAMES 4
+#define REPLY_BYTES  1024
+/* It may also enlarge the window of each stream, and reset the stream. */
+#define STREAM_FRAMES 2
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
@@ -131,6 +143,10 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
         return 0; /* This HEADERS frame holds trailers and does not start a new request. */
     }
+    if (connection->held_until.ns != 0) {
+        http2_exempt(connection);
+    }
+    connection->free_frames += untrusted_is_limited(connection->base) ? 0 : STREAM_FRAMES;
     if (!http2_may_open(connection)) {
         (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
                                         NGHTTP2_REFUSED_STREAM);
@@ -232,6 +248,7 @@ static void dispatch(struct http2_stream *stream)
     stream->is_dispatched = true;
     http2_charge(stream->connection, -REQUEST_GAIN);
     http_dispatch(&stream->base, &stream->input);
+    stream->connection->last_run_id = MAX(stream->connection->last_run_id, stream->id);
 }
 
 static void dispatch_complete(struct http2_stream *stream)
@@ -520,9 +537,16 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 
     (void)session;
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) {
-        http2_charge(connection, FRAME_COST);
+        if (connection->free_frames > 0) {
+            connection->free_frames--;
+        } else {
+            http2_charge(connection, FRAME_COST);
+        }
         http2_limit_pings(connection, frame);
-        connection->has_new_settings |= frame->hd.type == NGHTTP2_SETTINGS;
+        if (frame->hd.type == NGHTTP2_SETTINGS) {
+            connection->has_new_settings = true;
+            http2_read_settings(connection, &frame->settings);
+        }
         return 0;
     }
     if (frame->hd.type == NGHTTP2_DATA && frame->hd.length == 0 && !is_end) {
@@ -550,10 +574,13 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     struct http2_connection *connection = ctx;
 
     (void)session;
-    if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR) {
+    if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR &&
+        (frame->rst_stream.error_code != NGHTTP2_REFUSED_STREAM ||
+         untrusted_is_limited(connection->base))) {
         /*
          * A client can provoke the server into resetting streams (CVE-2025-8671). Count each such
-         * reset toward the connection's limit on wasteful frames.
+         * reset toward the connection's limit on wasteful frames. A stream that was not admitted
+         * has caused no work, and its client may only be busy.
          */
         http2_charge(connection, RESET_COST);
     }
@@ -561,7 +588,9 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
         http2_charge(connection, -DATA_GAIN);
         connection->keepalive.has_sent = true;
     }
-    if (frame->hd.type == NGHTTP2_HEADERS) {
+    if (frame->hd.type == NGHTTP2_DATA) {
+        connection->free_frames += REPLY_FRAMES + frame->hd.length / REPLY_BYTES;
+    } else if (frame->hd.type == NGHTTP2_HEADERS) {
         connection->has_new_settings = false;
     }
     return 0;

@@ -102,8 +102,9 @@ static void admit(struct call *call)
      * data. A member that is still catching up might not know that authentication is enabled.
      */
     const bool is_linearizable = !is_public && route->need == MS_NEED_ROOT;
-    const uint32_t gate =
-        route->start == reads_start && call->request.serializable ? GATE_LOCAL : route->gate;
+    const uint32_t gate = route->start == reads_start && call->request.serializable
+                              ? GATE_LOCAL | GATE_KEYS
+                              : route->gate;
     struct ms_auth_request request = {.need = route->need};
     struct admission *admission;
 

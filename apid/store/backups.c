@@ -15,13 +15,11 @@ void store_read_backup(struct store *store, struct store_backup *backup)
 {
     struct store_call *call = &backup->call;
 
-    if (!call_passes_gate(store, call, GATE_LOCAL)) {
-        return;
-    }
-    /* storaged would reject this too, but only after it has taken a snapshot. */
-    if (backup->request_id == 0 && backup->format == MS_BACKUP_ETCD &&
-        (store_gate_state(store) & GATE_BIT(GATE_SEEDING)) != 0) {
-        call->done(call->ctx, &(struct store_result){.status = STORE_SEEDING});
+    /* etcd would serve a snapshot of a part as a complete store. */
+    if (!call_passes_gate(store, call,
+                          backup->request_id == 0 && backup->format == MS_BACKUP_ETCD
+                              ? GATE_LOCAL | GATE_WHOLE
+                              : GATE_LOCAL)) {
         return;
     }
     if (backup->request_id == 0 && store->backups_count == STORE_BACKUPS_MAX) {

@@ -44,6 +44,7 @@ static uint32_t startup_state(struct store *store, const struct ms_raft_status *
         return 0;
     }
     return GATE_BIT(GATE_STARTED) | bit_if(can_catch_up, GATE_CATCHING_UP) |
+           bit_if(store->auth.is_enabled, GATE_OLD_USERS) |
            bit_if(!store->has_joined, GATE_JOINING) |
            bit_if(raft->is_learner != 0, GATE_NEW_LEARNER);
 }

@@ -146,6 +146,7 @@ static void start_read(struct store_cursor *cursor, bool serializable)
         .op = &cursor->page_op,
         .user = cursor->user,
         .serializable = serializable,
+        .accepts_partial = cursor->accepts_partial,
         .has_no_scan_deadline = true,
     };
     store_read(cursor->store, &cursor->request);

@@ -41,8 +41,9 @@ struct store_cursor {
     const struct audit_origin *origin; /* see struct store_call */
     struct http_exchange *client;      /* see struct store_call */
     uint32_t user;
-    uint64_t timeout_ms; /* maximum time that the read of a page waits to start */
-    uint64_t revision;   /* revision for the ranges that do not name their own */
+    bool accepts_partial; /* see struct store_read_request */
+    uint64_t timeout_ms;  /* maximum time that the read of a page waits to start */
+    uint64_t revision;    /* revision for the ranges that do not name their own */
     /* The remaining fields are private to the cursor. */
     struct store_hold hold;
     struct store_read_request request;

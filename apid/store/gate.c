@@ -2,28 +2,44 @@
 
 #define DATA (GATE_LOCAL | GATE_QUORUM | GATE_STREAM)
 
+/* A condition that can affect all members at once diverts nobody, except during a start. */
 static const struct {
     uint32_t rejects;
     uint32_t delays;
+    uint32_t diverts;
 } rules[GATE_CONDITION_COUNT] = {
-    [GATE_USERS_LOST] = {.rejects = DATA | GATE_ALARM | GATE_DIAGNOSIS | GATE_HEALTH},
-    [GATE_REPAIRING] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH},
+    [GATE_USERS_LOST] = {.rejects = DATA | GATE_ALARM | GATE_DIAGNOSIS | GATE_HEALTH,
+                         .diverts = GATE_LOGIN},
+    [GATE_REPAIRING] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH, .diverts = DATA | GATE_ALARM},
     /* The member still applies entries, and the operator must be able to list its alarm. */
-    [GATE_QUARANTINED] = {.rejects = DATA | GATE_HEALTH},
-    [GATE_REMOVED] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH},
-    [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_LINEARIZABLE | GATE_HEALTH},
-    /* The mirror lists and counts the standby's keys to resume a seed. */
-    [GATE_SEEDING] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_VALUES},
+    [GATE_QUARANTINED] = {.rejects = DATA | GATE_HEALTH, .diverts = DATA},
+    [GATE_REMOVED] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH, .diverts = DATA | GATE_ALARM},
+    [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_KEYS | GATE_HEALTH},
+    [GATE_SEEDING] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_WHOLE},
     [GATE_STALLED] = {.rejects = GATE_STREAM | GATE_HEALTH},
     [GATE_LAGGING] = {.rejects = GATE_STREAM},
     [GATE_NO_LEADER] = {.rejects = GATE_NEEDS_LEADER},
     [GATE_NEW_LEARNER] = {.delays = GATE_QUORUM | GATE_STREAM | GATE_ALARM},
     /* Authentication is disabled in an empty store, so not even a diagnosis can be authorized. */
-    [GATE_JOINING] = {.delays = DATA | GATE_ALARM | GATE_DIAGNOSIS | GATE_HEALTH},
-    [GATE_CATCHING_UP] = {.delays = GATE_LOCAL},
+    [GATE_JOINING] = {.delays = DATA | GATE_ALARM | GATE_DIAGNOSIS | GATE_HEALTH,
+                      .diverts = GATE_LOCAL | GATE_DIAGNOSIS},
+    [GATE_CATCHING_UP] = {.delays = GATE_LOCAL, .diverts = GATE_LOCAL},
+    /* A backup is still served, because it may be the only way to save this member's data. */
+    [GATE_OLD_USERS] = {.delays = GATE_KEYS, .diverts = GATE_KEYS},
     /* A watch would report what the member has missed as new, under outdated permissions. */
-    [GATE_STARTED] = {.delays = GATE_STREAM},
+    [GATE_STARTED] = {.delays = GATE_STREAM,
+                      .diverts = GATE_QUORUM | GATE_STREAM | GATE_ALARM | GATE_LOGIN},
 };
+
+bool gate_diverts(uint32_t state, uint32_t call)
+{
+    for (enum gate_condition condition = 0; state >= GATE_BIT(condition); condition++) {
+        if ((state & GATE_BIT(condition)) != 0 && (rules[condition].diverts & call) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
 
 struct gate_decision gate_decide(uint32_t state, uint32_t call)
 {

@@ -22,9 +22,10 @@ enum gate_call {
     GATE_QUORUM = 1 << 5,       /* goes through the leader */
     GATE_STREAM = 1 << 6,       /* follows the cluster's changes, or waits for one */
     GATE_NEEDS_LEADER = 1 << 7, /* a stream that must end if there is no leader */
-    GATE_LINEARIZABLE = 1 << 8, /* a linearizable read of keys, at the moment when it runs */
-    GATE_VALUES = 1 << 9,       /* a read of values, at the moment when it runs */
+    GATE_KEYS = 1 << 8,         /* reads keys or leases */
+    GATE_WHOLE = 1 << 9,        /* a read that needs the whole store, at the moment when it runs */
     GATE_RENEWAL = 1 << 10, /* renews a lease, which the log can do for a member that is behind */
+    GATE_LOGIN = 1 << 11,   /* gets a token, which needs a quorum after a start */
 };
 
 /* What can keep a member from serving. If several conditions reject a call, the first counts. */
@@ -42,6 +43,7 @@ enum gate_condition {
     GATE_NEW_LEARNER, /* GATE_STARTED on a learner */
     GATE_JOINING,     /* the data directory has never caught up with the cluster */
     GATE_CATCHING_UP, /* GATE_STARTED with a leader, so the state passes through the past */
+    GATE_OLD_USERS,   /* GATE_STARTED with authentication, so permissions can be of any age */
     GATE_STARTED,     /* the member has not caught up since the node started */
     GATE_CONDITION_COUNT
 };
@@ -55,6 +57,9 @@ struct gate_decision {
 
 /* Decides on a call. `state` is a set of GATE_BIT() values, and `call` a set of enum gate_call. */
 struct gate_decision gate_decide(uint32_t state, uint32_t call);
+
+/* Returns true if a client that knows other members should make this call there. */
+bool gate_diverts(uint32_t state, uint32_t call);
 
 /* Returns true if the call may be served now. */
 static inline bool gate_serves(struct gate_decision decision)

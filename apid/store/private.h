@@ -258,19 +258,18 @@ void call_expire_due(struct store *store, struct ms_instant now);
 uint32_t store_update_gate(struct store *store);
 
 /*
- * Returns the status with which the gate rejects a read of keys, or STORE_OK. Call this function
- * after the read's index has been applied, because those entries can change the member's state.
+ * Returns the status with which the gate rejects a read of keys or leases, or STORE_OK. Call this
+ * function after the read's index has been applied, because those entries can change the member's
+ * state.
  */
 static inline enum store_status read_gate_status(struct store *store,
                                                  const struct store_read_request *req)
 {
-    if (store_gate_state(store) == 0 || req->op == NULL) {
+    if (store_gate_state(store) == 0 || (req->op == NULL && req->leases == NULL)) {
         return STORE_OK;
     }
-    return store_status_of_gate(store_gate(
-        store,
-        (req->serializable ? 0 : GATE_LINEARIZABLE) |
-            ((req->op->flags & (MS_OP_KEYS_ONLY | MS_OP_COUNT_ONLY)) != 0 ? 0 : GATE_VALUES)));
+    return store_status_of_gate(
+        store_gate(store, GATE_KEYS | (req->accepts_partial ? 0 : GATE_WHOLE)));
 }
 
 /* Returns true if the gate does not reject a new call of this kind. Otherwise fails the call. */

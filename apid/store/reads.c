@@ -215,8 +215,9 @@ static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_T
 
 static bool may_be_stale(struct store *store, const struct store_read_request *req)
 {
-    return req->serializable && (req->op == NULL || (gate_serves(store_gate(store, GATE_LOCAL)) &&
-                                                     barrier_allows_stale(&store->barrier)));
+    return req->serializable &&
+           (req->op == NULL || (gate_serves(store_gate(store, GATE_LOCAL | GATE_KEYS)) &&
+                                barrier_allows_stale(&store->barrier)));
 }
 
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,

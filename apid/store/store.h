@@ -255,6 +255,8 @@ struct store_read_request {
     bool serializable;
     /* if true, the result of a single-key lookup includes the store revision */
     bool wants_revision;
+    /* if true, a standby that is being seeded responds with the part that it has */
+    bool accepts_partial;
     /* The remaining fields are private to the store. */
     /* true if this read fetches no data from storaged, and only waits for entries to be applied */
     bool is_barrier_only;

@@ -12,6 +12,7 @@ from proxy import DATA, END_HEADERS, END_STREAM, FRAME_HEADER_BYTES, HEADERS, re
 RESET, SETTINGS, WINDOW_UPDATE = 3, 4, 8
 NGHTTP2 = ctypes.CDLL("libnghttp2.so.14")
 INFLATE_FINAL, INFLATE_EMIT = 1, 2
+OWN_FAILOVER = 0xf6d5  # See common/v3/extensions.h.
 
 
 class Header(ctypes.Structure):
@@ -35,7 +36,8 @@ class Connection(contextlib.AbstractContextManager):
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.token, self.responses, self.inflater = token, {}, ctypes.c_void_p()
         NGHTTP2.nghttp2_hd_inflate_new(ctypes.byref(self.inflater))
-        self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 1 << 30))
+        settings = struct.pack(">HIHI", 4, 1 << 30, OWN_FAILOVER, 1)
+        self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, settings)
                             + frame(SETTINGS, 1, 0) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
 
     def __exit__(self, *_):

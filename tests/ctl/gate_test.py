@@ -53,7 +53,7 @@ class Rows(unittest.TestCase):
                          enumerators("apid/store/gate.h", "gate_condition", "GATE_"))
 
     def test_every_state_is_visited(self):
-        self.assertEqual({name.removesuffix(", learner") for name in STATES},
+        self.assertEqual({name.partition(", ")[0] for name in STATES},
                          set(re.findall(r'self\.check\("(.+?)"', gate_table.source("tests/ctl/gate_test.py"))))
 
 
@@ -154,6 +154,8 @@ class Open(Case):
             letters = {"W": "WR", "?": "SWR"}.get(letter, letter)
             if (state, request.name) == ("superseded", "REST MEMBER_REMOVE"):
                 letters = "R"  # It first reads the key of the same name.
+            if state == "seeding" and request.name.endswith(" SNAPSHOT"):
+                letters = "R"  # etcd would serve the file as a complete store.
             if is_anonymous and request.column not in PUBLIC and "AUTH_STATUS" not in request.name:
                 # Before it denies a request, a member tries to update its users.
                 return "D" if state == "serving" else "DWR"
@@ -176,8 +178,9 @@ class Open(Case):
         checked.extend([state] * len(cells))
 
     def check(self, state):
-        if self.is_learner and f"{state}, learner" in STATES:
-            state += ", learner"
+        for holds, variant in ((self.has_auth, "users"), (self.is_learner, "learner")):
+            if holds and f"{state}, {variant}" in STATES:
+                state += f", {variant}"
         for token in sorted({"", self.token}):
             self.check_requests(state, token)
         for column, response in self.streams:
@@ -275,7 +278,8 @@ class Open(Case):
         self.put_bulk()
         self.call("kv/put", key=b64("/secret"), value=b64("past"))
         self.start()
-        self.await_probe("ok", "/readyz/serializable_read")
+        until(lambda: self.status().get("outage") == "no_leader")
+        self.await_probe(".*catching up" if self.has_auth else "ok", "/readyz/serializable_read")
         self.check("restarted alone")
         with self.watches_miss_the_past():
             self.relay.allow(0)

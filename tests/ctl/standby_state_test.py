@@ -33,7 +33,7 @@ class StandbyState(MirrorCase):
 
     def assert_superseded(self):
         key = {"key": b64("/k")}
-        for path in ("/k", "/?prefix=true"):
+        for path in ("/k", "/?prefix=true", "/k?consistency=serializable"):
             self.assertIn(TEXT.encode(), self.send("GET", path, status=503))
         for path, fields in (("kv/range", key), ("kv/txn", {"success": [{"request_range": key}]}),
                              ("election/leader", {"name": b64("e")})):
@@ -42,9 +42,8 @@ class StandbyState(MirrorCase):
         self.assertIn(TEXT.encode(), self.send("GET", "/readyz", status=503))
         for path, status in (("/health", 503), ("/readyz/serializable_read", 503), ("/livez?verbose", 200)):
             self.send("GET", path, status=status)
-        self.assertEqual(self.send("GET", "/k?consistency=serializable"), b"v")
 
-    def test_no_member_of_a_superseded_cluster_serves_linearizable_reads(self):
+    def test_no_member_of_a_superseded_cluster_serves_reads(self):
         for options in (storage + [f"--read-mode={mode}"] for storage in STORAGES for mode in ("safe", "lease")):
             nodes = self.start_cluster(3, "--api-workers=2", *options)
             self.wait_for_cluster_version(3, *(node.socket for node in nodes))
@@ -74,11 +73,11 @@ class StandbyState(MirrorCase):
 
     def is_told_to_close(self, connection):
         try:
-            connection.request("GET", "/k?consistency=serializable")
+            connection.request("GET", "/livez")
             response = connection.getresponse()
         except ConnectionError:  # On a starved machine, the connection can count as idle.
             return True
-        self.assertEqual(response.read(), b"v")
+        self.assertEqual(response.read(), b"ok\n")
         return response.will_close
 
     def assert_sent_away(self, began, busy, idle, http2):

@@ -4,6 +4,8 @@
 
 #include "apid/v3/rpc/request_keys.h"
 
+#define GO_AGENT "grpc-go/"
+
 #define COSTLY_BURST       200
 #define COSTLY_INTERVAL_MS 50
 
@@ -28,7 +30,7 @@ struct rule {
  * the permission. Otherwise a lagging member might not know yet that authentication is enabled.
  */
 static const struct rule rules[V3_CALL_COUNT] = {
-    [V3_CALL_AUTHENTICATE] = {GATE_DIAGNOSIS, .election = ACCESS_ELECTION_DELAYS,
+    [V3_CALL_AUTHENTICATE] = {GATE_DIAGNOSIS | GATE_LOGIN, .election = ACCESS_ELECTION_DELAYS,
                               .is_public = true},
     [V3_CALL_HEALTH_CHECK] = {GATE_PROBE, .is_public = true},
     [V3_CALL_HEALTH_WATCH] = {GATE_PROBE, .is_public = true},
@@ -178,9 +180,36 @@ uint32_t access_gate_of(const struct rpc *rpc)
     /* A stream has a request only while it is busy. */
     if ((id == V3_CALL_RANGE || id == V3_CALL_RANGE_STREAM) && rpc->is_busy &&
         ((const struct v3_range_request *)rpc->request)->serializable) {
-        return GATE_LOCAL;
+        return GATE_LOCAL | GATE_KEYS;
+    }
+    if (id == V3_CALL_MEMBER_LIST && rpc->is_busy &&
+        ((const struct v3_member_list_request *)rpc->request)->linearizable) {
+        return GATE_QUORUM;
     }
     return rules[id].gate != 0 ? rules[id].gate : GATE_QUORUM;
+}
+
+bool access_divert(struct rpc *rpc)
+{
+    struct http_exchange *exchange = rpc->reply.exchange;
+    struct ms_bytes agent;
+
+    if (!gate_diverts(store_gate_state(rpc->v3->store), access_gate_of(rpc)) ||
+        !reply_is_grpc(&rpc->reply)) {
+        return false;
+    }
+    /*
+     * gRPC resends an unprocessed call only once, and only up to 256 KiB. etcd's Go client has no
+     * such limits after this error.
+     */
+    agent = http_header(exchange, "user-agent");
+    if (!http_divert(exchange, memmem(ms_bytes_chars(agent), agent.len_bytes, GO_AGENT,
+                                      strlen(GO_AGENT)) != NULL)) {
+        return false;
+    }
+    ms_metrics_add(rpc->v3->metrics, MS_METRIC_API_DIVERTED, 1);
+    rpc_reject(rpc, V3_ERROR_DIVERTED);
+    return true;
 }
 
 void access_serve(struct rpc *rpc)
@@ -194,6 +223,10 @@ void access_serve(struct rpc *rpc)
     struct auth_call *call;
 
     rpc->denial = V3_ERROR_NONE;
+    if (store_gate_state(rpc->v3->store) != 0 && !rpc_is_long_lived(rpc->reply.call) &&
+        access_divert(rpc)) {
+        return;
+    }
     if (rpc->v3->audit != NULL && rpc->origin == NULL) {
         rpc->origin = auth_create_origin(rpc->v3->audit, rpc->reply.exchange,
                                          reply_is_grpc(&rpc->reply) ? "grpc" : "json",

@@ -6,6 +6,7 @@
 #include "apid/v3/rpc/request_keys.h"
 #include "common/base/clock.h"
 #include "common/read/read_txn.h"
+#include "common/v3/extensions.h"
 
 /*
  * Timeout for one chunk of a backup. It is long because the first chunk waits until the snapshot
@@ -389,6 +390,15 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
     propose(rpc, command, NULL, next);
 }
 
+/* Returns true if a mirror lists or counts what it has copied so far. */
+static bool accepts_partial(const struct rpc *rpc, const struct store_read_request *request)
+{
+    return (request->leases != NULL ||
+            (request->op != NULL &&
+             (request->op->flags & (MS_OP_KEYS_ONLY | MS_OP_COUNT_ONLY)) != 0)) &&
+           ms_bytes_equal_text(http_header(rpc->reply.exchange, V3_METADATA_PARTIAL), "true");
+}
+
 /* Starts the read that `request` describes. Its `call` field is ignored. */
 static void read(struct rpc *rpc, const struct store_read_request *request, rpc_next *next)
 {
@@ -397,6 +407,7 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
     }
     rpc->read_request = *request;
     rpc->read_request.user = rpc->user;
+    rpc->read_request.accepts_partial = accepts_partial(rpc, request);
     rpc->read_request.scan_deadline = rpc->scan_deadline;
     rpc->read_request.has_no_scan_deadline =
         !rpc->has_client_deadline && rpc->scan_deadline.ns == 0;

@@ -122,6 +122,7 @@ void *pager_begin(struct rpc *rpc, size_t size_bytes, const struct pager_events 
                                           .origin = rpc->origin,
                                           .client = rpc->reply.exchange,
                                           .user = rpc->user,
+                                          .accepts_partial = rpc->read_request.accepts_partial,
                                           .timeout_ms = rpc->v3->timeout_ms,
                                           .revision = revision};
     pager->rpc = rpc;

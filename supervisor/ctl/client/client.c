@@ -95,6 +95,7 @@ static struct grpc_request request_of(const struct client *client, const struct 
                                  .token = client->token,
                                  .timeout_s = call->method == V3_CALL_RANGE ? timeout_s : 0,
                                  .needs_leader = call->kind != CLIENT_LOCAL,
+                                 .accepts_partial = client->accepts_partial || call == &health_read,
                                  .stays_open = call->method == V3_CALL_WATCH};
 }
 

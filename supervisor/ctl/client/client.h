@@ -60,6 +60,8 @@ struct client {
      * etcd does not.
      */
     bool sends_password;
+    /* The caller sets this to list and count what a standby has while it is being seeded. */
+    bool accepts_partial;
     /* If the caller sets these, calls to any other cluster or member fail with MS_EPROTO. */
     uint64_t cluster_id;
     uint64_t member_id;

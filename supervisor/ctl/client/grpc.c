@@ -16,6 +16,7 @@
 #include "common/base/queue.h"
 #include "common/config/config.h"
 #include "common/config/peer_url.h"
+#include "common/v3/extensions.h"
 #include "common/v3/proto.h"
 #include "supervisor/ctl/client/buffer.h"
 #include "supervisor/ctl/client/message.h"
@@ -32,7 +33,7 @@
 #define CHUNK_BYTES 65536
 
 #define STATUS_TEXT_BYTES 480
-#define HEADERS_MAX       10
+#define HEADERS_MAX       11
 
 /* gRPC allows eight digits for a timeout. */
 #define TIMEOUT_S_MAX UINT64_C(99999999)
@@ -325,7 +326,9 @@ void grpc_channel_destroy(struct grpc_channel *channel)
 static bool create_session(struct grpc_channel *channel)
 {
     static const nghttp2_settings_entry settings[] = {
-        {NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_BYTES}};
+        {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_BYTES},
+        {V3_SETTING_OWN_FAILOVER, 1}};
     nghttp2_session_callbacks *callbacks;
     int code = nghttp2_session_callbacks_new(&callbacks);
 
@@ -434,6 +437,9 @@ static int submit(struct grpc_call *call, const struct grpc_request *request, st
     headers[count++] = header("user-agent", "metastorectl/" MS_VERSION);
     /* Never wait for a leader on one endpoint, because another endpoint may have one. */
     headers[count++] = header("hasleader", request->needs_leader ? "true" : "if-needed");
+    if (request->accepts_partial) {
+        headers[count++] = header(V3_METADATA_PARTIAL, "true");
+    }
     if (request->token != NULL) {
         headers[count++] = header("token", request->token);
     }

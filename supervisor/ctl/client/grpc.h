@@ -20,9 +20,10 @@ struct grpc_call;
 struct grpc_request {
     enum v3_call_id method;
     const void *message;
-    const char *token;  /* The authentication token, or NULL. */
-    uint64_t timeout_s; /* The time limit to announce to the server, or 0 for none. */
-    bool needs_leader;  /* If true, a server without a leader rejects the call. */
+    const char *token;    /* The authentication token, or NULL. */
+    uint64_t timeout_s;   /* The time limit to announce to the server, or 0 for none. */
+    bool needs_leader;    /* If true, a server without a leader rejects the call. */
+    bool accepts_partial; /* See V3_METADATA_PARTIAL. */
     /* If true, the request stream stays open, and grpc_send() can add messages. */
     bool stays_open;
 };

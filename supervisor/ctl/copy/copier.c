@@ -21,6 +21,7 @@
 void copier_init(struct copier *copier, const struct copy_source *source, struct client *target)
 {
     *copier = (struct copier){.source = *source, .sink.client = target};
+    target->accepts_partial = true;
     copy_leases_init(&copier->leases, &copier->source, &copier->sink);
 }
 

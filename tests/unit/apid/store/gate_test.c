@@ -32,9 +32,20 @@ Test(gate, no_combination_of_conditions_has_an_effect_of_its_own)
     expect_obstacles(GATE_LOCAL, no_data | GATE_BIT(GATE_CATCHING_UP));
     expect_obstacles(GATE_QUORUM, no_data | GATE_BIT(GATE_NEW_LEARNER));
     expect_obstacles(GATE_STREAM, ~(GATE_BIT(GATE_OPEN) | GATE_BIT(GATE_NO_LEADER) |
-                                    GATE_BIT(GATE_CATCHING_UP)));
-    expect_obstacles(GATE_VALUES, GATE_BIT(GATE_SEEDING));
-    expect_obstacles(GATE_LINEARIZABLE, GATE_BIT(GATE_SUPERSEDED));
+                                    GATE_BIT(GATE_CATCHING_UP) | GATE_BIT(GATE_OLD_USERS)));
+    expect_obstacles(GATE_WHOLE, GATE_BIT(GATE_SEEDING));
+    expect_obstacles(GATE_KEYS, GATE_BIT(GATE_SUPERSEDED) | GATE_BIT(GATE_OLD_USERS));
+}
+
+Test(gate, a_running_member_with_intact_data_diverts_nobody)
+{
+    const uint32_t state = GATE_BIT(GATE_NO_LEADER) | GATE_BIT(GATE_LAGGING) |
+                           GATE_BIT(GATE_STALLED) | GATE_BIT(GATE_SEEDING) |
+                           GATE_BIT(GATE_SUPERSEDED);
+
+    cr_assert_not(gate_diverts(state, UINT32_MAX));
+    cr_assert_not(gate_diverts(GATE_BIT(GATE_CONDITION_COUNT) - 1, GATE_PROBE));
+    cr_assert_not(gate_diverts(GATE_BIT(GATE_STARTED), GATE_LOCAL | GATE_KEYS | GATE_DIAGNOSIS));
 }
 
 /* Starts a member that has a leader but has not caught up, and returns a connection to it. */

@@ -1,0 +1,91 @@
+"""Leads a member through the states of gate_test.py, and checks that it attracts no real gRPC client."""
+import re
+import time
+
+import grpc
+
+import gate_test
+from fixture import TIMEOUT_S, b64, needs_etcd, until
+from flood import field
+
+DIVERTING = ("joining", "catching up", "restarted alone", "quarantined", "repairing", "users lost")
+OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.lb_policy_name", "round_robin"), ("grpc.use_local_subchannel_pool", 1)]
+PUT = field(1, b"/balanced") + field(2, b"value")
+
+
+class Divert(gate_test.Open):
+    def channel(self, *numbers):
+        return grpc.insecure_channel("ipv4:" + ",".join(f"127.0.0.1:{self.ports[each]}" for each in numbers), OPTIONS)
+
+    def diverted(self):
+        text = self.execute("curl", "-fsS", "--noproxy", "*", f"127.0.0.1:{self.ports[2]}/metrics")
+        return int(re.search(r"^metastore_grpc_diverted_total (\d+)", text, re.M)[1])
+
+    def put(self, channel):
+        return channel.unary_unary("/etcdserverpb.KV/Put").future(PUT, TIMEOUT_S)
+
+    def version(self):
+        return int(self.call("kv/range", key=b64("/balanced"), keys_only=True).get("kvs", [{}])[0].get("version", 0))
+
+    def open_streams(self, can_write=True):
+        """Lets a client connect while the member still serves."""
+        self.relay.allow()
+        self.await_probe("ok")
+        self.connected = self.enterContext(self.channel(0, 1, 2))
+        grpc.channel_ready_future(self.connected).result(TIMEOUT_S)
+
+    def check(self, state):
+        if state not in DIVERTING:
+            return
+        with self.channel(2) as probe:
+            self.assertTrue(probe.unary_unary("/grpc.health.v1.Health/Check")(b"", TIMEOUT_S))
+        before, version, writes = self.diverted(), self.version(), []
+        with self.connected if state in ("quarantined", "repairing") else self.channel(0, 1, 2) as channel:
+            until(lambda: writes.append(self.put(channel).result()) or self.diverted() > before, "a diverted call")
+            writes += [self.put(channel).result() for _ in range(6)]
+        self.assertEqual(self.version() - version, len(writes), state)
+
+    def test_a_client_with_all_endpoints_has_no_error(self):
+        self.start_others(3)
+        self.join(self.native(2, 3), self.partition, self.corrupt_log, self.corrupt_state)
+
+    def start_behind(self):
+        self.start_others(3)
+        self.command = self.native(2, 3)
+        self.put_bulk()
+        self.relay.allow(0)
+        self.start()
+
+    def test_a_client_with_one_endpoint_waits(self):
+        self.start_behind()
+        with self.channel(2) as channel:
+            write = self.put(channel)
+            until(self.diverted, "a diverted call")
+            time.sleep(1)  # Longer than a new client is held.
+            self.relay.allow()
+            write.result()
+        self.assertEqual((self.version(), self.diverted()), (1, 1))
+
+    @needs_etcd
+    def test_etcds_client_resends_a_large_write(self):
+        self.start_behind()
+        client = self.spawn("etcdctl", f"--endpoints=127.0.0.1:{self.ports[2]}", f"--command-timeout={TIMEOUT_S}s",
+                            f"--dial-timeout={TIMEOUT_S}s", "put", "/balanced")
+        with client.stdin, open(client.stdin.fileno(), "wb", closefd=False) as buffered:
+            buffered.write(b"v" * 500_000)
+        until(self.diverted, "a diverted call")
+        self.relay.allow()
+        self.assertEqual((client.status(), self.version()), (0, 1))
+
+    def test_the_restart_of_a_worker_diverts_nobody(self):
+        self.start_behind()
+        self.open_streams()
+        with self.channel(2) as channel:
+            for name in ("raftd", "storaged", "apid"):
+                self.kill_worker(name)
+                until(lambda: self.put(channel).exception() is None if name == "apid" else self.put(channel).result())
+        self.assertEqual(self.diverted(), 0)
+
+
+for inherited in filter(lambda name: name.startswith("test_"), vars(gate_test.Open)):
+    setattr(Divert, inherited, None)
