@@ -3,6 +3,7 @@
 #include "tests/crash/cluster_leases.h"
 #include "tests/crash/cluster_liveness.h"
 #include "tests/crash/watchers.h"
+#include "tests/simulator/scenario/balancer.h"
 #include "tests/simulator/scenario/bank.h"
 #include "tests/simulator/scenario/deadlines.h"
 #include "tests/simulator/scenario/gate.h"
@@ -100,6 +101,7 @@ void workload_start(uint64_t random)
     bank_start(test_random(&random));
     deadlines_start(test_random(&random));
     locks_start(test_random(&random));
+    balancer_start(test_random(&random));
 }
 
 /* Reads every key once more, so that the history shows a write that was lost late. */
@@ -149,6 +151,7 @@ void workload_finish(void)
     locks_finish();
     gate_finish();
     deadlines_finish();
+    balancer_finish();
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
     ledger_check(bank_finish(), BANK_TELLERS, &connection, &totals);
     check_that(totals.errors == 0, "transactions were lost or repeated");
