@@ -98,7 +98,9 @@ static int set_choice(void *field, const struct ms_option *option,
                             is_flag ? "true|false" : option->metavar, text);
     }
     if (is_true || (option->traits & MS_OPTION_SHORTHAND) == 0) {
-        memcpy(field, &(uint32_t){is_flag ? is_true : (uint32_t)position}, sizeof(uint32_t));
+        const uint32_t stored = is_flag ? is_true : (uint32_t)position;
+
+        memcpy(field, &stored, sizeof(stored));
     }
     return MS_OK;
 }
