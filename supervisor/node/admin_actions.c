@@ -174,7 +174,7 @@ static int do_find_ensured(void *ctx, uint64_t cluster_id, node_id member, uint6
         }
     }
     return ms_err_set(err, MS_EINVAL, 0,
-                      "the node at the admin socket belongs to another cluster than --endpoints, "
+                      "the node at the admin socket belongs to another cluster than the endpoints, "
                       "so no password was changed; run the command on a member, or name its "
                       "socket with --socket");
 }

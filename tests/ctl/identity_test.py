@@ -111,6 +111,18 @@ class Ensure(IdentityCase):
             self.assert_password(self.node, "rootpw", "new")
             self.assert_password(other, "old", "new")
 
+    def test_reset_root_spares_the_default_node_if_the_environment_names_another_cluster(self):
+        other, = self.start_cluster(1)
+        port, peer_port = free_ports(2)
+        local = self.start_node(port, "data/1", f"--cluster=http://127.0.0.1:{peer_port}")
+        self.protect(local)
+        self.ctl("auth", "reset-root", stdin="new\n", status=FAILED, METASTORE_ENDPOINTS=other.url)
+        self.assertIn("belongs to another cluster", self.stderr)
+        self.assert_password(local, "rootpw", "new")
+        for password, endpoint in ("new", local.url), ("rootpw", f"127.0.0.1:{free_ports(1)[0]}"):
+            self.ctl("auth", "reset-root", stdin=password + "\n", METASTORE_ENDPOINTS=endpoint)
+            self.assert_password(local, password, "wrong")
+
     def test_the_socket_may_be_of_another_member_and_the_endpoint_a_proxy(self):
         one, two = self.start_cluster(2)
         self.protect(one)

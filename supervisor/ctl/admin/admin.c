@@ -3,6 +3,7 @@
  * admin socket.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "common/auth/password.h"
 #include "common/base/err.h"
 #include "common/base/exit_codes.h"
+#include "common/config/client_variables.h"
 #include "common/os/file.h"
 #include "supervisor/admin/command.h"
 #include "supervisor/admin/connection.h"
@@ -23,6 +25,9 @@
 #include "supervisor/ctl/cli/local.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/result.h"
+#include "supervisor/ctl/client/client.h"
+
+#define IDENTIFY_TIMEOUT_MS 3000
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/worker/process.h"
 
@@ -192,8 +197,10 @@ int ctl_admin(const struct arguments *arguments)
 }
 
 int ctl_admin_set_root_password(const struct arguments *arguments, const char *password,
-                                const char *conditions, struct ms_err *err)
+                                const struct identity *cluster, uint64_t digest, struct ms_err *err)
 {
+    const uint64_t tag = identity_tag_of(cluster, cluster->member_id);
+    char conditions[4 * sizeof("18446744073709551615")] = "";
     char hash[MS_PASSWORD_HASH_BYTES];
     char line[ADMIN_LINE_BYTES_MAX];
 
@@ -204,20 +211,60 @@ int ctl_admin_set_root_password(const struct arguments *arguments, const char *p
     if (ms_password_hash(ms_bytes_of_text(password), 0, hash) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
     }
-    (void)snprintf(line, sizeof(line), "auth %s %s %s%s\n",
-                   conditions[0] != '\0' ? "ensure-root" : "reset-root", hash, conditions,
-                   arguments_want_json(arguments) ? " --json" : "");
+    if (tag != 0) {
+        (void)snprintf(conditions, sizeof(conditions),
+                       "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64, cluster->cluster_id,
+                       cluster->member_id, tag, digest);
+    }
+    (void)snprintf(line, sizeof(line), "auth %s %s %s%s\n", tag != 0 ? "ensure-root" : "reset-root",
+                   hash, conditions, arguments_want_json(arguments) ? " --json" : "");
     return ctl_admin_send(arguments, line, err);
+}
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/*
+ * Returns the cluster that the environment names, if no socket is named. Returns zeros if that
+ * cluster does not respond, because this command must also work when nothing else does.
+ */
+static struct identity intended_cluster(const struct arguments *arguments)
+{
+    const struct client_options options = {.endpoints = variable(MS_CLIENT_ENDPOINTS),
+                                           .tls = {.cacert = variable(MS_CLIENT_CACERT),
+                                                   .cert = variable(MS_CLIENT_CERT),
+                                                   .key = variable(MS_CLIENT_KEY)},
+                                           .timeout_ms = IDENTIFY_TIMEOUT_MS};
+    struct identity found = {};
+    struct client client;
+    struct ms_err unreachable;
+
+    if (arguments->text[OPTION_SOCKET] != NULL || options.endpoints == NULL) {
+        return found;
+    }
+    if (client_init(&client, &options, &unreachable) == MS_OK &&
+        client_invoke(&client, CLIENT_LOCAL, V3_CALL_IDENTIFY, &(struct v3_identify_request){},
+                      &unreachable) == MS_OK) {
+        found = client.known;
+    }
+    client_fini(&client);
+    return found;
 }
 
 int ctl_reset_root(const struct arguments *arguments)
 {
+    const struct identity cluster = intended_cluster(arguments);
     struct credentials root;
     struct ms_err err = {0};
     int rc;
 
     MS_TRY_GOTO(out, credentials_load_new(&root, "root", arguments, &err));
-    rc = ctl_admin_set_root_password(arguments, root.password, "", &err);
+    /* No recorded password has this digest, so the node never keeps the current one. */
+    rc = ctl_admin_set_root_password(arguments, root.password, &cluster, 1, &err);
 out:
     explicit_bzero(&root, sizeof(root));
     if (rc == MS_EUSAGE) {

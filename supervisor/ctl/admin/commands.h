@@ -9,6 +9,7 @@
 
 #include "supervisor/admin/command.h"
 #include "supervisor/ctl/cli/arguments.h"
+#include "supervisor/ctl/client/identity.h"
 
 /*
  * Turns the arguments into a command of the admin socket, which borrows them. Returns MS_EUSAGE if
@@ -32,11 +33,12 @@ int ctl_admin_execute(const struct arguments *arguments, const struct admin_comm
 
 /*
  * Sends the hash of a new password for root to the admin socket, and prints the response. Returns
- * MS_EUSAGE if the password is too long. `conditions` is empty, or has the remaining arguments of
- * the socket's command `auth ensure-root`.
+ * MS_EUSAGE if the password is too long. If `cluster` has a tag for its member, the node must be
+ * of that cluster, and keeps the password if `digest` is that of common/auth/ensured.h's record.
  */
 int ctl_admin_set_root_password(const struct arguments *arguments, const char *password,
-                                const char *conditions, struct ms_err *err);
+                                const struct identity *cluster, uint64_t digest,
+                                struct ms_err *err);
 
 /* Runs `auth reset-root`: reads a new password for root, and sends its hash to the node. */
 int ctl_reset_root(const struct arguments *arguments);

@@ -167,7 +167,6 @@ static int make_record(const struct client *client, const char *password, struct
 static int ensure_password(struct command_context *ctx, bool *is_accepted, struct ms_err *err)
 {
     const struct identity *server = &ctx->client.known;
-    char conditions[4 * sizeof("18446744073709551615")];
     struct ms_ensured record;
 
     MS_TRY(try_password(&ctx->client, is_accepted, err));
@@ -181,11 +180,8 @@ static int ensure_password(struct command_context *ctx, bool *is_accepted, struc
                           ctx->client.endpoints[ctx->client.current]);
     }
     MS_TRY(make_record(&ctx->client, ctx->client.options.password, &record, err));
-    (void)snprintf(conditions, sizeof(conditions), "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
-                   record.cluster_id, server->member_id, identity_tag_of(server, server->member_id),
-                   record.digest);
-    MS_TRY(
-        ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, conditions, err));
+    MS_TRY(ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, server,
+                                       record.digest, err));
     return try_password(&ctx->client, is_accepted, err);
 }
 
