@@ -44,7 +44,7 @@ class Clock(ArchiveCase):
     def resolve(self, second, *command):
         """Returns true if a command selects the right revision, and false if it names the clock instead."""
         done = subprocess.run([CTL, "--json", *command, "--dry-run", "--to-time", iso(second)], env=self.env,
-                              capture_output=True, text=True, timeout=TIMEOUT_S)
+                              capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
         if done.returncode != 0:
             self.assertIn("clock", done.stderr)
             return False

@@ -2,9 +2,8 @@
 import re
 import time
 
-import grpc
-
 import gate_test
+import grpc
 from fixture import TIMEOUT_S, b64, needs_etcd, until
 from flood import field
 
@@ -19,7 +18,7 @@ class Divert(gate_test.Open):
 
     def diverted(self):
         text = self.execute("curl", "-fsS", "--noproxy", "*", f"127.0.0.1:{self.ports[2]}/metrics")
-        return int(re.search(r"^metastore_grpc_diverted_total (\d+)", text, re.M)[1])
+        return int(re.search(r"^metastore_grpc_diverted_total (\d+)", text, re.MULTILINE)[1])
 
     def put(self, channel):
         return channel.unary_unary("/etcdserverpb.KV/Put").future(PUT, TIMEOUT_S)
@@ -81,9 +80,11 @@ class Divert(gate_test.Open):
         self.start_behind()
         self.open_streams()
         with self.channel(2) as channel:
-            for name in ("raftd", "storaged", "apid"):
+            for name in ("raftd", "storaged"):
                 self.kill_worker(name)
-                until(lambda: self.put(channel).exception() is None if name == "apid" else self.put(channel).result())
+                self.put(channel).result()
+            self.kill_worker("apid")
+            until(lambda: self.put(channel).exception() is None, "a new connection")
         self.assertEqual(self.diverted(), 0)
 
 

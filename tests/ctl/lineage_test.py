@@ -68,7 +68,7 @@ class Directory(ArchiveCase):
             self.ctl("-S", old.socket, "member", "promote", str(number))
             self.ctl("-S", old.socket, "member", "remove", str(number - 1))
             old.status()
-            until(lambda: self.local_status(self.node)["node"]["leader"] == number)
+            until(lambda wanted=number: self.local_status(self.node)["node"]["leader"] == wanted)
             revision = self.put("k")
             taken.append(self.back_up())
             self.assertCountEqual(self.stored(), taken[-2:])
