@@ -70,3 +70,8 @@ class Passwords(NodeCase):
         self.ctl("--user=root:secret", "user", "add", "a", stdin="two words \n", status=USAGE)
         self.assertIn("white space", self.stderr)
         self.ctl("--user=root:secret", "user", "add", "a", stdin="two words\n")
+        for enabled in "enable", "disable":
+            self.ctl("--user=root:secret", "auth", enabled)
+            self.ctl("auth", "ensure", "--user=root", "--password-file=-", "-S", self.node.socket, stdin="new \r\n",
+                     status=USAGE)
+            self.assertIn("white space", self.stderr)

@@ -9,6 +9,7 @@
 #include "common/auth/ensured.h"
 #include "common/auth/password.h"
 #include "common/base/clock.h"
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
@@ -130,6 +131,18 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
     return rc;
 }
 
+/* A file that can be read in two ways logs in with either, but must not choose a new password. */
+static int check_new_password(const struct client_options *login, struct ms_err *err)
+{
+    const struct ms_bytes password = ms_bytes_of_text(login->password);
+
+    return login->other_password != NULL && ms_text_trim(password).len_bytes < password.len_bytes
+               ? ms_err_set(
+                     err, MS_EUSAGE, 0,
+                     "the new password starts or ends with white space; remove that from the file")
+               : MS_OK;
+}
+
 /* Logs in, unless authentication is disabled. A wrong password is not an error. */
 static int try_password(struct client *client, bool *is_accepted, struct ms_err *err)
 {
@@ -179,6 +192,7 @@ static int ensure_password(struct command_context *ctx, bool *is_accepted, struc
                           "\"metastorectl auth reset-root\" on one of its members",
                           ctx->client.endpoints[ctx->client.current]);
     }
+    MS_TRY(check_new_password(&ctx->client.options, err));
     MS_TRY(make_record(&ctx->client, ctx->client.options.password, &record, err));
     MS_TRY(ctl_admin_set_root_password(ctx->arguments, ctx->client.options.password, server,
                                        record.digest, err));
@@ -287,6 +301,7 @@ int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)
     }
     MS_TRY(client_auth_status(&ctx->client, &status, err));
     if (!status.enabled) {
+        MS_TRY(check_new_password(login, err));
         MS_TRY(ensure_root_exists(&ctx->client, err));
         MS_TRY(ctl_auth_enable(ctx, err));
     }
