@@ -162,7 +162,7 @@ static bool read_layout(const char *text, const struct layout *layout, struct wr
 
 static bool read_text(const char *text, struct written *out)
 {
-    const char *at = text;
+    const char *at = text + (text[0] == '@'); /* That is how `date -d` takes a Unix time. */
     struct tm date = {};
     uint64_t seconds;
 

@@ -41,6 +41,13 @@ class Directory(ArchiveCase):
         self.restore("--series", "-".join(theirs[-1].split("-")[1:3]))
         self.assertEqual(self.raw("get", "owner"), "first")
 
+    def test_a_target_between_two_backups_names_the_earlier_one(self):
+        self.start_alone()
+        earlier, between = self.put("k") and self.back_up(), self.put("k")
+        self.put("k")
+        self.back_up()
+        self.rejects(f"there is no archive .* restore the file .*{earlier}", f"--to-revision={between}")
+
     def test_the_backups_of_release_0_4_are_told_apart_by_their_content(self):
         self.start_alone()
         self.put("owner", "first")

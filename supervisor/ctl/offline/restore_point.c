@@ -255,6 +255,16 @@ static int check_timestamps(const struct search *search, uint64_t base_revision,
     return MS_OK;
 }
 
+static bool has_archive(const struct search *search)
+{
+    for (size_t i = 0; i < search->history_count; i++) {
+        if (search->dir.files[i].is_segment) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Explains why the replay has ended before the target. */
 static int fail_short(const struct search *search, struct ms_err *err)
 {
@@ -271,6 +281,13 @@ static int fail_short(const struct search *search, struct ms_err *err)
             err, MS_ERANGE, 0,
             "cannot restore %s: that is after the end of the archive in %s; " RESTORE_HISTORY_HINT,
             search->target_text, search->dir.path);
+    }
+    if (!has_cause && !has_archive(search)) {
+        return ms_err_set(
+            err, MS_ERANGE, 0,
+            "cannot restore %s: there is no archive of the writes between the backups; "
+            "restore the file %s, which has revision %" PRIu64,
+            search->target_text, search->point->base, replay->revision);
     }
     (void)snprintf(gap, sizeof(gap),
                    "the archive segment with entry %" PRIu64 " is missing or corrupt",
