@@ -152,7 +152,7 @@ class Open(Case):
         def allowed(request):
             letter = STATES[state].outcomes[request.column]
             letters = {"W": "WR", "?": "SWR"}.get(letter, letter)
-            if (state, request.name) == ("superseded", "REST MEMBER_REMOVE"):
+            if state in ("superseded", "seeding") and request.name == "REST MEMBER_REMOVE":
                 letters = "R"  # It first reads the key of the same name.
             if state == "seeding" and request.name.endswith(" SNAPSHOT"):
                 letters = "R"  # etcd would serve the file as a complete store.
