@@ -109,6 +109,13 @@ Test(file, a_list_continues_on_indented_lines_but_does_not_swallow_options)
     cr_assert_str_eq(config.allowed_hosts, "a,c");
     cr_assert_eq(config.port, 8);
     assert_rejected(load("allowed-hosts = a\nprot = 7\n"), ":2: unknown option prot");
+    assert_rejected(load("log-file = stderr\n  datadir = /a\n"), ":2: unknown option datadir");
+    assert_rejected(load("tls-client-allowed-names = a,\nprot=7\n"), ":2: unknown option prot");
+    assert_rejected(load("log-file = stderr,\n[other]\n"), ":2: unknown section");
+    cr_assert_eq(load("log-file = stderr,\n  /var/log/zone=a/log\n"), MS_OK, "%s", err.text);
+    cr_assert_eq(load("allowed-hosts = a,\n  b # c=d\n"), MS_OK, "%s", err.text);
+    assert_rejected(load("tls-client-allowed-names = a,\n b, CN=c,\n CN=d,\n SAN=::1\nprot: 7"),
+                    ":5: unknown");
     assert_rejected(load("data-dir = /a,\n  b\n"), ":2: syntax error");
     assert_rejected(load("cluster = http://[::1]:1, # and\nport = 7\n"), ":1: cluster has a comma");
 }
