@@ -1,5 +1,6 @@
 """Whatever one API has stored can be written again, and a command that writes in steps checks its limits first."""
 import json
+import pathlib
 import random
 
 from fixture import FAILED, ApiCase, as_export, b64
@@ -66,6 +67,15 @@ class Limits(ApiCase):
             self.assert_unchanged(f"line {at + 1}: .* /bad.*{message}.*nothing was imported", "import",
                                   stdin="".join(json.dumps(line) + "\n" for line in lines))
         self.assertEqual(self.json("lease", "list"), [])
+
+    def test_an_edited_export_is_checked_against_the_limits_too(self):
+        self.start()
+        header, edited = '{"export_keys": 1, "key": "/first", "value": ""}\n', pathlib.Path(self.dir, "edited")
+        pairs = [(f"/{number}", "v") for number in range(300)]
+        edited.write_text(header + as_export(pairs + [("/bad" + LONGEST_KEY, "v")]))
+        self.assert_unchanged("line 302: .*nothing was imported", "import", "--unchecked", "edited")
+        edited.write_text(header + as_export(pairs))
+        self.assertEqual(self.ctl("import", "--unchecked", "edited"), "imported 301\n")
 
     def test_import_and_undo_stay_within_the_quota(self):
         self.start("--quota-backend-bytes=1M")

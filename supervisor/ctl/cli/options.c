@@ -122,7 +122,7 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_BACKUP_KEY_FILE] = {"--backup-key-file", "FILE",
                                 .help = "key that the backup is encrypted with"},
     [OPTION_UNCHECKED] = {"--unchecked", "",
-                          .help = "import at once, even an edited or incomplete export"},
+                          .help = "allow missing or added lines; import a pipe at once"},
     [OPTION_LEARNER] = {"--learner", "", .help = NULL},
     [OPTION_ENDPOINTS] = {"--endpoints", "URLS",
                           "comma-separated node URLs (default: the local node)", 'e',

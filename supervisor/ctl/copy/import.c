@@ -266,13 +266,19 @@ static int write_all(struct command_context *ctx, int fd, struct ms_err *err)
     return MS_OK;
 }
 
-/* Checks all input. Copies it to *copy_fd, which the caller closes, unless it is a regular file. */
+/*
+ * Checks all input. Copies it to *copy_fd, which the caller closes, unless it is a regular file.
+ * With --unchecked, only a regular file is checked, so that a stream needs no temporary space.
+ */
 static int check_input(struct command_context *ctx, int fd, int *copy_fd, struct ms_err *err)
 {
     struct stat st;
 
     if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) {
         return check_file(ctx, fd, err);
+    }
+    if (!is_checked(ctx)) {
+        return MS_OK;
     }
     MS_TRY(spool(fd, copy_fd, err));
     return check_file(ctx, *copy_fd, err);
@@ -282,12 +288,8 @@ static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct ms_err why;
     int copy_fd = -1;
-    int rc;
+    int rc = check_input(ctx, fd, &copy_fd, &why);
 
-    if (!is_checked(ctx)) {
-        return write_all(ctx, fd, err);
-    }
-    rc = check_input(ctx, fd, &copy_fd, &why);
     if (rc != MS_OK) {
         (void)ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
         goto out;
