@@ -78,6 +78,24 @@ class Endpoints(IdentityCase):
         self.kill(self.node)
         self.assertEqual((watch.line(), watch.status()), ("", UNAVAILABLE))
 
+    def test_a_watch_keeps_to_a_cluster_that_has_reused_a_member_id(self):
+        one, two, three = self.start_cluster(3)
+        self.ctl("put", "/k", "first")
+        self.wait_for_cluster_version(3, one.socket)
+        watch = self.spawn(CTL, "-e", f"{one.url},{two.url}", "--timeout=10", "-oraw", "watch", "/k", "--since=1")
+        self.assertEqual(watch.line(), "first")
+        peer, = (arg.rpartition(",")[2] for arg in three.args if arg.startswith("--cluster="))
+        self.ctl("-S", one.socket, "member", "remove", "3")
+        self.kill(three)
+        self.ctl("-S", one.socket, "member", "add", "3", peer)
+        three = self.restart(three, "--join", "--node-dir=new")
+        self.ctl("-e", three.url, "put", "/k", "second")
+        self.assertEqual(watch.line(), "second")
+        self.kill(one)
+        self.ctl("-e", three.url, "get", "/k")
+        self.ctl("-e", three.url, "put", "/k", "third")
+        self.assertEqual(watch.line(), "third")
+
     def test_a_write_does_not_move_to_another_cluster(self):
         other, = self.start_cluster(1)
         one, two = self.start_cluster(2)

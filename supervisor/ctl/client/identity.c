@@ -35,6 +35,22 @@ uint64_t identity_tag_of(const struct identity *identity, node_id member)
     return 0;
 }
 
+/* A new member may reuse the id of a removed one, so one equal tag outweighs any that differ. */
+static bool has_other_members(const struct identity *known, const struct identity *found)
+{
+    bool differs = false;
+
+    for (size_t i = 0; i < found->member_count; i++) {
+        const uint64_t tag = identity_tag_of(known, found->members[i].id);
+
+        if (tag != 0 && found->members[i].tag == tag) {
+            return false;
+        }
+        differs |= tag != 0 && found->members[i].tag != 0;
+    }
+    return differs;
+}
+
 int identity_check(const struct identity *known, const struct identity *found, const char *url,
                    struct ms_err *err)
 {
@@ -47,15 +63,10 @@ int identity_check(const struct identity *known, const struct identity *found, c
                           "%s belongs to cluster %" PRIx64 " instead of %" PRIx64, url,
                           found->cluster_id, known->cluster_id);
     }
-    /* A member keeps its data directory for life. */
-    for (size_t i = 0; i < found->member_count; i++) {
-        const uint64_t tag = identity_tag_of(known, found->members[i].id);
-
-        if (tag != 0 && found->members[i].tag != 0 && found->members[i].tag != tag) {
-            return ms_err_set(err, MS_EPROTO, 0,
-                              "%s belongs to another cluster that also has the ID %" PRIx64, url,
-                              found->cluster_id);
-        }
+    if (has_other_members(known, found)) {
+        return ms_err_set(err, MS_EPROTO, 0,
+                          "%s belongs to another cluster that also has the ID %" PRIx64, url,
+                          found->cluster_id);
     }
     return MS_OK;
 }
