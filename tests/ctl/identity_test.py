@@ -96,6 +96,23 @@ class Endpoints(IdentityCase):
         self.ctl("-e", three.url, "put", "/k", "third")
         self.assertEqual(watch.line(), "third")
 
+    def test_a_lock_and_a_lease_follow_only_a_restore_that_happens_while_they_are_kept(self):
+        earlier, = self.start_cluster(1)
+        self.protect(earlier)
+        earlier = self.restart(earlier, "--force-new-cluster")
+        self.ctl(ROOT, "user", "list")
+        url, calls = self.record(LOGIN, earlier)
+        node, = self.start_cluster(1)
+        self.protect(node)
+        command = CTL, ROOT, "-e", f"{node.url},{url}"
+        lease = self.json(ROOT, "lease", "grant", "20")[0]["lease"]
+        keeper = self.spawn(*command, "lease", "keep-alive", lease)
+        holder = self.spawn(*command, "lock", "name", "--ttl=20", "--", "sh", "-c", "echo held; sleep 9")
+        self.assertEqual((holder.line(), lease in keeper.line()), ("held", True))
+        self.restart(node, "--force-new-cluster")
+        self.assertEqual((holder.status(), keeper.poll(), calls), (0, None, []))
+        self.ctl(ROOT, "lease", "show", lease)
+
     def test_a_write_does_not_move_to_another_cluster(self):
         other, = self.start_cluster(1)
         one, two = self.start_cluster(2)

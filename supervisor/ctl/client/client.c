@@ -188,6 +188,7 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
         goto out;
     }
     if (found.cluster_id != 0 && client->advertiser == 0) {
+        found.follows_restore_ms = client->known.follows_restore_ms;
         client->known = found;
     }
     MS_TRY_GOTO(out, identify(client, client->channel, call->method, &wait, err));
@@ -396,8 +397,9 @@ int client_check_cluster(const struct client *client, const struct v3_response_h
         return MS_OK;
     }
     if (client->cluster_id == 0) {
-        return identity_check(&client->known, &(struct identity){.cluster_id = header->cluster_id},
-                              client->endpoints[client->current], err);
+        const struct identity found = {.cluster_id = header->cluster_id, .term = header->raft_term};
+
+        return identity_check(&client->known, &found, client->endpoints[client->current], err);
     }
     if (header->cluster_id == client->cluster_id) {
         return client->member_id == 0 || header->member_id == client->member_id

@@ -3,6 +3,12 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/clock.h"
+#include "common/kv/revision_jump.h"
+
+/* How far the clock of the machine that restores a cluster may be ahead of this one's. */
+#define SKEW_MS 60000
+
 int identity_parse(const struct v3_identify_response *response, struct identity *out,
                    struct ms_err *err)
 {
@@ -11,6 +17,7 @@ int identity_parse(const struct v3_identify_response *response, struct identity 
     }
     *out = (struct identity){.cluster_id = response->header->cluster_id,
                              .member_id = response->header->member_id,
+                             .term = response->header->raft_term,
                              .source_id = response->source_cluster_id,
                              .has_proof = response->key.len_bytes == MS_PROOF_KEY_BYTES &&
                                           response->signature.len_bytes == MS_PROOF_SIGNATURE_BYTES,
@@ -51,11 +58,20 @@ static bool has_other_members(const struct identity *known, const struct identit
     return differs;
 }
 
+/* A restore sets the term to the reading of the revision clock. */
+static bool was_restored_since(const struct identity *found, uint64_t wall_ms)
+{
+    return wall_ms != 0 && found->term >= MS_REVISION_CLOCK_MS_MIN &&
+           found->term >= ms_revision_clock_ms(wall_ms) &&
+           found->term <= ms_revision_clock_ms(ms_clock_wall_ms() + SKEW_MS);
+}
+
 int identity_check(const struct identity *known, const struct identity *found, const char *url,
                    struct ms_err *err)
 {
     if (known->cluster_id == 0 || found->cluster_id == 0 || found->source_id == known->cluster_id ||
-        known->source_id == found->cluster_id) {
+        known->source_id == found->cluster_id ||
+        was_restored_since(found, known->follows_restore_ms)) {
         return MS_OK;
     }
     if (found->cluster_id != known->cluster_id) {

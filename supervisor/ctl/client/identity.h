@@ -12,15 +12,22 @@
 #include "common/base/err.h"
 #include "common/v3/schema.h"
 
-/* All zeros if nothing is known. etcd and releases up to 0.4.0 report only the first two fields. */
+/* All zeros if nothing is known. etcd and releases up to 0.4.0 report only the first three fields.
+ */
 struct identity {
     uint64_t cluster_id;
     node_id member_id;
+    raft_term term;
     uint64_t source_id; /* The cluster that this one is a standby of or has replaced, or 0. */
     bool has_proof;
     struct ms_proof proof;
     size_t member_count;
     struct v3_member_tag members[MS_STATUS_MEMBERS_MAX];
+    /*
+     * A command that keeps a lease sets this to the Unix time of its start. Leases survive a
+     * restore, so a cluster that a restore has created since then counts as the same one.
+     */
+    uint64_t follows_restore_ms;
 };
 
 /* Copies a response to *out. Returns MS_EPROTO if it is invalid. */

@@ -48,6 +48,7 @@ static int read_identity(struct grpc_channel *channel, struct ms_bytes challenge
         if (response.fields != NULL && message_header(&response) != NULL) {
             out->cluster_id = message_header(&response)->cluster_id;
             out->member_id = message_header(&response)->member_id;
+            out->term = message_header(&response)->raft_term;
         }
     }
 out:

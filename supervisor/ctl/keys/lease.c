@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/commands.h"
@@ -33,6 +34,7 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     MS_TRY(command_context_parse_lease(ctx->arguments->operands[0], &lease.id, err));
+    ctx->client.known.follows_restore_ms = ms_clock_wall_ms();
     MS_TRY(client_lease_renew(&lease, &ctx->client, err));
     output_fields(&ctx->output, fields_of(&lease));
     MS_TRY(output_flush(&ctx->output, err));

@@ -259,6 +259,7 @@ static int with_prefix(struct command_context *ctx, queue_fn *run, struct ms_err
     if (asprintf(&prefix, "%s/", name) < 0) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
+    ctx->client.known.follows_restore_ms = ms_clock_wall_ms();
     rc = run(ctx, prefix, err);
     free(prefix);
     return rc;
