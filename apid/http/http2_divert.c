@@ -9,32 +9,23 @@
 #define FIRST_HOLD_MS 400
 /* After 20 s, a gRPC client would give up, and then back off for up to two minutes. */
 #define SECOND_HOLD_MS 15000
-/* The time in which a diverted client is expected to reconnect. */
-#define RETURN_MS 1000
 
-static struct http_returns *returns_of(const struct http2_connection *connection)
+static uint64_t address_hash(const struct http2_connection *connection)
 {
     const struct http_address address = http_connection_address(connection->base);
-    struct http_returns *returns =
-        &connection->server->returns[XXH3_64bits(&address, sizeof(address)) % HTTP_RETURN_BUCKETS];
 
-    if (http_now(connection->server).ns >= returns->until.ns) {
-        returns->count = 0;
-    }
-    return returns;
+    return XXH3_64bits(&address, sizeof(address));
 }
 
 void http2_hold(struct http2_connection *connection)
 {
-    struct http_returns *returns;
+    struct http_server *server = connection->server;
     bool has_returned;
 
-    if (!connection->server->is_diverting || connection->base->is_monitoring) {
+    if (!server->is_diverting || connection->base->is_monitoring) {
         return;
     }
-    returns = returns_of(connection);
-    has_returned = returns->count > 0;
-    returns->count -= has_returned;
+    has_returned = http_returns_take(server->returns, address_hash(connection), http_now(server));
     connection->held_until =
         ms_clock_add_ms(connection->began_at, has_returned ? SECOND_HOLD_MS : FIRST_HOLD_MS);
 }
@@ -71,10 +62,8 @@ bool http2_divert(struct http_exchange *exchange, bool resends_on_error)
         return false;
     }
     if (!connection->has_announced_close) {
-        struct http_returns *returns = returns_of(connection);
-
-        returns->count++;
-        returns->until = ms_clock_add_ms(http_now(connection->server), RETURN_MS);
+        http_returns_add(connection->server->returns, address_hash(connection),
+                         http_now(connection->server));
         connection->has_announced_close = true;
     }
     /* The client resends every stream above the ID in GOAWAY, so none of them may have run. */

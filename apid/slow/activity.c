@@ -5,6 +5,7 @@
 #include <xxhash.h>
 
 #include "apid/http/exchange.h"
+#include "apid/http/returns.h"
 #include "common/ipc/control.h"
 #include "common/os/shm.h"
 
@@ -33,6 +34,7 @@ struct activity_reservoir {
 
 struct activity_page {
     struct ms_instant opened; /* When the first apid of this node started. */
+    struct http_returns returns;
     struct activity_reservoir reservoirs[MS_API_WORKERS_MAX][PERIODS][ACTIVITY_MEASURES];
 };
 
@@ -53,6 +55,11 @@ int activity_open(struct activity *activity, int fd, unsigned instance, unsigned
         activity->page->opened = ms_clock_now();
     }
     return rc;
+}
+
+struct http_returns *activity_returns(const struct activity *activity)
+{
+    return &activity->page->returns;
 }
 
 void activity_pump(struct activity *activity, struct ms_instant now)

@@ -24,6 +24,7 @@
 #define ACTIVITY_CLIENT_BYTES 64 /* Longer names are truncated. */
 
 struct activity_page;
+struct http_returns;
 
 /* The owner sets `auth` and `store`, and zeroes the rest. */
 struct activity {
@@ -47,6 +48,9 @@ struct activity_item {
 /* Maps the borrowed descriptor MS_STORED_ACTIVITY. Returns the errors of ms_shm_map(). */
 int activity_open(struct activity *activity, int fd, unsigned instance, unsigned instances,
                   struct ms_err *err);
+
+/* Returns the table of diverted clients, which is in the same shared memory. That must be open. */
+struct http_returns *activity_returns(const struct activity *activity);
 
 /* Starts a new period if it is due. Call it once per event loop iteration. */
 void activity_pump(struct activity *activity, struct ms_instant now);
