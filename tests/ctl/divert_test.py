@@ -4,7 +4,7 @@ import time
 
 import gate_test
 import grpc
-from fixture import TIMEOUT_S, b64, needs_etcd, until
+from fixture import TIMEOUT_S, b64, free_ports, needs_etcd, until
 from flood import field
 
 DIVERTING = ("joining", "catching up", "restarted alone", "quarantined", "repairing", "users lost")
@@ -64,6 +64,41 @@ class Divert(gate_test.Open):
             self.relay.allow()
             write.result()
         self.assertEqual((self.version(), self.diverted()), (1, 1))
+
+    def test_a_client_is_recognized_by_every_api_worker(self):
+        self.env["METASTORE_API_WORKERS"] = "4"
+        self.start_behind()
+        channels = [self.enterContext(self.channel(2)) for _ in range(16)]
+        # These calls keep the first connections open, so that the next ones go to other workers.
+        probes = [channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", TIMEOUT_S) for channel in channels]
+        for probe in probes:
+            next(probe)
+        writes = []
+        for channel in channels:
+            writes.append(self.put(channel))
+            until(lambda: self.diverted() >= len(writes), "a diverted call")
+        time.sleep(1)  # Longer than a new client is held.
+        self.relay.allow()
+        for write in writes:
+            write.result()
+        self.assertEqual(self.version(), len(writes))
+
+    def test_a_client_waits_for_a_cluster_that_is_starting(self):
+        """Two of four members can elect no leader, and each could send the call on to the other."""
+        self.peers += [f"http://127.0.0.1:{port}" for port in free_ports(1)]
+        self.ports += free_ports(1)
+        for number in (0, 1):
+            self.addCleanup(self.kill, self.spawn(*self.native(number, 4)))
+        for number in (0, 1):
+            self.await_probe("", "/version", number)
+            until(lambda number=number: 2 == sum("no_leader" in each["problems"]
+                                                 for each in self.local_status(f"n{number}")["members"]))
+        with self.channel(0, 1) as channel:
+            write = self.put(channel)
+            time.sleep(1)  # Longer than a new client is held.
+            self.addCleanup(self.kill, self.spawn(*self.native(3, 4)))
+            write.result()
+        self.assertEqual(self.version(), 1)
 
     @needs_etcd
     def test_etcds_client_resends_a_large_write(self):

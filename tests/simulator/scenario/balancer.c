@@ -39,6 +39,7 @@ static struct exchange {
     const struct subchannel *on;
     bool has_ended;
     bool is_unprocessed;
+    bool is_go;     /* The user agent is that of etcd's client. */
     char status[8]; /* The value of grpc-status, or "" if the member has sent none. */
     char text[512]; /* The value of grpc-message, or the start of the body. */
     size_t text_bytes;
@@ -209,19 +210,20 @@ static void request(struct subchannel *subchannel, const char *path)
 {
     const bool is_put = strcmp(path, PUT_PATH) == 0;
     const struct user_header user = users_basic("tester", CONFIG_PASSWORD);
-    const nghttp2_nv fields[] = {
-        field(":method", is_put ? "POST" : "GET"), field(":scheme", "http"),
-        field(":authority", "localhost"), field(":path", path),
-        field("content-type", is_put ? "application/grpc" : "text/plain"),
-        field("grpc-timeout", "300m"),
-        /* A member diverts these two in different ways. */
-        field("user-agent", task_one_in(&random_state, 2) ? "grpc-go/1" : "grpc-c/1"),
-        field("authorization", user.line + strlen(USERS_HEADER_START))};
+    const bool is_go = !task_one_in(&random_state, 4);
+    const nghttp2_nv fields[] = {field(":method", is_put ? "POST" : "GET"),
+                                 field(":scheme", "http"), field(":authority", "localhost"),
+                                 field(":path", path),
+                                 field("content-type", is_put ? "application/grpc" : "text/plain"),
+                                 field("grpc-timeout", "300m"),
+                                 /* A member diverts these two in different ways. */
+                                 field("user-agent", is_go ? "grpc-go/1" : "grpc-c/1"),
+                                 field("authorization", user.line + strlen(USERS_HEADER_START))};
     const uint64_t end_ms = task_now_ms() + RESPONSE_MS;
 
     exchange = (struct exchange){.on = subchannel, .has_ended = true, .is_unprocessed = true};
     if (subchannel->is_ready) {
-        exchange = (struct exchange){.on = subchannel};
+        exchange = (struct exchange){.on = subchannel, .is_go = is_go};
         check_that(nghttp2_submit_request(
                        subchannel->session, NULL, fields, COUNT_OF(fields) - !config.has_auth,
                        is_put ? &(nghttp2_data_provider){.read_callback = read_put} : NULL,
@@ -267,8 +269,12 @@ static bool write_to(int host)
     if (strcmp(exchange.status, "0") == 0) {
         check_that(memmem(exchange.text, exchange.text_bytes, value, VALUE_BYTES) == NULL,
                    "a diverted write was applied twice: %s", value);
-    } else if (exchange.status[0] != '\0' && inability != NULL && !config.starts_old) {
-        /* The member has sent the error itself, so no fault of the network explains it. */
+    } else if (exchange.status[0] != '\0' && inability != NULL && !config.starts_old &&
+               exchange.is_go) {
+        /*
+         * The member has sent the error itself, so no fault of the network explains it. Other
+         * clients are not diverted while the cluster has no healthy majority.
+         */
         failure = exchange;
         check_that(inability_of(subchannel) != inability,
                    "a member that cannot serve attracts a client: host %d: %s: %s", host, inability,
