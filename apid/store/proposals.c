@@ -100,6 +100,7 @@ struct op_totals {
     uint64_t quota_bytes;
     size_t value_bytes; /* of the largest value */
     uint32_t cost;
+    uint32_t copies; /* puts that copy the key's current value */
     bool has_own_lease;
 };
 
@@ -119,6 +120,7 @@ static struct op_totals total_ops(const struct ms_op *ops, size_t count)
                 MAX(totals.value_bytes, MAX(success.value_bytes, failure.value_bytes));
             totals.has_own_lease |= success.has_own_lease || failure.has_own_lease;
             totals.cost += MAX(success.cost, failure.cost);
+            totals.copies += MAX(success.copies, failure.copies);
             for (size_t j = 0; j < op->txn.compare_count; j++) {
                 totals.cost += cost_of_range(&op->txn.compares[j].range);
             }
@@ -128,10 +130,23 @@ static struct op_totals total_ops(const struct ms_op *ops, size_t count)
         if (op->kind == MS_OP_PUT) {
             totals.quota_bytes += QUOTA_PUT_BYTES + op->range.key_bytes + op->put.value_bytes;
             totals.value_bytes = MAX(totals.value_bytes, op->put.value_bytes);
+            totals.copies += (op->flags & MS_OP_IGNORE_VALUE) != 0;
             totals.has_own_lease |= (op->flags & MS_OP_OWN_LEASE) != 0;
         }
     }
     return totals;
+}
+
+/*
+ * A copied value takes space in the engine, but none of the memory that limits how much is proposed
+ * at once. Its size is unknown, so the window admits only as many as that memory could hold.
+ */
+static uint32_t cost_of_copies(const struct store *store, uint32_t copies)
+{
+    const uint64_t all_bytes = store->options.calls_bytes_max;
+    const uint64_t copied_bytes = MIN(copies * (uint64_t)store->options.value_bytes_max, all_bytes);
+
+    return copied_bytes == 0 ? 0 : (uint32_t)(FAIR_QUEUE_WINDOW * copied_bytes / all_bytes);
 }
 
 /* Returns false if the proposal has a value that is too large. */
@@ -149,7 +164,7 @@ static bool set_admission(const struct store *store, struct store_proposal *prop
         break;
 #include "common/kv/commands.def"
     }
-    proposal->op_cost = totals.cost;
+    proposal->op_cost = totals.cost + cost_of_copies(store, totals.copies);
     return MAX(command->value_bytes, totals.value_bytes) <= store->options.value_bytes_max;
 }
 

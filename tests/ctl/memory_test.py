@@ -120,6 +120,12 @@ class Memory(ApiCase):
     def test_every_request_with_rocksdb(self):
         self.check_every_request(*self.rocksdb())
 
+    def test_small_puts_that_copy_a_large_value(self):
+        self.start()
+        self.send("PUT", "/large", b"v" * LARGE_BYTES)
+        outcomes = self.at_once("PUT", gate_table.grpc("PUT", LARGE | {"ignore_value": (5, True)}))
+        self.assertEqual(outcomes, {"served"})
+
     def rocksdb(self):
         return STORAGES[1] if STORAGES[1:] else self.skipTest("built without RocksDB")
 
