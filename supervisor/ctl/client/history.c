@@ -243,7 +243,7 @@ int client_times_find(struct client_times *times, uint64_t time_s, uint64_t curr
     MS_TRY_GOTO(out, read_order(times, current, &order, err));
     MS_TRY_GOTO(out, find_revision(&order, time_s, current, out, err));
     /* Nothing tells which of two clocks is right, so the result must not depend on that. */
-    skew_s = times->skew_ms / 1000;
+    skew_s = (times->skew_ms + (times->skew_ms < 0 ? -500 : 500)) / 1000;
     if (imaxabs(skew_s) > TIME_ORDER_SKEW_S &&
         (find_revision(&order, (uint64_t)MAX((int64_t)time_s + skew_s, 1), current, &other, err) !=
              MS_OK ||
