@@ -127,7 +127,8 @@ class Unittest(Job):
 
     def __init__(self, name, path, **options):
         directory, file = os.path.split(path)
-        super().__init__(name, ["python3", "-B", "-m", "unittest", "discover", "-v", "-s", directory, "-p", file],
+        # Only Debian's interpreter finds the modules that install-deps.sh installs.
+        super().__init__(name, ["/usr/bin/python3", "-B", "-m", "unittest", "discover", "-v", "-s", directory, "-p", file],
                          **options)
 
     def count(self, status, text):
@@ -172,8 +173,9 @@ class Criterion(Job):
 ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full", "auth", "auth_cluster")
 # These unit tests iterate over many cases. `make test-quick` omits them.
 SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
-# These jobs keep their files on a real disk. They need direct I/O, or flushes that take time.
-DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster")
+# These jobs keep their files on a real disk. They need direct I/O, flushes that take time, or files
+# that do not count toward a memory limit.
+DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster", "*ctl/memory")
 # Certificates and leases expire in real time, so this job must not wait for the processor behind others.
 EXCLUSIVE_JOBS = ("lifetimes",)
 # These jobs start first, so that the run does not end with one of them on an otherwise idle machine.

@@ -71,6 +71,7 @@ class Directory(ArchiveCase):
             self.admin("member", "add", str(number), f"http://127.0.0.1:{peer}", "--learner")
             old, self.node = self.node, self.start_node(port, number, f"--id={number}", "--join", f"--node-dir={number}",
                                                         cluster)
+            self.ctl("-e", self.node.url, "get", "k")  # It waits until the learner has caught up.
             self.put("k")
             self.ctl("-S", old.socket, "member", "promote", str(number))
             self.ctl("-S", old.socket, "member", "remove", str(number - 1))

@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 import time
 
-from fixture import CTL, ApiCase, Process, until
+from fixture import CTL, ApiCase, Process, b64, until
 
 # See common/kv/revision_jump.h.
 REVISION_EPOCH_S = 1577836800
@@ -66,6 +66,12 @@ class MirrorCase(ApiCase):
 
     def standby(self):
         return self.status()["node"].get("standby")
+
+    def count_copied(self, key, end):
+        """Counts the keys of a standby as its mirror does, even while the copy is incomplete."""
+        fields = {"key": b64(key), "range_end": b64(end), "count_only": True}
+        return int(json.loads(self.execute("curl", "-fsS", "--noproxy", "*", f"{self.node.url}/v3/kv/range", "-d",
+                                           json.dumps(fields), "-Hmetastore-partial: true")).get("count", 0))
 
     def wait_for(self, revision):
         until(lambda: (state := self.standby()) and state["source_revision"] >= int(revision)

@@ -168,7 +168,7 @@ class Interruptions(MirrorCase):
         self.at_source("put", "/leased", "v", "--ttl=600")
         self.fill(3000, "v" * 1000)
         self.interrupt_seed()
-        self.assertTrue(0 < int(self.raw("list", "--count")) < 3000)
+        self.assertTrue(0 < self.count_copied("/", "\x7f") < 3000)
         # The standby has a key whose lease is still missing.
         self.ctl("backup", "file")
         self.ctl("check", "file")

@@ -247,7 +247,7 @@ class History(MirrorCase):
             self.at_source("put", f"/filler{number}", stdin="x" * 1000000)
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", stdin="x" * 1200000))
         self.once(status=FAILED)
-        self.assertEqual((self.standby()["inconsistent"], self.raw("list", "/k", "--count")), (True, "1"))
+        self.assertEqual((self.standby()["inconsistent"], self.count_copied("/k", "/l")), (True, 1))
         self.assertIn("stopped with an error", self.standby()["difference"])
         self.post(self.source, "kv/compaction", revision=self.at_source("put", "/k", "new"))
         self.once()
