@@ -569,18 +569,24 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 
 /* ---- limits ---- */
 
+/* Returns true if the client is trusted, and its streams have headers of an ordinary size. */
+static bool is_ordinary(const struct http2_connection *connection)
+{
+    return !untrusted_is_limited(connection->base) &&
+           connection->header_bytes <= connection->stream_count * 2 * STREAM_BYTES;
+}
+
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2_connection *connection = ctx;
 
     (void)session;
     if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR &&
-        (frame->rst_stream.error_code != NGHTTP2_REFUSED_STREAM ||
-         untrusted_is_limited(connection->base))) {
+        (frame->rst_stream.error_code != NGHTTP2_REFUSED_STREAM || !is_ordinary(connection))) {
         /*
          * A client can provoke the server into resetting streams (CVE-2025-8671). Count each such
          * reset toward the connection's limit on wasteful frames. A stream that was not admitted
-         * has caused no work, and its client may only be busy.
+         * has caused no work, and an ordinary client is only busy.
          */
         http2_charge(connection, RESET_COST);
     }
