@@ -85,7 +85,7 @@ static void make_example(enum ms_command_kind kind, struct ms_command *out)
         out->body_bytes = (size_t)(ms_import_put_header(&demotion, body) - body);
         return;
     case MS_COMMAND_TIMESTAMP:
-        out->time_ms = 1000;
+        out->time_ms = 5000;
         return;
     }
     cr_assert_fail("command %d has no example", kind);
