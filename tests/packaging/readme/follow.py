@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Runs the commands in the `console` blocks of a Markdown page. Usage: follow.py PAGE ROOT
+"""Runs the commands in the `console` blocks of Markdown pages. Usage: follow.py ROOT PAGE...
 
 The commands run as an ordinary user in the chroot ROOT. Each command must succeed and print the
 lines shown below it, in that order. `...` matches any text. A command with no lines below it must
 print nothing. `make run` keeps running in the background, as if in a second terminal.
+Each page continues where the previous one ended.
 """
+import pathlib
 import re
 import signal
 import subprocess
@@ -45,13 +47,13 @@ def finish(process, may_print):
 
 
 def main():
-    path, root = sys.argv[1:]
+    root, *paths = sys.argv[1:]
     signal.alarm(TIMEOUT_S)
     started = time.monotonic()
     finish(spawn(root, "git clone /metastore.bundle ~/metastore"), True)
     background, finished_s = [], []
-    with open(path, encoding="utf-8") as page:
-        for command, shown in commands(page.read()):
+    for path in paths:
+        for command, shown in commands(pathlib.Path(path).read_text(encoding="utf-8")):
             print("$", command, flush=True)
             process = spawn(root, f"cd ~/metastore && {command}")
             for expected in shown:
@@ -63,7 +65,7 @@ def main():
                 finished_s.append(time.monotonic() - started)
     for process in background:
         finish(process, True)
-    print(f"{path} passed: {finished_s[0]:.0f} s from the clone to the first response, {finished_s[-1]:.0f} s in total")
+    print(f"passed: {finished_s[0]:.0f} s from the clone to the first response, {finished_s[-1]:.0f} s in total")
 
 
 if __name__ == "__main__":

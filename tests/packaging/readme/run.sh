@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs the commands of README.md as a new user of a minimal Debian system. Usage: run.sh RELEASE...
+# Runs the commands of README.md and the tutorial as a new user of a minimal Debian system.
+# Usage: run.sh RELEASE...
 #
-# The test uses a clone of HEAD, and needs the ports that README.md uses. tests/packaging/debian-root.sh
+# The test uses a clone of HEAD, and needs the ports that those pages use. tests/packaging/debian-root.sh
 # creates the system for each RELEASE.
 set -euo pipefail
 
@@ -34,4 +35,4 @@ env -i PATH=/usr/sbin:/usr/bin chroot "$root" sh -ec '
     useradd --create-home tester
     echo no-progress-meter >/home/tester/.curlrc # curl prints no progress meter on a terminal
     echo "tester ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/tester' >/dev/null
-tests/packaging/readme/follow.py README.md "$root"
+tests/packaging/readme/follow.py "$root" README.md deploy/docs/tutorial.md
