@@ -1,4 +1,4 @@
-"""The cases of certificate_table_test.py. When run, prints their table for deploy/docs/certificates.md.
+"""The cases of certificate_table_test.py. When run, prints the table of deploy/docs/certificates.md.
 
 A result is the set of roles in which a certificate is accepted: c as a client's, s as a server's by the command-line
 client, and p as a peer's.
@@ -264,6 +264,7 @@ TOPICS = {"Usage": list(usages()), "Names": list(names()), "Chains": list(author
 
 
 def table():
+    """Returns the cases in which metastore differs from etcd."""
     def cell(row, result):
         accepted = [word for word in ("client", "server", "peer") if word[0] in result and word[0] in row.roles]
         return "yes" if len(accepted) == len(row.roles) else ", ".join(accepted) or "no"
@@ -274,7 +275,8 @@ def table():
         for row in rows:
             groups.setdefault((cell(row, row.etcd), cell(row, row.ours)), []).append(row.title)
         for (etcd, ours), titles in groups.items():
-            lines.append(f"| {topic} | {'; '.join(titles)} | {etcd} | {ours if ours == etcd else f'**{ours}**'} |")
+            if ours != etcd:
+                lines.append(f"| {topic} | {'; '.join(titles)} | {etcd} | {ours} |")
     return "\n".join(lines) + "\n"
 
 
