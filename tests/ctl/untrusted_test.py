@@ -1,4 +1,4 @@
-"""Tests that clients without credentials or roles cannot deny service. SECURITY.md names a test for each resource.
+"""Tests that clients without credentials or roles cannot deny service. SECURITY.md states each limit.
 
 FLOOD_CONNECTIONS and FLOOD_SECONDS set the size of test_all_attacks_at_once.
 """
