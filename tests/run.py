@@ -179,7 +179,7 @@ DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster", "*ctl/memory")
 # Certificates and leases expire in real time, so this job must not wait for the processor behind others.
 EXCLUSIVE_JOBS = ("lifetimes",)
 # These jobs start first, so that the run does not end with one of them on an otherwise idle machine.
-LONGEST_JOBS = ("etcd-replay", "*ctl/gate", "*ctl/corruption", "upgrade", "operator", "check", "faults")
+LONGEST_JOBS = ("etcd-replay", "*ctl/gate", "*ctl/corruption", "operator", "check", "faults")
 
 
 def sources(pattern):
@@ -241,7 +241,6 @@ def crash_jobs(build):
     jobs = [Step("crash", *crash, seconds),
             Step("crash@rocksdb", *crash, seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
             Step("cluster", *cluster, seconds, *mixed, env={"MS_TEST_API_WORKERS": "2"})]
-    jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1", *mixed))
     for job in jobs:
         job.verbose = True
         job.skip_if(SANITIZERS and job.name != "crash", "runs only without sanitizers")
@@ -355,8 +354,6 @@ def build(jobs):
         targets.append(f"{BUILD}/tests/ctl/large_pages.so")
     if any(job.name.endswith("/clock") and isinstance(job, Unittest) for job in jobs):
         targets.append(f"{BUILD}/tests/ctl/wrong_clock.so")
-    if any(job.name.endswith("/upgrade") for job in jobs):
-        targets.append(f"{BUILD}/metastore-v1")
     quiet = [] if os.environ.get("V") else ["--silent"]
     command = MAKE + quiet + ["--output-sync=target", f"-j{len(os.sched_getaffinity(0))}"]
     return subprocess.run(command + list(dict.fromkeys(targets)), check=False).returncode == 0

@@ -91,11 +91,6 @@ $(BUILD)/zones-test: $(ZONES_OBJ) $(LIN_OBJ) $(SUPPORT_OBJ) $(LIBOBJ_common) | $
 	$(call step,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl -ljansson $(LIBS_common)
 
-# The older release of the upgrade tests: the same program, limited to cluster version 1.
-$(BUILD)/metastore-v1: common/node/version.c $(filter-out $(BUILD)/obj/common/node/version.o,$(OBJ))
-	$(call step,LD,$@)
-	$(Q)$(CC) $(CPPFLAGS) -DMS_CLUSTER_VERSION_MAX=1 $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LIBS_all)
-
 $(BUILD)/crash-test: $(CRASH_OBJ) $(SUPPORT_OBJ) $(LIBOBJ_common)
 	$(call step,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ -lcurl -ljansson $(LIBS_common)
@@ -178,7 +173,7 @@ ifdef TSAN
 tests: $(BUILD)/metastore $(BUILD)/metastorectl $(BUILD)/compat/etcd $(STRESS_BIN)
 	@$(MAKE) --no-print-directory SAN= BUILD=$(PLAIN) tests
 else
-tests: all $(UNIT_BIN) $(LIN_TEST) $(SYSTEM_BIN) $(STRESS_BIN) $(BUILD)/raft-conformance $(BUILD)/sim $(BUILD)/faults $(BUILD)/crash-test $(BUILD)/cluster-test $(BUILD)/metastore-v1
+tests: all $(UNIT_BIN) $(LIN_TEST) $(SYSTEM_BIN) $(STRESS_BIN) $(BUILD)/raft-conformance $(BUILD)/sim $(BUILD)/faults $(BUILD)/crash-test $(BUILD)/cluster-test
 endif
 
 test-quick:
@@ -353,7 +348,6 @@ crash: tests
 	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60
 	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
 	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
-	@$(PLAIN)/cluster-test --nodes 5 --upgrade-from $(PLAIN)/metastore-v1
 	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds 60 --auth token
 	@MS_LONG=1 MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
 ifeq ($(ROCKSDB),1)

@@ -6,7 +6,7 @@
 # ROCKSDB=0 in the environment omits RocksDB.
 set -euo pipefail
 
-commit=909f7f6a # release 0.3.0
+commit=a43cc4cf # release 0.4.0
 rocksdb=${ROCKSDB:-1}
 tree=$1/previous-release/$commit-rocksdb$rocksdb
 
@@ -20,10 +20,6 @@ if [ ! -d "$tree" ]; then
     mv "$tree.tmp" "$tree"
 fi
 echo "building the previous release in $tree" >&2
-# That release predates GCC 15, and was tested only with initializers that clear a whole union.
-zero_init=-fzero-init-padding-bits=unions
-${CC:-cc} $zero_init -E - </dev/null >/dev/null 2>&1 || zero_init=""
 # The variables of the calling make, such as BUILD, must not reach the old Makefile.
-env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u SAN -u DEBUG CFLAGS="$zero_init" \
-    make -s -C "$tree" ROCKSDB="$rocksdb" WERROR=0 all >&2
+env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u SAN -u DEBUG make -s -C "$tree" ROCKSDB="$rocksdb" WERROR=0 all >&2
 realpath "$tree/build/metastore"

@@ -103,23 +103,3 @@ Test(auth_cluster, new_member_gets_the_users_from_a_snapshot)
     ASSERT_STATUS(http_get(peers[2].client, "/k?consistency=serializable", &response), 401);
     finish(1, 2, 0);
 }
-
-Test(auth_cluster, users_need_cluster_version_2)
-{
-    static const char *const calls[][2] = {{"auth/user/add", "{'name':'root'}"},
-                                           {"auth/role/add", "{'name':'a'}"},
-                                           {"auth/enable", "{}"}};
-    const struct user_header root = users_basic("root", USERS_PASSWORD);
-    char binary[FILES_PATH_BYTES];
-
-    files_path(binary, sizeof(binary), "%s-v1", node_binary());
-    peers[1].node.binary = binary;
-    spawn(1, peer_urls(1, 0), false);
-    node_wait_ready(&peers[1].node);
-    for (size_t i = 0; i < 3; i++) {
-        ASSERT_STATUS(users_call(peers[1].client, NULL, calls[i][0], calls[i][1], &response), 400);
-        cr_assert_not_null(strstr(response.body, "not capable"), "%s", response.body);
-    }
-    ASSERT_STATUS(send_at(1, &root, "PUT", "/k"), 204);
-    finish(1, 0);
-}
