@@ -147,18 +147,26 @@ static enum api_error error_of(enum store_status status)
     return API_ERROR_INTERNAL;
 }
 
-enum api_error call_error_of_denial(uint32_t code)
+/* The statuses in the catalog of results must be those that are sent. */
+enum {
+#define STATUS(error, status, text) STATUS_OF_##error = (status),
+    API_ERROR_LIST(STATUS)
+};
+#define REST(status, error) \
+    static_assert(STATUS_OF_##error == (status), "the error has another status")
+#define RESULT(name, number, outcome, grpc, rest, audit) rest;
+#include "common/kv/results.def"
+#undef REST
+
+enum api_error call_error_of_result(uint32_t code)
 {
-    switch (code) {
-    case MS_RESULT_NO_CREDENTIALS:
-        return API_ERROR_NO_CREDENTIALS;
-    case MS_RESULT_INVALID_TOKEN:
-        return API_ERROR_INVALID_TOKEN;
-    case MS_RESULT_WRONG_PASSWORD:
-        return API_ERROR_WRONG_PASSWORD;
-    default:
-        return API_ERROR_PERMISSION_DENIED;
-    }
+    static const enum api_error of_result[] = {
+#define REST(status, error)                              API_ERROR_##error
+#define RESULT(name, number, outcome, grpc, rest, audit) rest,
+#include "common/kv/results.def"
+    };
+
+    return code <= MS_RESULT_CODE_MAX ? of_result[code] : API_ERROR_INTERNAL;
 }
 
 /* Returns a 403 response that names the key, both in the message and in base64. */
@@ -184,7 +192,7 @@ static struct response denied_key_response(const struct call *call, const uint8_
 
 static void reject_denied(const struct call *call, const struct store_result *result)
 {
-    struct response response = response_error(call_error_of_denial(result->code));
+    struct response response = response_error(call_error_of_result(result->code));
 
     if (response.status == 401) {
         /*
@@ -209,8 +217,7 @@ bool call_reject_if_failed(const struct call *call, const struct store_result *r
 {
     if (result->status != STORE_OK) {
         call_reject(call, error_of(result->status));
-    } else if (result->code >= MS_RESULT_NO_CREDENTIALS &&
-               result->code <= MS_RESULT_WRONG_PASSWORD) {
+    } else if (ms_result_outcome(result->code) == MS_OUTCOME_DENIED) {
         reject_denied(call, result);
     } else {
         return false;

@@ -40,8 +40,8 @@ void call_reject(const struct call *call, enum api_error error);
  */
 bool call_reject_if_failed(const struct call *call, const struct store_result *result);
 
-/* Returns the error for a result code of ms_auth_decide() or auth_admit(). */
-enum api_error call_error_of_denial(uint32_t code);
+/* Returns the error for an enum ms_result_code value. */
+enum api_error call_error_of_result(uint32_t code);
 
 /*
  * Allocates size_bytes of state for a request whose response is deferred. The state starts with a

@@ -14,15 +14,8 @@ struct read_call {
 /* Responds with the error for a read that returned no result. */
 static void reject_read(const struct call *call, const struct store_result *result)
 {
-    if (call_reject_if_failed(call, result)) {
-        return;
-    }
-    if (result->code == MS_RESULT_COMPACTED) {
-        call_reject(call, API_ERROR_COMPACTED);
-    } else if (result->code == MS_RESULT_FUTURE_REVISION) {
-        call_reject(call, API_ERROR_FUTURE_REVISION);
-    } else {
-        call_reject(call, API_ERROR_INTERNAL);
+    if (!call_reject_if_failed(call, result)) {
+        call_reject(call, call_error_of_result(result->code));
     }
 }
 

@@ -157,7 +157,7 @@ static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
 {
     struct event_stream *event_stream = ctx;
     const struct response error = response_error(
-        denial->status != STORE_OK ? API_ERROR_BUSY : call_error_of_denial(denial->code));
+        denial->status != STORE_OK ? API_ERROR_BUSY : call_error_of_result(denial->code));
     char text[OUTAGE_TEXT_BYTES];
 
     (void)id;

@@ -67,42 +67,14 @@ static void on_written(void *ctx, const struct store_result *result)
     if (call_reject_if_failed(call, result)) {
         return;
     }
-    switch (result->code) {
-    case MS_RESULT_OK:
-        if (result->op != NULL && (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
-            call_reject(call, API_ERROR_CONDITION_FAILED);
-        } else {
-            respond_success(call, result);
-        }
-        break;
-    case MS_RESULT_NOT_FOUND:
+    if (result->code == MS_RESULT_NOT_FOUND) {
         call_reject(call, request_missing_key_error(&call->request));
-        break;
-    case MS_RESULT_CONDITION_FAILED:
+    } else if (result->code != MS_RESULT_OK) {
+        call_reject(call, call_error_of_result(result->code));
+    } else if (result->op != NULL && (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
         call_reject(call, API_ERROR_CONDITION_FAILED);
-        break;
-    case MS_RESULT_LEASE_NOT_FOUND:
-        call_reject(call, API_ERROR_NO_LEASE);
-        break;
-    case MS_RESULT_TOO_MANY_LEASES:
-        call_reject(call, API_ERROR_LEASES_FULL);
-        break;
-    case MS_RESULT_NO_SPACE:
-        call_reject(call, API_ERROR_ALARM_NO_SPACE);
-        break;
-    case MS_RESULT_STANDBY:
-        call_reject(call, API_ERROR_STANDBY);
-        break;
-    case MS_RESULT_CORRUPT:
-        call_reject(call, API_ERROR_ALARM_CORRUPT);
-        break;
-    default:
-        /*
-         * The command was invalid, or the state machine discarded the command's result too early.
-         * Both cases indicate a bug in metastore.
-         */
-        call_reject(call, API_ERROR_INTERNAL);
-        break;
+    } else {
+        respond_success(call, result);
     }
 }
 

@@ -23,45 +23,18 @@ struct line {
 
 static const char *error_of(uint32_t code)
 {
-    static const char *const texts[MS_RESULT_CODE_MAX + 1] = {
-        [MS_RESULT_NOT_FOUND] = "key not found",
-        [MS_RESULT_CONDITION_FAILED] = "condition failed",
-        [MS_RESULT_KEY_NOT_FOUND] = "key not found",
-        [MS_RESULT_RESULT_TOO_LARGE] = "result too large",
-        [MS_RESULT_COMPACTED] = "revision compacted",
-        [MS_RESULT_FUTURE_REVISION] = "future revision",
-        [MS_RESULT_LEASE_NOT_FOUND] = "lease not found",
-        [MS_RESULT_LEASE_EXISTS] = "lease exists",
-        [MS_RESULT_TOO_MANY_LEASES] = "too many leases",
-        [MS_RESULT_NO_SPACE] = "NOSPACE alarm",
-        [MS_RESULT_CORRUPT] = "CORRUPT alarm",
-        [MS_RESULT_TOO_MANY_ALARMS] = "too many alarms",
-        [MS_RESULT_NO_CREDENTIALS] = "no credentials",
-        [MS_RESULT_INVALID_TOKEN] = "invalid token",
-        [MS_RESULT_PERMISSION_DENIED] = "permission denied",
-        [MS_RESULT_WRONG_PASSWORD] = "wrong user name or password",
-        [MS_RESULT_AUTH_DISABLED] = "authentication is disabled",
-        [MS_RESULT_USER_EXISTS] = "user exists",
-        [MS_RESULT_USER_NOT_FOUND] = "user not found",
-        [MS_RESULT_ROLE_EXISTS] = "role exists",
-        [MS_RESULT_ROLE_NOT_FOUND] = "role not found",
-        [MS_RESULT_ROLE_NOT_GRANTED] = "role not granted",
-        [MS_RESULT_PERMISSION_NOT_GRANTED] = "permission not granted",
-        [MS_RESULT_NO_ROOT_USER] = "root user not found",
-        [MS_RESULT_NO_ROOT_ROLE] = "root user lacks the root role",
-        [MS_RESULT_AUTH_FULL] = "too many users and roles",
-        [MS_RESULT_STANDBY] = "the cluster is a standby",
-        [MS_RESULT_FENCED] = "the mirror is fenced",
-        [MS_RESULT_INCONSISTENT] = "the standby is inconsistent",
+    static const char *const texts[] = {
+#define RESULT(name, number, outcome, grpc, rest, audit) audit,
+#include "common/kv/results.def"
     };
 
-    return code <= MS_RESULT_CODE_MAX && texts[code] != NULL ? texts[code] : "invalid request";
+    return texts[code <= MS_RESULT_CODE_MAX ? code : MS_RESULT_INVALID];
 }
 
 static bool is_denial(const struct store_result *result)
 {
     return result != NULL && result->status == STORE_OK &&
-           result->code >= MS_RESULT_NO_CREDENTIALS && result->code <= MS_RESULT_WRONG_PASSWORD;
+           ms_result_outcome(result->code) == MS_OUTCOME_DENIED;
 }
 
 static bool is_success(const struct store_result *result)
@@ -72,25 +45,27 @@ static bool is_success(const struct store_result *result)
 bool store_is_outcome_unknown(const struct store_result *result)
 {
     return result->status >= STORE_TIMEOUT ||
-           (result->status == STORE_OK &&
-            (result->code == MS_RESULT_BODY_LOST || result->code == MS_RESULT_ALREADY_ACKED));
+           (result->status == STORE_OK && ms_result_outcome(result->code) == MS_OUTCOME_UNKNOWN);
 }
 
 /* `result` is NULL if the call was canceled. */
 static void set_outcome(struct ms_audit_record *record, const struct store_result *result)
 {
+    static const char *const outcomes[] = {[MS_OUTCOME_OK] = MS_AUDIT_OK,
+                                           [MS_OUTCOME_FAILED] = MS_AUDIT_FAILED,
+                                           [MS_OUTCOME_DENIED] = MS_AUDIT_DENIED,
+                                           [MS_OUTCOME_UNKNOWN] = MS_AUDIT_UNKNOWN};
+
     if (result == NULL) {
         ms_audit_set_outcome(record, MS_AUDIT_UNKNOWN, "canceled");
-    } else if (store_is_outcome_unknown(result)) {
+    } else if (result->status >= STORE_TIMEOUT) {
         ms_audit_set_outcome(record, MS_AUDIT_UNKNOWN,
                              result->status == STORE_TIMEOUT ? "timed out" : "result lost");
     } else if (result->status != STORE_OK) {
         ms_audit_set_outcome(record, MS_AUDIT_FAILED, "unavailable");
-    } else if (result->code != MS_RESULT_OK) {
-        ms_audit_set_outcome(record, is_denial(result) ? MS_AUDIT_DENIED : MS_AUDIT_FAILED,
-                             error_of(result->code));
     } else {
-        ms_audit_set_outcome(record, MS_AUDIT_OK, NULL);
+        ms_audit_set_outcome(record, outcomes[ms_result_outcome(result->code)],
+                             error_of(result->code));
     }
 }
 

@@ -44,8 +44,9 @@ struct op_outcome session_slot_decode(uint64_t slot)
 
 static bool slot_is_valid(uint64_t slot)
 {
-    return slot == 0 ||
-           ((slot & CODE_MASK) != 0 && session_slot_decode(slot).code <= MS_RESULT_CODE_MAX);
+    const uint32_t code = session_slot_decode(slot).code;
+
+    return slot == 0 || ((slot & CODE_MASK) != 0 && code <= MS_RESULT_CODE_MAX);
 }
 
 static bool has_body(uint64_t slot)

@@ -109,93 +109,13 @@ enum v3_error v3_error_of_store(enum store_status status)
 
 enum v3_error v3_error_of_result(uint32_t code)
 {
-    switch ((enum ms_result_code)code) {
-    case MS_RESULT_OK:
-        return V3_ERROR_NONE;
-    case MS_RESULT_EMPTY_KEY:
-        return V3_ERROR_EMPTY_KEY;
-    case MS_RESULT_KEY_TOO_LONG:
-        return V3_ERROR_KEY_TOO_LONG;
-    case MS_RESULT_KEY_NOT_FOUND:
-        return V3_ERROR_NO_KEY;
-    case MS_RESULT_VALUE_PROVIDED:
-        return V3_ERROR_VALUE_PROVIDED;
-    case MS_RESULT_LEASE_PROVIDED:
-        return V3_ERROR_LEASE_PROVIDED;
-    case MS_RESULT_DUPLICATE_KEY:
-        return V3_ERROR_DUPLICATE_KEY;
-    case MS_RESULT_TOO_MANY_OPS:
-    case MS_RESULT_TXN_TOO_DEEP:
-        return V3_ERROR_TOO_MANY_OPS;
-    case MS_RESULT_RESULT_TOO_LARGE:
-        return V3_ERROR_RESPONSE_TOO_LARGE;
-    case MS_RESULT_COMPACTED:
-        return V3_ERROR_COMPACTED;
-    case MS_RESULT_FUTURE_REVISION:
-        return V3_ERROR_FUTURE_REVISION;
-    case MS_RESULT_LEASE_NOT_FOUND:
-        return V3_ERROR_NO_LEASE;
-    case MS_RESULT_LEASE_EXISTS:
-        return V3_ERROR_LEASE_EXISTS;
-    case MS_RESULT_LEASE_TTL:
-        return V3_ERROR_LEASE_TTL;
-    case MS_RESULT_NO_SPACE:
-        return V3_ERROR_NO_SPACE;
-    case MS_RESULT_CORRUPT:
-        return V3_ERROR_CORRUPT;
-    case MS_RESULT_TOO_MANY_LEASES:
-    case MS_RESULT_TOO_MANY_ALARMS:
-        return V3_ERROR_BUSY;
-    case MS_RESULT_NO_CREDENTIALS:
-    case MS_RESULT_EMPTY_USER_NAME:
-        return V3_ERROR_NO_CREDENTIALS;
-    case MS_RESULT_INVALID_TOKEN:
-        return V3_ERROR_INVALID_TOKEN;
-    case MS_RESULT_PERMISSION_DENIED:
-        return V3_ERROR_PERMISSION_DENIED;
-    case MS_RESULT_WRONG_PASSWORD:
-        return V3_ERROR_WRONG_PASSWORD;
-    case MS_RESULT_AUTH_DISABLED:
-        return V3_ERROR_NO_AUTH;
-    case MS_RESULT_USER_EXISTS:
-        return V3_ERROR_USER_EXISTS;
-    case MS_RESULT_USER_NOT_FOUND:
-        return V3_ERROR_NO_USER;
-    case MS_RESULT_ROLE_EXISTS:
-        return V3_ERROR_ROLE_EXISTS;
-    case MS_RESULT_ROLE_NOT_FOUND:
-        return V3_ERROR_NO_ROLE;
-    case MS_RESULT_ROLE_NOT_GRANTED:
-        return V3_ERROR_ROLE_NOT_GRANTED;
-    case MS_RESULT_PERMISSION_NOT_GRANTED:
-        return V3_ERROR_PERMISSION_NOT_GRANTED;
-    case MS_RESULT_NO_ROOT_USER:
-        return V3_ERROR_NO_ROOT_USER;
-    case MS_RESULT_NO_ROOT_ROLE:
-        return V3_ERROR_NO_ROOT_ROLE;
-    case MS_RESULT_EMPTY_ROLE_NAME:
-        return V3_ERROR_EMPTY_ROLE;
-    case MS_RESULT_INVALID_NAME:
-        return V3_ERROR_BAD_NAME;
-    case MS_RESULT_INVALID_AUTH_CHANGE:
-        return V3_ERROR_BAD_AUTH_CHANGE;
-    case MS_RESULT_AUTH_FULL:
-        return V3_ERROR_AUTH_FULL;
-    case MS_RESULT_STANDBY:
-        return V3_ERROR_STANDBY;
-    case MS_RESULT_FENCED:
-        return V3_ERROR_FENCED;
-    case MS_RESULT_INCONSISTENT:
-        return V3_ERROR_INCONSISTENT;
-    case MS_RESULT_NOT_FOUND:
-    case MS_RESULT_CONDITION_FAILED:
-    case MS_RESULT_INVALID:
-    case MS_RESULT_ALREADY_ACKED:
-    case MS_RESULT_BODY_LOST:
-    case MS_RESULT_LEASE_RENEWED:
-        break;
-    }
-    return V3_ERROR_FAILED;
+    static const enum v3_error of_result[] = {
+#define GRPC(error)                              V3_ERROR_##error
+#define RESULT(name, number, outcome, grpc, ...) grpc,
+#include "common/kv/results.def"
+    };
+
+    return code <= MS_RESULT_CODE_MAX ? of_result[code] : V3_ERROR_FAILED;
 }
 
 enum v3_error v3_error_of_denial(const struct store_result *denial)
