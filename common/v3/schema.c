@@ -82,7 +82,8 @@ const struct v3_enumeration *const v3_enumerations[] = {
 };
 
 const struct v3_call v3_calls[V3_CALL_COUNT] = {
-#define CALL(id_, service, name, request_, response_, streams_, path, other_path)         \
+#define CALL(id_, service, name, request_, response_, streams_, path, other_path,        \
+             handler, access, keys, route)                                              \
     {.id = V3_CALL_##id_, .streams = V3_STREAMS_##streams_,                             \
      .grpc_path = "/" service "/" name, .json_paths = {path, other_path},               \
      .grpc_path_bytes = sizeof("/" service "/" name) - 1,                               \

@@ -22,7 +22,7 @@ enum right {
 };
 
 enum method_id {
-#define CALL(id, service, method, request, response, streaming, path, alias) ID_##id,
+#define CALL(id, service, method, request, response, streaming, path, alias, ...) ID_##id,
 #include "common/v3/calls.def"
     METHOD_COUNT
 };
@@ -31,7 +31,7 @@ static const struct {
     const char *grpc_path;
     const char *json_paths[2];
 } methods[] = {
-#define CALL(id, service, method, request, response, streaming, path, alias) \
+#define CALL(id, service, method, request, response, streaming, path, alias, ...) \
     {"/" service "/" method, {path, alias}},
 #include "common/v3/calls.def"
 };

@@ -14,7 +14,7 @@
  * and leases are checked later, by the store.
  */
 struct rule {
-    uint32_t gate; /* An enum gate_call. 0 stands for GATE_QUORUM. */
+    uint32_t gate; /* A set of enum gate_call. */
     enum ms_auth_need need;
     enum access_election election;
     bool is_public;
@@ -24,66 +24,24 @@ struct rule {
     bool is_long_lived;     /* see struct auth_call */
 };
 
-/*
- * The access rule of each method. A method that is not listed requires the root role. For a
- * membership change, is_linearizable makes this member apply all committed entries before it checks
- * the permission. Otherwise a lagging member might not know yet that authentication is enabled.
- */
+/* common/v3/calls.def explains these words. */
+#define PUBLIC        .is_public = true
+#define OPTIONAL_USER .need = MS_NEED_ANY_USER, .is_login_optional = true
+#define ANY_USER      .need = MS_NEED_ANY_USER
+#define OWN_USER      .need = MS_NEED_OWN_USER
+#define OWN_ROLE      .need = MS_NEED_OWN_ROLE
+#define ROOT          .need = MS_NEED_ROOT
+#define NO_TRAITS
+#define LINEARIZABLE                   .is_linearizable = true
+#define COSTLY                         .is_costly = true
+#define LONG_LIVED                     .is_long_lived = true
+#define ELECTION(effect)               .election = ACCESS_ELECTION_##effect
+#define ACCESS(who, kinds, trait, ...) who, .gate = (kinds), trait __VA_OPT__(, __VA_ARGS__)
+
 static const struct rule rules[V3_CALL_COUNT] = {
-    [V3_CALL_AUTHENTICATE] = {GATE_DIAGNOSIS | GATE_LOGIN, .election = ACCESS_ELECTION_DELAYS,
-                              .is_public = true},
-    [V3_CALL_HEALTH_CHECK] = {GATE_PROBE, .is_public = true},
-    [V3_CALL_HEALTH_WATCH] = {GATE_PROBE, .is_public = true},
-    [V3_CALL_IDENTIFY] = {GATE_PROBE, .is_public = true},
-    [V3_CALL_REFLECT] = {GATE_PROBE, .is_public = true, .is_costly = true},
-    [V3_CALL_REFLECT_ALPHA] = {GATE_PROBE, .is_public = true, .is_costly = true},
-
-    [V3_CALL_RANGE] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_RANGE_STREAM] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_PUT] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_DELETE_RANGE] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_TXN] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_WATCH] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .election = ACCESS_ELECTION_ADMITS,
-                       .is_long_lived = true},
-    [V3_CALL_LEASE_GRANT] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_LEASE_REVOKE] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_LEASE_KEEP_ALIVE] = {GATE_QUORUM | GATE_RENEWAL, .need = MS_NEED_ANY_USER,
-                                  .is_costly = true},
-    [V3_CALL_LEASE_TIME_TO_LIVE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_LEASE_LEASES] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_LOCK] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
-    [V3_CALL_UNLOCK] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_CAMPAIGN] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
-    [V3_CALL_PROCLAIM] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_LEADER] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_OBSERVE] = {GATE_STREAM, .need = MS_NEED_ANY_USER, .is_long_lived = true},
-    [V3_CALL_RESIGN] = {.need = MS_NEED_ANY_USER},
-    [V3_CALL_MEMBER_LIST] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
-    [V3_CALL_CLUSTER_STATUS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
-    [V3_CALL_ALARM] = {GATE_ALARM, .need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_EVENTS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_REVISION_TIMES] = {GATE_LOCAL, .need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_DISK_USAGE] = {.need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_TOP] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_TIMELINE] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER, .is_costly = true},
-    [V3_CALL_STATUS] = {GATE_DIAGNOSIS, .need = MS_NEED_ANY_USER},
-
-    [V3_CALL_HASH] = {GATE_LOCAL, .need = MS_NEED_ROOT},
-    [V3_CALL_HASH_KV] = {GATE_LOCAL, .need = MS_NEED_ROOT},
-    [V3_CALL_SNAPSHOT] = {GATE_LOCAL, .need = MS_NEED_ROOT},
-    [V3_CALL_BACKUP] = {GATE_LOCAL, .need = MS_NEED_ROOT},
-    [V3_CALL_DEFRAGMENT] = {GATE_DIAGNOSIS, .need = MS_NEED_ROOT},
-
-    [V3_CALL_AUTH_STATUS] = {.need = MS_NEED_ANY_USER, .is_login_optional = true},
-    [V3_CALL_USER_GET] = {.need = MS_NEED_OWN_USER, .is_linearizable = true},
-    [V3_CALL_ROLE_GET] = {.need = MS_NEED_OWN_ROLE, .is_linearizable = true},
-    [V3_CALL_USER_LIST] = {.need = MS_NEED_ROOT, .is_linearizable = true},
-    [V3_CALL_ROLE_LIST] = {.need = MS_NEED_ROOT, .is_linearizable = true},
-    [V3_CALL_CHANGE_MEMBER] = {.need = MS_NEED_ROOT, .is_linearizable = true},
-    [V3_CALL_MEMBER_ADD] = {.need = MS_NEED_ROOT, .is_linearizable = true},
-    [V3_CALL_MEMBER_REMOVE] = {.need = MS_NEED_ROOT, .is_linearizable = true},
-    [V3_CALL_MEMBER_UPDATE] = {.need = MS_NEED_ROOT, .is_linearizable = true},
-    [V3_CALL_MEMBER_PROMOTE] = {.need = MS_NEED_ROOT, .is_linearizable = true},
+#define CALL(id, service, method, request, response, streaming, path, alias, handler, access, ...) \
+    {access},
+#include "common/v3/calls.def"
 };
 
 /*
@@ -186,7 +144,7 @@ uint32_t access_gate_of(const struct rpc *rpc)
         ((const struct v3_member_list_request *)rpc->request)->linearizable) {
         return GATE_QUORUM;
     }
-    return rules[id].gate != 0 ? rules[id].gate : GATE_QUORUM;
+    return rules[id].gate;
 }
 
 /* Returns true if so many voters are starting, like this member, that the others are no majority.

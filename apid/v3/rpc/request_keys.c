@@ -1,8 +1,5 @@
 #include "apid/v3/rpc/request_keys.h"
 
-/* Returns a field of `request`, given the name of the request's message. */
-#define FIELD_OF(message, field) (((const struct v3_##message *)request)->field)
-
 static const struct ms_bytes no_end;
 
 static struct ms_key_range range_of(struct ms_bytes key, struct ms_bytes end)
@@ -48,35 +45,22 @@ static struct ms_key_range keys_of_watch(const struct v3_watch_request *watch)
     return range_of(watch->create_request->key, watch->create_request->range_end);
 }
 
-struct ms_key_range request_keys_of(enum v3_call_id method, const void *request)
+struct ms_key_range request_keys_of(enum v3_call_id method, const void *message)
 {
     switch (method) {
-    case V3_CALL_RANGE:
-    case V3_CALL_RANGE_STREAM:
-        return range_of(FIELD_OF(range_request, key), FIELD_OF(range_request, range_end));
-    case V3_CALL_PUT:
-        return range_of(FIELD_OF(put_request, key), no_end);
-    case V3_CALL_DELETE_RANGE:
-        return range_of(FIELD_OF(delete_range_request, key),
-                        FIELD_OF(delete_range_request, range_end));
-    case V3_CALL_TXN:
-        return keys_of_txn(request);
-    case V3_CALL_WATCH:
-        return keys_of_watch(request);
-    case V3_CALL_LOCK:
-        return range_of(FIELD_OF(lock_request, name), no_end);
-    case V3_CALL_UNLOCK:
-        return range_of(FIELD_OF(unlock_request, key), no_end);
-    case V3_CALL_CAMPAIGN:
-        return range_of(FIELD_OF(campaign_request, name), no_end);
-    case V3_CALL_LEADER:
-    case V3_CALL_OBSERVE:
-        return range_of(FIELD_OF(leader_request, name), no_end);
-    case V3_CALL_PROCLAIM:
-        return keys_of_leader(FIELD_OF(proclaim_request, leader));
-    case V3_CALL_RESIGN:
-        return keys_of_leader(FIELD_OF(resign_request, leader));
-    default:
-        return range_of(no_end, no_end);
+#define NO_KEYS               range_of(no_end, no_end)
+#define KEY(field)            range_of(request->field, no_end)
+#define KEY_RANGE(field, end) range_of(request->field, request->end)
+#define KEYS(expression)      (expression)
+#define CALL(id, service, name, type, response, streaming, path, alias, handler, access, keys, \
+             route)                                                                            \
+    case V3_CALL_##id: {                                                                       \
+        [[maybe_unused]] const struct v3_##type *request = message;                            \
+        return keys;                                                                           \
     }
+#include "common/v3/calls.def"
+    case V3_CALL_COUNT:
+        break;
+    }
+    return NO_KEYS;
 }

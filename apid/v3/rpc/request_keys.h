@@ -12,6 +12,6 @@
  * Returns the key range of a decoded request, or an empty range if the method names no keys. For a
  * Txn, returns the range of the first operation or compare. The result points into the request.
  */
-struct ms_key_range request_keys_of(enum v3_call_id method, const void *request);
+struct ms_key_range request_keys_of(enum v3_call_id method, const void *message);
 
 #endif

@@ -79,20 +79,15 @@ static bool may_wait(struct rpc *rpc)
 
 static enum ms_route route_of(const struct rpc *rpc)
 {
-    switch (rpc->reply.call->id) {
-    case V3_CALL_RANGE:
-        return MS_ROUTE_GET;
-    case V3_CALL_RANGE_STREAM:
-        return MS_ROUTE_LIST;
-    case V3_CALL_PUT:
-        return MS_ROUTE_PUT;
-    case V3_CALL_DELETE_RANGE:
-        return MS_ROUTE_DELETE;
-    case V3_CALL_TXN:
-        return MS_ROUTE_TXN;
-    default:
-        return MS_ROUTE_OTHER;
-    }
+    static const enum ms_route routes[V3_CALL_COUNT] = {
+#define ROUTE(name) MS_ROUTE_##name
+#define CALL(id, service, method, request, response, streaming, path, alias, handler, access, \
+             keys, route)                                                                     \
+    route,
+#include "common/v3/calls.def"
+    };
+
+    return routes[rpc->reply.call->id];
 }
 
 /* Frees the buffer of the current request, and leaves the queue of calls that wait to decompress.

@@ -1,5 +1,5 @@
 /*
- * Request handlers of the etcd v3 services. The table in v3.c maps each method to its handler.
+ * Request handlers of the etcd v3 services. common/v3/calls.def names the one for each method.
  */
 #ifndef METASTORE_APID_V3_SERVICES_SERVICES_H
 #define METASTORE_APID_V3_SERVICES_SERVICES_H
