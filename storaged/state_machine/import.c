@@ -5,29 +5,32 @@
 
 #include <sys/param.h>
 
+#include "storaged/state_machine/admission.h"
 #include "storaged/state_machine/private.h"
 #include "storaged/state_machine/sessions.h"
 
 static_assert(MS_IMPORT_NUMBER_MAX < SESSIONS_REVISION_MAX / 4,
               "the revision must be able to grow after an import");
 
+static enum ms_result_code admit_keys(const struct apply *apply, struct ms_import import)
+{
+    /* The history that a mirror writes names leases that have ended. */
+    const enum apply_lease_source source =
+        import.mirror.action == MS_MIRROR_NONE ? APPLY_LEASE_NAMED : APPLY_LEASE_KEPT;
+    enum ms_result_code code = MS_RESULT_OK;
+
+    for (uint32_t i = 0; i < import.key_count && code == MS_RESULT_OK; i++) {
+        const struct ms_kv kv = ms_import_next_key(&import);
+
+        code = kv.version != 0 ? apply_admit_put(apply, &kv, NULL, source) : MS_RESULT_OK;
+    }
+    return code;
+}
+
 static enum ms_result_code check_leases(const struct lease_table *leases, struct ms_import import)
 {
     size_t count = lease_table_count(leases);
 
-    /* The history that a mirror writes names leases that have ended. */
-    for (uint32_t i = 0; import.mirror.action == MS_MIRROR_NONE && i < import.key_count; i++) {
-        const uint64_t id = ms_import_next_key(&import).lease;
-        const struct lease *lease = id != 0 ? lease_table_find(leases, id) : NULL;
-
-        /*
-         * An imported key may not use another key's private lease. That lease ends with its own
-         * key, which could happen before the imported key is attached.
-         */
-        if (id != 0 && (lease == NULL || lease->is_key_owned)) {
-            return MS_RESULT_LEASE_NOT_FOUND;
-        }
-    }
     for (uint32_t i = 0; i < import.lease_count; i++) {
         const struct ms_import_lease lease = ms_import_next_lease(&import);
         const bool exists = lease_table_find(leases, lease.id) != NULL;
@@ -59,6 +62,9 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
         .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
         .touches_keys_once = import.mirror.action == MS_MIRROR_NONE || import.mirror.part > 0};
     MS_TRY(apply_standby_estimate(step, &import, batch_size));
+    if (step->outcome.code == MS_RESULT_OK) {
+        step->outcome.code = admit_keys(step->apply, import);
+    }
     if (step->outcome.code == MS_RESULT_OK) {
         step->outcome.code = check_leases(step->apply->lease_table, import);
     }

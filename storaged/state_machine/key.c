@@ -2,6 +2,7 @@
  * Single-key puts and deletes, optionally conditional. These are the most frequent commands.
  */
 #include "storaged/engine/state_hash.h"
+#include "storaged/state_machine/admission.h"
 #include "storaged/state_machine/private.h"
 
 /* Returns true if the command's condition holds. current is NULL if the key does not exist. */
@@ -80,8 +81,11 @@ static int do_put(struct apply_step *step, const struct ms_kv *current)
             },
     };
 
-    MS_TRY(apply_change(step, &change, current));
-    step->meta->revision = revision;
+    step->outcome.code = apply_admit_put(step->apply, &change.kv, current, APPLY_LEASE_NAMED);
+    if (step->outcome.code == MS_RESULT_OK) {
+        MS_TRY(apply_change(step, &change, current));
+        step->meta->revision = revision;
+    }
     return MS_OK;
 }
 

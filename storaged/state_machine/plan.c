@@ -12,6 +12,7 @@
 
 #include "common/read/range.h"
 #include "common/read/read_txn.h"
+#include "storaged/state_machine/admission.h"
 #include "storaged/state_machine/private.h"
 
 /* Estimated result size per operation, excluding key-value pairs. */
@@ -133,16 +134,16 @@ static struct ms_kv copy_metadata(const struct ms_kv *kv)
 }
 
 /*
- * Adds a put to the plan, which is the list of changes that the operation will make. `current` is
- * the key's current version, or NULL if the key does not exist.
+ * Describes a put in *effect, and rejects the operation unless the put is possible and admitted.
+ * `current` is the key's current version, or NULL if the key does not exist.
  */
-static int add_put(const struct apply_view *view, const struct ms_op *op,
-                   const struct ms_kv *current)
+static int prepare_put(const struct apply_view *view, const struct ms_op *op,
+                       const struct ms_kv *current, struct apply_effect *effect)
 {
-    struct apply_plan *plan = &view->apply->plan;
-    struct apply_effect *effect = &plan->effects[plan->effect_count];
-    uint64_t revision = view->before.revision + 1;
-    int rc = MS_OK;
+    const uint64_t revision = view->before.revision + 1;
+    enum apply_lease_source source =
+        (op->flags & MS_OP_OWN_LEASE) != 0 ? APPLY_LEASE_OWN : APPLY_LEASE_NAMED;
+    enum ms_result_code code;
 
     *effect = (struct apply_effect){
         .op = op,
@@ -161,18 +162,40 @@ static int add_put(const struct apply_view *view, const struct ms_op *op,
         .existed = current != NULL};
     if (current != NULL) {
         effect->old = copy_metadata(current);
+        if ((op->flags & MS_OP_IGNORE_LEASE) != 0) {
+            effect->kv.lease = current->lease;
+            source = APPLY_LEASE_KEPT;
+        }
+        if ((op->flags & MS_OP_IGNORE_VALUE) != 0) {
+            effect->kv.value = current->value;
+            effect->kv.value_bytes = current->value_bytes;
+        }
     }
-    if ((op->flags & MS_OP_IGNORE_LEASE) != 0) {
-        effect->kv.lease = current->lease;
+    code =
+        view->is_replay ? MS_RESULT_OK : apply_admit_put(view->apply, &effect->kv, current, source);
+    if (code != MS_RESULT_OK) {
+        return reject(view, code);
     }
-    if ((op->flags & MS_OP_IGNORE_VALUE) != 0) {
+    return current == NULL && (op->flags & (MS_OP_IGNORE_VALUE | MS_OP_IGNORE_LEASE)) != 0
+               ? reject(view, MS_RESULT_KEY_NOT_FOUND)
+               : MS_OK;
+}
+
+/* Adds a prepared put to the plan, which is the list of changes that the operation will make. */
+static int add_put(const struct apply_view *view, struct apply_effect *effect)
+{
+    struct apply_plan *plan = &view->apply->plan;
+    int rc = MS_OK;
+
+    if ((effect->op->flags & MS_OP_IGNORE_VALUE) != 0) {
+        const size_t offset = plan->kept_values.used;
+
+        rc = ms_result_bytes(&plan->kept_values, effect->kv.value, effect->kv.value_bytes);
         /*
          * until all changes are computed, kv.value holds an offset into plan->kept_values instead
          * of a pointer; see put_kv() in view.c
          */
-        effect->kv.value = (const uint8_t *)(uintptr_t)plan->kept_values.used;
-        effect->kv.value_bytes = current->value_bytes;
-        rc = ms_result_bytes(&plan->kept_values, current->value, current->value_bytes);
+        effect->kv.value = (const uint8_t *)(uintptr_t)offset;
     }
     plan->effect_count++;
     plan->batch_size.operations += 2;
@@ -180,38 +203,13 @@ static int add_put(const struct apply_view *view, const struct ms_op *op,
     return check_write(view, rc);
 }
 
-/*
- * Checks that the put's lease can be attached to the key. current is the key's current version, or
- * NULL if the key does not exist.
- */
-static enum ms_result_code check_lease(const struct apply_view *view, const struct ms_op *op,
-                                       const struct ms_kv *current)
-{
-    const struct lease_table *leases = view->apply->lease_table;
-    const struct lease *lease;
-
-    if (op->put.lease == 0 || view->is_replay) {
-        return MS_RESULT_OK;
-    }
-    if ((op->flags & MS_OP_OWN_LEASE) != 0) {
-        return lease_table_count(leases) + view->apply->plan.effect_count < LEASES_MAX
-                   ? MS_RESULT_OK
-                   : MS_RESULT_TOO_MANY_LEASES;
-    }
-    lease = lease_table_find(leases, op->put.lease);
-    return lease != NULL &&
-                   (!lease->is_key_owned || (current != NULL && current->lease == op->put.lease))
-               ? MS_RESULT_OK
-               : MS_RESULT_LEASE_NOT_FOUND;
-}
-
 static int plan_put(const struct apply_view *view, const struct ms_op *op)
 {
     struct ms_result_writer *bodies = &view->apply->bodies;
+    struct apply_effect *effect = &view->apply->plan.effects[view->apply->plan.effect_count];
     struct ms_result_summary summary = {0};
     struct ms_kv kv;
     const struct ms_kv *current = &kv;
-    enum ms_result_code code;
     size_t at = 0;
     int rc;
 
@@ -221,19 +219,13 @@ static int plan_put(const struct apply_view *view, const struct ms_op *op)
     } else if (rc != MS_OK) {
         return rc;
     }
-    code = check_lease(view, op, current);
-    if (code != MS_RESULT_OK) {
-        return reject(view, code);
-    }
-    if (current == NULL && (op->flags & (MS_OP_IGNORE_VALUE | MS_OP_IGNORE_LEASE)) != 0) {
-        return reject(view, MS_RESULT_KEY_NOT_FOUND);
-    }
+    MS_TRY(prepare_put(view, op, current, effect));
     MS_TRY(check_write(view, ms_result_begin(bodies, MS_OP_PUT, &at)));
     if (current != NULL && (op->flags & MS_OP_PREV_KV) != 0) {
         summary.flags = MS_OP_RESULT_PREV_KV;
         MS_TRY(check_write(view, ms_result_kv(bodies, current)));
     }
-    MS_TRY(add_put(view, op, current));
+    MS_TRY(add_put(view, effect));
     summary.revision = planned_revision(view);
     ms_result_end(bodies, at, &summary);
     return MS_OK;

@@ -373,7 +373,7 @@ int apply_key_command(struct apply_step *step);
 
 /*
  * Stores a change and updates the key count, the history size and the lease attachments. old is the
- * previous version, or NULL if the key did not exist.
+ * previous version, or NULL if the key did not exist. A put must have passed apply_admit_put().
  */
 int apply_change(struct apply_step *step, const struct engine_change *change,
                  const struct ms_kv *old);
