@@ -25,7 +25,8 @@ struct search {
     /* Without a later entry, a state with this index and this revision counts as the target. */
     raft_index sufficient_index;
     uint64_t sufficient_revision;
-    raft_index dated_index;   /* No applied entry after this one is a write or a timestamp. */
+    raft_index dated_index; /* No applied entry after this one is a write or a timestamp. */
+    bool has_skipped;
     raft_index skipped_index; /* The furthest that an unreadable file would have reached. */
     struct ms_err skipped; /* The reason for the last file that is unreadable, but not corrupt. */
     struct ms_offline_request request;
@@ -175,6 +176,7 @@ out:
     ms_file_close(fd);
     if (restore_history_may_skip(rc, err) && (is_base || search->response.replay.index != 0)) {
         (void)fprintf(stderr, "warning: %s\n", err->text);
+        search->has_skipped = true;
         search->skipped_index = MAX(search->skipped_index, search->dir.files[search->count].index);
         search->skipped = rc != MS_ECORRUPT ? *err : search->skipped;
         return MS_OK;
@@ -282,7 +284,7 @@ static int fail_short(const struct search *search, struct ms_err *err)
             "cannot restore %s: that is after the end of the archive in %s; " RESTORE_HISTORY_HINT,
             search->target_text, search->dir.path);
     }
-    if (!has_cause && !has_archive(search)) {
+    if (!search->has_skipped && !has_archive(search)) {
         return ms_err_set(
             err, MS_ERANGE, 0,
             "cannot restore %s: there is no archive of the writes between the backups; "
