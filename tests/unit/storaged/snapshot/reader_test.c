@@ -139,6 +139,30 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
     world_fini(&world);
 }
 
+Test(snapshot_reader, only_the_trailer_of_etcdctl_snapshot_save_may_follow_the_end)
+{
+    struct snapshot_file file;
+    struct world world;
+    struct ms_err cause;
+    size_t saved_bytes;
+    uint8_t *data;
+
+    world_init(&world, "only_the_trailer_of_etcdctl_snapshot_save_may_follow_the_end");
+    write_some(&world, 3);
+    file = take_snapshot(&world);
+    data = realloc(load_file(&world, &file), file.size_bytes + 2048);
+    cr_assert_not_null(data);
+    memset(data + file.size_bytes, 0, 2048);
+    saved_bytes = (file.size_bytes + 1023) / 512 * 512 + 32;
+    for (size_t length = file.size_bytes + 1; length <= file.size_bytes + 2048; length++) {
+        cr_assert_eq(read_through(data, length, &cause),
+                     length == saved_bytes ? MS_OK : MS_ECORRUPT, "%zu bytes after the end",
+                     length - (size_t)file.size_bytes);
+    }
+    free(data);
+    world_fini(&world);
+}
+
 /* ---- chunk encodings ---- */
 
 /* Returns the concatenated, decompressed payloads of all chunks. The caller frees the result. */
