@@ -101,7 +101,7 @@ class Store:
         self.client, self.has_users = None, False
 
     def launch(self, **more):
-        defaults = {"snapshot-catch-up-entries": 0, "max-learners": 2, "state-check-interval": 1000,
+        defaults = {"snapshot-catch-up-entries": 0, "max-learners": 2, "state-check-interval": "1s",
                     "password-hash": "bcrypt", "bcrypt-cost": 4}
         given = supported(defaults | {name.replace("_", "-"): value for name, value in more.items()})
         self.node = self.case.launch(given | self.settings, self.peers, self.data)
@@ -401,7 +401,7 @@ class Writer(FrozenCase):
                                *(f"--backup-key-file={path}" for path in key.values()))
                 return plan.returncode == 0 and json.loads(plan.stdout)["revision"]
 
-            store.fill(backup_dir=directory, backup_archive_interval=1000, **key)
+            store.fill(backup_dir=directory, backup_archive_interval="1s", **key)
             until(archived, "a scheduled backup")
             middle, second = store.touch(), int(time.time()) + 2
             until(lambda: time.time() > second + 0.1)
