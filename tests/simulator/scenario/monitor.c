@@ -10,9 +10,12 @@
 
 #define RECOVERED   "recovered Raft state"
 #define QUARANTINED "this member's state has diverged"
+#define TRANSFERS   "transferring leadership"
+#define OUTRANKED   "the other member has a higher leader priority"
 
 enum {
     SYMPTOMS = 8,
+    DEFAULT_PRIORITY = 1,
     RELAPSE_PAUSE_MS = 13000 /* As in storaged/node/state_reread.c. */
 };
 
@@ -41,6 +44,7 @@ static struct {
     {"another worker violated the IPC protocol", SYMPTOM_BUG, 0},
     {"IPC protocol violation by worker", SYMPTOM_BUG, 0},
     {RECOVERED, 0, 0},
+    {TRANSFERS, 0, 0},
     {"snapshot written", 0, 0},
     {MONITOR_INSTALLED, 0, 0},
     {"the last write to the Raft log is invalid", 0, 0},
@@ -50,6 +54,13 @@ static struct allowance {
     int faults;
     uint64_t until_ms;
 } allowances[HOSTS][SYMPTOMS];
+
+/* A member learns of a change late, so it may act on any priority that another has ever had. */
+static struct {
+    unsigned lowest;
+    unsigned highest;
+} priorities[HOSTS];
+static bool has_yielded; /* Since the last election, a leader has yielded to a higher priority. */
 
 static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
 static pid_t killed[HOSTS][MONITOR_WORKERS]; /* The last worker of each kind that a step killed. */
@@ -164,6 +175,23 @@ static void record_election(int host, const char *message)
     led_terms[host] = term;
     leader = term >= led_terms[leader] ? host : leader;
     elections++;
+    has_yielded = false;
+}
+
+void monitor_note_priority(int host, unsigned priority)
+{
+    priorities[host].lowest = MIN(priorities[host].lowest, priority);
+    priorities[host].highest = MAX(priorities[host].highest, priority);
+}
+
+static bool may_be_outranked(int host)
+{
+    for (int other = 1; other <= HOST_LAST_MEMBER; other++) {
+        if (other != host && priorities[other].highest > priorities[host].lowest) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* A leader has voted for itself, and could otherwise vote again in the same term. */
@@ -204,6 +232,13 @@ static void allow_relapse_pause(int host)
     }
 }
 
+/* Returns true if the symptom in a message has a cause that needs no allowance. */
+static bool is_expected(int host, unsigned symptom, const char *message)
+{
+    return (symptom == SYMPTOM_DEATH && names_killed_worker(host, message)) ||
+           (symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER && has_yielded);
+}
+
 static void examine(int host, const char *message)
 {
     for (size_t i = 0; i < COUNT_OF(worker_fields); i++) {
@@ -227,8 +262,7 @@ static void examine(int host, const char *message)
             continue;
         }
         messages[i].count++;
-        if (messages[i].symptom != 0 &&
-            !(messages[i].symptom == SYMPTOM_DEATH && names_killed_worker(host, message))) {
+        if (messages[i].symptom != 0 && !is_expected(host, messages[i].symptom, message)) {
             monitor_report(host, messages[i].symptom, message);
         }
         if (messages[i].symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER) {
@@ -237,6 +271,8 @@ static void examine(int host, const char *message)
             check_vote(host, message);
         } else if (strcmp(messages[i].text, QUARANTINED) == 0) {
             allow_relapse_pause(host);
+        } else if (strcmp(messages[i].text, TRANSFERS) == 0 && strstr(message, OUTRANKED) != NULL) {
+            has_yielded |= may_be_outranked(host);
         }
         deaths[host] += messages[i].symptom == SYMPTOM_DEATH;
     }
@@ -312,6 +348,9 @@ void monitor_start(void)
 
     check_that(log != NULL, "cannot open the simulator's log");
     check_messages_exist();
+    for (int host = 0; host < HOSTS; host++) {
+        priorities[host].lowest = priorities[host].highest = DEFAULT_PRIORITY;
+    }
     thread = task_start(follow, log);
 }
 

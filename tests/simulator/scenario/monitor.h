@@ -53,6 +53,13 @@ void monitor_forbid(unsigned hosts, unsigned symptoms);
 /* Allows the death of one process without a time limit, because a paused node reports it late. */
 void monitor_expect_death(int host, enum monitor_worker worker, pid_t pid);
 
+/*
+ * Notes that the host is about to get a leader priority. From then on, a leader that may have a
+ * lower priority than another member explains one election each time that it yields for this
+ * reason. There is no time limit, because the backoff of a preferred member can outlast the run.
+ */
+void monitor_note_priority(int host, unsigned priority);
+
 /* Returns true if a fault would now explain the symptom on the host. */
 bool monitor_is_allowed(int host, enum symptom symptom);
 

@@ -199,12 +199,11 @@ bool procedure_keep_transferring(struct step *step)
 bool procedure_set_priority(struct step *step)
 {
     const struct machine *machine = &machines[step->host];
+    const unsigned priority = ONE_OF_NUMBERS(&step->random, 0, 50, 100);
     char line[32];
 
-    /* A preferred member that has failed takes over after a backoff, which can outlast the run. */
-    monitor_allow(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
-    files_path(line, sizeof(line), "leader-priority = %u\n",
-               ONE_OF_NUMBERS(&step->random, 0, 50, 100));
+    monitor_note_priority(step->host, priority);
+    files_path(line, sizeof(line), "leader-priority = %u\n", priority);
     files_write(machine->config_file, line, strlen(line));
     /* A node that is down reads the file when it starts. */
     (void)process_ctl("-S %s reload", machine->dir);
