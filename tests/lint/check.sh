@@ -11,6 +11,7 @@
 #  - h2o, LMDB and RocksDB are used only in the files that wrap them.
 #  - Only the /metrics endpoint and the timeline read the metrics page.
 #  - Only the core of raftd's node knows the whole node.
+#  - Only the known parts of the state machine write keys, so that none bypasses the admission of puts.
 #  - Every mutation (tests/*/mutations/) still applies to the source.
 #  - The text follows the rules of check_text.py: vocabulary, function comments, links and paths.
 #  - The code follows the rules of check_code.py: one error style, one codec style, and members by name.
@@ -132,6 +133,8 @@ others=$(grep -rlw f_bavail $components | grep -vx common/os/disk.h)
 [ -z "$others" ] || fail "only ms_disk_measure() may measure disk space: $others"
 others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|loop|peers)\.c$')
 [ -z "$others" ] || fail "a module must name what it uses in its own struct, and not include raftd/node/private.h: $others"
+others=$(grep -rlE '\b(apply|engine)_change\(' --include='*.c' storaged/state_machine | grep -vE '/(key|execute|import_batch|lease_revoke|revision_bump)\.c$')
+[ -z "$others" ] || fail "a new writer of keys must ask apply_admit_put() before each put, and be listed in tests/lint/check.sh: $others"
 
 tests/sim/mutations/run.sh --check tests/*/mutations/*.mutation tests/*/mutations/missed/*.mutation || status=1
 for test in $(sed -n 's/^@@ \([^ ]*\).*/\1/p' tests/unit/mutations/*.mutation); do
