@@ -600,7 +600,9 @@ static int cut_power_and_hold_storaged(void)
 
     node_kill_all(&node);
     if (files_list(node.memory_dir, "", names, NAMES_MAX) == 0) {
-        files_path(path, sizeof(path), "%s/raft-rocksdb/LOCK", node.node_dir);
+        files_path(path, sizeof(path), "%s/state-rocksdb", node.node_dir);
+        cr_assert_eq(files_list(path, "", names, NAMES_MAX), 1);
+        files_path(path, sizeof(path), "%s/state-rocksdb/%s/LOCK", node.node_dir, names[0]);
     } else {
         files_path(path, sizeof(path), "%s/%s/owner", node.memory_dir, names[0]);
         /* Make the files in --memory-dir appear to be from an earlier boot. */
