@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Builds and runs the test suite, and prints one summary.
+"""Builds and runs one tier of the test suite, and prints one summary.
 
-plan() lists the jobs. A job is either a Criterion binary or a step, which is any other command.
+plan() lists the jobs, and tiers.ini divides them between `make test` and `make test-all`.
+A job is either a Criterion binary or a step, which is any other command.
 Each job runs exactly once: a failure is never retried. Jobs run in parallel, and more of them while
 they leave the cores idle. With MS_LONG=1, tests run at their full size and check their time limits,
 so the jobs run one at a time.
@@ -11,11 +12,12 @@ exits with status 77 if it ran nothing at all. The summary counts skips by reaso
 
 The exit status is non-zero if a job failed, crashed, timed out or left a sanitizer report.
 
-Run this program through `make test`, `make test-quick` or `make test-one`. The Makefile exports the
+Run this program through `make test`, `make test-all` or `make test-one`. The Makefile exports the
 build variant (BUILD, SAN and ROCKSDB) and the paths that the tests need.
 """
 import argparse
 import collections
+import configparser
 import difflib
 import fnmatch
 import glob
@@ -35,6 +37,8 @@ IDLE_INTERVAL_S = 0.25  # over which the runner measures whether the cores have 
 PROGRESS_INTERVAL_S = 30  # when the output is not a terminal
 EXIT_SKIPPED = 77  # the Automake convention
 MAKE = ["make", "--no-print-directory"]
+TABLE = "tests/tiers.ini"
+TIERS = ("test", "test-all")
 
 BUILD = os.environ.get("BUILD", "build")
 SANITIZERS = os.environ.get("SAN", "")
@@ -51,9 +55,9 @@ KILLED_LEAK_CHECK = re.compile(r"==\d+==(Unable to get registers from thread|Run
 class Job:
     """One command. Subclasses derive the test counts from its output."""
 
-    def __init__(self, name, command, quick=False, env=None):
+    def __init__(self, name, command, needs=("all",), env=None):
         self.name, self.command, self.env = name, command, env or {}
-        self.quick = quick
+        self.needs = needs  # the make targets that it needs, besides the files of the build in its command
         self.skip_reason = None  # set if the job must not be started
         self.seconds = self.cpu_seconds = 0
         self.passed = self.failed = self.crashed = 0
@@ -169,17 +173,18 @@ class Criterion(Job):
 
 # ---- the test plan ---------------------------------------------------------------------------
 
-# These system tests apply to both storage engines, and run a second time on RocksDB.
+# These system tests apply to both storage engines, and run again on RocksDB with each log store.
 ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full", "auth", "auth_cluster")
-# These unit tests iterate over many cases. `make test-quick` omits them.
-SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
+# The libraries in tests/ctl/ that its tests load into a node.
+PRELOADS = {"corruption": ["unreadable"], "page_size": ["large_pages"], "clock": ["wrong_clock"]}
 # These jobs keep their files on a real disk. They need direct I/O, flushes that take time, or files
 # that do not count toward a memory limit.
 DISK_JOBS = ("storaged/*", "system/recovery", "crash", "cluster", "*ctl/memory")
 # Certificates and leases expire in real time, so this job must not wait for the processor behind others.
 EXCLUSIVE_JOBS = ("lifetimes",)
 # These jobs start first, so that the run does not end with one of them on an otherwise idle machine.
-LONGEST_JOBS = ("etcd-replay", "*ctl/gate", "*ctl/corruption", "operator", "check", "faults")
+LONGEST_JOBS = ("etcd-replay", "*ctl/gate", "*ctl/corruption", "*ctl/frozen", "*/unreadable_log*", "operator", "check",
+                "faults")
 
 
 def sources(pattern):
@@ -207,16 +212,20 @@ def memory_directory():
 
 def unit_jobs():
     sample = {} if IS_LONG else {"MS_OPERATIONS": setting("MS_OPERATIONS", "40000")}  # of the differential test
-    jobs = [Criterion(path, env=sample) for path in sources("tests/unit/**/*_test.c") + sources("tests/sim/*_test.c")]
-    for job in jobs:
-        job.quick = not job.name.endswith(SLOW_UNIT_TESTS)
-    return jobs
+    paths = sources("tests/unit/**/*_test.c") + sources("tests/sim/*_test.c")
+    return [Criterion(path, needs=(), env=sample) for path in paths]
 
 
 def rocksdb_system_jobs():
-    env = {"MS_TEST_STORAGE": "rocksdb", "MS_TEST_RAFT_LOG": "rocksdb"}
-    return [Criterion(f"tests/system/{suite}_test.c", suffix="@rocksdb", suite=suite, env=env)
-            for suite in ROCKSDB_SUITES]
+    return [Criterion(f"tests/system/{suite}_test.c", suffix=suffix, suite=suite,
+                      env={"MS_TEST_STORAGE": "rocksdb", "MS_TEST_RAFT_LOG": log})
+            for suffix, log in (("@rocksdb+wal", "wal"), ("@rocksdb", "rocksdb")) for suite in ROCKSDB_SUITES]
+
+
+def ctl_job(path: str, env: dict[str, str]) -> Job:
+    name = os.path.basename(path).removesuffix("_test.py")
+    preloads = [f"{BUILD}/tests/ctl/{library}.so" for library in PRELOADS.get(name, [])]
+    return Unittest(f"system/metastorectl/{name}", path, needs=("all", "etcd", *preloads), env=env)
 
 
 def compatibility_jobs():
@@ -224,10 +233,10 @@ def compatibility_jobs():
     upstream_scripts = setting("RAFT_TESTDATA", "")
     return [
         Step("etcd-replay", "tests/conformance/etcd_replay.sh", BUILD),
-        Step("etcdctl", *compare, "tests/conformance/etcdctl.sh"),
-        Step("python-clients", *compare, "tests/conformance/python_clients.py"),
+        Step("etcdctl", *compare, "tests/conformance/etcdctl.sh", needs=("all", "etcd")),
+        Step("python-clients", *compare, "tests/conformance/python_clients.py", needs=("all", "etcd")),
         Step("examples", "tests/examples/run.sh", BUILD),
-        Step("conformance", f"{BUILD}/raft-conformance", "tests/data/raft", quick=True),
+        Step("conformance", f"{BUILD}/raft-conformance", "tests/data/raft", needs=()),
         Step("conformance@upstream", f"{BUILD}/raft-conformance", upstream_scripts).skip_if(
             not upstream_scripts, "RAFT_TESTDATA does not name a directory with the test scripts of etcd-io/raft"),
     ]
@@ -251,11 +260,12 @@ def lifetimes_job():
     """The Go client takes part only if it is installed, because its packages need 1 GB."""
     has_go = os.path.exists("/usr/bin/go") and os.path.isdir("/usr/share/gocode/src/go.etcd.io/etcd")
     job = Step("lifetimes", "tests/lifetimes/run.py", 0, f"{BUILD}/patroni",
-               *[f"{BUILD}/tests/lifetimes/go_client"] * has_go, env={"MS_SEED": setting("MS_SEED", "1")})
+               *[f"{BUILD}/tests/lifetimes/go_client"] * has_go, needs=("all", "etcd"),
+               env={"MS_SEED": setting("MS_SEED", "1")})
     return job.skip_if(SANITIZERS, "runs only without sanitizers")
 
 
-def plan(quick):
+def plan():
     """Returns all jobs of this build variant. They start in this order, with the short ones last."""
     # Criterion cannot start under ThreadSanitizer. In that variant the server and the stress tests
     # are instrumented, and the test drivers come from the default build.
@@ -263,11 +273,11 @@ def plan(quick):
     drivers = "build" if tsan else BUILD
 
     others = compatibility_jobs() + rocksdb_system_jobs()
-    units = [Step("simulation", "tests/sim/run.sh", f"{BUILD}/sim", "--seeds", setting("SIM_SEEDS", 300), quick=True),
+    units = [Step("simulation", "tests/sim/run.sh", f"{BUILD}/sim", "--seeds", setting("SIM_SEEDS", 300), needs=()),
              Step("faults", f"{BUILD}/faults", "--effort", 20, verbose=True),
              Step("simulator-machine", "tests/simulator/machine/machine_test.py", f"{BUILD}/simulator",
-                  f"{BUILD}/simulator-probes", quick=True),
-             *sorted(unit_jobs(), key=lambda job: job.quick)]
+                  f"{BUILD}/simulator-probes", needs=()),
+             *unit_jobs()]
     for job in others + units:
         job.skip_if(tsan, "does not run under ThreadSanitizer")
 
@@ -275,25 +285,23 @@ def plan(quick):
     mutations = [name for name in mutations[::10] if WITH_ROCKSDB or "rocks" not in name]
     simulate = ("tests/simulator/run.py", f"{BUILD}/scenario", "--rounds=1", "--jobs=1")
     tooling = [
-        Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
+        Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", needs=()),
         Step("simulate", *simulate, "1-3", "--repeat=3"),
         Step("failover", *simulate, "1-2", "--failover"),
         Step("setup", "tests/packaging/setup.sh", BUILD),
         Step("build-errors", "tests/packaging/build-errors.sh"),
         Step("check", *MAKE, "check"),
-        Step("mutations", *MAKE, "unit-mutations", "M=" + " ".join(mutations)),
+        Step("mutations", *MAKE, "unit-mutations", "M=" + " ".join(mutations), env={"MS_SEED": "1"}),
     ]
     for job in tooling:
         job.skip_if(SANITIZERS, "runs only without sanitizers")
 
     # These jobs run a fixed sample of what `make faults` and `make test-operator` explore at random.
     sample = {"MS_SEED": setting("MS_SEED", "1")}
-    scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path, env=sample)
-               for path in sources("tests/ctl/*_test.py")]
+    scripts = [ctl_job(path, sample) for path in sources("tests/ctl/*_test.py")]
     scripts.insert(0, Step("operator", "python3", "-B", "tests/ctl/operator_run.py", 0, env=sample))
-    scripts += [Unittest(f"release/{name}", f"tests/release/{name}_test.py") for name in ("run", "publish")]
-    scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/lint/check_text_test.py"),
-                Unittest("check_code", "tests/lint/check_code_test.py")]
+    scripts += [Unittest(path.removeprefix("tests/").removesuffix("_test.py"), path)
+                for directory in ("tests", "tests/lint", "tests/release") for path in sources(f"{directory}/*_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}") for path in sources("tests/stress/*.c")]
     system = [Criterion(path, drivers) for path in sources("tests/system/*_test.c")]
     jobs = others + scripts + crash_jobs(drivers) + system + tooling + stress + units + [lifetimes_job()]
@@ -305,10 +313,25 @@ def plan(quick):
         # Without RocksDB, system/rocksdb checks that the node rejects the options for RocksDB.
         needs_rocksdb = "rocks" in job.name and job.name != "system/rocksdb"
         job.skip_if(needs_rocksdb and not WITH_ROCKSDB, "this build does not include RocksDB")
-    return [job for job in jobs if job.quick or not quick]
+    return jobs
 
 
 # ---- selecting and building ------------------------------------------------------------------
+
+
+def deferred_patterns() -> list[str]:
+    """Returns the patterns for the names of the jobs that `make test` leaves to `make test-all`."""
+    table = configparser.ConfigParser()
+    with open(TABLE) as file:
+        table.read_file(file)
+    return [os.path.normpath(f"{directory}/{name}")
+            for directory, names in table["test-all"].items() for name in names.split()]
+
+
+def jobs_of_tier(jobs: list[Job], tier: str) -> list[Job]:
+    """Returns the jobs that one of TIERS adds to the tier before it."""
+    deferred = deferred_patterns()
+    return [job for job in jobs if is_among(job, deferred) == (tier == "test-all")]
 
 
 def select_jobs(jobs, wanted):
@@ -341,19 +364,11 @@ def print_job_names(jobs, wanted):
 
 def build(jobs):
     """Builds the programs that the jobs run. Returns false if the build fails."""
-    targets = [argument for job in jobs for argument in job.command if argument.startswith(BUILD + "/")]
+    targets = [target for job in jobs for target in job.needs]
     if "thread" in SANITIZERS:
-        targets = ["tests"]
-    elif not all(job.quick for job in jobs):
-        targets.insert(0, "all")
-    if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients", "lifetimes") for job in jobs):
-        targets.append("etcd")
-    if any(job.name.endswith("/corruption") for job in jobs):
-        targets.append(f"{BUILD}/tests/ctl/unreadable.so")
-    if any(job.name.endswith("/page_size") for job in jobs):
-        targets.append(f"{BUILD}/tests/ctl/large_pages.so")
-    if any(job.name.endswith("/clock") and isinstance(job, Unittest) for job in jobs):
-        targets.append(f"{BUILD}/tests/ctl/wrong_clock.so")
+        targets.append("tests")
+    else:
+        targets += [argument for job in jobs for argument in job.command if argument.startswith(BUILD + "/")]
     quiet = [] if os.environ.get("V") else ["--silent"]
     command = MAKE + quiet + ["--output-sync=target", f"-j{len(os.sched_getaffinity(0))}"]
     return subprocess.run(command + list(dict.fromkeys(targets)), check=False).returncode == 0
@@ -488,13 +503,16 @@ def summarize(jobs, display, reports_directory):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--quick", action="store_true", help="run only the jobs that take little time")
-    parser.add_argument("--only", metavar="NAMES",
+    choice = parser.add_mutually_exclusive_group(required=True)
+    choice.add_argument("--tier", choices=TIERS, help="run the jobs that this tier adds to the one before it")
+    choice.add_argument("--only", metavar="NAMES",
                         help="run only these jobs (peer/frame), directories (raftd/peer) or some tests ('rest/put_*')")
     options = parser.parse_args()
 
-    jobs = plan(options.quick)
-    if options.only is not None:
+    jobs = plan()
+    if options.tier:
+        jobs = jobs_of_tier(jobs, options.tier)
+    else:
         selections = {name: select_jobs(jobs, name) for name in options.only.split() or [""]}
         for name, selection in selections.items():
             if not selection:

@@ -26,22 +26,26 @@ LIBS_system := -lcriterion -lcurl -lnghttp2 -ljansson -lsystemd -lssl -lcrypto
 
 # Every object except the program's main(), for tests that use more than one component.
 $(BUILD)/libmetastore.a: $(filter-out $(BUILD)/obj/supervisor/main.o,$(OBJ))
+$(patsubst %,$(BUILD)/lib%.a,metastore $(COMPONENTS)):
 	$(call step,AR,$@)
 	$(Q)rm -f $@ && $(AR) rcs $@ $^
 
 # The other C files directly in tests/unit/<component>/ are helpers, linked into each of its tests.
 unit_helpers = $(call obj_of,$(filter-out %_test.c,$(sort $(wildcard tests/unit/$(1)/*.c))))
 
+# Each test file is a program of its own, because many replace a function of a library. Linking only
+# the needed members of an archive takes half as long as linking the whole component.
 define unit_rule
-$(BUILD)/tests/unit/$(1)/%: $(BUILD)/obj/tests/unit/$(1)/%.o $$(call unit_helpers,$(1)) $$(LIBOBJ_$(1)) \
-                            $(if $(filter common,$(1)),,$$(LIBOBJ_common))
+$(BUILD)/lib$(1).a: $$(LIBOBJ_$(1))
+$(BUILD)/tests/unit/$(1)/%: $(BUILD)/obj/tests/unit/$(1)/%.o $$(call unit_helpers,$(1)) $(BUILD)/lib$(1).a \
+                            $(BUILD)/libcommon.a
 	@mkdir -p $$(@D)
 	$$(call step,LD,$$@)
 	$$(Q)$$(CC) $$(LDFLAGS) -o $$@ $$^ -lcriterion $$(LIBS_$(1)) $$(LIBS_common)
 endef
 $(foreach component,$(COMPONENTS),$(eval $(call unit_rule,$(component))))
 
-$(BUILD)/tests/system/%: $(BUILD)/obj/tests/system/%.o $(SUPPORT_OBJ) $(LIBOBJ_common)
+$(BUILD)/tests/system/%: $(BUILD)/obj/tests/system/%.o $(SUPPORT_OBJ) $(BUILD)/libcommon.a
 	@mkdir -p $(@D)
 	$(call step,LD,$@)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LIBS_system) $(LIBS_common)
@@ -148,7 +152,7 @@ etcd: | $(ETCD_DIR)
 $(ETCD_DIR):
 	@tests/support/fetch-etcd.sh $@
 
-.PHONY: test tests test-quick test-one deps run crash bench fuzz lint check format install deb clean
+.PHONY: test tests test-all test-one deps run crash bench fuzz lint check format install deb clean
 
 # The sub-make sees whether the distribution's libh2o has just been installed.
 deps:
@@ -165,9 +169,11 @@ run:
 	@start=$$(date +%s); $(MAKE) $(BUILDING) all && echo "built in $$(($$(date +%s) - start)) s; starting a node (press Ctrl-C to stop it)"
 	@exec $(BUILD)/metastore
 
-test:
+# tests/tiers.ini defines the tiers. `make --assume-old=test test-all` runs only the second.
+test-all: test
+test test-all:
 	@deploy/install-deps.sh test
-	@tests/run.py
+	@tests/run.py --tier $@
 
 ifdef TSAN
 tests: $(BUILD)/metastore $(BUILD)/metastorectl $(BUILD)/compat/etcd $(STRESS_BIN)
@@ -175,9 +181,6 @@ tests: $(BUILD)/metastore $(BUILD)/metastorectl $(BUILD)/compat/etcd $(STRESS_BI
 else
 tests: all $(UNIT_BIN) $(LIN_TEST) $(SYSTEM_BIN) $(STRESS_BIN) $(BUILD)/raft-conformance $(BUILD)/sim $(BUILD)/faults $(BUILD)/crash-test $(BUILD)/cluster-test
 endif
-
-test-quick:
-	@tests/run.py --quick
 
 test-one:
 	@tests/run.py --only '$(T)'
@@ -294,7 +297,7 @@ test-chart:
 	@$(MAKE) $(BUILDING) all image-run
 	@tests/packaging/chart/run.sh $(BUILD) "memory $(if $(filter 1,$(ROCKSDB)),rocksdb)" $(T)
 
-# Runs the commands of README.md verbatim in a minimal Debian 12 and 13. T selects one release.
+# Runs the commands of README.md and the tutorial verbatim in a minimal Debian 12 and 13. T selects one release.
 .PHONY: test-readme
 test-readme:
 	@tests/packaging/readme/run.sh $(or $(T),bookworm trixie)
@@ -328,6 +331,11 @@ test-upgrade: deps
 	@$(MAKE) $(BUILDING) all $(BUILD)/cluster-test
 	@tests/crash/upgrade.sh $(BUILD) $(ROCKSDB) $(OLD)
 
+# Adds the data that this release writes to the sets that every later build must open.
+.PHONY: freeze
+freeze: all
+	@python3 -B tests/ctl/frozen_write.py tests/data/frozen/$(VERSION)
+
 # Runs the random operator over new seeds for OPERATOR_SECONDS, or once with MS_SEED.
 # T=bucket takes the steps in the life of an S3 bucket.
 OPERATOR_SECONDS ?= 300
@@ -341,29 +349,31 @@ else
 	@MS_LONG=1 python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
 endif
 
+CRASH_SECONDS ?= 60
 crash: tests
-	@$(PLAIN)/crash-test --seconds 60
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds 60
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
-	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds 60 --auth token
-	@MS_LONG=1 MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
+	@$(PLAIN)/crash-test --seconds $(CRASH_SECONDS)
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds $(CRASH_SECONDS)
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS)
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds $(CRASH_SECONDS)
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --read-mode lease
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds $(CRASH_SECONDS) --zones
+	@old=$$(tests/support/previous-release.sh $(PLAIN)) && $(PLAIN)/cluster-test --nodes 5 --upgrade-from $$old
+	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds $(CRASH_SECONDS) --auth token
+	@MS_LONG=1 MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --auth basic
 ifeq ($(ROCKSDB),1)
-	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb
-	@MS_TEST_API_WORKERS=2 $(PLAIN)/crash-test --seconds 60 $(ON_ROCKS)
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds 60 --storage rocksdb
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed
-	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb --auth basic
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
+	@$(PLAIN)/crash-test --seconds $(CRASH_SECONDS) --storage rocksdb
+	@MS_TEST_API_WORKERS=2 $(PLAIN)/crash-test --seconds $(CRASH_SECONDS) $(ON_ROCKS)
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds $(CRASH_SECONDS) --storage rocksdb
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --mixed
+	@$(PLAIN)/crash-test --seconds $(CRASH_SECONDS) --storage rocksdb --auth basic
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --mixed --auth token
 endif
 	@MS_LONG=1 tests/run.py --only 'system/stall system/grpc metastorectl/api_workers'
 	@$(MAKE) $(BUILDING) $(BUILD)/scenario
 	@tests/simulator/run.py $(BUILD)/scenario 1-2 --failover --rounds=5 || test $$? = 77
 	@$(MAKE) test-operator
 
-# The console tests need a browser, so they are not part of `make test`.
+# The console tests need a browser, so they are not part of `make test-all`.
 .PHONY: test-console
 test-console: deps
 	@$(MAKE) $(BUILDING) all
@@ -397,12 +407,13 @@ test-disk-faults: $(BUILD)/faults
 # The sweeps wait for a node to start at every point of interruption, which takes more than an hour.
 test-interruptions: export MS_TEST_TIMEOUT_S ?= 14400
 test-interruptions:
-	@MS_LONG=1 tests/run.py --only 'interruptions certificate_table $(if $(filter 1,$(ROCKSDB)),differential)'
+	@MS_LONG=1 tests/run.py --only 'interruptions certificate_table metastorectl/gate $(if $(filter 1,$(ROCKSDB)),differential)'
 
-# Runs the corruption matrix. T is a regular expression that selects cases by name.
+# Runs the corruption matrix. T is a regular expression that selects cases by name, and SAMPLE
+# limits their number.
 .PHONY: test-corruption
 test-corruption: all $(BUILD)/tests/ctl/unreadable.so
-	@python3 -B tests/ctl/corruption_matrix.py '$(T)'
+	@python3 -B tests/ctl/corruption_matrix.py '$(T)' $(SAMPLE)
 
 # Mutation testing: injects one bug at a time into the Raft core. The simulation must detect each.
 MUTATION_SEEDS ?= 2000

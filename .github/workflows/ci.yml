@@ -23,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, lint]
+        target: [test-all, lint, lint-new]
     runs-on: ubuntu-24.04
     container: &privileged
       image: buildpack-deps:bookworm
@@ -32,6 +32,8 @@ jobs:
       options: --privileged --init --shm-size 8g --volume /tmp
     steps:
       - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # The history tells which files are new.
       - uses: ./.github/actions/tools
       - run: make ${{ matrix.target }}
 
@@ -43,9 +45,11 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - id: list
-        run: make release-list >>"$GITHUB_OUTPUT"
+        run: make check-list >>"$GITHUB_OUTPUT"
+        env:
+          TIERS: ${{ github.ref_type == 'tag' && 'release-check' || 'release-check nightly-check' }}
 
-  release-check:
+  check:
     needs: list-checks
     strategy:
       fail-fast: false
@@ -58,16 +62,16 @@ jobs:
         with:
           fetch-depth: 0 # The previous release is built from the history.
       - uses: ./.github/actions/tools
-      - run: make release-check T=${{ matrix.check }}
+      - run: make ${{ matrix.check.tier }} T=${{ matrix.check.name }}
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
-          name: ${{ matrix.check }}
+          name: ${{ matrix.check.name }}
           path: build/release
 
   publish:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: release-check
+    needs: check
     runs-on: ubuntu-24.04
     container: buildpack-deps:bookworm
     environment: release

@@ -1,9 +1,10 @@
 """The corruption matrix: corrupts the files of stopped nodes, starts the nodes, and classifies what they do.
 
-Usage: corruption_matrix.py [PATTERN]
+Usage: corruption_matrix.py [PATTERN [SAMPLE]]
 
 Without a pattern, MS_SEED chooses the backend of each case. A pattern is a regular expression that selects from the
 names of all cases, such as memory+wal/killed/leader/snapshot/flip-middle. A "+" in it stands for itself.
+With SAMPLE, only that many of the selected cases run, which MS_SEED chooses.
 
 A case that has an effect runs again with another member dead, and with a transient fault in place of the corruption.
 """
@@ -504,6 +505,8 @@ def run(cells):
 
 
 if __name__ == "__main__":
-    pattern = "".join(sys.argv[1:]).replace("+", r"\+")
+    pattern = "".join(sys.argv[1:2]).replace("+", r"\+")
     selected = [cell for cell in corruption.cells(None if pattern else SEED) if re.search(pattern, str(cell))]
+    if sys.argv[2:]:
+        selected = random.Random(SEED).sample(selected, min(int(sys.argv[2]), len(selected)))
     sys.exit(1 if run(selected) or not selected else 0)

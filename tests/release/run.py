@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Runs the release checks on the current commit, and prints one table. `make release-check` runs this program.
+"""Runs the checks of one tier on the current commit, and prints one table.
+
+`make release-check` and `make nightly-check` run this program. The release checks get an MS_SEED that is derived from
+the commit, so each commit tests other samples, and the same ones in every run.
 
 Results and logs are kept for each commit. A later run continues with the checks that have no result.
 It repeats a check only if that check is named, and the table then still counts the earlier failures.
@@ -18,6 +21,7 @@ import sys
 import time
 from pathlib import Path
 
+TIERS = RELEASE, NIGHTLY = "release-check", "nightly-check"
 PASSED, FAILED, INCOMPLETE, NOT_RUN = "passed", "FAILED", "incomplete", "not run"
 PROGRESS_INTERVAL_S = 60
 FAILURE_LINES = 40
@@ -48,9 +52,9 @@ def duration(seconds):
 class Check:
     """A shell command, with the results of its attempts on one commit."""
 
-    def __init__(self, name, config, directory):
-        self.name = name
-        self.command = config["checks"][name]
+    def __init__(self, name, tier, config, directory, variables):
+        self.name, self.variables = name, variables
+        self.command = config[tier][name]
         self.expected_skips = config["expected skips"].get(name)
         self.record = directory / f"{name}.json"
         self.attempts = json.loads(self.record.read_text()) if self.record.exists() else []
@@ -76,6 +80,7 @@ class Check:
         """Runs the command, and returns the attempt without recording it."""
         log = self.record.with_suffix(f".{len(self.attempts) + 1}.log")
         environment = {name: value for name, value in os.environ.items() if re.fullmatch(INHERITED, name)}
+        environment |= self.variables
         start = time.monotonic()
         with log.open("w") as file, subprocess.Popen(self.command, shell=True, env=environment, process_group=0,
                                                      stdin=subprocess.DEVNULL, stdout=file, stderr=file) as process:
@@ -122,7 +127,9 @@ def print_table(checks, commit):
     print()
     for name, result, took, notes in [("CHECK", "RESULT", "TIME", "NOTES"), *(check.row() for check in checks)]:
         print(f"{name:{width}}  {result:10}  {took:>6}  {notes}".rstrip())
-    print(f"{sum(check.result() == PASSED for check in checks)} of {len(checks)} checks have passed on {commit}")
+    seconds = sum(check.attempts[-1]["seconds"] for check in checks if check.attempts)
+    print(f"{sum(check.result() == PASSED for check in checks)} of {len(checks)} checks have passed on {commit}, "
+          f"in {seconds / 60:.0f} minutes")
 
 
 def lock(directory):
@@ -136,15 +143,16 @@ def lock(directory):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="CHECK", help="run only these, even if they have a result")
-    parser.add_argument("--checks", type=Path, default=Path(__file__).with_name("checks.ini"))
-    parser.add_argument("--list", action="store_true", help="print the names as a JSON array")
+    parser.add_argument("--table", type=Path, default=Path(__file__).parent.with_name("tiers.ini"))
+    parser.add_argument("--tier", choices=TIERS, default=RELEASE)
+    parser.add_argument("--list", nargs="+", choices=TIERS, help="print the checks of these tiers as a JSON array")
     options = parser.parse_args()
     config = configparser.ConfigParser(interpolation=configparser.ExtendedInterpolation())
-    config.read_string(options.checks.read_text())
-    names = list(config["checks"])
+    config.read_string(options.table.read_text())
     if options.list:
-        print(json.dumps(names))
+        print(json.dumps([{"tier": tier, "name": name} for tier in options.list for name in config[tier]]))
         return 0
+    names = list(config[options.tier])
     for name in options.names:
         if name not in names:
             parser.error(f"unknown check {name}; choose from {' '.join(names)}")
@@ -153,7 +161,8 @@ def main():
     directory = Path("build/release", commit)
     directory.mkdir(parents=True, exist_ok=True)
     lock(directory.parent)
-    checks = [Check(name, config, directory) for name in names]
+    variables = {"MS_SEED": str(int(commit[:7], 16))} if options.tier == RELEASE else {}
+    checks = [Check(name, options.tier, config, directory, variables) for name in names]
     named = [check for check in checks if check.name in options.names]
     sys.stdout.reconfigure(line_buffering=True)
     for number in signal.SIGHUP, signal.SIGTERM:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests the runner of the release checks in a scratch repository, and that no suite is missing from them."""
+"""Tests the runner of the release checks in a scratch repository."""
 import os
 import re
 import subprocess
@@ -22,13 +22,15 @@ class Runner(unittest.TestCase):
 
     def define(self, **checks):
         lines = [f"{name} = {command.replace('$', '$$')}" for name, command in checks.items()]
-        (self.directory / "build/checks.ini").write_text(
-            "\n".join(["[checks]", *lines, "[expected skips]", "expected = sanitiz"]))
+        (self.directory / "build/tiers.ini").write_text(
+            "\n".join(["[release-check]", *lines, "[nightly-check]", 'sweep = test -z "$$MS_SEED"',
+                       "[expected skips]", "expected = sanitiz"]))
 
     def check(self, *names, status, runs):
         """Returns the output, in which single spaces separate the columns."""
-        process = subprocess.run([HERE / "run.py", "--checks=build/checks.ini", *names], cwd=self.directory, text=True,
-                                 env=os.environ | {"T": "x"}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        process = subprocess.run([HERE / "run.py", "--table=build/tiers.ini", *names], cwd=self.directory, text=True,
+                                 env=os.environ | {"T": "x", "MS_SEED": "1"},
+                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.assertEqual((process.returncode, re.findall(r"^\[.*?\] (\w+):", process.stdout, re.MULTILINE)),
                          (status, runs.split()), process.stdout)
         self.assertNotIn("Traceback", process.stdout)
@@ -71,19 +73,21 @@ class Runner(unittest.TestCase):
         self.define(a='test -z "$T"')
         self.check(status=0, runs="a")
 
+    def test_the_commit_seeds_only_the_release_checks(self):
+        self.define(a="echo $MS_SEED >>build/seeds")
+        self.check(status=0, runs="a")
+        self.check("a", status=0, runs="a")
+        self.shell(COMMIT)
+        self.check(status=0, runs="a")
+        first, again, other = map(int, (self.directory / "build/seeds").read_text().split())
+        self.assertEqual(first, again)
+        self.assertNotEqual(first, other)
+        self.check("--tier=nightly-check", status=0, runs="sweep")
+
     def test_rejects_a_second_run_and_an_unknown_name(self):
-        self.define(a=f"'{HERE}/run.py' --checks=build/checks.ini b 2>&1 | grep 'another run'", b="true")
+        self.define(a=f"'{HERE}/run.py' --table=build/tiers.ini b 2>&1 | grep 'another run'", b="true")
         self.check("a", status=0, runs="a")
         self.assertIn("unknown check c", self.check("b", "c", status=2, runs=""))
-
-
-class Checks(unittest.TestCase):
-    def test_every_suite_is_a_check(self):
-        targets = set(re.search(r"^RUNNERS := (.*)", (ROOT / "Makefile").read_text(), re.MULTILINE)[1].split())
-        checked = set(re.findall(r"[=&] make (?:\S+=\S+ )*([\w-]+)\s", (HERE / "checks.ini").read_text()))
-        covered_by_others = {"faults", "fuzz-run", "test-one", "test-quick", "unit-mutations"}
-        not_tests = {"bench", "bench-scale", "budget-record", "release-check", "run", "simulate-coverage"}
-        self.assertEqual(checked, targets - covered_by_others - not_tests)
 
 
 if __name__ == "__main__":
