@@ -349,24 +349,23 @@ else
 	@MS_LONG=1 python3 -B tests/ctl/operator_run.py $(OPERATOR_SECONDS)
 endif
 
-CRASH_SECONDS ?= 60
 crash: tests
-	@$(PLAIN)/crash-test --seconds $(CRASH_SECONDS)
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds $(CRASH_SECONDS)
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS)
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds $(CRASH_SECONDS)
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --read-mode lease
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds $(CRASH_SECONDS) --zones
+	@$(PLAIN)/crash-test --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --read-mode lease
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 5 --seconds 60 --zones
 	@old=$$(tests/support/previous-release.sh $(PLAIN)) && $(PLAIN)/cluster-test --nodes 5 --upgrade-from $$old
-	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds $(CRASH_SECONDS) --auth token
-	@MS_LONG=1 MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --auth basic
+	@MS_TEST_API_WORKERS=3 $(PLAIN)/crash-test --seconds 60 --auth token
+	@MS_LONG=1 MS_TEST_API_WORKERS=3 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --auth basic
 ifeq ($(ROCKSDB),1)
-	@$(PLAIN)/crash-test --seconds $(CRASH_SECONDS) --storage rocksdb
-	@MS_TEST_API_WORKERS=2 $(PLAIN)/crash-test --seconds $(CRASH_SECONDS) $(ON_ROCKS)
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds $(CRASH_SECONDS) --storage rocksdb
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --mixed
-	@$(PLAIN)/crash-test --seconds $(CRASH_SECONDS) --storage rocksdb --auth basic
-	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds $(CRASH_SECONDS) --mixed --auth token
+	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb
+	@MS_TEST_API_WORKERS=2 $(PLAIN)/crash-test --seconds 60 $(ON_ROCKS)
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 1 --seconds 60 --storage rocksdb
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed
+	@$(PLAIN)/crash-test --seconds 60 --storage rocksdb --auth basic
+	@MS_LONG=1 $(PLAIN)/cluster-test --nodes 3 --seconds 60 --mixed --auth token
 endif
 	@MS_LONG=1 tests/run.py --only 'system/stall system/grpc metastorectl/api_workers'
 	@$(MAKE) $(BUILDING) $(BUILD)/scenario
