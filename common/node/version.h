@@ -12,6 +12,10 @@
 
 #include "common/base/err.h"
 
+/* The oldest release that this build accepts as a peer, and what to do about an older one. */
+#define MS_RELEASE_MIN        "0.4.0"
+#define MS_RELEASE_MIN_ADVICE "upgrade all members to " MS_RELEASE_MIN " first"
+
 /* The initial cluster version, which a cluster keeps until its version is first raised. */
 #define MS_CLUSTER_VERSION_1 1u
 /* Released in 0.2.0. The commands of a released version and their results must not change. */

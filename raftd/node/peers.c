@@ -7,6 +7,7 @@
  * membership requests are passed to their own modules.
  */
 #include "common/base/log.h"
+#include "common/node/version.h"
 #include "common/status/member_names.h"
 #include "raftd/node/private.h"
 
@@ -190,7 +191,15 @@ static enum peers_rejection on_validate(void *ctx, const struct peers_hello *pee
     struct raftd_node *node = ctx;
     const enum peers_rejection result =
         raftd_members_check_hello(&node->members, peer_hello, text, text_bytes);
+    const char *outdated = result == PEERS_ADMITTED
+                               ? member_reports_outdated_release(&node->reports, peer_hello)
+                               : NULL;
 
+    if (outdated != NULL) {
+        (void)snprintf(text, text_bytes, "member %s runs release %s; " MS_RELEASE_MIN_ADVICE,
+                       MS_MEMBER(peer_hello->from), outdated);
+        return PEERS_REJECTED_VERSION;
+    }
     if (result == PEERS_ADMITTED && peer_hello->is_new) {
         address_book_handle_hello(&node->addresses, peer_hello);
     }

@@ -29,8 +29,7 @@
 
 bool peer_bulk_has_receipts(const struct peer_connection *connection)
 {
-    return connection->protocol_version >= PEER_HANDSHAKE_VERSION_BULK &&
-           connection->channel != PEER_CHANNEL_MESSAGES;
+    return connection->channel != PEER_CHANNEL_MESSAGES;
 }
 
 /* ---- sending ---- */
@@ -78,9 +77,6 @@ uint64_t peers_in_flight_limit(const struct peers *peers, node_id peer)
     const struct peer_member *member = peer_members_find(peers, peer);
     uint64_t window_bytes = PEER_FLOW_WINDOW_INITIAL;
 
-    if (peer_members_is_up(member) && member->entries == NULL) {
-        return IN_FLIGHT_BYTES_MAX;
-    }
     if (peer_members_is_up(member) && member->entries->stream.has_flow_control) {
         const struct peer_connection *entries = member->entries;
 
@@ -133,13 +129,7 @@ static void poll_incoming(struct peer_connection *connection, struct peers_trans
         connection->stream.reader.buffer != NULL || connection->parts.buffer != NULL;
 
     connection->polled_offset = connection->stream.bytes_received;
-    /*
-     * Decide whether the peer is sending bulk data, such as log entries. The message connection
-     * normally carries only small messages, but older releases also send entries on it. Treat its
-     * traffic as bulk data only while a frame is partly received.
-     */
-    if (new_bytes >= TRANSFER_BYTES_MIN &&
-        (connection->channel != PEER_CHANNEL_MESSAGES || is_incomplete)) {
+    if (new_bytes >= TRANSFER_BYTES_MIN && connection->channel != PEER_CHANNEL_MESSAGES) {
         transit->is_receiving = true;
     }
     transit->has_incoming_backlog |= is_incomplete;

@@ -6,11 +6,11 @@
 
 #include "common/base/ascii.h"
 #include "common/base/wire.h"
+#include "common/node/version.h"
 #include "raftd/core/raft.h"
 #include "raftd/peer/tls.h"
 
-#define FLAG_OLD_ENCRYPTION 1u /* Builds that predate TLS set this if they have a cluster key. */
-#define FLAG_TLS            2u
+#define FLAG_TLS 2u
 
 struct preamble_fields {
     char magic[sizeof(PEER_HANDSHAKE_MAGIC)];
@@ -60,26 +60,13 @@ void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
 {
     const struct preamble_fields theirs = decode_preamble(preamble);
 
-    if (theirs.version_min == 0) {
-        (void)snprintf(
-            text, PEER_HANDSHAKE_TEXT_MAX,
-            "the peer runs a build without version negotiation, which cannot form a "
-            "cluster with this build; stop all members, upgrade them, and start them again");
-        return;
-    }
-    if (peer_handshake_codec_negotiate(preamble) != 0) {
-        (void)snprintf(text, PEER_HANDSHAKE_TEXT_MAX,
-                       "the peer runs a build without TLS between peers, which cannot form a "
-                       "cluster with this build; stop all members, upgrade them, and start them "
-                       "again");
-        return;
-    }
     (void)snprintf(
         text, PEER_HANDSHAKE_TEXT_MAX,
-        "the peer supports protocol versions %u to %u, and this build supports %u to %u; "
-        "upgrade one release at a time",
+        "the peer supports protocol versions %u to %u, and this build supports %u to %u; %s",
         theirs.version_min, theirs.version_max, PEER_HANDSHAKE_VERSION_MIN,
-        PEER_HANDSHAKE_VERSION_MAX);
+        PEER_HANDSHAKE_VERSION_MAX,
+        theirs.version_max < PEER_HANDSHAKE_VERSION_MIN ? MS_RELEASE_MIN_ADVICE
+                                                        : "upgrade one release at a time");
 }
 
 int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool uses_tls)
@@ -95,7 +82,7 @@ int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool uses_tls)
     /*
      * Check the version first, because other versions may define the remaining fields differently.
      */
-    if (peer_handshake_codec_negotiate(preamble) == 0 || theirs.flags == FLAG_OLD_ENCRYPTION) {
+    if (peer_handshake_codec_negotiate(preamble) == 0) {
         return MS_EUNAVAILABLE;
     }
     if ((theirs.flags & ~FLAG_TLS) != 0) {

@@ -4,9 +4,7 @@
  * If the nodes use TLS (see tls.h), the TLS handshake comes first, and TLS protects everything that
  * this file describes. Each side first sends a preamble, starting with the dialing side.
  *
- * The connection uses the highest version that both sides support. Old builds without version
- * negotiation send 2 and 0 in the two version fields. They are rejected because they skip log
- * entries that they do not understand.
+ * The connection uses the highest version that both sides support.
  *
  * If only one side uses TLS, the accepting side responds with an unencrypted preamble and closes
  * the connection. Both sides can then report the mismatch.
@@ -24,7 +22,7 @@
 #include "common/base/err.h"
 #include "raftd/peer/identity.h"
 
-#define PEER_HANDSHAKE_VERSION_MIN    3u
+#define PEER_HANDSHAKE_VERSION_MIN    4u
 #define PEER_HANDSHAKE_VERSION_MAX    4u
 #define PEER_HANDSHAKE_MAGIC          "MSPR"
 #define PEER_HANDSHAKE_PREAMBLE_BYTES 40u
@@ -32,9 +30,6 @@
 #define PEER_HANDSHAKE_TEXT_MAX       200u
 #define PEER_HANDSHAKE_RESULT_MAX     (4u + PEER_HANDSHAKE_TEXT_MAX)
 #define PEER_HANDSHAKE_WELCOME_MAX    (PEER_HANDSHAKE_HELLO_BYTES + PEER_HANDSHAKE_RESULT_MAX)
-
-/* The first version with the entries channel, flow control and compression. */
-#define PEER_HANDSHAKE_VERSION_BULK 4u
 
 enum peer_channel {
     /* Sent in WELCOME frames, because only the HELLO frame chooses the connection's channel. */

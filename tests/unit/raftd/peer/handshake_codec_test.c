@@ -42,24 +42,19 @@ Test(peer_handshake, highest_common_protocol_version_is_chosen)
     cr_assert_not_null(strstr(text, "the peer supports protocol versions"), "%s", text);
 }
 
-Test(peer_handshake, build_without_negotiation_is_rejected)
+Test(peer_handshake, earlier_protocols_are_rejected_with_the_release_to_upgrade_to)
 {
-    const uint8_t theirs[PEER_HANDSHAKE_PREAMBLE_BYTES] = {'M', 'S', 'P', 'R', 2, 0};
+    /* Without version negotiation, with encryption before TLS, and as release 0.2.0 sends it. */
+    const uint8_t preambles[][PEER_HANDSHAKE_PREAMBLE_BYTES] = {
+        {'M', 'S', 'P', 'R', 2, 0}, {'M', 'S', 'P', 'R', 3, 3, 1}, {'M', 'S', 'P', 'R', 3, 3}};
     char text[PEER_HANDSHAKE_TEXT_MAX];
 
-    cr_assert_eq(peer_handshake_codec_check_preamble(theirs, false), MS_EUNAVAILABLE);
-    peer_handshake_codec_describe_mismatch(theirs, text);
-    cr_assert_not_null(strstr(text, "without version negotiation"), "%s", text);
-}
-
-Test(peer_handshake, build_with_the_old_encryption_is_rejected)
-{
-    const uint8_t theirs[PEER_HANDSHAKE_PREAMBLE_BYTES] = {'M', 'S', 'P', 'R', 3, 3, 1};
-    char text[PEER_HANDSHAKE_TEXT_MAX];
-
-    cr_assert_eq(peer_handshake_codec_check_preamble(theirs, true), MS_EUNAVAILABLE);
-    peer_handshake_codec_describe_mismatch(theirs, text);
-    cr_assert_not_null(strstr(text, "without TLS between peers"), "%s", text);
+    for (size_t i = 0; i < sizeof(preambles) / sizeof(preambles[0]); i++) {
+        cr_assert_eq(peer_handshake_codec_check_preamble(preambles[i], false), MS_EUNAVAILABLE);
+        cr_assert_eq(peer_handshake_codec_check_preamble(preambles[i], true), MS_EUNAVAILABLE);
+        peer_handshake_codec_describe_mismatch(preambles[i], text);
+        cr_assert_not_null(strstr(text, "upgrade all members to 0.4.0 first"), "%s", text);
+    }
 }
 
 Test(peer_handshake, hello_round_trips)
