@@ -72,22 +72,22 @@ struct ms_member_report {
     char version[MS_RELEASE_VERSION_BYTES];
     /*
      * The member's zone and leader priority, from its own options. The membership may not have
-     * these values yet. Release 0.2.0 does not report them.
+     * these values yet.
      */
     struct ms_placement placement;
     /* 1 if the member could not win an election, for example because it reaches no quorum */
     uint32_t is_unelectable;
     uint32_t round_trip_count;
     struct ms_round_trip round_trips[MS_ROUND_TRIPS_MAX];
-    /* a hash of the voters' ids in the member's membership; 0 from release 0.2.0 */
+    /* a hash of the voters' ids in the member's membership */
     uint64_t voters_hash;
     /*
      * One bit for each of those voters, in the order of their ids. The leader sets the bits of the
      * voters that it confirms. Another member sets those of the voters that it is not cut off from.
      */
     uint64_t voter_set;
-    uint64_t wall_ms; /* the member's Unix time when it sent the report; 0 from release 0.2.0 */
-    struct ms_running_hash running_hash; /* zero from release 0.2.0 */
+    uint64_t wall_ms; /* the member's Unix time when it sent the report */
+    struct ms_running_hash running_hash;
     /* members with the same nonzero value can install each other's RocksDB checkpoints */
     uint64_t checkpoint_format;
     struct ms_slow_facts slow;

@@ -39,7 +39,6 @@ struct ms_slow_source {
     char prefix[MS_SLOW_NAME_BYTES];
 };
 
-/* All zero from release 0.3.0. */
 struct ms_slow_facts {
     struct ms_slow_signals signals;
     struct ms_slow_source source;

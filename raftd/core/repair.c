@@ -17,7 +17,8 @@
  *
  * Release 0.3.0 also records a torn write as a loss, with an uncertain term but no end. Rule 2
  * would stop a cluster after a mere power failure, so the vote of such a member is *conditional*:
- * it counts in an election that every voter supports.
+ * it counts in an election that every voter supports. Such a record stays in the data directory
+ * until the repair ends, and cannot be converted, because it may also stand for a real loss.
  */
 #include "raftd/core/core.h"
 
@@ -41,7 +42,7 @@ enum quorum_vote core_repair_vote(const struct raft *raft, struct entry_id last)
     return QUORUM_VOTE_YES;
 }
 
-/* A conditional vote is sent as a rejection, so that earlier releases do not count it. */
+/* A conditional vote is sent as a rejection, with a repair id that tells it from a real one. */
 bool core_repair_is_conditional(const struct raft_message *message)
 {
     return (message->type == RAFT_MSG_VOTE_RESP || message->type == RAFT_MSG_PRE_VOTE_RESP) &&

@@ -2,8 +2,8 @@
  * Records leader changes and their causes in the event history (common/node/event.h).
  *
  * This module only observes. It combines what this member saw of the previous leader with what the
- * previous and the new leader report (raftd/leader/change.h). A leader that runs an older release
- * sends no report. The cause then comes from this member's observations alone.
+ * previous and the new leader report (raftd/leader/change.h). Without a report, the cause
+ * comes from this member's observations alone.
  */
 #ifndef METASTORE_RAFTD_LEADER_ELECTION_EVENTS_H
 #define METASTORE_RAFTD_LEADER_ELECTION_EVENTS_H

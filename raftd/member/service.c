@@ -277,14 +277,6 @@ static void send_to_leader(struct member_service *service, struct request *reque
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
     char text[MS_MEMBER_TEXT_BYTES];
 
-    /* Release 0.3.0 would not respond, because it does not know the operation. */
-    if (ms_member_is_replace(request->goal.operation) && request->sent_term == 0 &&
-        service->options.calls.predates_replace(service->options.calls.ctx, basic->lead)) {
-        finish_request(
-            service, request, MS_MEMBER_NOT_READY,
-            "the leader runs an older release; transfer leadership to an upgraded member");
-        return;
-    }
     request->was_resent = request->sent_term != 0;
     request->attempt++;
     request->sent_to = basic->lead;

@@ -88,15 +88,6 @@ static const struct ms_placement *advertised_placement(void *ctx, node_id id)
     return report != NULL && report->placement.is_set != 0 ? &report->placement : NULL;
 }
 
-static bool predates_replace(void *ctx, node_id id)
-{
-    const struct raftd_changes *changes = ctx;
-    const struct ms_member_report *report =
-        member_reports_of(changes->reports, id, changes->env->now);
-
-    return report != NULL && strverscmp(report->version, "0.4.0") < 0;
-}
-
 static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
 {
     const struct raftd_changes *changes = ctx;
@@ -208,7 +199,6 @@ int raftd_changes_create_service(struct raftd_changes *changes)
                   .client_urls = advertised_client_urls,
                   .name = advertised_name,
                   .placement = advertised_placement,
-                  .predates_replace = predates_replace,
                   .transfer_rank = transfer_rank,
                   .cluster_version = applied_cluster_version,
                   .propose = propose_change,

@@ -5,10 +5,8 @@
 
 /* Election timeouts for which an announcement is valid. */
 #define ANNOUNCEMENT_TIMEOUTS 2u
-/* A leader that does not respond for this many election timeouts runs an earlier release. */
-#define RESPONSE_TIMEOUTS 5u
 /*
- * Election timeouts for which a member waits if there is no leader, or if all members are stopping.
+ * Election timeouts for which a member waits if no leader responds, or if all members are stopping.
  * The first declared node may be about to return with a shorter list, and then needs a quorum to
  * remove the others. One of two members waits twice as long, because the other may still be waiting
  * for that list: a kubelet takes up to 90 seconds to update a file.
@@ -80,7 +78,6 @@ int departures_handle(struct departures *departures, node_id from, const uint8_t
             .expiry_tick = departures->tick + ANNOUNCEMENT_TIMEOUTS * env->election_ticks,
             .is_released = was_released || data[0] == ANNOUNCE_LEAVING};
     } else if (from == env->basic.lead && departures_is_stopping(departures, env->config.id)) {
-        departures->response_tick = departures->tick;
         if (data[0] == RESPOND_NEEDED) {
             departures->needed_tick = departures->tick;
         } else if (data[0] == RESPOND_RELEASED) {
@@ -113,15 +110,11 @@ void departures_tick(struct departures *departures)
         conf->member_count == 2 ? 2 * LINGER_TIMEOUTS : LINGER_TIMEOUTS;
     const uint64_t tick = ++departures->tick;
 
-    if (!is_stopping || env->basic.lead == 0) {
-        departures->response_tick = tick;
-    }
     if (!is_stopping) {
         departures->needed_tick = env->basic.lead != 0 ? tick : departures->needed_tick;
         return;
     }
-    if (tick - departures->response_tick > RESPONSE_TIMEOUTS * env->election_ticks ||
-        tick - departures->needed_tick > linger_timeouts * env->election_ticks) {
+    if (tick - departures->needed_tick > linger_timeouts * env->election_ticks) {
         ms_status_set(may_stop, 1);
     }
     for (uint32_t i = 0; i < conf->member_count; i++) {

@@ -29,8 +29,7 @@ struct departures {
     const struct leader_policy *policy;
 
     uint64_t tick;
-    uint64_t needed_tick;   /* When this member last had a reason to keep running. */
-    uint64_t response_tick; /* When it last had a response, or had no reason to expect one. */
+    uint64_t needed_tick; /* When this member last had a reason to keep running. */
     struct departure members[MS_STATUS_MEMBERS_MAX];
 };
 

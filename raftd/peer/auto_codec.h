@@ -20,7 +20,7 @@
 
 /*
  * With this data id, a removed node asks for a reserved member, which allows it to discard its
- * data. Release 0.3.0 adds an ordinary learner instead, which the node then replaces.
+ * data.
  */
 #define AUTO_DATA_ID_PENDING UINT64_MAX
 

@@ -579,12 +579,11 @@ static bool get_confirmation(const struct member_reports *reports, struct ms_ins
         if (report == NULL || !report->is_leader) {
             continue;
         }
-        has_leader = true;
-        if (report->voters_hash == reports->voters_hash) {
-            *out &= report->voter_set;
-        } else if (report->voters_hash != 0) { /* Release 0.2.0 names no voters. */
+        if (report->voters_hash != reports->voters_hash) {
             return false;
         }
+        has_leader = true;
+        *out &= report->voter_set;
     }
     return has_leader;
 }

@@ -16,10 +16,10 @@ static int invoke(struct client *client, enum client_call kind, enum v3_call_id 
         if (rc != MS_EVERSION) {
             return rc;
         }
-        (void)ms_err_set(err, rc, 0,
-                         "%s does not support this command; upgrade the node to metastore 0.2.0 "
-                         "or later, or use its admin socket",
-                         client->endpoints[client->current]);
+        (void)ms_err_set(
+            err, rc, 0,
+            "%s does not support this command; it runs etcd or an older release of metastore",
+            client->endpoints[client->current]);
         client_next_endpoint(client);
     }
     return MS_EVERSION;

@@ -339,9 +339,9 @@ static int add_endpoint(struct merge *merge, const struct client_options *option
     client->known = merge->cluster;
     rc = client_invoke(client, CLIENT_LOCAL, V3_CALL_EVENTS, &request, err);
     if (rc == MS_EVERSION) {
-        return ms_err_set(err, rc, 0,
-                          "the node keeps no event history; upgrade it to metastore "
-                          "0.2.0 or later");
+        return ms_err_set(
+            err, rc, 0,
+            "the node keeps no event history; it runs etcd or an older release of metastore");
     }
     MS_TRY(rc);
     merge->cluster = client->known;

@@ -104,7 +104,6 @@ static int request(struct replacement *r, struct ms_err *err)
     struct admin_command command = {
         .json = true, .words = {"member", "replace", id}, .word_count = 3};
     node_id literal;
-    int rc;
 
     (void)snprintf(id, sizeof(id), "0x%" PRIx64, r->id);
     if (r->arguments->operand_count > 1) {
@@ -129,13 +128,7 @@ static int request(struct replacement *r, struct ms_err *err)
                               MS_MEMBER(r->id), r->id);
         }
     }
-    rc = execute(r, &command, err);
-    /* These are the responses of release 0.3.0. */
-    if (rc != MS_OK &&
-        (strstr(err->text, "usage:") != NULL || strstr(err->text, "missing or unknown") != NULL)) {
-        return ms_err_set(err, rc, 0, "the node cannot replace members; use an upgraded member");
-    }
-    return rc;
+    return execute(r, &command, err);
 }
 
 static void show_progress(struct replacement *r, const json_t *member)

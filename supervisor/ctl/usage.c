@@ -18,9 +18,6 @@
 /* `du` reads every key, so it may take this many times --timeout. */
 #define SCAN_TIMEOUTS 30
 
-/* Release 0.3.0 does not say which period `top` covers. */
-#define PERIOD_DEFAULT_S 60
-
 /* The sum of the responses. Only `top` has members. */
 struct tally {
     struct ms_usage usage;
@@ -354,8 +351,7 @@ static int sample_url(const struct client *model, const char *url, node_id adver
         struct tally_member *member = &tally->members[i];
 
         if (member->id == response->header->member_id && member->period_s == 0) {
-            member->period_s =
-                response->period_ms > 0 ? response->period_ms / 1000 + 1 : PERIOD_DEFAULT_S;
+            member->period_s = response->period_ms / 1000 + 1;
             tally->counted++;
             ms_usage_merge(&tally->usage, response);
         }

@@ -79,20 +79,14 @@ function eventfulHour(nowMs) {
         (age > 80 && age <= 100 ? [1] : [1, 2]).map((member) => sample(member, age))).flat();
 }
 
-scenario('an hour is drawn at once, with gaps and without an old member', async (tools) => {
+scenario('an hour is drawn at once, with gaps and without a silent member', async (tools) => {
     const {page, open, see, press, inspect} = tools;
     const nowMs = 1800000000000;
 
     await page.route('**/admin/timeline',
         (route) => route.fulfill({json: {now_ms: nowMs, samples: eventfulHour(nowMs)}}));
-    await page.route('**/admin/status', async (route) => {
-        const json = await (await route.fetch()).json();
-
-        Object.assign(json.members[2].report ?? {}, {version: '0.2.0'});
-        await route.fulfill({json});
-    });
     await open('');
-    await see('No current metrics from node 3. It runs 0.2.0');
+    await see('No current metrics from node 3. It may have just started');
     await see('≥ 300');
     await see('node 2 started');
     const writes = page.getByRole('img', {name: 'Writes per second'});

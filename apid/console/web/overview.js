@@ -73,11 +73,8 @@ function membersOf(series, fromMs, toMs) {
 
 const isMissing = ({status, last}) => status && !last;
 
-function whyMissing({reachability, version}) {
+function whyMissing({reachability}) {
     if (reachability === 'unreachable') return 'It is unreachable.';
-    if (/^0\.[0-3]\./.test(version) && version !== monitor.node.version.metastore) {
-        return `It runs ${version}, which does not record them.`;
-    }
     return 'It may have just started, or its clock may be wrong.';
 }
 

@@ -233,15 +233,9 @@ export async function lastVersion(key, signal) {
 
 /** Returns the Unix time in seconds at which a revision was written, or null if it is unknown. */
 export async function timeOf(revision, signal) {
-    try {
-        const {spans: [span] = []} = await call('admin/times', {revision, limit: 1}, {signal});
+    const {spans: [span] = []} = await call('admin/times', {revision, limit: 1}, {signal});
 
-        return Number(span?.first_revision) <= revision ? Number(span.time_s) : null;
-    } catch (error) {
-        /* A load balancer may choose a member of release 0.3.0, which lacks the call. */
-        if (error instanceof ServerError) return null;
-        throw error;
-    }
+    return Number(span?.first_revision) <= revision ? Number(span.time_s) : null;
 }
 
 /* ---- writes ---- */

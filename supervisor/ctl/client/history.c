@@ -181,7 +181,7 @@ int client_times_seek(struct client_times *times, uint64_t revision,
         *out = seek_in_page(times, revision);
     }
     times->is_at_end = *out == NULL;
-    return rc == MS_EVERSION ? MS_OK : rc; /* etcd and release 0.3.0 do not have the call. */
+    return rc == MS_EVERSION ? MS_OK : rc; /* etcd does not have the call. */
 }
 
 /* Adds the times of the revisions up to `current`. */

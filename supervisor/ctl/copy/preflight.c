@@ -16,7 +16,7 @@
 struct inspection {
     struct etcd_http http;
     json_t *reported;                         /* An object whose keys are the findings so far. */
-    struct v3_cluster_status_response target; /* Release 0.3.0 reports no options. */
+    struct v3_cluster_status_response target; /* Empty if it could not be read. */
     struct copy_findings *findings;
 };
 

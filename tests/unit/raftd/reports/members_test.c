@@ -339,7 +339,6 @@ Test(member_reports, follower_counts_only_the_voters_that_the_leader_confirms)
     start_voters();
     cr_assert(follow(reports.voters_hash, 3) == MS_REACHABLE && !status.lacks_confirmation);
     cr_assert_eq(follow(reports.voters_hash, 2), MS_REACHABLE_UNCONFIRMED);
-    cr_assert(follow(0, 0) == MS_REACHABLE && !status.lacks_confirmation, "release 0.2.0");
     (void)follow(~reports.voters_hash, 3);
     cr_assert(status.lacks_confirmation, "the leader has other voters");
     (void)follow(reports.voters_hash, 3);
