@@ -5,7 +5,7 @@
  * From cluster version 2, a member can have a name. From version 3, it can have a placement.
  *
  * A member that was added and has not started has no name yet. Its name field instead holds the
- * byte 1 and the member's added_index in decimal. Release 0.2.0 ignores this invalid name.
+ * byte 1 and the member's added_index in decimal.
  */
 #ifndef METASTORE_COMMON_NODE_CONF_STATE_H
 #define METASTORE_COMMON_NODE_CONF_STATE_H

@@ -3,7 +3,7 @@
  *
  * The copy of NAME is NAME.copy. It holds the same text, followed by the line "checksum = " with
  * the XXH3-64 of the text in 16 hexadecimal digits. The checksum cannot be in the original, because
- * release 0.2.0 rejects lines that it does not know.
+ * every release rejects lines that it does not know.
  */
 #ifndef METASTORE_COMMON_OS_FILE_COPY_H
 #define METASTORE_COMMON_OS_FILE_COPY_H

@@ -15,7 +15,7 @@
  *
  * While entries are lost, a second file holds a copy of one slot.
  *
- * Earlier releases ignore both files. Only one thread at a time may use a struct log_mark.
+ * Only one thread at a time may use a struct log_mark.
  */
 #ifndef METASTORE_STORAGED_LOG_MARK_H
 #define METASTORE_STORAGED_LOG_MARK_H
@@ -45,7 +45,7 @@ struct log_mark_record {
     struct ms_log_position end; /* The log is at least this up to date. */
     struct ms_log_loss loss;    /* What the log lacks until a leader has repaired it. */
     uint64_t generation;        /* Increases when files of the log are set aside or put back. */
-    /* The high half is the cluster tag. Release 0.3.0 ignores it, and clears it when it starts. */
+    /* The high half is the cluster tag. It is zero if release 0.3.0 wrote the mark. */
     uint64_t flags;
     uint64_t boot; /* Hash of the boot id. */
 };

@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "common/base/array.h"
-#include "common/base/clock.h"
 #include "common/base/wire.h"
 #include "common/kv/command_rules.h"
 
@@ -20,14 +19,12 @@
 struct record {
     raft_index index;
     raft_term term;
-    /* 0 if the entry is known to be committed. Release 0.2.0 needs the backup's time otherwise. */
-    uint64_t created_ms;
+    uint64_t is_unconfirmed; /* 0 if the entry is known to be committed, or any other number. */
     struct ms_bytes data;
 };
 
 struct suffix_writer {
     const struct engine_sink *sink;
-    uint64_t created_ms;
     raft_index committed;
     uint32_t cluster_version; /* The version in the backup's header. */
     raft_index next;
@@ -60,7 +57,7 @@ static void wire_record(struct ms_wire *name, struct ms_wire *value, struct reco
     (void)ms_wire_le(name, ENGINE_RECORD_LOG_SUFFIX, 1);
     MS_WIRE_BE64(name, &record->index);
     MS_WIRE_U64(value, &record->term);
-    MS_WIRE_U64(value, &record->created_ms);
+    MS_WIRE_U64(value, &record->is_unconfirmed);
     ms_wire_rest(value, &record->data.data, &record->data.len_bytes);
 }
 
@@ -80,7 +77,7 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     struct record record = {
         .index = entry->index,
         .term = entry->term,
-        .created_ms = entry->index <= suffix_writer->committed ? 0 : suffix_writer->created_ms,
+        .is_unconfirmed = entry->index > suffix_writer->committed,
         .data = {entry->data, entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0}};
     uint8_t name[NAME_BYTES];
     struct ms_wire name_wire = ms_wire_writer(name, sizeof(name));
@@ -145,7 +142,6 @@ int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapsho
                               struct ms_err *err)
 {
     struct suffix_writer suffix_writer = {.sink = sink,
-                                          .created_ms = MAX(ms_clock_wall_ms(), 1),
                                           .cluster_version = info->cluster_version,
                                           .next = info->meta.applied + 1,
                                           .err = err};
@@ -272,6 +268,6 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
                                                      .type = MS_ENTRY_NORMAL,
                                                      .data_bytes = (uint32_t)record.data.len_bytes,
                                                      .data = record.data.data},
-                                           .is_committed = record.created_ms == 0};
+                                           .is_committed = record.is_unconfirmed == 0};
     return MS_OK;
 }

@@ -49,10 +49,10 @@ bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *b
 
 /* ---- records ---- */
 
-/* Format 3 is written only if there are unconfirmed entries. */
+/* Format 2 is only read. It has no unconfirmed entries. */
 static void wire_bump(struct ms_wire *wire, struct revision_bump *bump)
 {
-    uint8_t format = bump->confirmed_index != 0 ? 3 : 2;
+    uint8_t format = 3;
 
     MS_WIRE_U64(wire, &bump->last_term);
     MS_WIRE_U8(wire, &format);

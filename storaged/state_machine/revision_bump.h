@@ -16,8 +16,6 @@
  *
  * The old cluster's entries can include the bump of an earlier restore, so a state can have several
  * records. They take effect in the order of their names.
- *
- * Release 0.2.0 reads a single record of format 2.
  */
 #ifndef METASTORE_STORAGED_STATE_MACHINE_REVISION_BUMP_H
 #define METASTORE_STORAGED_STATE_MACHINE_REVISION_BUMP_H

@@ -31,11 +31,9 @@ void rocks_engine_drop_iterators(struct rocks_engine *engine)
  */
 static void modify_all_column_families(const struct rocks_engine *engine, struct rocks_batch *batch)
 {
-    /* The prefix extractor of release 0.2.0 cannot handle a key that is shorter than its suffix. */
-    uint8_t invalid_key[ROCKS_LAYOUT_END_BYTES + ROCKS_LAYOUT_REV_BYTES];
+    static const uint8_t invalid_key[] = {UINT8_MAX};
     uint8_t newest[ROCKS_LAYOUT_REV_BYTES];
 
-    memset(invalid_key, UINT8_MAX, sizeof(invalid_key));
     /*
      * Modify each column family by deleting a key that does not exist. The history and values
      * column families are sorted by revision, so their key is at the newest revision. A key at an

@@ -46,7 +46,6 @@
  *
  * Separated values and history flag 4 are written only from cluster version 3 on. The values are in
  * RocksDB's default column family, which every database has, and the layout version is unchanged.
- * Release 0.2.0 can therefore open any database far enough to read the cluster version.
  *
  * A row in versions is overwritten only to separate its value. Otherwise, only the meta and records
  * column families are updated in place.
