@@ -18,12 +18,12 @@ def settle(size):
 
 def upgrade_from_the_previous_release():
     programs["metastore:previous"] = os.environ["OLD"]
-    run("git", "-C", CHART, "archive", f"--output={DIR}/chart.tgz", "--prefix=metastore/", "909f7f6a")
+    run("git", "-C", CHART, "archive", f"--output={DIR}/chart.tgz", "--prefix=metastore/", "a43cc4cf")
     helm("install", NAME, f"{DIR}/chart.tgz", SETTINGS, "--set=image.tag=previous")
     settle(3)
     key = read_secret(f"{NAME}-cluster-key")
     assert "first upgrade" in attempt("helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=1").stderr
-    helm("upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=4,resizeHook.timeoutSeconds=20")
+    helm("upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=4")
     summary = settle(4)
     assert read_secret(f"{NAME}-cluster-key") == key
     return summary

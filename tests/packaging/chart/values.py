@@ -64,7 +64,7 @@ S3 = {"url": "s3://bucket/prod", "credentialsSecret": "s3", "region": "eu-west-1
 GOOD_VALUES = {
     "defaults": {},
     "minimal": {"replicaCount": 1, "persistence": {"enabled": False}, "podDisruptionBudget": {"enabled": False},
-                "antiAffinity": {"node": "none", "zone": "none"}, "resizeHook": {"enabled": False},
+                "antiAffinity": {"node": "none", "zone": "none"},
                 "shutdownDelaySeconds": 0, "resources": {"limits": {"memory": 134217728}},
                 "affinity": None, "extraHosts": None, "commonLabels": None, "podLabels": None},
     "cert-manager": {"tls": CERT_MANAGER, "clusterKey": {"enabled": False}, "backup": {"enabled": True}},

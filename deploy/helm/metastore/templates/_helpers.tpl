@@ -257,6 +257,6 @@ envFrom:
 
 {{/* Changes if an upgrade may restart the pods. It has no secret in it, because anyone may read it. */}}
 {{- define "metastore.valuesChecksum" -}}
-{{- $values := omit .Values "auth" "bootstrap" "global" "pdb" "persistence" "podDisruptionBudget" "replicaCount" "resizeHook" -}}
+{{- $values := omit .Values "auth" "bootstrap" "global" "pdb" "persistence" "podDisruptionBudget" "replicaCount" -}}
 {{- list .Chart.Version $values .RootPassword ((.Values.global).imageRegistry) | toJson | sha256sum -}}
 {{- end }}

@@ -1,6 +1,5 @@
 {{- include "metastore.translate" . -}}
 {{- $name := include "metastore.fullname" . }}
-{{- $members := include "metastore.members" . }}
 {{- /* If no pod with data runs, only these objects show that a cluster has existed. */}}
 {{- $previous := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
 {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 | int }}
@@ -10,7 +9,7 @@
 {{- $join = or (gt $ready 0) (eq (dig "data" "join" "" $previous) "true") }}
 {{- end -}}
 
-# The pods follow the file `nodes` without a restart. Those of chart 0.3.0 read `members`.
+# The pods follow the file `nodes` without a restart.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,9 +18,8 @@ metadata:
   labels:
     {{- include "metastore.labels" (list . "member") | nindent 4 }}
 data:
-  members: {{ quote $members }}
   nodes: |
-    {{ $members }}
+    {{ include "metastore.members" . }}
     {{- if lt (int .Values.replicaCount) 3 }}
     {{- /* Empty pods ask those of an earlier, larger size before they create a cluster. */}}
     {{ include "metastore.nodes" (list . (untilStep (int .Values.replicaCount) 5 1)) }}

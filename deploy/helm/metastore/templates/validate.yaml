@@ -11,7 +11,7 @@
   extraEnv extraHosts extraVolumeMounts extraVolumes fullnameOverride global image imagePullSecrets
   jobPodAnnotations jobPodLabels livenessProbe logFormat logLevel nameOverride nodeSelector persistence
   podAnnotations podDisruptionBudget podLabels podSecurityContext priorityClassName readinessProbe replicaCount
-  resizeHook resources restore securityContext service serviceAccountName serviceMonitor shutdownDelaySeconds
+  resources restore securityContext service serviceAccountName serviceMonitor shutdownDelaySeconds
   startupProbe storage terminationGracePeriodSeconds tls tolerations topologySpreadConstraints` -1 }}
 {{- $known = concat $known .Bitnami.converted .Bitnami.ignored (keys .Bitnami.fixed) }}
 {{- range .Bitnami.rejected }}{{ $known = concat $known . }}{{ end }}
@@ -25,8 +25,8 @@
 {{- if ne (get .spec.selector.matchLabels "app.kubernetes.io/component") "member" }}
 {{- fail (printf "the StatefulSet %s belongs to another chart; to move its data, follow deploy/docs/helm-bitnami.md" $name) }}
 {{- end }}
-{{- if and .status.readyReplicas (lt (int $.Values.replicaCount) (int .spec.replicas)) (not (contains "/etc/metastore/members" (toJson .spec.template))) }}
-{{- fail (printf "the pods of chart 0.3.0 would stop without leaving the cluster; first upgrade with replicaCount %d, wait for the rollout, and then lower it" (int .spec.replicas)) }}
+{{- if not (contains "/etc/metastore/members" (toJson .spec.template)) }}
+{{- fail "the pods are those of a chart before 0.4.0, and cannot form a cluster with the new ones; upgrade to chart 0.4.0 first" }}
 {{- end }}
 {{- /* The surplus pods hold the quorum until a remaining pod has the new list, and they cannot wait for long. */}}
 {{- if and .status.readyReplicas (le (mul 2 $.Values.replicaCount) (int .spec.replicas)) }}
