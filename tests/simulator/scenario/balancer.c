@@ -257,7 +257,8 @@ static const char *inability_of(struct subchannel *subchannel)
 static bool write_to(int host)
 {
     struct subchannel *subchannel = &subchannels[host];
-    const char *inability = inability_of(subchannel);
+    /* Release 0.4.0 diverts no clients. */
+    const char *inability = machines[host].is_old ? NULL : inability_of(subchannel);
     struct exchange failure;
 
     request(subchannel, PUT_PATH);
@@ -269,8 +270,7 @@ static bool write_to(int host)
     if (strcmp(exchange.status, "0") == 0) {
         check_that(memmem(exchange.text, exchange.text_bytes, value, VALUE_BYTES) == NULL,
                    "a diverted write was applied twice: %s", value);
-    } else if (exchange.status[0] != '\0' && inability != NULL && !config.starts_old &&
-               exchange.is_go) {
+    } else if (exchange.status[0] != '\0' && inability != NULL && exchange.is_go) {
         /*
          * The member has sent the error itself, so no fault of the network explains it. Other
          * clients are not diverted while the cluster has no healthy majority.

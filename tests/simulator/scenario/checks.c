@@ -104,8 +104,8 @@ static const void *ask(struct client *client, enum v3_call_id method, const void
 {
     const struct v3_response_header *const *response = rpc_call(client, method, request);
 
-    check_that(response != NULL && (*response != NULL || config.starts_old),
-               "no valid response: %s", v3_calls[method].grpc_path);
+    check_that(response != NULL && *response != NULL, "no valid response: %s",
+               v3_calls[method].grpc_path);
     return response;
 }
 

@@ -63,8 +63,8 @@ static void *write_once(void *ctx)
         files_path(body, sizeof(body),
                    "{\"key\":\"" KEY_PREFIX_BASE64 "MDA%uMDA%uMDA%uMDA%u\",\"prev_kv\":true}",
                    number / 1000 % 10, number / 100 % 10, number / 10 % 10, number % 10);
-        /* The codes are CANCELLED and DEADLINE_EXCEEDED. 0.3.0 sends them after a write. */
-        while (!call(&writer, "/v3/kv/put", body) && !config.starts_old &&
+        /* The codes are CANCELLED and DEADLINE_EXCEEDED. */
+        while (!call(&writer, "/v3/kv/put", body) &&
                (find(&writer, "\"code\":1}") != NULL || find(&writer, "\"code\":4}") != NULL)) {
             task_note("count: 1 resent writes");
         }
@@ -105,8 +105,6 @@ static void *hold_lease(void *ctx)
 
 void deadlines_start(uint64_t random)
 {
-    monitor_allow(HOST_BIT(MONITOR_CLUSTER),
-                  config.starts_old ? SYMPTOM_LOST_LEASE : 0); /* A fault of 0.3.0. */
     writer.random = test_random(&random);
     holder.random = test_random(&random);
     writer.thread = task_start(write_once, NULL);

@@ -118,7 +118,7 @@ static void attempt(struct prober *prober)
 {
     if (prober->start_revision != 0) {
         (void)pthread_detach(task_start(watch, prober));
-    } else if (machines[prober->host].role == ROLE_VOTER && !machines[prober->host].is_old) {
+    } else if (machines[prober->host].role == ROLE_VOTER) {
         (void)pthread_detach(task_start(check_health, prober));
     }
     if (config.has_auth) {
@@ -140,8 +140,7 @@ static void *probe(void *ctx)
         machine_await_start(prober->host, starts, pause_ms);
         if (machine->starts != starts) {
             starts = machine->starts;
-            /* The previous release does not wait until it has caught up. */
-            prober->start_revision = machine->is_old ? 0 : machine->start_revision;
+            prober->start_revision = machine->start_revision;
             pause_ms = PAUSE_MIN_MS;
         } else if (machine->pid != 0) {
             attempt(prober);

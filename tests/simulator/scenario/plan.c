@@ -64,8 +64,6 @@ static size_t draw_kinds(const char *wanted, uint64_t *random, const struct step
 
             if (strcmp(kind->name, "upgrade") == 0) {
                 is_drawn = config.starts_old;
-            } else if (config.starts_old && (kind->traits & STEP_NEW_ONLY) != 0) {
-                is_drawn = false;
             } else if (config.nodes == 1 && strcmp(kind->name, "add") == 0) {
                 is_drawn = task_one_in(random, 2); /* Most other kinds need several members. */
             }

@@ -18,8 +18,7 @@ enum step_trait {
     STEP_SPREADS = 2,   /* It sometimes hits several members at once, or all of them. */
     STEP_PROCEDURE = 4, /* It runs until it is done, which can take several rounds. */
     STEP_EXCLUSIVE = 8, /* It waits for other such steps, because it relies on the membership. */
-    STEP_NEW_ONLY = 16, /* It is left out of upgrades, because the old release can fail under it. */
-    STEP_AIMS = 32,     /* It sometimes waits until a member is busy. */
+    STEP_AIMS = 16,     /* It sometimes waits until a member is busy. */
     STEP_ROAMS = 64,    /* It acts on any member, and so explains its symptoms on all. */
 };
 
