@@ -7,8 +7,7 @@ static enum ms_reset_root_code code_of(const struct store_result *result)
     if (store_is_outcome_unknown(result)) {
         return MS_RESET_ROOT_UNKNOWN;
     }
-    /* If the cluster version is too low to support users, the user root cannot exist. */
-    if (result->status == STORE_CLUSTER_VERSION || result->code == MS_RESULT_USER_NOT_FOUND) {
+    if (result->code == MS_RESULT_USER_NOT_FOUND) {
         return MS_RESET_ROOT_NO_USER;
     }
     if (result->status == STORE_NO_LEADER) {

@@ -413,8 +413,8 @@ bool proposals_next_repeat(const struct store *store, struct ms_instant *out);
 /* Returns true if the proposal must raise the NOSPACE alarm. Call it only if there is a quota. */
 bool quota_is_exceeded(struct store *store, const struct store_proposal *proposal);
 
-/* Returns the command that is proposed in place of `replaced`, which would exceed the quota. */
-struct ms_command quota_alarm_command(const struct store *store, const struct ms_command *replaced);
+/* Returns the command that is proposed in place of one that would exceed the quota. */
+struct ms_command quota_alarm_command(const struct store *store);
 
 /* ---- reads.c --------------------------------------------------------------------------------- */
 

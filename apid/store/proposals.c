@@ -288,7 +288,7 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     struct ms_command alarm;
 
     if (proposal->exceeds_quota) {
-        alarm = quota_alarm_command(store, command);
+        alarm = quota_alarm_command(store);
         command = &alarm;
     }
     command->id =

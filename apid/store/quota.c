@@ -52,7 +52,7 @@ bool quota_is_exceeded(struct store *store, const struct store_proposal *proposa
     return true;
 }
 
-struct ms_command quota_alarm_command(const struct store *store, const struct ms_command *replaced)
+struct ms_command quota_alarm_command(const struct store *store)
 {
     struct ms_raft_status status;
     const bool has_status =
@@ -60,11 +60,7 @@ struct ms_command quota_alarm_command(const struct store *store, const struct ms
 
     return (struct ms_command){
         .kind = MS_COMMAND_ALARM,
-        /*
-         * If the client's command names a user, raise the alarm as the system user. Otherwise name
-         * no user, because the cluster might be at version 1, which rejects commands that name one.
-         */
-        .user = replaced->user == MS_USER_ANONYMOUS ? MS_USER_ANONYMOUS : MS_USER_SYSTEM,
+        .user = MS_USER_SYSTEM,
         .alarm_action = MS_ALARM_ACTIVATE,
         .alarm = {.member = has_status ? status.self : 0, .kind = MS_ALARM_NO_SPACE}};
 }

@@ -16,7 +16,6 @@
 #include <sys/param.h>
 
 #include "apid/store/private.h"
-#include "common/node/version.h"
 
 /* Beyond this number, the oldest fallback is no longer resent. */
 #define FALLBACKS_MAX (STORE_CALLS_MAX / 4)
@@ -196,15 +195,7 @@ static void on_read(void *ctx, const struct store_result *result)
 
 void store_renew_lease(struct store *store, struct store_renewal *renewal)
 {
-    const struct ms_raft_status *status =
-        ms_status_page_current(store->options.status_page, &store->status_cache);
-
     renewal->call.store = store;
-    /* A member of an earlier version expects to find every renewal in the log. */
-    if (status == NULL || status->cluster_version < MS_CLUSTER_VERSION_3) {
-        propose(renewal);
-        return;
-    }
     renewal->delayed_at = ms_clock_add_ms(
         ms_clock_now(), MS_LEASE_RENEWAL_DELAY_MS(store->options.election_timeout_ms));
     ms_queue_append(&store->renewals, &renewal->node);

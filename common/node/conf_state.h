@@ -2,8 +2,6 @@
  * Cluster membership (Raft's ConfState) and its encoding. The same encoding is used in the WAL, in
  * snapshots and in IPC messages between raftd and storaged.
  *
- * From cluster version 2, a member can have a name. From version 3, it can have a placement.
- *
  * A member that was added and has not started has no name yet. Its name field instead holds the
  * byte 1 and the member's added_index in decimal.
  */

@@ -7,16 +7,9 @@
 
 #include "common/base/decimal.h"
 #include "common/base/le.h"
-#include "common/node/version.h"
 
 #define HEX_DIGITS_MAX 16
 #define SUCCESSOR_MASK ((UINT64_C(1) << 40) - 1)
-
-node_id ms_node_id_max(uint32_t cluster_version)
-{
-    /* Release 0.2.0 rejects higher ids in its commands, so it could not remove such a member. */
-    return cluster_version >= MS_CLUSTER_VERSION_3 ? MS_NODE_ID_MAX : INT64_MAX;
-}
 
 static bool has_hex_letter(node_id id)
 {
@@ -26,13 +19,13 @@ static bool has_hex_letter(node_id id)
     return id != 0;
 }
 
-node_id ms_node_id_generate(uint32_t cluster_version)
+node_id ms_node_id_generate(void)
 {
     node_id id;
 
     do {
         randombytes_buf(&id, sizeof(id));
-    } while (id > ms_node_id_max(cluster_version) || !has_hex_letter(id));
+    } while (id > MS_NODE_ID_MAX || !has_hex_letter(id));
     return id;
 }
 
@@ -45,12 +38,12 @@ static node_id as_successor(node_id id, node_id predecessor)
     return salt | (XXH64(bytes, sizeof(bytes), salt) & SUCCESSOR_MASK);
 }
 
-node_id ms_node_id_generate_successor(uint32_t cluster_version, node_id predecessor)
+node_id ms_node_id_generate_successor(node_id predecessor)
 {
     node_id id;
 
     do {
-        id = as_successor(ms_node_id_generate(cluster_version), predecessor);
+        id = as_successor(ms_node_id_generate(), predecessor);
     } while (id > MS_NODE_ID_MAX || !has_hex_letter(id));
     return id;
 }

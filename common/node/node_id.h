@@ -11,21 +11,18 @@
 /* The highest member id. The Raft core reserves the two numbers above it. */
 #define MS_NODE_ID_MAX (UINT64_MAX - 2)
 
-/* Returns the highest id that every member of a cluster with this cluster version accepts. */
-node_id ms_node_id_max(uint32_t cluster_version);
-
 /*
- * Returns a random id of at most ms_node_id_max(cluster_version). Its hexadecimal form contains a
- * letter, so ms_node_id_parse() accepts both forms of the id without a prefix.
+ * Returns a random id. Its hexadecimal form contains a letter, so ms_node_id_parse() accepts both
+ * forms of the id without a prefix.
  */
-node_id ms_node_id_generate(uint32_t cluster_version);
+node_id ms_node_id_generate(void);
 
 /*
  * Like ms_node_id_generate(), for the member that replaces `predecessor`. The low 40 bits are a
  * hash of the other bits and of `predecessor`. The membership thus records who replaces whom, in a
  * form that every release stores. The hash must never change.
  */
-node_id ms_node_id_generate_successor(uint32_t cluster_version, node_id predecessor);
+node_id ms_node_id_generate_successor(node_id predecessor);
 
 /* Returns true if ms_node_id_generate_successor() can return `id` for `predecessor`. */
 bool ms_node_id_succeeds(node_id id, node_id predecessor);

@@ -16,22 +16,22 @@
 #define MS_RELEASE_MIN        "0.4.0"
 #define MS_RELEASE_MIN_ADVICE "upgrade all members to " MS_RELEASE_MIN " first"
 
-/* The initial cluster version, which a cluster keeps until its version is first raised. */
+/* The version at which every log begins. */
 #define MS_CLUSTER_VERSION_1 1u
 /* Released in 0.2.0. The commands of a released version and their results must not change. */
 #define MS_CLUSTER_VERSION_2 2u
 /* Released in 0.3.0. Adds zones, standbys, timestamps and separated RocksDB values. */
 #define MS_CLUSTER_VERSION_3 3u
 
-/* The latest of these versions. Read it only through ms_version_cluster_max(). */
-#ifndef MS_CLUSTER_VERSION_MAX
-#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_3
-#endif
-
 /*
- * Returns the highest cluster version that this build supports. It is a function rather than a
- * constant, so that upgrade tests can simulate an older build by replacing one object file.
+ * The lowest version at which this build serves, which MS_RELEASE_MIN must support. Entries of the
+ * earlier versions are only replayed.
  */
+#define MS_CLUSTER_VERSION_MIN MS_CLUSTER_VERSION_3
+/* The latest of these versions. Read it only through ms_version_cluster_max(). */
+#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_3
+
+/* Returns the highest cluster version that this build supports. */
 uint32_t ms_version_cluster_max(void);
 
 /*

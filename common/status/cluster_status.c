@@ -6,7 +6,6 @@
 
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
-#include "common/node/version.h"
 #include "common/status/member_names.h"
 #include "common/status/next_step.h"
 
@@ -114,23 +113,10 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
     return out;
 }
 
-/*
- * Returns the member's placement (zone and leader priority). Before cluster version 3, the
- * membership does not store placements, so the member's health report is used instead.
- */
-static const struct ms_placement *placement_of(const struct ms_raft_status *raft,
-                                               const struct ms_status_member *member)
-{
-    return raft->cluster_version >= MS_CLUSTER_VERSION_3 || member->placement.is_set != 0
-               ? &member->placement
-               : &member->health.report.placement;
-}
-
-static bool build_placement(const struct ms_raft_status *raft,
-                            const struct ms_status_member *member, struct v3_arena *arena,
+static bool build_placement(const struct ms_status_member *member, struct v3_arena *arena,
                             struct v3_member_status *out)
 {
-    const struct ms_placement *placement = placement_of(raft, member);
+    const struct ms_placement *placement = &member->placement;
 
     out->placement = v3_arena_alloc(arena, sizeof(*out->placement));
     if (out->placement == NULL) {
@@ -205,7 +191,7 @@ static bool build_member(const struct ms_node_status *node, const struct ms_stat
     } else {
         out->is_leader = is_current && member->id == node->raft.leader;
     }
-    return build_placement(&node->raft, member, arena, out) && build_name(member, arena, out) &&
+    return build_placement(member, arena, out) && build_name(member, arena, out) &&
            (member->stage == MS_STAGE_JOINED ||
             build_next_step(&node->raft, member, arena, &out->next_step)) &&
            copy_text(arena, member->peer_url, sizeof(member->peer_url), &out->peer_url);
@@ -307,8 +293,7 @@ static bool describe_placement(const struct ms_status_member *member, bool has_z
 static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *arena,
                         struct v3_cluster_health *out)
 {
-    struct ms_bytes *notes = v3_arena_alloc(arena, (raft->member_count + 1) * sizeof(*notes));
-    bool is_pending = false;
+    struct ms_bytes *notes = v3_arena_alloc(arena, raft->member_count * sizeof(*notes));
     char note[MS_HEALTH_REASON_BYTES];
 
     if (notes == NULL) {
@@ -318,15 +303,10 @@ static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *aren
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct ms_status_member *member = &raft->members[i];
 
-        is_pending |= !ms_placement_equal(placement_of(raft, member), &member->placement);
         if (describe_placement(member, out->zones.count > 0, note) &&
             !copy_text(arena, note, sizeof(note), &notes[out->notes.count++])) {
             return false;
         }
-    }
-    if (is_pending) {
-        notes[out->notes.count++] = MS_BYTES_LITERAL(
-            "zones and leader priorities are not in effect yet, because they require cluster version 3");
     }
     return true;
 }

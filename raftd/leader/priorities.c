@@ -153,25 +153,6 @@ static void publish(struct leader_priorities *priorities)
                    priority_of(priorities, priorities->config->id));
 }
 
-/*
- * Logs once that --zone and --leader-priority have no effect yet. The warning waits until the node
- * has caught up, because the node may see an old cluster version before then.
- */
-static void log_if_not_in_effect(struct leader_priorities *priorities)
-{
-    const struct ms_member_report *own = &priorities->reports->own;
-
-    if (!priorities->has_logged_placement && priorities->version->current < MS_CLUSTER_VERSION_3 &&
-        own->problems == 0 && !ms_placement_is_default(&priorities->placement) &&
-        priorities->policy.lead_ticks > priorities->election_ticks) {
-        priorities->has_logged_placement = true;
-        ms_log(MS_LOG_WARN,
-               "--zone and --leader-priority are not in effect yet, because they require cluster "
-               "version 3; upgrade all members and remove --max-cluster-version",
-               MS_F_U64("cluster_version", priorities->version->current));
-    }
-}
-
 void leader_priorities_tick(struct leader_priorities *priorities, struct raft *raft,
                             struct ms_instant now)
 {
@@ -184,5 +165,4 @@ void leader_priorities_tick(struct leader_priorities *priorities, struct raft *r
     transfer_if_due(priorities, raft, &status);
     mark_remote_peers(priorities);
     publish(priorities);
-    log_if_not_in_effect(priorities);
 }

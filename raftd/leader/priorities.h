@@ -6,7 +6,6 @@
 #define METASTORE_RAFTD_LEADER_PRIORITIES_H
 
 #include "raftd/leader/election_events.h"
-#include "raftd/reports/cluster_version.h"
 #include "raftd/reports/health.h"
 #include "raftd/reports/members.h"
 #include "raftd/reports/status_writer.h"
@@ -19,7 +18,6 @@ struct leader_priorities {
     const struct ms_conf_state *conf;
     const struct member_reports *reports;
     const struct health *health;
-    const struct cluster_version *version;
     const struct leader_transfer *transfer;
     const struct election_events *election_events;
     struct status_writer *status_writer;
@@ -32,8 +30,6 @@ struct leader_priorities {
      * recorded in the membership.
      */
     struct ms_placement placement;
-    /* True once a warning has been logged that `placement` is not in effect yet. */
-    bool has_logged_placement;
 };
 
 /* Initializes the policy, and takes this node's placement from its options. */

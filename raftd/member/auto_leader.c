@@ -109,9 +109,7 @@ static bool remove_member(const struct step *step, const struct ms_conf_member *
 static void add_learner(const struct step *step, const struct ms_conf_member *reserved,
                         const char *urls, uint64_t data_id)
 {
-    const struct member_service_callbacks *calls = &step->leader->options->calls;
-    struct member_goal goal = {.operation = MS_MEMBER_ADD_LEARNER,
-                               .id = ms_node_id_generate(calls->cluster_version(calls->ctx))};
+    struct member_goal goal = {.operation = MS_MEMBER_ADD_LEARNER, .id = ms_node_id_generate()};
 
     if (reserved != NULL) {
         goal = (struct member_goal){.operation = MS_MEMBER_UPDATE_URL, .id = reserved->id};

@@ -221,7 +221,6 @@ void member_service_submit(struct member_service *service, const struct member_r
                            uint64_t client_id, const struct ms_member_request *request,
                            const char *url, size_t url_bytes, struct ms_instant now)
 {
-    const struct member_service_callbacks *calls = &service->options.calls;
     struct request pending = {
         .used = true,
         .requester = *requester,
@@ -241,7 +240,7 @@ void member_service_submit(struct member_service *service, const struct member_r
         return;
     }
     if (ms_member_is_add(pending.goal.operation) && pending.goal.id == 0) {
-        pending.goal.id = ms_node_id_generate(calls->cluster_version(calls->ctx));
+        pending.goal.id = ms_node_id_generate();
     }
     if (member_rules_check(&pending.goal, service->options.security, text) != MS_MEMBER_OK) {
         send_response(service, &pending, MS_MEMBER_INVALID, text);

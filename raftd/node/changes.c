@@ -95,13 +95,6 @@ static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *prog
     return leader_policy_rank(changes->policy, progress);
 }
 
-static uint32_t applied_cluster_version(void *ctx)
-{
-    const struct raftd_changes *changes = ctx;
-
-    return changes->version->current;
-}
-
 /* Returns true if the change removes this node or demotes it to a learner. */
 static bool removes_own_vote(const struct raftd_changes *changes,
                              const struct raft_conf_change *change)
@@ -200,7 +193,6 @@ int raftd_changes_create_service(struct raftd_changes *changes)
                   .name = advertised_name,
                   .placement = advertised_placement,
                   .transfer_rank = transfer_rank,
-                  .cluster_version = applied_cluster_version,
                   .propose = propose_change,
                   .transfer = transfer_leader,
                   .propose_empty = propose_empty,

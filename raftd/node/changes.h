@@ -11,7 +11,6 @@
 #include "raftd/leader/transfer.h"
 #include "raftd/node/departures.h"
 #include "raftd/reports/address_book.h"
-#include "raftd/reports/cluster_version.h"
 #include "raftd/reports/members.h"
 
 /* Set the pointers in the first group, which are borrowed, and zero the rest. */
@@ -22,7 +21,6 @@ struct raftd_changes {
     const struct election *election;
     const struct leader_policy *policy;
     const struct member_reports *reports;
-    const struct cluster_version *version;
     struct address_book *addresses;
     struct departures *departures;
     struct leader_transfer *transfer;

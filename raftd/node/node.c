@@ -8,6 +8,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "common/node/version.h"
 #include "raftd/node/private.h"
 
 /* ---- events of the storage clients ---- */
@@ -82,6 +83,7 @@ static void init_reports(struct raftd_node *node)
     node->version.network = network;
     node->version.basic = &env->basic;
     node->version.conf = &node->members.membership.conf;
+    node->version.minimum = MS_CLUSTER_VERSION_MIN;
     member_reports_init(&node->reports, &env->config, network);
     status_writer_init(&node->status_writer, env->options.page, env->options.metrics);
 }
@@ -113,7 +115,6 @@ static void init_leadership(struct raftd_node *node)
                                                   .conf = &node->members.membership.conf,
                                                   .reports = &node->reports,
                                                   .health = &node->health,
-                                                  .version = &node->version,
                                                   .transfer = &node->transfer,
                                                   .election_events = &node->election_events,
                                                   .status_writer = &node->status_writer,
@@ -164,7 +165,6 @@ static void init_queues(struct raftd_node *node)
                                            .policy = &node->priorities.policy,
                                            .departures = &node->departures,
                                            .reports = &node->reports,
-                                           .version = &node->version,
                                            .addresses = &node->addresses,
                                            .transfer = &node->transfer,
                                            .api = &node->requests.api};

@@ -7,7 +7,6 @@
 #include "common/ipc/time_span.h"
 #include "common/kv/command.h"
 #include "common/kv/command_rules.h"
-#include "common/node/version.h"
 #include "raftd/api/proposals_rejected.h"
 
 /* A smaller step of the clock is not logged. Up to a second of it is the rounding of timestamp_s.
@@ -36,6 +35,24 @@ void raftd_requests_drain(struct raftd_requests *requests)
     requests->draining = true;
 }
 
+/* Passes a copy of a command to the core. Returns false if the command was dropped. */
+static bool propose_copy(struct raftd_requests *requests, const uint8_t *command, size_t len_bytes)
+{
+    struct raft_entry entry = {.type = RAFT_ENTRY_NORMAL, .len_bytes = len_bytes};
+    uint8_t *bytes = NULL;
+    int rc;
+
+    if (raft_buffer_create(&requests->env->options.alloc, len_bytes, &entry.owner, &bytes) !=
+        MS_OK) {
+        return false;
+    }
+    memcpy(bytes, command, len_bytes);
+    entry.data = bytes;
+    rc = raft_propose(requests->env->raft, &entry, 1);
+    raft_buffer_release(entry.owner);
+    return rc == MS_OK;
+}
+
 /*
  * Proposes a command that metastore generated itself and that no client is waiting for. Dropping
  * such a command is safe, because its sender repeats the command for as long as it is needed.
@@ -44,21 +61,9 @@ void raftd_requests_drain(struct raftd_requests *requests)
 static bool propose_internal(struct raftd_requests *requests, const uint8_t *command,
                              size_t len_bytes)
 {
-    struct raft_entry entry = {.type = RAFT_ENTRY_NORMAL, .len_bytes = len_bytes};
-    uint8_t *bytes = NULL;
-    int rc;
-
-    if (!raftd_has_core(requests->env) ||
-        !disk_pressure_has_space(requests->disk, command, len_bytes) ||
-        raft_buffer_create(&requests->env->options.alloc, len_bytes, &entry.owner, &bytes) !=
-            MS_OK) {
-        return false;
-    }
-    memcpy(bytes, command, len_bytes);
-    entry.data = bytes;
-    rc = raft_propose(requests->env->raft, &entry, 1);
-    raft_buffer_release(entry.owner);
-    return rc == MS_OK;
+    return raftd_has_core(requests->env) && cluster_version_has_minimum(requests->version) &&
+           disk_pressure_has_space(requests->disk, command, len_bytes) &&
+           propose_copy(requests, command, len_bytes);
 }
 
 static bool propose_timestamp(struct raftd_requests *requests, uint64_t time_ms)
@@ -100,7 +105,6 @@ void raftd_requests_log_time(struct raftd_requests *requests, const uint8_t *nex
     uint64_t now_ms;
 
     if (env->options.wall_ms == NULL || !raftd_has_core(env) ||
-        requests->version->current < MS_CLUSTER_VERSION_3 ||
         ms_command_outline(next, next_bytes).is_bookkeeping) {
         return;
     }
@@ -157,9 +161,16 @@ void raftd_requests_raise_version(struct raftd_requests *requests)
     uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.cluster_version)];
 
     command.cluster_version = cluster_version_run(requests->version, requests->env->now);
-    if (command.cluster_version != 0 && requests->env->basic.state == RAFT_STATE_LEADER) {
+    /*
+     * A follower that reaches no quorum may be rejecting a majority of older members, which the
+     * raise would stop. Disk space is not checked, because even reads wait for this entry.
+     */
+    if (command.cluster_version != 0 &&
+        (requests->env->basic.state == RAFT_STATE_LEADER ||
+         member_reports_reaches_quorum(requests->reports, requests->version->conf,
+                                       requests->env->now))) {
         ms_command_encode(&command, bytes);
-        (void)propose_internal(requests, bytes, sizeof(bytes));
+        (void)propose_copy(requests, bytes, sizeof(bytes));
     }
 }
 
@@ -242,6 +253,9 @@ void raftd_requests_submit(struct raftd_requests *requests)
     size_t count = requests->proposals.count;
     int rc;
 
+    if (!cluster_version_has_minimum(requests->version)) {
+        return;
+    }
     if (count > 0) {
         const struct raft_entry *first = &requests->proposals.entries[0];
 

@@ -68,12 +68,15 @@ int raftd_requests_handle_internal(struct raftd_requests *requests,
                                    const struct ms_ipc_message *message);
 
 /*
- * On a follower, tells the leader the highest cluster version that this node allows. On the leader,
- * proposes a higher cluster version once all members allow it.
+ * On a follower, tells the leader the highest cluster version that this node allows. Proposes a
+ * higher cluster version if one is due (raftd/reports/cluster_version.h).
  */
 void raftd_requests_raise_version(struct raftd_requests *requests);
 
-/* Submits the batched proposals and the pending read requests to the core. */
+/*
+ * Submits the batched proposals and the pending read requests to the core. Below the minimum
+ * cluster version they keep waiting, and so does the read that makes the node ready.
+ */
 void raftd_requests_submit(struct raftd_requests *requests);
 
 /* Rejects the pending proposals and reads whose deadline has passed, or all if `all` is true. */

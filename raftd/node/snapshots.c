@@ -103,12 +103,8 @@ int raftd_snapshots_newest(struct raftd_snapshots *snapshots, node_id to, raft_i
     if (first <= snapshots->floor) {
         first = snapshots->floor + 1;
     }
-    /*
-     * Below version 3, a member may be rolled back to a release that reads no checkpoints. A member
-     * that is short of space may still have enough for a regular snapshot, which is smaller.
-     */
-    if (own_format != 0 && snapshots->apply->cluster_version >= MS_CLUSTER_VERSION_3 &&
-        !snapshot_exchange_receiver_is_full(snapshots->exchange) &&
+    /* A member that is short of space may have enough for a regular snapshot, which is smaller. */
+    if (own_format != 0 && !snapshot_exchange_receiver_is_full(snapshots->exchange) &&
         member_reports_checkpoint_format(snapshots->reports, to, snapshots->env->now, &format) !=
             MS_OK) {
         return MS_EAGAIN;

@@ -4,6 +4,8 @@
  */
 #include "raftd/reports/cluster_version.h"
 
+#include <sys/param.h>
+
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
@@ -54,7 +56,7 @@ int cluster_version_check_command(struct cluster_version *version, const uint8_t
     if (required == MS_COMMAND_VERSION_UNKNOWN) {
         return MS_ECORRUPT;
     }
-    if (required == MS_CLUSTER_VERSION_1 || required <= version->current) {
+    if (required <= MAX(version->current, version->minimum)) {
         return MS_OK;
     }
     return required <= cluster_version_allowed(version) && leader_is_new(version, now)
@@ -124,21 +126,16 @@ uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant 
     if (version->leader == 0 || cluster_version_allowed(version) <= version->current) {
         return 0;
     }
-    if (basic->state != RAFT_STATE_LEADER) {
+    if (basic->state == RAFT_STATE_LEADER) {
+        /* Until a leader has committed an entry in its term, its membership may be outdated. */
+        target = basic->term_committed ? MAX(allowed_by_all(version, now), version->minimum) : 0;
+    } else {
         if (now.ns >= version->next_report_at.ns) {
             send_report(version, now);
         }
-        return 0;
+        target = leader_is_new(version, now) ? 0 : version->minimum;
     }
-    /*
-     * Wait until a new leader has committed an entry in its term. Before that, its list of members
-     * might be out of date.
-     */
-    if (!basic->term_committed || now.ns < version->next_proposal_at.ns) {
-        return 0;
-    }
-    target = allowed_by_all(version, now);
-    if (target <= version->current) {
+    if (target <= version->current || now.ns < version->next_proposal_at.ns) {
         return 0;
     }
     version->next_proposal_at = ms_clock_add_ms(now, version->config->election_timeout_ms);

@@ -8,6 +8,12 @@
  * each member within the last election timeout, so the version is not raised while a member is down
  * or runs an older build.
  *
+ * Every log begins at version 1, because all initial members must write the same first entries,
+ * whatever their release. The raise from there, or from an older store's version, to the minimum
+ * needs no reports, because every accepted peer supports that version. A leader proposes it at
+ * once. Release 0.4.0 waits for all members instead, so a follower proposes it if its leader does
+ * not. A node proposes no other command until it has applied that raise.
+ *
  * Each node checks the commands from its own workers against the cluster version that it has
  * applied. The version never decreases, so a command that passed this check needs no second check
  * on the leader.
@@ -31,14 +37,15 @@ struct cluster_version_report {
 };
 
 /*
- * The caller must set the first four fields and must zero all other fields. The first four are
- * borrowed pointers.
+ * The caller must set the fields of the first group, and must zero all other fields. The pointers
+ * are borrowed.
  */
 struct cluster_version {
     const struct ms_config *config;
     const struct peers_network *network;
     const struct raft_basic_status *basic;
     const struct ms_conf_state *conf;
+    uint32_t minimum; /* MS_CLUSTER_VERSION_MIN, except in tests. */
 
     /*
      * The highest cluster version that storaged has reported as applied, or 0 before the first
@@ -56,6 +63,12 @@ struct cluster_version {
 /* Returns the highest cluster version that this build and --max-cluster-version allow. */
 uint32_t cluster_version_allowed(const struct cluster_version *version);
 
+/* Returns true once this node has applied the minimum version, and so may propose commands. */
+static inline bool cluster_version_has_minimum(const struct cluster_version *version)
+{
+    return version->current >= version->minimum;
+}
+
 /*
  * Records the cluster version that storaged has applied. Does nothing unless it is higher than the
  * recorded version.
@@ -66,7 +79,7 @@ void cluster_version_applied(struct cluster_version *version, uint64_t applied);
  * Checks whether the cluster version allows an encoded command from an apid or from storaged. The
  * command must not be in shared memory.
  *
- *   MS_OK        the command may be proposed
+ *   MS_OK        the command may be proposed once cluster_version_has_minimum()
  *   MS_EAGAIN    the command requires a later version, which a new leader may be about to set
  *   MS_EVERSION  the command requires a later version
  *   MS_ECORRUPT  the command is malformed, or only raftd may propose it
@@ -81,7 +94,7 @@ int cluster_version_handle_report(struct cluster_version *version, node_id from,
 /*
  * Does the periodic work of raising the cluster version. A follower reports its highest allowed
  * version to the leader when a report is due. Returns the version that the caller must propose now,
- * or 0 if there is none. Only the leader returns a nonzero version.
+ * or 0 if there is none. A follower returns no version but the minimum.
  */
 uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant now);
 

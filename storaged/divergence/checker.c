@@ -9,7 +9,6 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/kv/command.h"
-#include "common/node/version.h"
 #include "common/os/work_thread.h"
 #include "common/status/member_names.h"
 #include "storaged/divergence/running_check.h"
@@ -320,8 +319,6 @@ bool checker_owes_alarm(const struct checker *checker)
     struct ms_check members;
 
     return checker->options.quarantine->is_active && !has_own_alarm(checker) &&
-           apply_cluster_version(applier_state_machine(checker->options.applier)) >=
-               MS_CLUSTER_VERSION_2 &&
            list_members(checker, &members) &&
            ms_check_find(&members, checker->options.config->id) < members.count;
 }
@@ -344,8 +341,6 @@ static void begin_if_due(struct checker *checker, struct ms_instant now)
 
     if ((checker->options.config->state_check_interval_ms == 0 &&
          !(is_wanted && (is_quarantined || has_own_alarm(checker)))) ||
-        apply_cluster_version(applier_state_machine(checker->options.applier)) <
-            MS_CLUSTER_VERSION_2 ||
         !(is_wanted || is_periodic_check_due(checker, now)) ||
         ms_status_page_read(checker->options.page, false, &status) != MS_OK || status.leader == 0 ||
         applier_meta(checker->options.applier)->applied < status.catch_up_index ||

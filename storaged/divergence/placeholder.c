@@ -13,7 +13,6 @@
 #include "common/base/log.h"
 #include "common/base/wire.h"
 #include "common/node/conf_state.h"
-#include "common/node/version.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
@@ -246,10 +245,7 @@ static const char *find_obstacle(const struct ms_config *config, struct log_stor
     if (!describe(config, log, snapshots, &info)) {
         return "the file " MS_NODE_FILE_SUMMARY " is missing, corrupt or out of date";
     }
-    if (!has_other_voter(&info, config->id)) {
-        return "the cluster has no other voter";
-    }
-    return info.cluster_version < MS_CLUSTER_VERSION_2 ? "a repair needs cluster version 2" : NULL;
+    return has_other_voter(&info, config->id) ? NULL : "the cluster has no other voter";
 }
 
 bool placeholder_is_used(const struct quarantine *quarantine)

@@ -78,8 +78,8 @@ bool placeholder_is_unnecessary(const struct ms_config *config, struct log_store
  * logs the outcome. `cause` describes the corruption.
  *
  * Returns false, and logs what the operator can do, if no repair is possible. That is the case if
- * the cluster version is 1, there is no other voter, the corrupt state is itself a placeholder or
- * cannot be described, or the disk fails.
+ * there is no other voter, the corrupt state is itself a placeholder or cannot be described, or the
+ * disk fails.
  */
 bool placeholder_begin(const struct ms_config *config, struct log_store *log,
                        const struct snapshot_files *snapshots, struct quarantine *quarantine,

@@ -427,7 +427,10 @@ static int convert(struct reader *reader, struct ms_err *err)
         MS_TRY(check_member(reader, err));
     }
     MS_TRY(etcd_keys_create(&keys, &info->meta, &reader->keys, err));
-    /* metastore supports users and roles from its cluster version 2 on, and standbys from 3 on. */
+    /*
+     * Users need cluster version 2, and a standby needs 3. Any further raise is left to the log,
+     * because release 0.4.0 may restore other members of the same cluster.
+     */
     info->cluster_version =
         reader->standby.role == MS_STANDBY_ACTIVE ? MS_CLUSTER_VERSION_3 : MS_CLUSTER_VERSION_2;
     /* Subtract 1, because a watch can start at the compact revision and needs its deletions. */

@@ -87,8 +87,8 @@ int apply_commit(struct apply *apply, const struct ms_store_meta *meta, struct m
     MS_TRY_GOTO(out, sessions_flush(apply->sessions, apply->engine, err));
     MS_TRY_GOTO(out, history_size_store(&apply->history_size, apply->engine, err));
     /*
-     * Store the live size only from cluster version 2 on. At version 1, an older release might open
-     * this state and change keys without updating the stored size.
+     * Store the live size only from cluster version 2 on. At version 1, release 0.4.0 might take
+     * this state over, and change keys without updating the stored size.
      */
     if (apply->cluster_version >= MS_CLUSTER_VERSION_2) {
         MS_TRY_GOTO(out, live_size_store(&apply->live_size, apply->engine, err));

@@ -203,7 +203,7 @@ static int make_identity(struct datadir *datadir, const struct ms_config *config
 {
     MS_TRY(directories_sync_parents(config->node_dir, err));
     MS_TRY(generate_data_id(&datadir->data_id, err));
-    return write_identity(datadir, config, MS_CLUSTER_VERSION_1, false, err);
+    return write_identity(datadir, config, MS_CLUSTER_VERSION_MIN, false, err);
 }
 
 /*

@@ -8,7 +8,6 @@
 
 #include "common/node/files.h"
 #include "common/node/identity_file.h"
-#include "common/node/version.h"
 #include "common/os/dir.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/directories.h"
@@ -54,15 +53,12 @@ int layout_select(struct ms_config *config, bool is_for_etcd, struct ms_err *err
 {
     char member[MS_CONFIG_PATH_BYTES] = "";
     const bool fits = name_member_dir(config->top_dir, member);
-    /* A node that is held at an earlier version must write what the earlier release can read. */
-    const bool may_nest = is_for_etcd && (config->max_cluster_version == 0 ||
-                                          config->max_cluster_version >= MS_CLUSTER_VERSION_3);
     int rc = find_use(config->top_dir, err);
 
     if (rc != MS_ENOENT) {
         return rc;
     }
-    if (!may_nest && (!fits || (rc = find_use(member, err)) != MS_OK)) {
+    if (!is_for_etcd && (!fits || (rc = find_use(member, err)) != MS_OK)) {
         return rc == MS_ENOENT ? MS_OK : rc;
     }
     if (!fits) {

@@ -16,5 +16,5 @@ const char *build_info_commit(void)
 void build_info_print(const char *program)
 {
     (void)printf("%s %s (commit %s, cluster versions %u to %u)\n", program, MS_VERSION,
-                 build_info_commit(), MS_CLUSTER_VERSION_1, ms_version_cluster_max());
+                 build_info_commit(), MS_CLUSTER_VERSION_MIN, ms_version_cluster_max());
 }

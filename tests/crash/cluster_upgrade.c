@@ -279,7 +279,7 @@ void cluster_upgrade_run(struct cluster *cluster, struct cluster_clients *client
     struct upgrade upgrade = {
         .cluster = cluster, .clients = clients, .old_binary = old_binary, .old_version = old};
 
-    check_that(old >= MS_CLUSTER_VERSION_1 && old <= ms_version_cluster_max(),
+    check_that(old >= MS_CLUSTER_VERSION_MIN && old <= ms_version_cluster_max(),
                "%s supports cluster version %" PRIu64 ", so it is not an older build", old_binary,
                old);
     expect_version(&upgrade, old);

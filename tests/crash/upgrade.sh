@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs a rolling upgrade from the previous release to this build, under load.
+# Forms new clusters of the previous release and this build. Then runs a rolling upgrade from that
+# release, under load.
 #
 # Usage: tests/crash/upgrade.sh BUILD_DIR ROCKSDB [OLD]
 #
@@ -15,6 +16,9 @@ if [ ! -x "$old" ]; then
     exit 2
 fi
 "$old" --version
+programs=$(realpath "$build")
+MS_PREVIOUS_BINARY=$(realpath "$old") MS_BINARY=$programs/metastore MS_CTL=$programs/metastorectl \
+    python3 -B tests/ctl/previous_release.py
 options=(--nodes 3 --upgrade-from "$(realpath "$old")")
 [ "$rocksdb" != 1 ] || options+=(--mixed)
 exec "$build/cluster-test" "${options[@]}"

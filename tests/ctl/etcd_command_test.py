@@ -207,7 +207,9 @@ class EtcdCommand(Case):
 
     def create_data(self, *flags, is_flat=False):
         """Leaves a stopped node with one key in one.etcd. The layout of 0.2.0 is flat."""
-        node = self.start_server("env", f"METASTORE_MAX_CLUSTER_VERSION={2 if is_flat else 0}", ETCD, *self.flags, *flags)
+        if is_flat:  # A directory that has been used keeps its layout.
+            self.shell("mkdir -m 700 one.etcd", "touch one.etcd/lock")
+        node = self.start_server(ETCD, *self.flags, *flags)
         self.ctl("put", "/kept", "yes")
         self.assertEqual(node.stop(), 0)
         self.assertEqual(os.path.exists(f"{self.dir}/one.etcd/identity"), is_flat)

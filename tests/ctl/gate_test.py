@@ -116,7 +116,7 @@ class Open(Case):
             self.addCleanup(self.kill, self.spawn(*self.native(number, size, "--leader-priority=1", *options)))
         for number in (0, 1):
             self.await_probe("ok", "/readyz?exclude=none", number)
-        self.wait_for_cluster_version(3 if size == 2 else 1, "n0")
+        self.wait_for_cluster_version(3, "n0")
         self.call("kv/put", key=b64("/secret"), value=b64("past"))
         for lease in (1, 2, 3):
             self.call("lease/grant", ID=lease, TTL=3600)
@@ -242,8 +242,7 @@ class Open(Case):
         self.command = command
         self.put_bulk(12)
         self.call("kv/put", key=b64("/secret"), value=b64("past"))
-        if self.local_status("n0")["node"]["cluster_version"] > 1:  # Otherwise it needs all initial members first.
-            self.protect()
+        self.protect()
         self.relay.cut()
         self.start()
         self.check("joining")
@@ -261,8 +260,6 @@ class Open(Case):
         with self.watches_miss_the_past():
             self.relay.allow()
             self.await_probe("ok", "/readyz" if self.is_learner else "/readyz?exclude=none")
-        self.wait_for_cluster_version(3, "n0")
-        self.protect()
         self.request(2, "GET", "/secret")
         self.check("serving")
         everything = (self.partition, self.lag, self.hang, self.corrupt_log, self.corrupt_state, self.mirror, self.remove)

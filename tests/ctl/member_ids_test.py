@@ -60,15 +60,6 @@ class MemberIds(ApiCase):
         self.assertEqual(len(set(ids)), len(ids))
         self.assertTrue(min(ids) > 2**24 and max(ids) >= 2**63, ids)
 
-    def test_ids_suit_release_0_2_0_before_cluster_version_3(self):
-        self.node = self.start(0, 1, [0], "--max-cluster-version=2", "--request-timeout=3s")
-        for _ in range(16):
-            member = int(self.admin("member", "add", self.peers[1]).split()[1])
-            self.assertTrue(2**24 < member < 2**63, member)
-            self.admin("member", "remove", str(member))
-        self.admin("member", "add", str(2**63), self.peers[1], status=FAILED)
-        self.assertIn("requires cluster version 3", self.stderr)
-
     def test_the_highest_id_works_everywhere(self):
         big, first = str(ID_MAX), self.start(0, 1, [0])
         self.node = first
@@ -155,9 +146,6 @@ class MemberIds(ApiCase):
         replacement = self.start(2, 3, range(3), "--join")
         self.wait_until_healthy(3)
         self.assertEqual(self.raw("-e", replacement.url, "get", "key"), "value")
-
-    def test_an_old_directory_is_rejected_in_cluster_version_2(self):
-        self.test_an_old_directory_cannot_take_the_place_of_its_replacement("--max-cluster-version=2")
 
     @needs_rocksdb
     def test_an_old_directory_is_rejected_with_rocksdb(self):

@@ -293,11 +293,6 @@ class Sources(MirrorCase):
         self.ctl("mirror", "demote", f"--from={DEAD_URL},{self.source.url},{self.source.url}")
         self.once(source=f"{DEAD_URL},{self.source.url}")
 
-    def test_a_source_at_cluster_version_1_is_followed(self):
-        self.start_pair(source=["--max-cluster-version=1"])
-        self.follow()
-        self.wait_for(self.at_source("put", "/k", "v"))
-
     def test_a_demoted_standby_is_no_source_until_it_is_promoted(self):
         self.start_pair()
         self.at_source("put", "/a", "1")
@@ -357,12 +352,6 @@ class Sources(MirrorCase):
         self.kill(self.source)
         self.assertGreater(self.json("mirror", "promote")[0]["revision"], unseen)
         self.ctl("watch", "/", f"--since={unseen + 1}", status=COMPACTED)
-
-    def test_a_target_below_cluster_version_3_is_rejected(self):
-        self.start_pair("--max-cluster-version=2")
-        self.once("--timeout=2", status=FAILED)
-        self.assertIn("cluster version 3", self.stderr)
-        self.ctl("put", "k", "v")
 
     @needs_etcd
     def test_etcd_with_tls_and_users_is_mirrored_to_a_standby_with_tls(self):

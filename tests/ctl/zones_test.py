@@ -15,21 +15,15 @@ class Zones(Case):
     def leader(self, node):
         return self.local_status(node)["node"]["leader"]
 
-    def test_options_take_effect_at_version_3_and_follow_reloads(self):
+    def test_options_take_effect_and_follow_reloads(self):
         settings = pathlib.Path(self.dir, "metastore.ini")
-        settings.write_text("zone = c\nleader-priority = 9\nmax-cluster-version = 2\n")
+        settings.write_text("zone = c\nleader-priority = 9\n")
         first, second, third = self.start_cluster(
             3, each=[["--zone=a", "--leader-priority=0"], ["--zone=b"], [f"--config={settings}"]])
         until(lambda: self.placements(first) == [("a", 0), ("b", 1), ("c", 9)])
-        self.assertIn("not in effect yet", self.ctl("-S", first.socket, "status"))
-        self.assertEqual(self.survival(first), {})
-
-        settings.write_text("zone = c\nleader-priority = 9\n")
-        self.ctl("-S", third.socket, "reload")
         until(lambda: self.leader(first) == 3 and self.survival(first) == {"a": True, "b": True, "c": True})
         until(lambda: all(len(member["round_trips"]) == 2 for member in self.json("status")[0]["members"]))
         text = self.ctl("status")
-        self.assertNotIn("not in effect", text)
         for pattern in r"ZONE +PRIORITY\n", r"\nb +1 +1 +\d +(yes|no)\n", r"ROUND TRIP \(ms\) +to 1 +to 2 +to 3\n":
             self.assertRegex(text, pattern)
         rejected = subprocess.run((CTL, "-S", third.socket, "leader", "transfer", "1"), capture_output=True, text=True)

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "common/node/version.h"
 #include "storaged/snapshot/files.h"
 #include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/client/scan.h"
@@ -202,6 +203,9 @@ void checks_at_rest(void)
     FOR_EACH_HOST(host, voters) {
         TASK_AWAIT(host == first || have_same_state(host, first), CONFIG_RECOVERY_MS,
                    "the states do not converge: hosts %d and %d", host, first);
+        check_that(machines[host].is_old ||
+                       rest_metric(host, "metastore_cluster_version") >= MS_CLUSTER_VERSION_MIN,
+                   "a member serves below the minimum cluster version: host %d", host);
         TASK_AWAIT(disk_files_count(host, "*/node/snap/*.@(snap|tmp|part)") <= SNAPSHOT_FILES_MAX,
                    CONFIG_RECOVERY_MS, "old snapshots are not deleted: host %d", host);
         TASK_AWAIT(disk_files_count(host, "*/@(memory?/*/data.mdb|node/state-*/CURRENT)") == 1,

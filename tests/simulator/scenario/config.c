@@ -64,6 +64,8 @@ void config_draw(uint64_t random)
     config.is_one_rack = task_one_in(&random, 5);
     draw_options(&random);
     draw_backends(&random);
+    config.new_hosts =
+        task_one_in(&random, 2) ? (unsigned)test_random_below(&random, HOST_BIT(HOSTS)) : 0;
     task_note("config: nodes=%d auth=%d backups=%d old=%d pause_max_ms=%u ballast_bytes=%u %s",
               config.nodes, config.has_auth, config.has_scheduled_backups, config.starts_old,
               config.pause_max_ms, config.ballast_bytes, config.options);

@@ -50,7 +50,8 @@ struct config {
     bool is_automatic; /* The members use --auto-membership. */
     bool checks_state_often;
     bool is_one_rack;          /* A fault that spreads hits all members. */
-    bool starts_old;           /* The initial members run CONFIG_OLD_PROGRAM. */
+    bool starts_old;           /* Initial members run CONFIG_OLD_PROGRAM. */
+    unsigned new_hosts;        /* Those that bootstrap the cluster with CONFIG_PROGRAM even so. */
     unsigned pause_max_ms;     /* The longest pause between two requests of a client. */
     unsigned ballast_bytes;    /* The largest value that a transaction writes to fill the log. */
     unsigned history;          /* The value of --history. */

@@ -239,7 +239,7 @@ void machine_start_cluster(void)
         (void)task_start(manage, machine);
     }
     FOR_EACH_HOST(host, initial) {
-        machines[host].is_old = config.starts_old;
+        machines[host].is_old = config.starts_old && (config.new_hosts & HOST_BIT(host)) == 0;
         if (config.is_automatic) {
             machine_install(host, ROLE_VOTER,
                             "--auto-membership --name host%d --initial-cluster %s", host,

@@ -3,7 +3,6 @@
  */
 #include "apid/store/private.h"
 
-#include "common/node/version.h"
 #include "tests/unit/apid/http/http2_fixture.h"
 
 enum {
@@ -16,13 +15,8 @@ static struct http2_client client;
 
 static void start(void)
 {
-    struct ms_raft_status status;
-
     fixture_start(TEST_TIMEOUT_MS);
     fixture_status(2, 1);
-    cr_assert_eq(ms_status_page_read(fixture.status_page, true, &status), MS_OK);
-    status.cluster_version = MS_CLUSTER_VERSION_3;
-    ms_status_page_write(fixture.status_page, &status, true);
 }
 
 /* Waits for a proposal that renews the lease, and returns its user. Skips all other messages. */

@@ -317,6 +317,8 @@ Test(config, inconsistent_options_are_rejected)
     assert_rejected(load("--tls-key", "k", NULL), "--tls-cert");
     assert_rejected(load("--tls-client-ca", "k", NULL), "--tls-cert");
     assert_rejected(load("--election-timeout", "100", NULL), "--heartbeat-interval");
+    assert_rejected(load("--max-cluster-version", "2", NULL), "at least 3");
+    cr_assert_eq(load("--max-cluster-version", "3", NULL), MS_OK, "%s", err.text);
     assert_rejected(load("--id", "2", NULL), "--id");
     cr_assert_eq(load("--id", "2", "--join", NULL), MS_OK, "%s", err.text);
 }

@@ -7,8 +7,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/node/version.h"
-
 Test(node_id, decimal_and_hexadecimal_forms_are_parsed)
 {
     static const struct {
@@ -42,18 +40,16 @@ Test(node_id, decimal_and_hexadecimal_forms_are_parsed)
 /* About one random number in 2,000 has no letter in its hexadecimal form. */
 Test(node_id, generated_ids_use_every_allowed_bit_and_parse_in_both_forms)
 {
-    for (uint32_t version = MS_CLUSTER_VERSION_1; version <= MS_CLUSTER_VERSION_3; version++) {
-        node_id bits = 0;
+    node_id bits = 0;
 
-        for (int i = 0; i < 20000; i++) {
-            const node_id id = ms_node_id_generate(version);
-            node_id parsed = 0;
-            char hex[17];
+    for (int i = 0; i < 20000; i++) {
+        const node_id id = ms_node_id_generate();
+        node_id parsed = 0;
+        char hex[17];
 
-            (void)snprintf(hex, sizeof(hex), "%" PRIx64, id);
-            cr_assert(ms_node_id_parse(hex, &parsed) && parsed == id, "%s", hex);
-            bits |= id;
-        }
-        cr_assert_eq(bits, version == MS_CLUSTER_VERSION_3 ? UINT64_MAX : (uint64_t)INT64_MAX);
+        (void)snprintf(hex, sizeof(hex), "%" PRIx64, id);
+        cr_assert(ms_node_id_parse(hex, &parsed) && parsed == id, "%s", hex);
+        bits |= id;
     }
+    cr_assert_eq(bits, UINT64_MAX);
 }

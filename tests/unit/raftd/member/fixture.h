@@ -66,7 +66,6 @@ struct world {
     struct control controls[CONTROLS_MAX];
     bool unreachable[NODES + 1];
     const char *names[NODES + 1];
-    uint32_t cluster_version;
     struct ms_placement placements[NODES + 1];
     const char *client_urls[NODES + 1]; /* The client URLs that each node advertises, or NULL. */
     uint64_t now_ms;
@@ -177,12 +176,6 @@ static inline uint32_t fixture_transfer_rank(void *ctx, const struct raft_progre
     return 0;
 }
 
-/* Returns the cluster version of all nodes. */
-static inline uint32_t fixture_cluster_version(void *ctx)
-{
-    return ((const struct node *)ctx)->world->cluster_version;
-}
-
 /* Appends the proposed change to the shared log. */
 static inline int fixture_propose(void *ctx, const struct raft_conf_change *change)
 {
@@ -275,7 +268,6 @@ static inline void world_init(struct world *world, bool registered)
                       .name = fixture_name,
                       .placement = fixture_placement,
                       .transfer_rank = fixture_transfer_rank,
-                      .cluster_version = fixture_cluster_version,
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,
                       .send_control = fixture_send_control,

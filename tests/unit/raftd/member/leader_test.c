@@ -111,16 +111,12 @@ Test(member_leader, leader_registers_data_dirs_one_by_one_itself_first)
     world_fini(&world);
 }
 
-Test(member_leader, names_are_registered_from_cluster_version_2)
+Test(member_leader, leader_registers_names)
 {
     struct world world;
 
     world_init(&world, true);
     world.names[3] = "db-3";
-    world.cluster_version = 1;
-    world_pass_ms(&world, ELECTION_MS);
-    cr_assert_eq(world.log_count, 0);
-    world.cluster_version = 2;
     world_pass_ms(&world, ELECTION_MS);
     world_settle(&world);
     cr_assert_str_eq(world.nodes[1].conf.members[2].name, "db-3");
@@ -129,17 +125,13 @@ Test(member_leader, names_are_registered_from_cluster_version_2)
     world_fini(&world);
 }
 
-Test(member_leader, placements_are_registered_from_cluster_version_3)
+Test(member_leader, leader_registers_placements)
 {
     struct world world;
 
     world_init(&world, true);
     world.placements[2] = ms_placement_of("", MS_LEADER_PRIORITY_DEFAULT);
     world.placements[3] = ms_placement_of("east", 0);
-    world.cluster_version = 2;
-    world_pass_ms(&world, ELECTION_MS);
-    cr_assert_eq(world.log_count, 0);
-    world.cluster_version = 3;
     world_pass_ms(&world, ELECTION_MS);
     world_settle(&world);
     cr_assert(ms_placement_equal(&world.nodes[1].conf.members[2].placement, &world.placements[3]));

@@ -21,7 +21,6 @@ struct world {
     uint32_t ranks[MEMBERS_MAX + 1];
     bool is_new; /* True if the leader was elected recently. */
     bool allows_quorum_loss;
-    uint32_t cluster_version;
     raft_index round_index;
     struct member_decision decision;
 };
@@ -79,7 +78,6 @@ static struct member_rules_inputs inputs_of(struct world *world)
                                         .conf = &world->conf,
                                         .is_established = !world->is_new,
                                         .allows_quorum_loss = world->allows_quorum_loss,
-                                        .cluster_version = world->cluster_version,
                                         .round_index = world->round_index,
                                         .is_member_down = !world->is_new,
                                         .is_connected = is_connected,
@@ -239,8 +237,6 @@ Test(member_rules, each_of_several_urls_is_checked)
     struct world world;
 
     init(&world, 3);
-    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:2"), MS_MEMBER_BUSY);
-    world.cluster_version = 2;
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:2"), MS_MEMBER_OK);
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://127.0.0.1:9022"), MS_MEMBER_CONFLICT);
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://db:1"), MS_MEMBER_INVALID);
@@ -409,7 +405,6 @@ Test(member_rules, pending_change_or_transfer_returns_busy)
 static void init_started(struct world *world, node_id voters, unsigned down)
 {
     init(world, voters);
-    world->cluster_version = 3;
     world->allows_quorum_loss = true; /* Replacements must ignore this. */
     for (node_id id = 1; id <= voters; id++) {
         world->conf.members[id - 1].data_id = id;

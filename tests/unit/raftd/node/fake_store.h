@@ -14,6 +14,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/ipc/entries.h"
 #include "common/ipc/link.h"
@@ -77,7 +78,8 @@ struct fake_store {
     struct fake_snapshot sessions[FIXTURE_SESSIONS];
     /* Simulated state machine. */
     raft_index applied;
-    struct fake_conf conf; /* Configuration at the applied index. */
+    uint32_t cluster_version; /* 0 stands for the latest version, which needs no raise. */
+    struct fake_conf conf;    /* Configuration at the applied index. */
     /* If true, APPLY_SNAPSHOT does not finish until the test calls store_install. */
     bool slow_install;
     struct fake_conf announced;
@@ -95,6 +97,19 @@ struct fake_store {
 static inline raft_term store_term(const struct fake_store *store, raft_index index)
 {
     return index == 0 ? 0 : store->entries[index].header.term;
+}
+
+/* Returns the cluster version that the entry at index sets, or 0 if it sets none. */
+static inline uint32_t store_raise_at(const struct fake_store *store, raft_index index)
+{
+    const struct fake_entry *entry = &store->entries[index];
+    struct ms_command command;
+
+    return entry->header.type == MS_ENTRY_NORMAL &&
+                   ms_command_decode(entry->data, entry->header.len_bytes, &command) == MS_OK &&
+                   command.kind == MS_COMMAND_CLUSTER_VERSION
+               ? (uint32_t)command.cluster_version
+               : 0;
 }
 
 /* Snapshots the applied state and compacts the log, retaining the last `keep` applied entries. */
@@ -158,7 +173,9 @@ static inline void store_send_apply_state(struct fake_store *store)
 {
     struct ms_apply_state state = {.applied = store->applied,
                                    .applied_term = store_term(store, store->applied),
-                                   .cluster_version = ms_version_cluster_max()};
+                                   .cluster_version = store->cluster_version != 0
+                                                          ? store->cluster_version
+                                                          : ms_version_cluster_max()};
 
     cr_assert_eq(ms_link_send(&store->apply, MS_IPC_APPLY_STATE, &state), MS_OK);
 }
@@ -314,6 +331,7 @@ static inline void store_handle_entries(struct fake_store *store,
             cr_assert_arr_eq(recorded->bytes, store->announced.bytes, recorded->len_bytes);
             store->conf = store->announced;
         }
+        store->cluster_version = MAX(store->cluster_version, store_raise_at(store, header.index));
         store->applied = header.index;
     }
     cr_assert_eq(offset, message->payload_bytes);
@@ -525,7 +543,8 @@ static inline unsigned store_apply(struct fake_store *store, unsigned limit)
 /* Sends APPLY_DONE with the current applied index. */
 static inline void store_send_done(struct fake_store *store)
 {
-    struct ms_apply_done body = {.applied = store->applied};
+    struct ms_apply_done body = {.applied = store->applied,
+                                 .cluster_version = store->cluster_version};
 
     cr_assert_eq(ms_link_send(&store->apply, MS_IPC_APPLY_DONE, &body), MS_OK);
 }

@@ -19,8 +19,11 @@ static const struct ms_conf_state conf = {.member_count = 3,
                                           .members = {{.id = 1, .flags = MS_CONF_VOTER},
                                                       {.id = 2, .flags = MS_CONF_VOTER},
                                                       {.id = 3, .flags = MS_CONF_LEARNER}}};
-static struct cluster_version version = {
-    .config = &config, .basic = &basic, .conf = &conf, .current = MS_CLUSTER_VERSION_1};
+static struct cluster_version version = {.config = &config,
+                                         .basic = &basic,
+                                         .conf = &conf,
+                                         .minimum = MS_CLUSTER_VERSION_1,
+                                         .current = MS_CLUSTER_VERSION_1};
 static struct ms_instant now = {.ns = 1};
 
 static void report(node_id from, uint32_t allowed)

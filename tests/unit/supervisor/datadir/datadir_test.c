@@ -191,10 +191,28 @@ Test(datadir, malformed_identity_is_rejected)
     }
 }
 
+/* Creates the directory as the releases up to 0.4.0 do, at cluster version 1. */
+static void make_at_version_1(void)
+{
+    char text[MS_IDENTITY_FILE_BYTES_MAX];
+
+    make();
+    (void)snprintf(text, sizeof(text), "format = 1%s", strchr(read_file("identity"), '\n'));
+    write_identity(text);
+    make();
+}
+
+Test(datadir, a_new_directory_requires_the_minimum_cluster_version)
+{
+    make();
+    cr_assert_eq(strncmp(read_file("identity"), "format = 3\n", strlen("format = 3\n")), 0);
+}
+
 static void make_used(uint32_t cluster_version)
 {
     struct datadir d;
 
+    make_at_version_1();
     cr_assert_eq(datadir_open(&config, &d, NULL), MS_OK);
     cr_assert_eq(datadir_write_used(&d, &config, NULL), MS_OK);
     cr_assert_eq(ms_identity_file_require_version(config.node_dir, cluster_version, NULL), MS_OK);
@@ -241,7 +259,7 @@ Test(datadir, changes_by_an_older_release_are_not_undone)
     char text[MS_IDENTITY_FILE_BYTES_MAX];
     struct datadir_info info;
 
-    make();
+    make_at_version_1();
     (void)snprintf(text, sizeof(text), "format = 2%sused = yes\n",
                    strchr(read_file("identity"), '\n'));
     for (int pass = 0; pass < 2; pass++) {
@@ -460,7 +478,7 @@ Test(datadir, marking_as_used_keeps_the_required_version)
     struct ms_err err;
     FILE *file;
 
-    make();
+    make_at_version_1();
     cr_assert_eq(datadir_open(&config, &opened, &err), MS_OK);
     cr_assert_eq(ms_identity_file_require_version(config.node_dir, MS_CLUSTER_VERSION_2, &err),
                  MS_OK);
