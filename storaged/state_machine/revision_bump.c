@@ -86,7 +86,13 @@ int revision_bump_decode(size_t name_bytes, const uint8_t *value, size_t value_b
     struct ms_wire wire = ms_wire_reader(value, value_bytes);
     struct revision_bump bump = {.follows_another = name_bytes > 1};
 
-    wire_bump(&wire, &bump);
+    if (value_bytes == sizeof(bump.last_term)) {
+        /* Builds before 0.2.0 wrote only the term, and jumped to a revision with 15 digits. */
+        MS_WIRE_U64(&wire, &bump.last_term);
+        bump.min_revision = MS_REVISION_LONG;
+    } else {
+        wire_bump(&wire, &bump);
+    }
     if ((name_bytes != 1 && name_bytes != REVISION_BUMP_NAME_BYTES_MAX) ||
         !ms_wire_is_complete(&wire)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the restore marker record");
