@@ -64,6 +64,8 @@ static int print_metrics(void)
     }
     ms_metrics_observe_peer(ms_metrics_slot(page, MS_ROLE_RAFTD, 0), 1, 0);
     ms_metrics_rpc_started(ms_metrics_slot(page, MS_ROLE_APID, 0), 0);
+    ms_metrics_count_blocked_call(page, MS_ROLE_RAFTD, 0);
+    ms_metrics_count_blocked_call(page, MS_ROLE_STORAGED, 0);
     ms_metrics_count_blocked_call(page, MS_ROLE_APID, 0);
     len_bytes = ms_metrics_render(ms_metrics_slot(page, MS_ROLE_APID, 0), text, sizeof(text));
     ms_metrics_page_unmap(page);
