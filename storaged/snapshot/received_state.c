@@ -108,7 +108,7 @@ static int settle_claims(struct received_state *state, raft_index log_index, str
         if (label.applied == 0) {
             return MS_OK;
         }
-        /* Release 0.3.0 leaves the label in a state that it uses, but removes the older states. */
+        /* The only state is in use, whatever its label says. Release 0.3.0 leaves such labels. */
         if (label.applied == log_index || !state_epochs_has_older(dir->dir_fd, epoch)) {
             return received_state_unlabel(newest.path, err);
         }
@@ -137,7 +137,7 @@ int received_state_open(const struct received_state_options *options, struct rec
     log_store_state(options->log, &log);
     MS_TRY(settle_claims(state, log.snapshot_index, err));
     read_label(state->complete_path, &state->complete, &run_id);
-    /* Between two runs, release 0.3.0 may have deleted some of the files. */
+    /* Only the raftd of the run that received the checkpoint can still reset the log to it. */
     if (run_id != options->run_id || state->complete.applied <= log.snapshot_index) {
         (void)received_state_discard(state, NULL); /* The disk may be read-only. */
     }
@@ -168,9 +168,9 @@ bool received_state_accepts(const struct received_state *state, const struct sna
     if (state == NULL || state->is_forbidden) {
         return false;
     }
-    /* Release 0.3.0 rebuilds only a log that ends before the state, and knows its term. */
+    /* Raft may keep a log that reaches the checkpoint, which would then never be claimed. */
     log_store_state(state->options.log, &log);
-    return log.last_index < file->index && log.hard_state.term >= file->term;
+    return log.last_index < file->index;
 }
 
 int received_state_check_space(int fd, uint64_t size_bytes, struct ms_err *err)

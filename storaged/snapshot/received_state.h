@@ -7,10 +7,9 @@
  *              about to reset the log to it
  *   claimed    the newest epoch-N, from just before the log is reset
  *
- * So the log never depends on anything but an ordinary state, which release 0.3.0 can open too.
- * A crash between the claim and the reset leaves a state that is ahead of the log. An empty file in
- * the directory, the label, lets the next startup undo that claim. Release 0.3.0 instead takes the
- * log for corrupt, and rebuilds it to start after the new state.
+ * So the log never depends on anything but an ordinary state. A crash between the claim and the
+ * reset leaves a state that is ahead of the log. An empty file in the directory, the label, lets
+ * the next startup undo that claim.
  *
  * Any thread may call these functions, unless noted. They fail with MS_EIO, MS_ENOSPC or MS_ENOMEM.
  * `state` is NULL for an engine without checkpoints, and then accepts and holds nothing.
