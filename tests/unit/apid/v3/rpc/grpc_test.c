@@ -11,6 +11,7 @@ static struct http2_client client;
 
 static void start(const char *body, size_t body_bytes)
 {
+    fixture.storage = MS_STORAGE_ROCKSDB;
     fixture_start(FIXTURE_TIMEOUT_MS);
     http2_client_start(&client, NULL, 0);
     client.content_type = "application/grpc";
@@ -61,6 +62,57 @@ static struct ms_op_id expect_command(struct ms_command *out)
     cr_assert_eq(ms_command_decode(message.payload, message.payload_bytes, out), MS_OK);
     ms_link_release(&fixture.raftd);
     return propose.id;
+}
+
+/* Starts a stream of renewals. None is ever delayed for so long that it is proposed instead. */
+static void call_keep_alive(void)
+{
+    const struct ms_store_opened opened = {.epoch = 1};
+
+    fixture.apid.store->options.election_timeout_ms = 100 * (uint64_t)FIXTURE_TIMEOUT_MS;
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED, &opened, sizeof(opened), NULL, 0);
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+}
+
+/* Grants read indexes as raftd, until storaged is asked to renew `lease`. Returns the request id.
+ */
+static uint64_t expect_renewal(uint64_t lease)
+{
+    const struct ms_instant begun = ms_clock_now();
+    struct ms_ipc_message message;
+    struct ms_store_read read;
+
+    for (;;) {
+        struct ms_read_ready ready = {0};
+
+        if (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
+            if (message.type == MS_IPC_STORE_READ) {
+                break;
+            }
+            ms_link_release(&fixture.storaged);
+        }
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS, "%s",
+                     client.log);
+        if (ms_link_receive(&fixture.raftd, &message) == MS_OK) {
+            cr_assert_eq(message.type, MS_IPC_READ_INDEX);
+            memcpy(&ready.request, message.body, sizeof(ready.request));
+            ms_link_release(&fixture.raftd);
+            fixture_send_ipc(&fixture.raftd, MS_IPC_READ_READY, &ready, sizeof(ready), NULL, 0);
+        }
+        http2_run_once(&client);
+    }
+    memcpy(&read, message.body, sizeof(read));
+    ms_link_release(&fixture.storaged);
+    cr_assert_eq(read.leases.kind, MS_LEASE_READ_RENEW);
+    cr_assert_eq(read.leases.lease, lease);
+    return read.request;
+}
+
+static void respond_no_lease(uint64_t request)
+{
+    const struct ms_lease_info info = {.status = MS_ENOENT, .revision = 7};
+
+    fixture_send_result(request, MS_RESULT_OK, &info, sizeof(info));
 }
 
 Test(grpc, unary_response_is_one_message_and_trailers)
@@ -208,19 +260,14 @@ Test(grpc, messages_may_be_compressed)
 /* One stream renews leases 5, 6 and 7. Only the second request is uncompressed. */
 Test(grpc, compressed_and_plain_requests_follow_each_other)
 {
-    struct ms_command command;
-    struct ms_op_id id;
-
     add_compressed("\x08\5", 2, 1);
     memcpy(frames + frames_bytes, "\0\0\0\0\2\x08\6", 7);
     frames_bytes += 7;
     add_compressed("\x08\7", 2, 1);
     start_compressed("gzip");
-    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    call_keep_alive();
     for (uint64_t lease = 5; lease <= 7; lease++) {
-        id = expect_command(&command);
-        cr_assert_eq(command.lease.lease, lease);
-        fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
+        respond_no_lease(expect_renewal(lease));
     }
     EXPECT("[grpc-status=0 ]end");
 }
@@ -235,8 +282,6 @@ Test(grpc, decompressed_size_is_limited)
 
 Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
 {
-    struct ms_command command;
-
     add_compressed("\x08\5", 2, 1);
     start_compressed("gzip");
     /*
@@ -244,8 +289,8 @@ Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
      * allows.
      */
     fixture.apid.v3.decompressed_in_iteration = SIZE_MAX;
-    call("/etcdserverpb.Lease/LeaseKeepAlive");
-    fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    call_keep_alive();
+    respond_no_lease(expect_renewal(5));
     EXPECT("[grpc-status=0 ]end");
     cr_assert_eq(fixture.apid.v3.decompressed_in_iteration, 0);
     cr_assert_eq(fixture.apid.v3.decompressed_bytes, 0);
@@ -287,39 +332,33 @@ Test(grpc, huge_length_prefix_is_rejected_immediately)
 /* The stream's second request arrives in two parts while the first is still in progress. */
 Test(grpc, stream_responses_are_in_request_order)
 {
-    struct ms_command command;
-    struct ms_op_id id;
+    uint64_t first;
 
     START("\0\0\0\0\2\x08\5\0\0\0\0\2");
     client.body_ends = false;
-    call("/etcdserverpb.Lease/LeaseKeepAlive");
-    id = expect_command(&command);
-    cr_assert_eq(command.kind, MS_COMMAND_LEASE_RENEW);
-    cr_assert_eq(command.lease.lease, 5);
+    call_keep_alive();
+    first = expect_renewal(5);
     client.body = "\x08\6";
     client.body_bytes = 2;
     client.body_ends = true;
     (void)nghttp2_session_resume_data(client.session, 1);
-    fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
+    respond_no_lease(first);
     EXPECT("\x10\5)"); /* Field 2 is the lease ID. */
-    id = expect_command(&command);
-    cr_assert_eq(command.lease.lease, 6);
-    fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
+    respond_no_lease(expect_renewal(6));
     EXPECT("\x10\6)");
     EXPECT("[grpc-status=0 ]end");
 }
 
 Test(grpc, renewals_are_pipelined_and_responses_stay_in_order)
 {
-    struct ms_command command;
-    struct ms_op_id first;
+    uint64_t first;
 
     START("\0\0\0\0\2\x08\5\0\0\0\0\2\x08\6");
-    call("/etcdserverpb.Lease/LeaseKeepAlive");
-    first = expect_command(&command);
-    fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    call_keep_alive();
+    first = expect_renewal(5);
+    respond_no_lease(expect_renewal(6));
     fixture_wait_for(1);
-    fixture_apply(first, MS_RESULT_LEASE_NOT_FOUND, 7);
+    respond_no_lease(first);
     EXPECT("\x10\6)[grpc-status=0 ]end");
     EXPECT("\x10\5\0");
     cr_assert_eq(fixture.apid.v3.renewals, 0);
@@ -336,7 +375,6 @@ Test(grpc, fast_client_is_slowed_by_flow_control)
         BYTES = 64
     };
     static char body[COUNT * BYTES];
-    struct ms_command command;
 
     for (size_t i = 0; i < COUNT; i++) {
         /*
@@ -346,14 +384,14 @@ Test(grpc, fast_client_is_slowed_by_flow_control)
         memcpy(body + i * BYTES, "\0\0\0\0\x3b\x08\5\x7a\x37", 9);
     }
     start(body, sizeof(body));
-    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    call_keep_alive();
     for (int i = 0; i < 200; i++) {
         http2_run_once(&client);
     }
     cr_assert_gt(client.body_bytes, sizeof(body) - 100000);
     for (size_t i = 0; i < COUNT; i++) {
         client.log_bytes = 0;
-        fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+        respond_no_lease(expect_renewal(5));
     }
     EXPECT("[grpc-status=0 ]end");
 }
@@ -492,18 +530,19 @@ Test(grpc, hasleader_login_waits_for_an_election)
 
 Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
 {
-    struct ms_command command;
-
     START("\0\0\0\0\2\x08\5");
     fixture_status(1, 1);
     client.header = "hasleader";
     client.header_value = "true";
     client.body_ends = false;
-    call("/etcdserverpb.Lease/LeaseKeepAlive");
-    (void)expect_command(&command);
+    call_keep_alive();
+    (void)expect_renewal(5);
+    fixture.apid.store->options.election_timeout_ms = 1000;
     lose_leader(60000);
     http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
-    cr_assert_eq(fixture.apid.store->deadlines.count, 0);
+    /* Only the proposal that stands in for the canceled renewal is left. */
+    cr_assert_eq(fixture.apid.store->fallback_count, 1);
+    cr_assert_eq(fixture.apid.store->deadlines.count, 1);
 }
 
 /*
