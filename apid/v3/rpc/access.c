@@ -32,11 +32,11 @@ struct rule {
 #define OWN_ROLE      .need = MS_NEED_OWN_ROLE
 #define ROOT          .need = MS_NEED_ROOT
 #define NO_TRAITS
-#define LINEARIZABLE                   .is_linearizable = true
-#define COSTLY                         .is_costly = true
-#define LONG_LIVED                     .is_long_lived = true
-#define ELECTION(effect)               .election = ACCESS_ELECTION_##effect
-#define ACCESS(who, kinds, trait, ...) who, .gate = (kinds), trait __VA_OPT__(, __VA_ARGS__)
+#define LINEARIZABLE            .is_linearizable = true
+#define COSTLY                  .is_costly = true
+#define LONG_LIVED              .is_long_lived = true
+#define ELECTION(effect)        .election = ACCESS_ELECTION_##effect
+#define ACCESS(who, kinds, ...) who, .gate = (kinds), __VA_ARGS__
 
 static const struct rule rules[V3_CALL_COUNT] = {
 #define CALL(id, service, method, request, response, streaming, path, alias, handler, access, ...) \
