@@ -191,9 +191,10 @@ static enum peers_rejection on_validate(void *ctx, const struct peers_hello *pee
     struct raftd_node *node = ctx;
     const enum peers_rejection result =
         raftd_members_check_hello(&node->members, peer_hello, text, text_bytes);
-    const char *outdated = result == PEERS_ADMITTED
-                               ? member_reports_outdated_release(&node->reports, peer_hello)
-                               : NULL;
+    const char *outdated =
+        result == PEERS_ADMITTED
+            ? peer_releases_greet(&node->reports.releases, peer_hello->from, peer_hello->run_id)
+            : NULL;
 
     if (outdated != NULL) {
         (void)snprintf(text, text_bytes, "member %s runs release %s; " MS_RELEASE_MIN_ADVICE,

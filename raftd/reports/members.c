@@ -9,7 +9,6 @@
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
-#include "common/node/version.h"
 #include "common/status/member_names.h"
 #include "raftd/reports/codec.h"
 
@@ -365,12 +364,11 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
     if (report_codec_decode(data, len_bytes, &report) != MS_OK) {
         return MS_EPROTO;
     }
+    if (peer_releases_report(&reports->releases, from, report.version)) {
+        reports->network->revalidate(reports->network->peers);
+    }
     if (member == NULL || now.ns < reports->ignore_until.ns) {
         return MS_OK;
-    }
-    if (report.version[0] != '\0' && strverscmp(report.version, MS_RELEASE_MIN) < 0) {
-        member->is_outdated = true;
-        reports->network->revalidate(reports->network->peers);
     }
     check_clock(reports, member, report.wall_ms, now);
     /*
@@ -389,19 +387,6 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
     /* Measure the lag now. Later, the entries committed since the report would count as lag. */
     member->lag = lag_of(&report, known_commit(reports, now));
     return MS_OK;
-}
-
-const char *member_reports_outdated_release(struct member_reports *reports,
-                                            const struct peers_hello *hello)
-{
-    struct observed_member *member = find(reports, hello->from);
-
-    if (member == NULL) {
-        return NULL;
-    }
-    member->is_outdated &= member->run_id == hello->run_id;
-    member->run_id = hello->run_id;
-    return member->is_outdated ? member->report.version : NULL;
 }
 
 void member_reports_connected(struct member_reports *reports, node_id peer, struct ms_instant now)

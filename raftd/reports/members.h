@@ -20,6 +20,7 @@
 #include "common/config/config.h"
 #include "common/status/status_page.h"
 #include "raftd/peer/peers.h"
+#include "raftd/reports/releases.h"
 
 /* How a member keeps up with this node's log. All zero unless this node is the leader. */
 struct replication {
@@ -43,8 +44,6 @@ struct observed_member {
     bool is_skewed; /* True once the member's clock has differed for silence_ms. */
     uint64_t lag;
     struct ms_member_report report;
-    uint64_t run_id;    /* The member's process, as of its last hello. */
-    bool is_outdated;   /* True if that process has reported a release before MS_RELEASE_MIN. */
     uint64_t voter_bit; /* The member's bit in a set of voters, or 0 for a learner. */
     struct replication replication;
 };
@@ -69,6 +68,7 @@ struct member_reports {
     uint64_t voters_hash;
     size_t count;
     struct observed_member members[MS_STATUS_MEMBERS_MAX];
+    struct peer_releases releases;
 };
 
 /* Initializes the state without any members. `network` must outlive `reports`. */
@@ -89,14 +89,6 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
 /* Handles a PEERS_CONTROL_HEALTH_REPORT message. Returns MS_EPROTO if it is malformed. */
 int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,
                           size_t len_bytes, struct ms_instant now);
-
-/*
- * Returns the release of the process that sent `hello` if it is older than MS_RELEASE_MIN, and NULL
- * otherwise. The hello does not name the release, so such a process is admitted at first. Its first
- * report then makes the transport validate the peers again.
- */
-const char *member_reports_outdated_release(struct member_reports *reports,
-                                            const struct peers_hello *hello);
 
 /*
  * Returns the cluster's Unix time. That is own_ms, this node's clock, unless a majority of the

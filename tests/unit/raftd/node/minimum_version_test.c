@@ -151,3 +151,17 @@ Test(node_minimum_version, a_process_of_an_older_release_is_rejected_until_it_is
     cr_assert_eq(greet(cluster, 8, text), PEERS_ADMITTED);
     cluster_destroy(cluster);
 }
+
+Test(node_minimum_version, a_node_that_knows_no_members_rejects_an_older_release)
+{
+    struct cluster *cluster = cluster_create(2);
+    char text[200] = "";
+
+    (void)cluster_await_leader(cluster);
+    cr_assert_eq(greet(cluster, 7, text), PEERS_ADMITTED);
+    member_reports_set_members(&cluster->worlds[1]->node->reports, &(struct ms_conf_state){},
+                               ms_clock_now());
+    report_release(cluster, "0.3.0");
+    cr_assert_eq(greet(cluster, 7, text), PEERS_REJECTED_VERSION);
+    cluster_destroy(cluster);
+}
