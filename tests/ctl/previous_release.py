@@ -1,8 +1,9 @@
-"""New clusters of this build and the previous release, for `make test-upgrade`."""
+"""This build together with the previous release, for `make test-upgrade`."""
 import os
 import unittest
 
-from fixture import NODE, ApiCase, free_ports, until
+from fixture import FAILED, NODE, ApiCase, free_ports, until
+from mirror_fixture import MirrorCase
 
 PREVIOUS = os.environ["MS_PREVIOUS_BINARY"]
 
@@ -77,6 +78,29 @@ class MixedCluster(ApiCase):
             self.ctl("-e", self.node.url, "put", "/new", "2")
             self.assertEqual(self.status()["node"]["cluster_version"], 3)
             self.assertEqual(self.raw("-e", self.node.url, "get", "/old"), "1")
+
+
+class Standby(MirrorCase):
+    def hold_back(self, node, version):
+        """Replaces a node with an empty one of the previous release, which stays at a cluster version."""
+        self.kill(node)
+        node.args = (PREVIOUS, *node.args[1:])
+        node = self.restart(node, "--data-dir=previous", f"--max-cluster-version={version}")
+        self.ctl("-e", node.url, "list")
+        return node
+
+    def test_a_source_at_cluster_version_1_is_followed(self):
+        self.start_pair()
+        self.source = self.hold_back(self.source, 1)
+        self.follow()
+        self.wait_for(self.at_source("put", "/k", "v"))
+
+    def test_a_target_below_cluster_version_3_is_rejected(self):
+        self.start_pair()
+        self.node = self.hold_back(self.node, 2)
+        self.once("--timeout=2", status=FAILED)
+        self.assertIn("cluster version 3", self.stderr)
+        self.ctl("put", "k", "v")
 
 
 if __name__ == "__main__":
