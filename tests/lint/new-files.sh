@@ -41,7 +41,8 @@ if ! command -v ruff >/dev/null; then
 fi
 
 status=0
-on_added '\.c$' -P "$(nproc)" -I FILE "$clang_tidy" --quiet --warnings-as-errors='*' FILE -- "$@" || status=1
+on_added '\.c$' -P "$(nproc)" -I FILE "$clang_tidy" --quiet --checks='clang-analyzer-core.*' \
+    --warnings-as-errors='*' FILE -- "$@" || status=1
 on_added '\.py$' ruff check --quiet --no-cache --line-length 120 || status=1
 on_added '\.sh$' shellcheck || status=1
 on_added '\.m?js$' eslint --config "$tools/eslint.config.mjs" || status=1
