@@ -21,7 +21,7 @@ fail() {
 
 # Each entry is a Debian package and the name by which pkg-config knows the library.
 libraries="libuv1-dev:libuv libnghttp2-dev:libnghttp2 liblmdb-dev:lmdb libsodium-dev:libsodium
-libjansson-dev:jansson libxxhash-dev:libxxhash libzstd-dev:libzstd zlib1g-dev:zlib libinih-dev:inih
+libjansson-dev:jansson libxxhash-dev:libxxhash libzstd-dev:libzstd zlib1g-dev:zlib
 libyaml-dev:yaml-0.1 libsystemd-dev:libsystemd libseccomp-dev:libseccomp libssl-dev:openssl
 libcrypt-dev:libcrypt libcurl4-openssl-dev:libcurl libexpat1-dev:expat"
 [ "${ROCKSDB:-1}" = 0 ] || libraries="$libraries librocksdb-dev:rocksdb"

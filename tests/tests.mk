@@ -245,7 +245,14 @@ test-backup:
 	@$(MAKE) $(BUILDING) all etcd
 	@tests/backup/run.sh '$(or $(T),test)' $(S3)
 
-# The same on other platforms, against the first of the servers.
+# Compares the meaning of AWS's settings with botocore, on CASES configurations that SEED generates.
+.PHONY: test-aws
+test-aws:
+	@deploy/install-deps.sh build openssl
+	@$(MAKE) $(BUILDING) all
+	@tests/aws/run.sh $(abspath $(BUILD))/metastorectl $(or $(CASES),2000) $(or $(SEED),1)
+
+# Runs test-backup on other platforms, against the first of the servers.
 BACKUP_PLATFORMS := $(addprefix test-backup-,trixie tarball image)
 .PHONY: $(BACKUP_PLATFORMS) backup-packages
 $(BACKUP_PLATFORMS): test-backup-%:

@@ -33,7 +33,6 @@ LICENSES = {
     "libgcrypt20": "LGPL-2.1-or-later",
     "libgpg-error": "LGPL-2.1-or-later",
     "libidn2": "LGPL-3.0-or-later OR GPL-2.0-or-later",
-    "libinih": "BSD-3-Clause",
     "libpsl": "MIT",
     "libseccomp": "LGPL-2.1-only",
     "libsodium": "ISC",

@@ -14,7 +14,8 @@
 #include "common/base/clock.h"
 #include "common/base/decimal.h"
 #include "common/os/file.h"
-#include "supervisor/backup/s3_settings.h"
+#include "supervisor/backup/s3_credentials.h"
+#include "supervisor/backup/s3_http.h"
 #include "supervisor/backup/s3_xml.h"
 
 #define SCHEME "s3://"
@@ -190,7 +191,7 @@ static bool correct(struct s3 *s3)
     }
     /* Providers do not agree on the error code for expired credentials. */
     return http->fetch.status >= 400 &&
-           s3_settings_refresh(&s3->settings, http->monitor, &ignored) == MS_OK;
+           s3_credentials_refresh(&s3->settings, http->monitor, &ignored) == MS_OK;
 }
 
 static int invoke(struct s3 *s3, const struct call *call, struct ms_err *err)
@@ -207,7 +208,7 @@ static int invoke(struct s3 *s3, const struct call *call, struct ms_err *err)
                           call->url);
     }
     if (s3->settings.secret[0] == '\0' || ms_clock_now().ns >= s3->refresh_at.ns) {
-        rc = s3_settings_refresh(&s3->settings, s3->http.monitor, &cause);
+        rc = s3_credentials_refresh(&s3->settings, s3->http.monitor, &cause);
         s3->refresh_at = ms_clock_add_ms(ms_clock_now(), REFRESH_MS);
     }
     /* If the refresh has failed, the previous credentials may still be valid. */

@@ -13,7 +13,13 @@
 #define TIMEOUT_ATTEMPTS 4
 #define FIRST_DELAY_MS   100
 
-#define LINK_LOCAL_TIMEOUT_S 2L
+/*
+ * How long a request may make no progress. The first limit finds a dead connection quickly. After a
+ * timeout, a slow server or name server gets as long as AWS's tools give it.
+ */
+#define STALL_S         10L
+#define PATIENT_STALL_S 60L
+#define SLOW_STALL_S    300L
 
 /* The error codes of S3 that have an obvious remedy. */
 static const struct {
@@ -108,6 +114,7 @@ static bool on_progress(void *ctx, uint64_t transferred_bytes)
 /* Sends the request once. Returns MS_EBUSY or MS_ETIMEDOUT if another attempt may succeed. */
 static int attempt(struct s3_http *http, const struct s3_http_request *request, struct ms_err *err)
 {
+    const bool is_link_local = request->link_local_timeout_s > 0;
     struct s3_http_request with_signature = *request;
     const struct fetch_request sent = {.method = request->method,
                                        .url = request->url,
@@ -116,10 +123,11 @@ static int attempt(struct s3_http *http, const struct s3_http_request *request, 
                                        .body = request->body,
                                        .body_bytes = request->body_bytes,
                                        .object_fd = request->object_fd,
-                                       .is_slow = request->is_slow,
-                                       .is_direct = request->is_link_local,
-                                       .timeout_s =
-                                           request->is_link_local ? LINK_LOCAL_TIMEOUT_S : 0,
+                                       .stall_s = request->is_slow   ? SLOW_STALL_S
+                                                  : http->is_patient ? PATIENT_STALL_S
+                                                                     : STALL_S,
+                                       .is_direct = is_link_local,
+                                       .timeout_s = request->link_local_timeout_s,
                                        .on_progress = on_progress,
                                        .ctx = http};
     struct s3_signature signature;
@@ -139,7 +147,7 @@ static int attempt(struct s3_http *http, const struct s3_http_request *request, 
         return ms_err_set(err, MS_EIO, 0, "%s; check AWS_CA_BUNDLE", cause.text);
     }
     *err = cause;
-    err->status = rc == MS_EBUSY && request->is_link_local ? MS_EIO : rc;
+    err->status = rc == MS_EBUSY && is_link_local ? MS_EIO : rc;
     return err->status;
 }
 
@@ -153,6 +161,7 @@ int s3_http_send(struct s3_http *http, const struct s3_http_request *request, st
         if (rc != MS_EBUSY && rc != MS_ETIMEDOUT) {
             return rc;
         }
+        http->is_patient |= rc == MS_ETIMEDOUT;
         attempts += rc == MS_ETIMEDOUT ? TIMEOUT_ATTEMPTS : 1;
         if (attempts >= ATTEMPTS_MAX) {
             return err->status = MS_EIO;

@@ -26,8 +26,9 @@ struct s3_http_request {
     const char *key_id;
     const char *secret;
     const char *region;
-    bool is_link_local; /* True to use no proxy, and to give up quickly. */
-    bool is_slow;       /* True if the server may work for minutes before it responds. */
+    long
+        link_local_timeout_s; /* If not 0, no proxy is used, and an attempt ends after this time. */
+    bool is_slow;             /* True if the server may work for minutes before it responds. */
 };
 
 /* A connection. Zero the struct, and set `monitor`. */
@@ -38,7 +39,8 @@ struct s3_http {
     const char *activity;
     uint64_t done_bytes;
     uint64_t total_bytes;
-    char code[64]; /* The error code of S3 in the last response, or "". */
+    bool is_patient; /* True once a request has timed out. Later ones get more time. */
+    char code[64];   /* The error code of S3 in the last response, or "". */
 };
 
 /* Returns MS_EUNAVAILABLE if libcurl is missing, or MS_ENOMEM. Call s3_http_fini() in any case. */

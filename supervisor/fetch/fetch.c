@@ -14,10 +14,8 @@
 #include "common/os/dynlib.h"
 #include "common/os/file.h"
 
-/* A request times out if connecting takes this long, or if it then hardly moves for this long. */
-#define STALL_S           10L
+/* A request that is slower than this counts as stalled. */
 #define STALL_BYTES_PER_S 256L
-#define SLOW_STALL_S      300L
 
 /* The tarball has Debian's libcurl, which does not look for Red Hat's certificates. */
 #define RED_HAT_CA_FILE "/etc/pki/tls/certs/ca-bundle.crt"
@@ -126,11 +124,10 @@ static bool configure_connection(struct fetch *http, const struct fetch_request 
     const bool has_ca_file = http->ca_file != NULL && http->ca_file[0] != '\0';
 
     return SET(PROTOCOLS_STR, "http,https") && SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
-           SET(CONNECTTIMEOUT, STALL_S) && SET(LOW_SPEED_LIMIT, STALL_BYTES_PER_S) &&
-           SET(LOW_SPEED_TIME, request->is_slow ? SLOW_STALL_S : STALL_S) &&
-           SET(WRITEFUNCTION, on_body) && SET(WRITEDATA, http) &&
-           SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, request) &&
-           SET(NOPROGRESS, 0L) &&
+           SET(CONNECTTIMEOUT, request->stall_s) && SET(LOW_SPEED_LIMIT, STALL_BYTES_PER_S) &&
+           SET(LOW_SPEED_TIME, request->stall_s) && SET(WRITEFUNCTION, on_body) &&
+           SET(WRITEDATA, http) && SET(XFERINFOFUNCTION, on_progress) &&
+           SET(XFERINFODATA, request) && SET(NOPROGRESS, 0L) &&
            (access(RED_HAT_CA_FILE, R_OK) != 0 || SET(CAINFO, RED_HAT_CA_FILE)) &&
            (!has_ca_file || (SET(CAINFO, http->ca_file) && SET(CAPATH, NULL))) &&
            SET(SSLCERT, http->cert_file) && SET(SSLKEY, http->key_file) &&

@@ -24,7 +24,7 @@ struct fetch_request {
     size_t body_bytes;
     /* If set, a response for which fetch_is_whole() holds goes to this file (-1 for none). */
     const int *object_fd;
-    bool is_slow;   /* True if the server may work for minutes before it responds. */
+    long stall_s;   /* Limit for connecting, and for hardly moving after that. 0 for none. */
     bool is_direct; /* True to use no proxy. */
     long timeout_s; /* 0 to wait as long as data moves. */
     /* Is called while the request runs, and returns false to cancel it. */

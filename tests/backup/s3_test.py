@@ -155,7 +155,10 @@ class Archive(Scenarios, S3Case):
         behavior = Exchange.forward
         self.env["AWS_ENDPOINT_URL"] = self.listen(lambda exchange: behavior(exchange))
         self.start("--snapshot-count=10", "--snapshot-catch-up-entries=1")
-        behavior = Exchange.hang
+        hung = []
+        behavior = lambda exchange: (exchange.hang(), hung.append(exchange))  # noqa: E731
+        until(lambda: self.put("k") and hung)
+        time.sleep(TIMEOUT_S / 2)  # The second attempt waits for a whole minute.
         until(lambda: self.put("k") and "does not respond" in self.admin("events"))
         self.assertGreater(self.metric(LAG), 10)
         behavior = Exchange.forward

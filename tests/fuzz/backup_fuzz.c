@@ -13,7 +13,8 @@
 #include "common/os/file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/backup/s3.h"
-#include "supervisor/backup/s3_settings.h"
+#include "supervisor/backup/s3_credentials.h"
+#include "supervisor/backup/s3_http.h"
 #include "supervisor/backup/s3_xml.h"
 #include "supervisor/backup/series.h"
 
@@ -159,7 +160,7 @@ static void read_settings(int fd, const char *text)
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
     require(clearenv() == 0 && setenv("AWS_CONFIG_FILE", path, 1) == 0);
     serve(text);
-    if (s3_settings_refresh(&settings, &monitor, &err) == MS_OK) {
+    if (s3_credentials_refresh(&settings, &monitor, &err) == MS_OK) {
         s3_settings_locate(&settings, settings.region, "bucket", url, sizeof(url));
         require(strncasecmp(url, "http", 4) == 0 && strpbrk(url, "\r\n") == NULL);
         require(strpbrk(settings.key_id, "\r\n") == NULL &&
