@@ -4,7 +4,8 @@
  *
  * A pending read holds its revision until the read ends. After returning a page, a paginated read
  * holds its revision for HOLDS_PAGE_SECONDS, because the client might ask for the next page. A
- * cursor holds its revision until it is closed. apid/watch/hold.c computes the hold for watches.
+ * cursor holds its revision until it is closed, and the HoldHistory call for STORE_HOLD_MINUTES.
+ * apid/watch/hold.c computes the hold for watches.
  */
 #include "apid/store/private.h"
 
@@ -61,24 +62,61 @@ void holds_init(struct store *store)
     store->holds = (struct holds){.reads = UINT64_MAX, .watches = UINT64_MAX};
     ms_queue_init(&store->holds.pending);
     ms_status_set_hold(&store->options.own_status->hold, UINT64_MAX);
+    ms_status_set_hold(&store->options.own_status->dispatched, UINT64_MAX);
+}
+
+static void add_timed(struct store *store, struct timed_hold *hold, uint64_t until_second,
+                      uint64_t revision)
+{
+    if (hold->until_second != until_second) {
+        *hold = (struct timed_hold){.until_second = until_second, .revision = UINT64_MAX};
+    }
+    hold->revision = MIN(hold->revision, revision);
+    store->holds.reads = MIN(store->holds.reads, hold->revision);
+}
+
+/* Returns the oldest revision among the holds that have not ended, or UINT64_MAX. */
+static uint64_t oldest_timed(const struct timed_hold *holds, size_t count, struct ms_instant now)
+{
+    uint64_t oldest = UINT64_MAX;
+
+    for (size_t i = 0; i < count; i++) {
+        if (holds[i].until_second != 0 && second_of(now) <= holds[i].until_second) {
+            oldest = MIN(oldest, holds[i].revision);
+        }
+    }
+    return oldest;
 }
 
 void holds_on_read(struct store *store, const struct store_read_request *req)
 {
-    struct page_hold *page;
-    uint64_t second;
+    if (req->op != NULL && is_page(req->op)) {
+        const uint64_t second = second_of(ms_clock_now());
 
-    if (req->op == NULL || !is_page(req->op)) {
-        return;
+        add_timed(store, &store->holds.pages[second % (HOLDS_PAGE_SECONDS + 1)],
+                  second + HOLDS_PAGE_SECONDS, oldest_revision(store, req->op));
     }
-    second = second_of(ms_clock_now());
-    page = &store->holds.pages[second % (HOLDS_PAGE_SECONDS + 1)];
-    if (page->until_second != second + HOLDS_PAGE_SECONDS) {
-        *page =
-            (struct page_hold){.until_second = second + HOLDS_PAGE_SECONDS, .revision = UINT64_MAX};
+}
+
+bool store_hold_revision(struct store *store, uint64_t revision, uint64_t *spare_bytes)
+{
+    const struct ms_storaged_status *storaged = &store->options.status_page->storaged;
+    const struct ms_history_status *history = &storaged->history;
+    const uint64_t count = ms_status_get(&history->spare_count);
+    const uint64_t minute = second_of(ms_clock_now()) / 60;
+
+    if (revision < ms_status_get(&storaged->compact_revision)) {
+        return false;
     }
-    page->revision = MIN(page->revision, oldest_revision(store, req->op));
-    store->holds.reads = MIN(store->holds.reads, page->revision);
+    add_timed(store, &store->holds.calls[minute % (STORE_HOLD_MINUTES + 2)],
+              (minute + STORE_HOLD_MINUTES + 1) * 60, revision);
+    *spare_bytes = 0;
+    for (size_t i = 0; i < MIN(count, MS_STATUS_SPARES_MAX); i++) {
+        if (ms_status_get(&history->spare[i].revision) <= revision) {
+            *spare_bytes = ms_status_get(&history->spare[i].bytes);
+        }
+    }
+    return true;
 }
 
 void holds_add(struct store *store, struct store_hold *hold, uint64_t revision)
@@ -116,12 +154,8 @@ void holds_pump(struct store *store, struct ms_instant now)
 
     if (holds->reads != UINT64_MAX && now.ns >= holds->refresh_at.ns) {
         holds->refresh_at = ms_clock_add_ms(now, REFRESH_MS);
-        holds->reads = UINT64_MAX;
-        for (size_t i = 0; i <= HOLDS_PAGE_SECONDS; i++) {
-            if (second_of(now) <= holds->pages[i].until_second) {
-                holds->reads = MIN(holds->reads, holds->pages[i].revision);
-            }
-        }
+        holds->reads = MIN(oldest_timed(holds->pages, HOLDS_PAGE_SECONDS + 1, now),
+                           oldest_timed(holds->calls, STORE_HOLD_MINUTES + 2, now));
         MS_QUEUE_FOR_EACH(hold, &holds->pending, struct store_hold, node) {
             holds->reads = MIN(holds->reads, hold->revision);
         }

@@ -49,10 +49,10 @@ struct worker_link {
 #define HOLDS_PAGE_SECONDS 10
 
 /*
- * The oldest revision used by the paginated range reads that ran during one particular second.
- * Automatic compaction keeps that revision until the time until_second.
+ * The oldest revision that was held during one particular second or minute. Automatic compaction
+ * keeps that revision until the time until_second.
  */
-struct page_hold {
+struct timed_hold {
     uint64_t until_second;
     uint64_t revision;
 };
@@ -62,9 +62,10 @@ struct page_hold {
  * UINT64_MAX means that no revision is needed.
  */
 struct holds {
-    struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
+    struct timed_hold pages[HOLDS_PAGE_SECONDS + 1];
+    struct timed_hold calls[STORE_HOLD_MINUTES + 2]; /* of store_hold_revision() */
     struct ms_queue pending; /* revisions needed by cursors and by multi-step reads */
-    /* no read in `pages` or `pending` needs a revision older than this */
+    /* nothing in the fields above needs a revision older than this */
     uint64_t reads;
     struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
     uint64_t watches;

@@ -337,6 +337,14 @@ void store_cancel_renewal(struct store_renewal *renewal);
  */
 void store_hold_for_watches(struct store *store, uint64_t revision);
 
+#define STORE_HOLD_MINUTES 15
+
+/*
+ * Keeps a revision from expiring for at least STORE_HOLD_MINUTES. Sets *spare_bytes to how much can
+ * be put before this member compacts it for lack of space. Returns false if it is compacted.
+ */
+bool store_hold_revision(struct store *store, uint64_t revision, uint64_t *spare_bytes);
+
 /* ---- users and roles ---- */
 
 /* Returns true if this member knows that authentication is enabled. */

@@ -63,6 +63,7 @@ void hold_update(struct watch_hub *hub, struct ms_instant now)
 {
     uint64_t hold = hub->is_ready && hub->watch_count > 0 ? hub->next.revision - 1 : UINT64_MAX;
 
+    ms_status_set_hold(&hub->options.own_status->dispatched, hold);
     if (hub->unsynced_count == 0) {
         hub->unsynced_hold = UINT64_MAX;
     } else if (now.ns >= hub->hold_scan_at.ns) {

@@ -43,7 +43,8 @@
     X(CLUSTER_VERSION, "cluster_version", MS_EVENT_BY(STORAGED),                      1, 0)  \
     X(BACKUP,          "backup",          MS_EVENT_BY(STORAGED),                      1, 5)  \
     X(STANDBY,         "standby",         MS_EVENT_BY(STORAGED),                      1, 0)  \
-    X(SLOW,            "slow",            MS_EVENT_BY(RAFTD),                         1, 0)
+    X(SLOW,            "slow",            MS_EVENT_BY(RAFTD),                         1, 0)  \
+    X(HISTORY,         "history",         MS_EVENT_BY(STORAGED),                      1, 0)
 /* clang-format on */
 
 enum ms_event_kind {

@@ -14,6 +14,15 @@
  */
 #define SUMMARY_REASONS_MAX 3
 
+static void read_text(char *dst, const _Atomic char *text, size_t len_bytes)
+{
+    for (size_t i = 0; i < len_bytes; i++) {
+        const char byte = text[i];
+
+        dst[i] = (char)(byte == '\0' || ms_ascii_is_printable(byte) ? byte : '?');
+    }
+}
+
 void ms_node_status_read(struct ms_node_status *node, const struct ms_status_page *page)
 {
     const struct ms_storaged_status *storaged = &page->storaged;
@@ -40,12 +49,13 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
     node->size_bytes = ms_status_get(&storaged->size_bytes);
     node->resident_bytes = ms_status_get(&page->supervisor.resident_bytes);
     node->is_standby_taking_over = ms_status_get(&storaged->is_standby_taking_over) != 0;
-    for (size_t i = 0; i < MS_STATUS_DIFFERENCE_BYTES; i++) {
-        const char byte = storaged->standby_difference[i];
-
-        node->standby_difference[i] =
-            (char)(byte == '\0' || ms_ascii_is_printable(byte) ? byte : '?');
-    }
+    read_text(node->standby_difference, storaged->standby_difference, MS_STATUS_DIFFERENCE_BYTES);
+    node->compact_revision = ms_status_get(&storaged->compact_revision);
+    node->history_bytes = ms_status_get(&storaged->history.bytes);
+    node->history_limit_bytes = ms_status_get(&storaged->history.limit_bytes);
+    node->history_start_s = ms_status_get(&storaged->history.start_time_s);
+    node->early_compaction_s = ms_status_get(&storaged->history.early_time_s);
+    read_text(node->early_compaction_prefix, storaged->history.early_prefix, MS_SLOW_NAME_BYTES);
     node->backup_interval_s = ms_status_get(&page->supervisor.backup_interval_s);
     node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);
     node->backup_size_bytes = ms_status_get(&page->supervisor.backup_size_bytes);

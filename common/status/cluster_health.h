@@ -52,6 +52,13 @@ struct ms_node_status {
     char standby_difference[MS_STATUS_DIFFERENCE_BYTES]; /* printable ASCII; no NUL if it is full */
     raft_index snapshot_index;
     uint64_t revision;
+    uint64_t compact_revision;
+    /* See struct ms_history_status. */
+    uint64_t history_bytes;
+    uint64_t history_limit_bytes;
+    uint64_t history_start_s;
+    uint64_t early_compaction_s;
+    char early_compaction_prefix[MS_SLOW_NAME_BYTES]; /* like standby_difference */
 };
 
 /* The states of a cluster, from best to worst. */

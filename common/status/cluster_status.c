@@ -338,6 +338,24 @@ static void build_node(const struct ms_node_status *node, struct v3_node_status 
 }
 
 /* Returns false if out of memory. */
+static bool build_history(const struct ms_node_status *node, struct v3_arena *arena,
+                          struct v3_node_status *out)
+{
+    out->history = v3_arena_alloc(arena, sizeof(*out->history));
+    if (out->history == NULL) {
+        return false;
+    }
+    *out->history = (struct v3_history_status){
+        .first_revision = MAX(node->compact_revision, 1),
+        .start_seconds = node->history_start_s,
+        .size_bytes = node->history_bytes,
+        .limit_bytes = node->history_limit_bytes <= INT64_MAX ? node->history_limit_bytes : 0,
+        .early_compaction_seconds = node->early_compaction_s};
+    return copy_text(arena, node->early_compaction_prefix, sizeof(node->early_compaction_prefix),
+                     &out->history->early_compaction_prefix);
+}
+
+/* Returns false if out of memory. */
 static bool build_backup(const struct ms_node_status *node, struct v3_arena *arena,
                          struct v3_node_status *out)
 {
@@ -401,7 +419,8 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
         return MS_ENOMEM;
     }
     build_node(node, out->node);
-    if (!build_backup(node, arena, out->node) || !build_standby(node, arena, out->node)) {
+    if (!build_history(node, arena, out->node) || !build_backup(node, arena, out->node) ||
+        !build_standby(node, arena, out->node)) {
         return MS_ENOMEM;
     }
     if (!health.is_current && node->raft.role != MS_RAFT_NONE) {

@@ -137,6 +137,8 @@ enum ms_metric_type {
       "Size of the overwritten and deleted key versions that are retained, in bytes.")                                           \
     X(HISTORY_LIMIT_BYTES, STORAGED, GAUGE, "metastore_history_limit_bytes", "",                                                 \
       "Size in bytes above which history is compacted early.")                                                                   \
+    X(HISTORY_START, STORAGED, GAUGE, "metastore_history_start_timestamp_seconds", "",                                           \
+      "Unix time to which the history reaches back, or 0 if that is unknown.")                                                   \
     X(HISTORY_FORCED, STORAGED, COUNTER, "metastore_history_forced_compactions_total", "",                                       \
       "Total number of early history compactions that this member requested for lack of space.")                                 \
     X(STORE_KEYS, STORAGED, GAUGE, "etcd_debugging_mvcc_keys_total", "",                                                         \

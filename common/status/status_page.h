@@ -222,6 +222,25 @@ struct ms_raftd_status {
     struct ms_status_value may_stop; /* see raftd/node/departures.h */
 };
 
+/* Number of entries in ms_history_status.spare. */
+#define MS_STATUS_SPARES_MAX 66
+
+/* How much history there is, and how much more fits (storaged/space/retention.h). */
+struct ms_history_status {
+    struct ms_status_value bytes;
+    struct ms_status_value limit_bytes;  /* UINT64_MAX if automatic compaction is off */
+    struct ms_status_value start_time_s; /* Unix time of the oldest dated revision, or 0 */
+    struct ms_status_value early_time_s; /* Unix time of this member's last early compaction */
+    /* Most writes before it had this prefix. Untrusted text, like standby_difference. */
+    _Atomic char early_prefix[MS_SLOW_NAME_BYTES];
+    /* `bytes` more can be put before `revision` or a later one is compacted early. */
+    struct {
+        struct ms_status_value revision;
+        struct ms_status_value bytes;
+    } spare[MS_STATUS_SPARES_MAX];
+    struct ms_status_value spare_count;
+};
+
 struct ms_storaged_status {
     /* Set after the engine's commit, and after the other fields of this group. */
     struct ms_status_value applied;
@@ -266,6 +285,8 @@ struct ms_storaged_status {
     /* A struct ms_running_hash and its checksum. Only status_page.c accesses this field. */
     struct ms_status_value running_hash[MS_RUNNING_HASH_WORDS + 1];
 
+    struct ms_history_status history;
+
     /* The log thread writes this group, so it has its own cache line. */
     alignas(64) struct ms_status_value log_first_index;
     struct ms_status_value log_last_index;
@@ -275,6 +296,7 @@ struct ms_storaged_status {
 /* Aligned so that two apid processes never write to the same cache line. */
 struct ms_apid_status {
     alignas(64) struct ms_status_hold hold; /* the oldest revision that the clients need */
+    struct ms_status_hold dispatched;       /* the revision that the synced watches have reached */
     struct ms_status_value outage;          /* read it with ms_status_page_outage() */
     struct ms_status_value connections;
     struct ms_status_value watches;

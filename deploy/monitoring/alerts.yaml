@@ -217,6 +217,14 @@ groups:
           description: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota."
           runbook_url: deploy/docs/troubleshooting.md#space-is-running-low
 
+      - alert: MetastoreHistoryCompactedEarly
+        expr: increase(metastore_history_forced_compactions_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The history is shorter than configured.
+          description: "{{ $labels.instance }} compacted the history of all members for lack of space."
+          runbook_url: deploy/docs/troubleshooting.md#the-history-is-compacted-early
+
       - alert: MetastoreWriteStalls
         expr: rate(metastore_write_stalls_total[5m]) > 0
         for: 15m

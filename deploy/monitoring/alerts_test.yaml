@@ -340,6 +340,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="MetastoreWriteStalls", instance="a"}', value: 1}
 
+  - name: the history is compacted early once
+    interval: 1m
+    input_series:
+      - series: 'metastore_history_forced_compactions_total{instance="a"}'
+        values: 0x9 1x30
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="MetastoreHistoryCompactedEarly", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+
   - name: the states diverge, and then no majority remains
     interval: 1m
     input_series:

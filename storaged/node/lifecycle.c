@@ -110,6 +110,9 @@ static int create_parts(struct store_node *node, struct ms_err *err)
         .data_id = node->options.data_id,
         .has_other_voter = !engine_info_is_only_voter(node->parts.engine, node->options.config->id),
         .status = &node->options.page->storaged,
+        .apids = node->options.page->apids,
+        /* An apid that does nothing for this long is restarted, which ends its watches anyway. */
+        .watch_wait_ms = node->options.config->liveness_deadline_ms,
         .metrics = node->options.metrics,
     };
     const struct log_thread_options log = {.store = node->parts.store,

@@ -537,7 +537,9 @@ int store_node_tick(struct store_node *node, struct ms_instant now, struct ms_er
 
 uint64_t store_node_tick_ms(const struct store_node *node)
 {
-    return node->write_stall.stall.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
+    return node->write_stall.stall.stalls || applier_waits_for_watches(node->applier)
+               ? STORE_NODE_STALL_TICK_MS
+               : STORE_NODE_TICK_MS;
 }
 
 void store_node_take_snapshot(struct store_node *node,

@@ -64,7 +64,7 @@ struct store_node_options {
 /*
  * The normal tick interval, and a shorter one. The shorter interval is used while writes are paused
  * for RocksDB's background work. The end of that work is detected only on a tick, so frequent ticks
- * end the pause sooner.
+ * end the pause sooner. The same holds while a compaction waits for watches.
  */
 #define STORE_NODE_TICK_MS       500
 #define STORE_NODE_STALL_TICK_MS 10

@@ -99,6 +99,7 @@ static void close_link(struct applier *applier)
     ms_link_fini(&applier->link);
     ms_link_init_closed(&applier->link);
     applier->has_message = false;
+    applier->watch_deadline.ns = 0;
     applier->draining = false;
     applier->done_due = false;
     applier->compacted_due = false;
@@ -140,6 +141,11 @@ void applier_drain(struct applier *applier)
 bool applier_is_out_of_space(const struct applier *applier)
 {
     return applier->out_of_space && applier->batch_count > 0;
+}
+
+bool applier_waits_for_watches(const struct applier *applier)
+{
+    return applier->watch_deadline.ns != 0;
 }
 
 bool applier_is_open(const struct applier *applier)

@@ -64,7 +64,9 @@ struct applier_options {
     uint64_t data_id;
     bool has_other_voter; /* true if the applied configuration has a voter other than `self` */
     struct ms_storaged_status *status;
-    struct ms_metrics *metrics; /* may be NULL */
+    const struct ms_apid_status *apids; /* MS_API_WORKERS_MAX of them */
+    uint64_t watch_wait_ms;             /* see applier_waits_for_watches() */
+    struct ms_metrics *metrics;         /* may be NULL */
 };
 
 struct applier;
@@ -73,8 +75,8 @@ enum applier_status {
     APPLIER_IDLE, /* no messages are pending */
     APPLIER_MORE, /* more work may be pending; call applier_run() again */
     /*
-     * no progress is possible: an outgoing ring is full, the engine is out of space, or a snapshot
-     * is being installed
+     * no progress is possible: an outgoing ring is full, the engine is out of space, a snapshot is
+     * being installed, or a compaction waits for watches
      */
     APPLIER_BLOCKED,
     /* raftd violated the protocol and its link was closed; err has the details */
@@ -103,6 +105,13 @@ void applier_drain(struct applier *applier);
 
 /* Returns true if the next committed entry is waiting because the engine has no space for it. */
 bool applier_is_out_of_space(const struct applier *applier);
+
+/*
+ * Returns true while a history compaction waits until this node's apids have dispatched the
+ * revisions that it removes. It would otherwise cancel watches whose clients have read everything.
+ * Nothing signals the end of the wait, which lasts at most options.watch_wait_ms.
+ */
+bool applier_waits_for_watches(const struct applier *applier);
 
 /* Returns true if the IPC link to raftd is open. */
 bool applier_is_open(const struct applier *applier);

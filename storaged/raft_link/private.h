@@ -39,6 +39,10 @@ struct applier {
     raft_index next_index;     /* log index that the next entry must have */
     uint64_t committed_ns;
 
+    /* when a compaction stops waiting for the watches, or 0 if none waits */
+    struct ms_instant watch_deadline;
+    uint64_t abandoned_revision; /* where the watches stood when a wait last timed out */
+
     /* The batch: received entries that are waiting to be applied. */
     struct apply_entry batch[APPLIER_BATCH_ENTRIES];
     size_t batch_count;
@@ -96,7 +100,8 @@ struct applier {
 /*
  * Reads raftd's messages until the batch is full. Also stops after a message with large values.
  * Those values stay in the ring until they are applied, so the next message cannot be read before
- * then. Sets *ring_full if a request has to wait for space in the ring to raftd.
+ * then. Sets *ring_full if a request has to wait for space in the ring to raftd, or a compaction
+ * for the watches.
  *
  * Returns MS_OK if more messages might be pending, or MS_EAGAIN if no message is waiting. Returns
  * MS_EPROTO for an invalid message, and another error if a valid message could not be handled.

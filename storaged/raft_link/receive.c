@@ -4,6 +4,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/kv/command.h"
 #include "storaged/raft_link/private.h"
@@ -35,8 +36,39 @@ static int reserve_batch_data(struct applier *applier, size_t len_bytes)
 }
 
 /*
+ * Lets a compaction to `revision` proceed once the synced watches have reached it. Returns MS_EFULL
+ * if the batch must be applied first, or MS_EAGAIN to wait.
+ */
+static int wait_for_watches(struct applier *applier, uint64_t revision)
+{
+    uint64_t reached = UINT64_MAX;
+
+    for (size_t i = 0; i < MS_API_WORKERS_MAX; i++) {
+        const uint64_t dispatched = ms_status_get_hold(&applier->options.apids[i].dispatched);
+
+        reached = MIN(reached, dispatched);
+    }
+    if (reached < revision && applier->batch_count > 0) {
+        return MS_EFULL;
+    }
+    if (reached < MIN(revision, applier->meta.revision) && reached != applier->abandoned_revision) {
+        const struct ms_instant now = ms_clock_now();
+
+        if (applier->watch_deadline.ns == 0) {
+            applier->watch_deadline = ms_clock_add_ms(now, applier->options.watch_wait_ms);
+        }
+        if (now.ns < applier->watch_deadline.ns) {
+            return MS_EAGAIN;
+        }
+        applier->abandoned_revision = reached;
+    }
+    applier->watch_deadline.ns = 0;
+    return MS_OK;
+}
+
+/*
  * Copies an entry into the batch of entries to apply. Returns MS_EFULL if the batch must be applied
- * first.
+ * first, or MS_EAGAIN if the entry must wait.
  *
  * The value of a large put is not copied and stays in the shared ring. A faulty raftd could still
  * modify the value there. That cannot affect the state machine's decisions, which depend only on
@@ -46,8 +78,15 @@ static int add_entry(struct applier *applier, const struct ms_ipc_entry *entry, 
 {
     uint8_t header[MS_COMMAND_HEADER_BYTES];
     size_t copy_bytes = entry->len_bytes;
+    struct ms_command command;
     uint8_t *copy;
 
+    if (entry->type == MS_ENTRY_NORMAL && entry->len_bytes == sizeof(header) &&
+        ms_command_decode(memcpy(header, data, sizeof(header)), sizeof(header), &command) ==
+            MS_OK &&
+        command.kind == MS_COMMAND_COMPACT) {
+        MS_TRY(wait_for_watches(applier, command.revision));
+    }
     if (entry->type == MS_ENTRY_NORMAL && entry->len_bytes >= APPLIER_ZERO_COPY_BYTES) {
         memcpy(header, data, sizeof(header));
         copy_bytes = ms_command_prefix_bytes(header, entry->len_bytes);
@@ -81,8 +120,8 @@ static int add_entry(struct applier *applier, const struct ms_ipc_entry *entry, 
 }
 
 /*
- * Adds the entries in raftd's current message to the batch of entries to apply. Returns MS_EFULL if
- * the batch must be applied first.
+ * Adds the entries in raftd's current message to the batch of entries to apply. Returns the errors
+ * of add_entry(), or MS_EPROTO.
  */
 static int add_entries(struct applier *applier)
 {
@@ -152,7 +191,8 @@ static int handle_conf(struct applier *applier, struct ms_err *err)
 
 /*
  * Handles raftd's current message. Returns MS_EFULL if the collected entries must be applied first,
- * MS_EAGAIN if the outgoing ring is full, or MS_EBUSY if a snapshot must be installed first.
+ * MS_EAGAIN if the outgoing ring is full or an entry must wait, or MS_EBUSY if a snapshot must be
+ * installed first.
  */
 static int handle_message(struct applier *applier, struct ms_err *err)
 {

@@ -23,7 +23,6 @@ const struct space_input *disk_budget_input(struct disk_budget *budget)
     input->applied = meta->applied;
     input->compact_revision = meta->compact_revision;
     input->history_bytes = history->bytes;
-    input->is_standby = applier_is_mirrored(applier);
     input->applied_bytes = applier_bytes(applier);
     input->stored_bytes = history->stored_bytes;
     input->dropped_bytes = history->dropped_bytes;
@@ -88,9 +87,10 @@ void disk_budget_init(struct disk_budget *budget, const struct disk_budget_optio
 {
     raft_index durable_index;
 
-    *budget = (struct disk_budget){.options = *options,
-                                   .is_on_disk = engine_is_on_disk(options->engine),
-                                   .input = {.config = options->config}};
+    *budget = (struct disk_budget){
+        .options = *options,
+        .is_on_disk = engine_is_on_disk(options->engine),
+        .input = {.config = options->config, .history_limit_bytes = UINT64_MAX}};
     if (budget->is_on_disk) {
         flush_policy_init(&budget->flushes, disk_budget_input(budget));
         durable_index = options->progress->recorded_flush_index;
@@ -112,6 +112,8 @@ void disk_budget_update(struct disk_budget *budget)
 
         flush_policy_update(&budget->flushes, input);
         has_new_reserve = flush_policy_reserve_bytes(input) != budget->reserve_bytes;
+    } else if (applier_history_size(applier)->dropped_bytes != budget->snapshots.removed_bytes) {
+        snapshot_policy_update(&budget->snapshots, disk_budget_input(budget));
     }
     if (has_new_reserve ||
         applier_meta(applier)->applied - budget->measured_at_index >= MEASURE_INTERVAL_ENTRIES ||

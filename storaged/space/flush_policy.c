@@ -103,11 +103,13 @@ struct space_limits flush_policy_limits(const struct flush_policy *policy,
                                         const struct space_input *input)
 {
     return (struct space_limits){
-        .history_bytes =
-            space_history_bytes_available(input, UINT64_MAX, unreclaimed_bytes(policy, input)),
+        .history_bytes = input->config->history != 0 && input->config->history_max_bytes == 0
+                             ? input->engine.limit_bytes / SPACE_HISTORY_SHARE
+                             : UINT64_MAX,
         .catch_up_bytes =
             space_catch_up_bytes(input, MIN(input->engine.used_bytes, policy->needed_bytes)),
         .compacts_fully = compacts_fully(input),
+        .dead_bytes = unreclaimed_bytes(policy, input),
     };
 }
 

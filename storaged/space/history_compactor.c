@@ -5,16 +5,29 @@
 
 #include "common/base/log.h"
 #include "common/kv/command.h"
+#include "common/node/event.h"
+#include "storaged/state_machine/revision_times.h"
 
-/*
- * Returns true if the MVCC history must be kept smaller than bytes_max because a follower is out of
- * disk space.
- */
-static bool is_limited_by_follower(const struct history_compactor *compactor, uint64_t bytes_max)
-{
-    return bytes_max > HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES &&
-           ms_status_get(&compactor->page->raftd.has_full_follower) != 0;
-}
+/* Minimum interval between two reads of the time at which the history starts. */
+#define DATE_INTERVAL_MS 1000
+
+static_assert(HISTORY_SIZE_PREFIX_BYTES == MS_SLOW_NAME_BYTES &&
+                  HISTORY_SIZE_BUCKETS_MAX + 2 == MS_STATUS_SPARES_MAX,
+              "the status page must have space for a prefix, and for every bucket");
+
+static const struct {
+    struct ms_node_event event;
+    const char *reason;
+} shortages[] = {
+#define ROW(space, name, reason) \
+    [space] = {{.kind = MS_EVENT_HISTORY, .severity = MS_EVENT_WARNING, .cause = name}, reason}
+    ROW(RETENTION_OPTION, "limit", "the history is larger than --history-max-bytes"),
+    ROW(RETENTION_ENGINE, "engine", "the storage engine is short of space"),
+    ROW(RETENTION_DISK, "disk", "the disk is short of space"),
+    ROW(RETENTION_QUOTA, "quota", "the database is close to --quota-backend-bytes"),
+    ROW(RETENTION_FOLLOWER, "follower", "another member is out of space"),
+#undef ROW
+};
 
 /* Returns the oldest revision that a reader on any member still needs, or UINT64_MAX for none. */
 static uint64_t oldest_hold(const struct ms_status_page *page)
@@ -26,29 +39,33 @@ static uint64_t oldest_hold(const struct ms_status_page *page)
 }
 
 static void report_forced(struct history_compactor *compactor, const struct retention_input *input,
-                          uint64_t revision)
+                          struct retention_decision decision)
 {
-    const char *reason = "history is larger than --history-max-bytes";
+    struct ms_history_status *status = &compactor->page->storaged.history;
+    const char *reason = shortages[decision.space].reason;
+    char prefix[HISTORY_SIZE_PREFIX_BYTES];
 
+    history_size_main_prefix(input->size, prefix);
+    for (size_t i = 0; i < sizeof(prefix); i++) {
+        atomic_store_explicit(&status->early_prefix[i], prefix[i], memory_order_relaxed);
+    }
+    ms_status_set(&status->early_time_s, ms_clock_wall_ms() / 1000);
     if (compactor->metrics != NULL) {
         ms_metrics_add(compactor->metrics, MS_METRIC_HISTORY_FORCED, 1);
     }
     if (input->now.ns < compactor->log_at.ns) {
         return;
     }
-    if (input->is_full) {
-        reason = "the disk or the memory engine is full";
-    } else if (is_limited_by_follower(compactor,
-                                      disk_budget_limits(compactor->budget).history_bytes)) {
-        reason = "another member is out of space";
-    } else if (input->bytes_max < space_history_bytes_max(disk_budget_input(compactor->budget))) {
-        reason = "the disk or the memory engine is nearly full";
-    }
     compactor->log_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_LOG_MS);
     ms_log(MS_LOG_WARN, "compacting history early", MS_F_STR("reason", reason),
-           MS_F_U64("compact_revision", revision), MS_F_U64("revision", input->revision),
-           MS_F_U64("history_bytes", input->size->bytes),
-           MS_F_U64("limit_bytes", input->bytes_max));
+           MS_F_STR("prefix", prefix), MS_F_U64("compact_revision", decision.revision),
+           MS_F_U64("revision", input->revision), MS_F_U64("history_bytes", input->size->bytes),
+           MS_F_U64("limit_bytes", decision.limit_bytes));
+    /* Every user may read an event, so it cannot contain the prefix. */
+    ms_event_record(&shortages[decision.space].event,
+                    "compacting the history early, up to revision %ju of %ju, because %s%s",
+                    (uintmax_t)decision.revision, (uintmax_t)input->revision, reason,
+                    prefix[0] != '\0' ? "; `metastorectl status` names the busiest prefix" : "");
 }
 
 static void propose(struct history_compactor *compactor, const struct retention_input *input,
@@ -67,7 +84,7 @@ static void propose(struct history_compactor *compactor, const struct retention_
     /* For a standby, the size limit is the usual reason to compact, and is not worth a warning. */
     if (decision.is_forced && (!input->is_standby || input->is_full) &&
         decision.revision > compactor->proposed_revision) {
-        report_forced(compactor, input, decision.revision);
+        report_forced(compactor, input, decision);
     }
     compactor->proposed_revision = decision.revision;
     /*
@@ -78,51 +95,122 @@ static void propose(struct history_compactor *compactor, const struct retention_
     compactor->retry_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_RETRY_MS);
 }
 
-void history_compactor_run(struct history_compactor *compactor, bool is_full, struct ms_instant now)
+/* Looks up the time of the oldest revision that has one, unless that is known already. */
+static void publish_start(struct history_compactor *compactor, const struct retention_input *input)
+{
+    const struct ms_time_query oldest = {.limit = 1};
+    struct ms_err err = {.status = MS_OK};
+    struct ms_time_span span = {0};
+    size_t count = 0;
+
+    if (compactor->dated_revision >= MAX(input->compact_revision, 1) ||
+        ms_clock_elapsed_ms(compactor->dated_at, input->now) < DATE_INTERVAL_MS) {
+        return;
+    }
+    compactor->dated_at = input->now;
+    if (revision_times_read(applier_engine(compactor->applier), &oldest, &span, &count, &err) !=
+        MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot read the time at which the history starts", &err);
+    }
+    span = count > 0 ? span : (struct ms_time_span){0};
+    compactor->dated_revision = span.first_revision;
+    ms_status_set(&compactor->page->storaged.history.start_time_s, span.time_ms / 1000);
+    if (compactor->metrics != NULL) {
+        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_START, span.time_ms / 1000);
+    }
+}
+
+static void publish_size(struct history_compactor *compactor, const struct retention_input *input,
+                         uint64_t limit_bytes)
+{
+    struct ms_history_status *status = &compactor->page->storaged.history;
+    const struct history_size *size = input->size;
+    uint64_t older_bytes = 0;
+
+    ms_status_set(&status->spare[0].bytes, retention_spare_bytes(input, 0));
+    for (size_t i = 0; i <= size->count; i++) {
+        const struct history_size_bucket *bucket =
+            i < size->count ? &size->buckets[i] : &size->open;
+
+        older_bytes += bucket->bytes;
+        ms_status_set(&status->spare[i + 1].revision, bucket->revision);
+        ms_status_set(&status->spare[i + 1].bytes, retention_spare_bytes(input, older_bytes));
+    }
+    ms_status_set(&status->spare_count, size->count + 2);
+    ms_status_set(&status->bytes, size->bytes);
+    ms_status_set(&status->limit_bytes, limit_bytes);
+    if (compactor->metrics != NULL) {
+        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_BYTES, size->bytes);
+        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_LIMIT_BYTES, limit_bytes);
+    }
+}
+
+static void measure_space(struct disk_budget *budget, struct retention_input *input)
+{
+    const struct space_limits limits = disk_budget_limits(budget);
+    const struct engine_stats *engine = &budget->input.engine;
+    /* A full engine may have run out below its limit, and needs a margin to accept puts again. */
+    const uint64_t full_at_bytes = MIN(engine->limit_bytes, engine->used_bytes);
+    const bool is_disk_full =
+        budget->input.progress.log_full || (budget->is_on_disk && engine->memory_full);
+
+    input->engine_bytes = space_sub(engine->used_bytes, limits.dead_bytes);
+    input->engine_limit_bytes =
+        engine->memory_full ? full_at_bytes - full_at_bytes / 32 : engine->limit_bytes;
+    /* How much a full disk lacks is unknown, and each attempt to find out rewrites the state. */
+    input->disk_bytes = is_disk_full ? 0 : limits.history_bytes;
+    input->is_full = is_disk_full || engine->memory_full;
+}
+
+void history_compactor_run(struct history_compactor *compactor, struct ms_instant now)
 {
     const struct ms_store_meta *meta = applier_meta(compactor->applier);
-    struct retention_input input = {.config = compactor->config,
-                                    .size = applier_history_size(compactor->applier),
-                                    .now = now,
-                                    .revision = meta->revision,
-                                    .compact_revision = meta->compact_revision,
-                                    .is_full = is_full};
+    const struct history_size *size = applier_history_size(compactor->applier);
+    const uint64_t live_bytes = applier_live_bytes(compactor->applier);
     struct retention_decision decision;
+    struct retention_input input;
     struct ms_raft_status status;
 
+    compactor->peak_live_bytes = MAX(compactor->peak_live_bytes, live_bytes);
     /*
      * Decide about a compaction at most once per interval. Decide sooner if the history has grown
      * quickly, because large values can push it over its limit within one interval.
      */
     if (now.ns < compactor->decide_at.ns &&
-        input.size->bytes < compactor->bytes_at_decision + HISTORY_SIZE_BUCKET_BYTES) {
+        size->bytes < compactor->bytes_at_decision + HISTORY_SIZE_BUCKET_BYTES) {
         return;
     }
     if (meta->compact_revision < compactor->proposed_revision && now.ns < compactor->retry_at.ns) {
         return;
     }
-    compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
-    compactor->bytes_at_decision = input.size->bytes;
-    input.bytes_max = disk_budget_limits(compactor->budget).history_bytes;
-    if (is_limited_by_follower(compactor, input.bytes_max)) {
-        input.bytes_max = HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES;
-    }
-    input.is_standby = applier_is_mirrored(compactor->applier);
-    if (input.is_standby) {
-        const uint64_t within_quota = retention_standby_bytes_max(
-            compactor->config->quota_bytes, applier_live_bytes(compactor->applier));
-
-        input.bytes_max = MIN(input.bytes_max, within_quota);
-    }
-    input.hold = oldest_hold(compactor->page);
-    input.is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
-                      status.role == MS_RAFT_LEADER;
-    if (compactor->metrics != NULL) {
-        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_BYTES, input.size->bytes);
-        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_LIMIT_BYTES, input.bytes_max);
-    }
+    input = (struct retention_input){
+        .config = compactor->config,
+        .size = size,
+        .now = now,
+        .revision = meta->revision,
+        .compact_revision = meta->compact_revision,
+        .hold = oldest_hold(compactor->page),
+        .live_bytes = live_bytes,
+        .peak_live_bytes = compactor->peak_live_bytes,
+        .has_full_follower = ms_status_get(&compactor->page->raftd.has_full_follower) != 0,
+        .is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
+                     status.role == MS_RAFT_LEADER,
+        .is_standby = applier_is_mirrored(compactor->applier)};
+    measure_space(compactor->budget, &input);
     decision = retention_decide(&compactor->retention, &input);
+    compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
+    compactor->bytes_at_decision = size->bytes;
+    compactor->peak_live_bytes = live_bytes;
+    compactor->budget->input.history_limit_bytes = decision.limit_bytes;
+    publish_size(compactor, &input, decision.limit_bytes);
+    publish_start(compactor, &input);
     if (decision.revision != 0) {
         propose(compactor, &input, decision);
     }
+}
+
+void history_compactor_forget(struct history_compactor *compactor)
+{
+    compactor->retention.count = 0;
+    compactor->dated_revision = 0;
 }

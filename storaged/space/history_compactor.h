@@ -1,7 +1,7 @@
 /*
  * History compactor: proposes compactions of the MVCC history, following the policy in
- * storaged/space/retention.h. It logs and counts each compaction that happens early because space
- * is low.
+ * storaged/space/retention.h. It reports each compaction that happens early because space is low,
+ * and publishes the history's extent on the status page.
  *
  * Only the leader proposes to compact history that is older than the retention period. Members can
  * have different disk and memory limits, so any member is allowed to propose a compaction when it
@@ -14,12 +14,6 @@
 #include "storaged/space/disk_budget.h"
 #include "storaged/space/retention.h"
 
-/*
- * Limit on the size of the MVCC history while a follower is out of disk space. Less history makes
- * snapshots smaller, so a snapshot is more likely to fit on the follower's disk. The other members
- * enforce this limit, because the follower cannot apply entries while its disk is full.
- */
-#define HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
 /* Time after which a proposed compaction is considered lost if it has not been applied. */
 #define HISTORY_COMPACTOR_RETRY_MS 500
 /*
@@ -28,8 +22,8 @@
  */
 #define HISTORY_COMPACTOR_INTERVAL_MS 50
 /*
- * Minimum interval between log messages about compactions that happen early because space is low.
- * The metric still counts every such compaction.
+ * Minimum interval between log messages and events about compactions that happen early because
+ * space is low. The metric still counts every such compaction.
  */
 #define HISTORY_COMPACTOR_LOG_MS 60000
 
@@ -39,7 +33,7 @@
  */
 struct history_compactor {
     const struct ms_config *config;
-    const struct ms_status_page *page;
+    struct ms_status_page *page;
     struct disk_budget *budget;
     struct applier *applier;
     struct ms_metrics *metrics; /* may be NULL */
@@ -50,13 +44,19 @@ struct history_compactor {
     struct ms_instant log_at;
     /* size of the MVCC history when the compactor last checked whether a compaction was due */
     uint64_t bytes_at_decision;
+    uint64_t peak_live_bytes; /* since then */
+    /* When the history's start was last looked up, and the first revision that it dates, or 0. */
+    struct ms_instant dated_at;
+    uint64_t dated_revision;
 };
 
 /*
  * Proposes a history compaction if one is due. Call this function after each applied batch of
- * entries and on each tick. Pass true for is_full if the engine or the Raft log is out of space.
+ * entries and on each tick.
  */
-void history_compactor_run(struct history_compactor *compactor, bool is_full,
-                           struct ms_instant now);
+void history_compactor_run(struct history_compactor *compactor, struct ms_instant now);
+
+/* Forgets what is known about the previous state, after a snapshot was installed. */
+void history_compactor_forget(struct history_compactor *compactor);
 
 #endif

@@ -34,13 +34,10 @@
 #define SPACE_CATCH_UP_SHARE 4
 #define SPACE_CATCH_UP_BYTES (UINT64_C(16) << 20)
 /*
- * Limits on the size of the MVCC history. The default limit is the smaller of SPACE_HISTORY_BYTES
- * and the engine's size limit divided by SPACE_HISTORY_SHARE. When space is low, the node lowers
- * the history limit. It goes below SPACE_HISTORY_BYTES_MIN only when no space is left.
+ * A byte of history takes up to this many bytes of disk space, in snapshots and the log, or in
+ * RocksDB's files before they are rewritten.
  */
-#define SPACE_HISTORY_SHARE     4
-#define SPACE_HISTORY_BYTES     (UINT64_C(2) << 30)
-#define SPACE_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
+#define SPACE_HISTORY_SHARE 4
 /*
  * After large deletes, storaged reclaims disk space by writing a snapshot (memory engine) or by
  * starting a manual compaction (RocksDB). It does so when disk usage exceeds SPACE_SHRUNK_FACTOR
@@ -86,8 +83,8 @@ struct space_input {
     struct space_progress progress;
     raft_index applied;
     uint64_t compact_revision;
-    uint64_t history_bytes; /* current size of the MVCC history */
-    bool is_standby;
+    uint64_t history_bytes;       /* current size of the MVCC history */
+    uint64_t history_limit_bytes; /* its limit, as storaged/space/retention.h last decided it */
     /* The following sizes are totals since startup. */
     uint64_t applied_bytes; /* of the applied entries */
     uint64_t stored_bytes;  /* of the versions written */
@@ -96,11 +93,11 @@ struct space_input {
 
 /* The limits that a policy sets. */
 struct space_limits {
-    /* Limit on the MVCC history. It is below the configured limit if space is low. */
-    uint64_t history_bytes;
+    uint64_t history_bytes;  /* amount of MVCC history that fits on the disk */
     uint64_t catch_up_bytes; /* amount of log to keep for slow followers */
     /* true if log compaction must also remove the entries that followers may still need */
     bool compacts_fully;
+    uint64_t dead_bytes; /* part of the engine's size that is history and already compacted */
 };
 
 /* Returns a - b, or 0 if b is greater than a. */
@@ -159,19 +156,5 @@ uint64_t space_log_growth_max(uint64_t wanted_bytes, uint64_t available_bytes);
 
 /* Returns how much log to keep for slow followers of a state of state_bytes. */
 uint64_t space_catch_up_bytes(const struct space_input *input, uint64_t state_bytes);
-
-/*
- * Returns the configured limit on the MVCC history: --history-max-bytes, or its default. A standby
- * gets half as much again, so that it never compacts further than a source with the same options.
- */
-uint64_t space_history_bytes_max(const struct space_input *input);
-
-/*
- * Returns the effective limit on the MVCC history. disk_bytes is the amount of history that fits on
- * disk. dead_bytes is the part of the engine's size that will be freed without a further history
- * compaction.
- */
-uint64_t space_history_bytes_available(const struct space_input *input, uint64_t disk_bytes,
-                                       uint64_t dead_bytes);
 
 #endif

@@ -236,15 +236,6 @@ static bool backup_needs_snapshot(struct reclaimer *reclaimer, struct ms_instant
            !reclaimer->paused;
 }
 
-/* Proposes a compaction of the MVCC history if one is due. */
-static void run_history_compactor(struct reclaimer *reclaimer, struct ms_instant now)
-{
-    struct engine_stats stats;
-
-    engine_stats(reclaimer->options.engine, &stats);
-    history_compactor_run(&reclaimer->history, stats.memory_full || reclaimer->done.log_full, now);
-}
-
 /*
  * Returns true if a follower needs a new snapshot and writing that snapshot can start now. As a
  * side effect, rejects the request for the snapshot if no suitable snapshot can be written.
@@ -393,7 +384,7 @@ void reclaimer_run(struct reclaimer *reclaimer, struct ms_instant now)
         reclaimer->deferred.compact_index <= archive_hold(reclaimer)) {
         submit_compaction(reclaimer, reclaimer->deferred);
     }
-    run_history_compactor(reclaimer, now);
+    history_compactor_run(&reclaimer->history, now);
     backup_requested = backup_needs_snapshot(reclaimer, now);
     if (snapshot_job_busy(reclaimer->job)) {
         return;
@@ -558,6 +549,7 @@ void reclaimer_switch(struct reclaimer *reclaimer, struct engine *engine,
     reclaimer->paused = false;
     remove_old_snapshots(reclaimer);
     init_budget(reclaimer);
+    history_compactor_forget(&reclaimer->history);
     log_store_state(reclaimer->options.store, &state);
     publish_log_state(reclaimer, &state);
 }

@@ -5,12 +5,19 @@
  * --history-retention, it is not among the last --history revisions, and no reader on any member
  * still needs it.
  *
- * When space is low, history is compacted regardless of these conditions until the shortage ends.
- * The compaction then goes somewhat further, so that space does not run low again at once. This
- * extra part never includes a revision that a reader needs.
+ * History is compacted earlier only if it exceeds its limit, and then only down to that limit. The
+ * limit is what the scarcest kind of space can hold:
+ *
+ *   - the engine, less a reserve for the writes that are in flight while a compaction takes effect
+ *   - the quota, less such a reserve, unless --history-max-bytes is set
+ *   - the disk, as the engine's disk policy computes it
+ *   - --history-max-bytes. Its default is no real shortage, so it never overtakes a reader.
+ *
+ * A delete only moves bytes from the live data to the history. These bytes need no reserve, and do
+ * not count toward the default of --history-max-bytes.
  *
  * A standby must keep all the history that its source has, so it compacts by itself only to make
- * space. It does so even with `--history 0`, and also to stay within its quota.
+ * space, even with `--history 0`. Its limits are somewhat higher than those of its source.
  *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.
@@ -35,17 +42,30 @@
  * fills at most half of the buffer.
  */
 #define RETENTION_SAMPLES 512
+/* The default of --history-max-bytes. */
+#define RETENTION_DEFAULT_BYTES (UINT64_C(2) << 30)
 /*
- * A follower that is out of disk space asks for all MVCC history to be compacted, unless the
- * history is smaller than this. Compacting a smaller history would free little space, and would
- * still remove the history on every member.
+ * The reserve is an eighth of a space, or this much if that is more. It never takes more than half
+ * of what the live and the deleted data leave.
  */
-#define RETENTION_FOLLOWER_BYTES_MIN (UINT64_C(1) << 20)
+#define RETENTION_RESERVE_BYTES (UINT64_C(32) << 20)
+/*
+ * A lack of space never compacts a history of up to this size. That would free too little, and
+ * would remove the history on every member. A leader that rejects puts settles for less.
+ */
+#define RETENTION_FLOOR_BYTES      HISTORY_SIZE_BUCKET_BYTES
+#define RETENTION_FULL_FLOOR_BYTES (UINT64_C(32) << 10)
+/*
+ * Limit on the history while a follower is out of disk space. Less history makes snapshots smaller,
+ * so one is more likely to fit there. The follower itself cannot apply entries.
+ */
+#define RETENTION_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
 
 /* The store had reached `revision` at the time `at`. */
 struct retention_sample {
     struct ms_instant at;
     uint64_t revision;
+    uint64_t peak_live_bytes; /* the largest size of the live data until the next sample */
 };
 
 /*
@@ -65,24 +85,40 @@ struct retention_input {
     struct ms_instant now;
     uint64_t revision;
     uint64_t compact_revision;
-    uint64_t hold;      /* oldest revision that a reader needs, or UINT64_MAX if there is none */
-    uint64_t bytes_max; /* maximum number of bytes that the history is allowed to use */
-    bool is_full;       /* true if the engine or the Raft log is out of space */
+    uint64_t hold; /* oldest revision that a reader needs, or UINT64_MAX if there is none */
+    uint64_t live_bytes;
+    uint64_t peak_live_bytes; /* the largest live_bytes since the previous decision */
+    uint64_t engine_bytes;    /* the engine's size, without history that is already compacted */
+    uint64_t engine_limit_bytes;
+    uint64_t disk_bytes; /* amount of history that fits on the disk */
+    bool is_full;        /* true if the engine or the Raft log is out of space */
+    bool has_full_follower;
     bool is_leader;
     bool is_standby;
 };
 
+/* What limits the history. */
+enum retention_space {
+    RETENTION_OPTION, /* --history-max-bytes */
+    RETENTION_ENGINE,
+    RETENTION_DISK,
+    RETENTION_QUOTA,
+    RETENTION_FOLLOWER,
+};
+
 struct retention_decision {
-    uint64_t revision; /* revision to compact to; 0 if no compaction is due */
-    /* true if a lack of space forces the removal of history that would otherwise be kept */
-    bool is_forced;
+    uint64_t revision;          /* revision to compact to; 0 if no compaction is due */
+    uint64_t limit_bytes;       /* the limit on the history, or UINT64_MAX for none */
+    enum retention_space space; /* the source of that limit */
+    bool is_forced; /* true if the limit forces the removal of history that has not expired */
 };
 
 /*
- * Returns the limit on the history of a standby whose current keys take live_bytes: half of the
- * rest of the quota, but at least one bucket. Returns UINT64_MAX if quota_bytes is 0.
+ * Returns how many more bytes of key versions can be put before a held revision is compacted, or
+ * UINT64_MAX if that never happens. older_bytes is the history before that revision. The result
+ * assumes the worst case, in which every put also turns as many bytes into history.
  */
-uint64_t retention_standby_bytes_max(uint64_t quota_bytes, uint64_t live_bytes);
+uint64_t retention_spare_bytes(const struct retention_input *input, uint64_t older_bytes);
 
 /*
  * Records the store's current revision together with the current time. Returns the history

@@ -32,9 +32,17 @@ static uint64_t next_snapshot_bytes(const struct snapshot_policy *policy,
 void snapshot_policy_init(struct snapshot_policy *policy, const struct space_input *input)
 {
     *policy = (struct snapshot_policy){.newest = input->progress.newest,
+                                       .removed_bytes = input->dropped_bytes,
                                        .newest_start = {.applied_bytes = input->applied_bytes,
                                                         .kept_bytes = kept_bytes(input),
                                                         .history_bytes = input->history_bytes}};
+}
+
+void snapshot_policy_update(struct snapshot_policy *policy, const struct space_input *input)
+{
+    if (space_physical_compaction_done(input)) {
+        policy->removed_bytes = input->dropped_bytes;
+    }
 }
 
 /*
@@ -88,8 +96,9 @@ bool snapshot_policy_needs_write_stall(const struct snapshot_policy *policy,
     const uint64_t due =
         input->log.bytes_max + (uint64_t)MAX(grown, 0) * SNAPSHOT_POLICY_LOG_FACTOR;
 
-    return (is_pending(policy) || space_log_is_compactable(input)) &&
-           bytes >= due * SPACE_OVERDUE_FACTOR;
+    return (input->engine.memory_full && !space_physical_compaction_done(input)) ||
+           ((is_pending(policy) || space_log_is_compactable(input)) &&
+            bytes >= due * SPACE_OVERDUE_FACTOR);
 }
 
 struct space_limits snapshot_policy_limits(const struct snapshot_policy *policy,
@@ -105,9 +114,10 @@ struct space_limits snapshot_policy_limits(const struct snapshot_policy *policy,
         space_sub(policy->disk_bytes / 2, keys_bytes) / SPACE_HISTORY_SHARE;
 
     return (struct space_limits){
-        .history_bytes = space_history_bytes_available(input, fitting_bytes, 0),
+        .history_bytes = fitting_bytes,
         .catch_up_bytes = space_catch_up_bytes(input, policy->newest.content_bytes),
         .compacts_fully = input->progress.log_full || policy->newest_is_much_smaller,
+        .dead_bytes = input->dropped_bytes - policy->removed_bytes,
     };
 }
 
@@ -159,7 +169,7 @@ void snapshot_policy_started(struct snapshot_policy *policy, const struct space_
                   .net_growth = space_net_growth(input),
                   .kept_bytes = kept_bytes(input),
                   .history_bytes = input->history_bytes,
-                  .excess_bytes = space_sub(input->history_bytes, space_history_bytes_max(input))},
+                  .excess_bytes = space_sub(input->history_bytes, input->history_limit_bytes)},
         .bytes = bytes,
         .freed_bytes = space_sub(policy->newest.size_bytes + covered_log_bytes, bytes),
         .log_bytes = input->log.bytes,

@@ -48,6 +48,7 @@ struct snapshot_policy {
     struct snapshot_policy_pending pending;
     /* the free disk space, plus what the log and the newest snapshot already use */
     uint64_t disk_bytes;
+    uint64_t removed_bytes; /* the input's dropped_bytes when physical compaction last finished */
 };
 
 enum snapshot_policy_action {
@@ -63,7 +64,13 @@ void snapshot_policy_init(struct snapshot_policy *policy, const struct space_inp
 enum snapshot_policy_action snapshot_policy_decide(const struct snapshot_policy *policy,
                                                    const struct space_input *input);
 
-/* Returns true if the log has grown so far past its limit that writes must be paused. */
+/* Notes the progress of physical compaction. Call it before snapshot_policy_limits(). */
+void snapshot_policy_update(struct snapshot_policy *policy, const struct space_input *input);
+
+/*
+ * Returns true if writes must be paused: the log has grown far past its limit, or the engine is
+ * full of history that is already compacted. A snapshot in progress delays its removal.
+ */
 bool snapshot_policy_needs_write_stall(const struct snapshot_policy *policy,
                                        const struct space_input *input);
 

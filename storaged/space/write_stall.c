@@ -119,6 +119,7 @@ void write_stall_update(struct write_stall *state, struct ms_instant now)
     const bool on_disk = engine_is_on_disk(engine);
     struct log_thread_write_stall stall;
     struct engine_stats stats;
+    bool expects_space;
     bool is_full;
 
     engine_stats(engine, &stats);
@@ -127,6 +128,10 @@ void write_stall_update(struct write_stall *state, struct ms_instant now)
     stall.waits_for_space = should_wait_for_space(state, is_full, now);
     stall.stalls = is_full ? stall.waits_for_space
                            : reclaimer_needs_write_stall(state->options.reclaimer, now);
+    expects_space =
+        on_disk ? stall.waits_for_space
+                : stall.stalls &&
+                      stats.compacted_to < applier_meta(state->options.applier)->compact_revision;
     if (stall.stalls != state->stall.stalls ||
         stall.waits_for_space != state->stall.waits_for_space) {
         if (stall.stalls && !state->stall.stalls && state->options.metrics != NULL) {
@@ -138,7 +143,7 @@ void write_stall_update(struct write_stall *state, struct ms_instant now)
         state->stall = stall;
         log_thread_set_write_stall(state->options.log, stall);
     }
-    set_engine_rejects(state, &stats, state->engine_full && !(on_disk && stall.waits_for_space));
+    set_engine_rejects(state, &stats, state->engine_full && !expects_space);
     set_log_rejects(state, state->log_full && !stall.waits_for_space);
 }
 

@@ -8,7 +8,9 @@
 #include "storaged/state_machine/history_size.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/wire.h"
 
 #define BUCKET_BYTES 16
@@ -173,4 +175,40 @@ uint64_t history_size_compaction_target(const struct history_size *history_size,
         revision = history_size->buckets[i].revision;
     }
     return left > bytes_max ? history_size->open.revision : revision;
+}
+
+/* ---- sampled keys ---- */
+
+void history_size_sample(struct history_size *history_size, struct ms_bytes key, uint64_t bytes)
+{
+    history_size->unsampled_bytes += bytes;
+    while (history_size->unsampled_bytes >= HISTORY_SIZE_SAMPLE_BYTES) {
+        history_size->unsampled_bytes -= HISTORY_SIZE_SAMPLE_BYTES;
+        (void)ms_ascii_copy(
+            history_size->samples[history_size->sample_count++ % HISTORY_SIZE_SAMPLES],
+            HISTORY_SIZE_PREFIX_BYTES, key, '\0');
+    }
+}
+
+void history_size_main_prefix(const struct history_size *history_size,
+                              char dst[static HISTORY_SIZE_PREFIX_BYTES])
+{
+    const size_t count = MIN(history_size->sample_count, HISTORY_SIZE_SAMPLES);
+
+    memset(dst, 0, HISTORY_SIZE_PREFIX_BYTES);
+    for (size_t i = 0; i < count; i++) {
+        const char *key = history_size->samples[i];
+
+        /* Two prefixes that both have a majority are nested, so each one found extends dst. */
+        for (size_t end = strlen(dst); end < strlen(key); end++) {
+            size_t matches = 0;
+
+            for (size_t other = 0; key[end] == '/' && other < count; other++) {
+                matches += strncmp(key, history_size->samples[other], end + 1) == 0;
+            }
+            if (matches > count / 2) {
+                memcpy(dst, key, end + 1);
+            }
+        }
+    }
 }

@@ -27,6 +27,11 @@
 /* Overhead of one key version in a snapshot, in addition to its key and value. */
 #define HISTORY_SIZE_VERSION_BYTES 56
 
+/* One key is sampled each time that the store or its history has grown by this many bytes. */
+#define HISTORY_SIZE_SAMPLE_BYTES (UINT64_C(128) << 10)
+#define HISTORY_SIZE_SAMPLES      32
+#define HISTORY_SIZE_PREFIX_BYTES 96
+
 struct history_size_bucket {
     uint64_t revision; /* last revision that the bucket covers */
     /*
@@ -51,6 +56,10 @@ struct history_size {
     /* true if the `buckets` array has changed since it was last written to the engine */
     bool buckets_changed;
     bool open_changed;
+    /* The printable beginnings of the last sampled keys, in a ring. They are not stored. */
+    char samples[HISTORY_SIZE_SAMPLES][HISTORY_SIZE_PREFIX_BYTES];
+    uint64_t sample_count;
+    uint64_t unsampled_bytes;
 };
 
 /*
@@ -73,6 +82,16 @@ int history_size_export(const struct history_size *history_size, const struct en
  * revision.
  */
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
+
+/* Notes that a change of `key` has added `bytes` to the store or to its history. */
+void history_size_sample(struct history_size *history_size, struct ms_bytes key, uint64_t bytes);
+
+/*
+ * Writes the longest prefix that ends in a slash and has most of the recently written bytes, or ""
+ * if there is none. It is printable ASCII.
+ */
+void history_size_main_prefix(const struct history_size *history_size,
+                              char dst[static HISTORY_SIZE_PREFIX_BYTES]);
 
 /*
  * Returns the current size of the MVCC history plus the bytes that history compaction has removed

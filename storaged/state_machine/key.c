@@ -1,6 +1,8 @@
 /*
  * Single-key puts and deletes, optionally conditional. These are the most frequent commands.
  */
+#include <sys/param.h>
+
 #include "storaged/engine/state_hash.h"
 #include "storaged/state_machine/admission.h"
 #include "storaged/state_machine/private.h"
@@ -25,6 +27,8 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
                  const struct ms_kv *old)
 {
     struct engine *engine = step->apply->engine;
+    const uint64_t stored_bytes =
+        change->kv.key_bytes + change->kv.value_bytes + HISTORY_SIZE_VERSION_BYTES;
     struct ms_kv before = {0};
     uint64_t history_bytes =
         change->tombstone ? change->kv.key_bytes + HISTORY_SIZE_VERSION_BYTES : 0;
@@ -56,8 +60,10 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
         apply_auth_on_attach(step, kv.lease);
     }
     step->meta->keys += (old == NULL ? 1 : 0) - (change->tombstone ? 1 : 0);
-    step->apply->history_size.stored_bytes +=
-        change->kv.key_bytes + change->kv.value_bytes + HISTORY_SIZE_VERSION_BYTES;
+    step->apply->history_size.stored_bytes += stored_bytes;
+    history_size_sample(&step->apply->history_size,
+                        ms_bytes_of(change->kv.key, change->kv.key_bytes),
+                        MAX(stored_bytes, history_bytes));
     if (history_bytes > 0) {
         history_size_add(&step->apply->history_size, change->kv.mod_revision, history_bytes);
     }

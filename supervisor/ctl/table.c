@@ -307,7 +307,7 @@ const struct ctl_command ctl_commands[] = {
      "newest events. TIME is a date and time (2026-11-21T10:04+01:00), a time in the\n"
      "last 12 hours (10:04Z), or an age (15m).\n"
      "The kinds are election, node, worker, slow, slow_fsync, write_stall, membership,\n"
-     "alarm, quarantine, cluster_version, backup and standby.\n"
+     "alarm, quarantine, cluster_version, backup, standby and history.\n"
      "  metastorectl events --kind election --since 10:00Z --until 10:10Z\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},

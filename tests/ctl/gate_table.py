@@ -46,7 +46,7 @@ RPCS = [
     ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP TIMELINE DEFRAGMENT", {}),
     ("login", "AUTHENTICATE", {}),
     ("alarm", "ALARM", {}),
-    ("snapshot", "SNAPSHOT REVISION_TIMES", {}),
+    ("snapshot", "SNAPSHOT REVISION_TIMES HOLD_HISTORY", {}),
     ("snapshot", "BACKUP", {"local": (1, True)}),
     ("local", "HASH HASH_KV", {}),
     ("local", "RANGE RANGE_STREAM", KEY | {"serializable": (7, True)}),

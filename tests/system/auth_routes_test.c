@@ -114,6 +114,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_CHANGE_MEMBER, ROOT, "{}", "", "operation is missing"},
     {ID_EVENTS, USER, "{}", "", NULL},
     {ID_REVISION_TIMES, USER, "{}", "", NULL},
+    {ID_HOLD_HISTORY, USER, "{'revision':127}", "\010\177", NULL},
     {ID_DISK_USAGE, READ, "{'prefix':</t>}", "\012\002/t", NULL},
     {ID_DISK_USAGE, ROOT, "{}", "", NULL},
     {ID_TOP, USER, "{}", "", NULL},

@@ -210,13 +210,16 @@ const workers = (metrics) => table(['Worker', 'Role', 'Restarts', 'Total downtim
 function sizes(metrics) {
     const gap = (high, low) => Math.max(0, metrics.sum(high) - metrics.sum(low));
     const entries = (number) => plural(number, 'entry', 'entries');
+    const historyStart = metrics.sum('history_start_timestamp_seconds');
+    const historyAge = Math.max(0, metrics.timeMs / 1000 - historyStart);
     const rows = {
         'Used by the engine': size(metrics.sum('store_bytes')),
         'Data size limit': size(metrics.sum('store_limit_bytes') || NaN),
         'Memory (all processes)': size(metrics.sum('process_resident_memory_bytes') || NaN),
         'Last backup': lastBackup(metrics),
         'Retained history': plural(gap('etcd_debugging_mvcc_current_revision',
-            'etcd_debugging_mvcc_compact_revision'), 'revision'),
+            'etcd_debugging_mvcc_compact_revision'), 'revision') +
+            (historyStart ? `, since ${duration(historyAge)} ago` : ''),
         'Log since the last snapshot': entries(gap('log_last_index', 'snapshot_index')),
         'Committed, not yet applied': entries(gap('etcd_server_proposals_committed_total',
             'etcd_server_proposals_applied_total')),

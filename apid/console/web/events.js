@@ -24,6 +24,7 @@ const KINDS = {
     backup: 'Backup',
     standby: 'Standby',
     slow: 'Slow period',
+    history: 'Early compaction',
 };
 const TONES = {warning: 'warn', error: 'bad'};
 

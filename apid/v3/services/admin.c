@@ -83,34 +83,43 @@ static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *resp
     return true;
 }
 
+/* Empties a prefix unless the user may read all of its keys. */
+static void hide_prefix(const struct rpc *rpc, bool is_behind,
+                        char prefix[static MS_SLOW_NAME_BYTES])
+{
+    uint8_t end[MS_SLOW_NAME_BYTES];
+    struct ms_key_range range = {.key = (const uint8_t *)prefix,
+                                 .key_bytes = strnlen(prefix, MS_SLOW_NAME_BYTES),
+                                 .end = end};
+    struct store_result denial;
+
+    range.end_bytes = ms_key_prefix_end(range.key, range.key_bytes, end);
+    if (range.key_bytes > 0 &&
+        (is_behind || !store_authorize_range(rpc->v3->store, rpc->user, &range, &denial))) {
+        prefix[0] = '\0';
+    }
+}
+
 /*
  * As in Top, only root sees clients. A prefix needs the permission to read all of its keys. A
  * member that is behind shows neither, because the others' reports can be newer than its
  * permissions.
  */
-static void hide_slow_sources(const struct rpc *rpc, struct ms_node_status *node)
+static void hide_sources(const struct rpc *rpc, struct ms_node_status *node)
 {
     const bool is_behind = node->outage != MS_OUTAGE_NONE;
     struct ms_raft_status *raft = &node->raft;
-    struct store_result denial;
 
     if (!is_behind && is_root(rpc)) {
         return;
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
         struct ms_slow_source *source = &raft->members[i].health.report.slow.source;
-        uint8_t end[sizeof(source->prefix)];
-        struct ms_key_range range = {.key = (const uint8_t *)source->prefix,
-                                     .key_bytes = strnlen(source->prefix, sizeof(source->prefix)),
-                                     .end = end};
 
-        range.end_bytes = ms_key_prefix_end(range.key, range.key_bytes, end);
         source->client[0] = '\0';
-        if (range.key_bytes > 0 &&
-            (is_behind || !store_authorize_range(rpc->v3->store, rpc->user, &range, &denial))) {
-            source->prefix[0] = '\0';
-        }
+        hide_prefix(rpc, is_behind, source->prefix);
     }
+    hide_prefix(rpc, is_behind, node->early_compaction_prefix);
 }
 
 void v3_admin_cluster_status(struct rpc *rpc)
@@ -124,7 +133,7 @@ void v3_admin_cluster_status(struct rpc *rpc)
         return;
     }
     store_get_node_status(rpc->v3->store, ms_clock_now(), node);
-    hide_slow_sources(rpc, node);
+    hide_sources(rpc, node);
     if (ms_cluster_status_build(node, &rpc->arena, &response) != MS_OK ||
         !add_options(rpc, &response)) {
         rpc_reject(rpc, V3_ERROR_BUSY);

@@ -53,8 +53,8 @@ rpc_handler v3_auth_authenticate, v3_auth_enable, v3_auth_disable, v3_auth_statu
 /* Handler of the Events call (events.c). */
 rpc_handler v3_admin_events;
 
-/* Handler of the RevisionTimes call (times.c). */
-rpc_handler v3_admin_revision_times;
+/* Handlers of the calls RevisionTimes and HoldHistory (times.c). */
+rpc_handler v3_admin_revision_times, v3_admin_hold_history;
 
 /* Handlers of the DiskUsage, Top and Timeline calls (usage.c). */
 rpc_handler v3_admin_disk_usage, v3_admin_top, v3_admin_timeline;

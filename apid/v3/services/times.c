@@ -1,6 +1,6 @@
 /*
- * The RevisionTimes call, which tells when revisions were written. It reveals no keys, and every
- * user can already see the revision advance.
+ * The calls RevisionTimes, which tells when revisions were written, and HoldHistory. They reveal no
+ * keys. Every user can already see the revision advance, and hold one with a paginated read.
  */
 #include <string.h>
 #include <sys/param.h>
@@ -45,5 +45,18 @@ void v3_admin_revision_times(struct rpc *rpc)
         call->page = (struct store_page_query){MS_STORE_READ_TIMES,
                                                ms_bytes_of(&call->query, sizeof(call->query))};
         rpc_read_page(rpc, &call->page, true, on_spans);
+    }
+}
+
+void v3_admin_hold_history(struct rpc *rpc)
+{
+    const uint64_t revision = ((const struct v3_hold_request *)rpc->request)->revision;
+    struct v3_hold_response response = {.header = rpc_header(rpc, 0),
+                                        .seconds = STORE_HOLD_MINUTES * UINT64_C(60)};
+
+    if (store_hold_revision(rpc->v3->store, revision, &response.spare_bytes)) {
+        rpc_respond(rpc, &response);
+    } else {
+        rpc_reject(rpc, V3_ERROR_COMPACTED);
     }
 }

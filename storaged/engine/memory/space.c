@@ -30,8 +30,8 @@
 #define MAP_FACTOR_BYTES_MAX (UINT64_C(128) << 30)
 
 /*
- * While the file size is near or above the memory limit, the file's free pages are recounted after
- * this many LMDB commits. They are also recounted when the file has grown by STEP_BYTES.
+ * While the file takes more than half of the memory limit, its free pages are recounted after this
+ * many LMDB commits. They are also recounted when the commits may have used STEP_BYTES.
  */
 #define MEASURE_COMMITS 64
 
@@ -287,6 +287,7 @@ int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct 
     struct free_pages free_space;
 
     space->wanted_bytes = file_bytes + need_bytes;
+    space->unmeasured_bytes += need_bytes;
     if (space->reserved_bytes >= file_bytes + ahead) {
         return MS_OK;
     }
@@ -322,13 +323,12 @@ void memory_space_committed(struct memory_space *space)
     uint64_t file_bytes = file_bytes_of(space);
 
     space->unmeasured_commits++;
-    if (file_bytes <= engine_nearly_full_bytes(space->limit_bytes) && !space->exhausted) {
+    if (!memory_space_is_tight(space, file_bytes) && !space->exhausted) {
         space->used_bytes = file_bytes;
         space->full = false;
         return;
     }
-    if (space->unmeasured_commits >= MEASURE_COMMITS ||
-        file_bytes >= space->measured_file_bytes + STEP_BYTES) {
+    if (space->unmeasured_commits >= MEASURE_COMMITS || space->unmeasured_bytes >= STEP_BYTES) {
         /*
          * Ignore a failure to count the free pages. The next read would fail in the same way and
          * report the error.
@@ -345,7 +345,7 @@ int memory_space_measure(struct memory_space *space, struct ms_err *err)
 
     MS_TRY(count_free(space, &free_space, err));
     space->unmeasured_commits = 0;
-    space->measured_file_bytes = file_bytes;
+    space->unmeasured_bytes = 0;
     space->used_bytes = free_space.bytes < file_bytes ? file_bytes - free_space.bytes : 0;
     if (space->cannot_grow) {
         space->cannot_grow = grow(space, wanted, NULL) != MS_OK;

@@ -49,13 +49,19 @@ struct memory_space {
     uint64_t wanted_bytes; /* File size that the last memory_space_ensure() call asked for. */
     /* Number of LMDB commits since memory_space_measure() last measured the memory usage. */
     uint32_t unmeasured_commits;
-    uint64_t measured_file_bytes; /* File size when the memory usage was last measured. */
+    uint64_t unmeasured_bytes; /* The most that those commits can have used. */
     /* True if the file system had no space to preallocate more of the file. */
     bool cannot_grow;
     /* True if the file cannot grow and also has too few free pages. */
     bool exhausted;
     bool full;
 };
+
+/* Returns true if size_bytes is so large that the exact usage matters for the history's limit. */
+static inline bool memory_space_is_tight(const struct memory_space *space, uint64_t size_bytes)
+{
+    return size_bytes > space->limit_bytes / 2;
+}
 
 /*
  * Returns the size of the LMDB memory map to use for a given memory limit. The part of the map

@@ -486,8 +486,7 @@ int memory_compact_step(struct engine *base, size_t budget, bool *more, struct m
      * writes, and a nearly full store would compact more history than necessary.
      */
     if (engine->vacuum_done &&
-        (engine->space.full ||
-         engine->space.used_bytes > engine_nearly_full_bytes(engine->space.limit_bytes))) {
+        (engine->space.full || memory_space_is_tight(&engine->space, engine->space.used_bytes))) {
         return memory_space_measure(&engine->space, err);
     }
     return MS_OK;

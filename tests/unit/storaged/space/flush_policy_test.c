@@ -134,14 +134,14 @@ Test(flush_policy, limits)
         struct space_input input;
     } cases[] = {
         {"large state",
-         {MIB(2000), MIB(25), false},
+         {MIB(2000), MIB(25), false, 0},
          {.needed_bytes = MIB(100)},
          {.engine.used_bytes = MIB(400), .log.bytes_max = MIB(200)}},
-        {"nearly full",
-         {MIB(30), MIB(16), false},
+        {"compacted history",
+         {MIB(2000), MIB(16), false, MIB(40)},
          {.dropped_at_finished_compaction = MIB(10)},
          {.engine.used_bytes = MIB(7100), .history_bytes = MIB(90), .dropped_bytes = MIB(50)}},
-        {"full engine", {MIB(2000), MIB(16), true}, .input = {.engine.memory_full = true}},
+        {"full engine", {MIB(2000), MIB(16), true, 0}, .input = {.engine.memory_full = true}},
     };
 
     for (size_t i = 0; i < COUNT(cases); i++) {

@@ -31,6 +31,7 @@ static inline void expect_limits(const char *name, struct space_limits actual,
                                  struct space_limits expected)
 {
     cr_expect_eq(actual.history_bytes, expected.history_bytes, "%s", name);
+    cr_expect_eq(actual.dead_bytes, expected.dead_bytes, "%s", name);
     cr_expect_eq(actual.catch_up_bytes, expected.catch_up_bytes, "%s", name);
     cr_expect_eq(actual.compacts_fully, expected.compacts_fully, "%s", name);
 }

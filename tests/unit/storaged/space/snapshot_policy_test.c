@@ -63,6 +63,9 @@ Test(snapshot_policy, stalls_writes_when_a_snapshot_is_overdue)
         struct space_input input;
         struct snapshot_policy_pending pending;
     } cases[] = {
+        {"full of live data", false, .input = {.engine.memory_full = true}},
+        {"full of compacted history", true,
+         .input = {.engine.memory_full = true, .compact_revision = 1}},
         {"almost overdue", false, .input = {.applied = 1, .log.bytes = MIB(64) - 1}},
         {"overdue", true, .input = {.applied = 1, .log.bytes = MIB(64)}},
         {"nothing to compact", false,
@@ -119,16 +122,17 @@ Test(snapshot_policy, limits)
         struct space_input input;
     } cases[] = {
         {"large disk",
-         {MIB(2000), MIB(25), false},
+         {MIB(49450) / 4, MIB(25), false, 0},
          {.newest = NEWEST, .disk_bytes = MIB(99000)},
          {.log.bytes_max = MIB(200)}},
         {"small disk",
-         {MIB(40), MIB(8), false},
+         {MIB(40), MIB(8), false, 0},
          {.newest = NEWEST, .newest_start.history_bytes = MIB(10), .disk_bytes = MIB(400)},
          {.log.bytes_max = MIB(16)}},
-        {"full log", {MIB(1), MIB(16), true}, .input = {.progress.log_full = true}},
-        {"full memory", {MIB(1), MIB(16), false}, .input = {.engine.memory_full = true}},
-        {"stale snapshot", {MIB(1), MIB(16), true}, .policy = {.newest_is_much_smaller = true}},
+        {"full log", {0, MIB(16), true, 0}, .input = {.progress.log_full = true}},
+        {"full memory", {0, MIB(16), false, 0}, .input = {.engine.memory_full = true}},
+        {"stale snapshot", {0, MIB(16), true, 0}, .policy = {.newest_is_much_smaller = true}},
+        {"compacted history", {0, MIB(16), false, 3}, {.removed_bytes = 2}, {.dropped_bytes = 5}},
     };
 
     for (size_t i = 0; i < COUNT(cases); i++) {

@@ -136,3 +136,25 @@ Test(history_size, record_with_an_unknown_name_is_rejected)
     engine_close(engine);
     fixture_remove_dir(dir);
 }
+
+Test(history_size, the_main_prefix_has_most_of_the_recent_bytes)
+{
+    static struct history_size size;
+    char prefix[HISTORY_SIZE_PREFIX_BYTES];
+
+    history_size_main_prefix(&size, prefix);
+    cr_assert_str_eq(prefix, "");
+    for (int i = 0; i < 100; i++) {
+        for (int small = 0; small < 20; small++) {
+            history_size_sample(&size, MS_BYTES_LITERAL("/busy/small"), 100);
+        }
+        history_size_sample(&size, MS_BYTES_LITERAL("/big/a/k"), 100000);
+        history_size_sample(&size, MS_BYTES_LITERAL("/big/b/k"), 100000);
+        history_size_sample(&size, MS_BYTES_LITERAL("/big/c/k"), 100000);
+    }
+    history_size_main_prefix(&size, prefix);
+    cr_assert_str_eq(prefix, "/big/");
+    history_size_sample(&size, MS_BYTES_LITERAL("/new/a/\033/k"), 3000000);
+    history_size_main_prefix(&size, prefix);
+    cr_assert_str_eq(prefix, "/new/a/");
+}
