@@ -122,6 +122,11 @@ void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *
         fresh->join = current->join;
         memcpy(fresh->cluster_token, current->cluster_token, sizeof(fresh->cluster_token));
         memcpy(fresh->initial_cluster, current->initial_cluster, sizeof(fresh->initial_cluster));
+        if (fresh->advertise_peer_urls[0] == '\0') {
+            /* The supervisor may have taken the value from --initial-cluster. */
+            memcpy(fresh->advertise_peer_urls, current->advertise_peer_urls,
+                   sizeof(fresh->advertise_peer_urls));
+        }
     }
     /*
      * node_dir may be derived from --id and --data-dir. If either has changed, keep the old

@@ -169,6 +169,38 @@ struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const ch
     return ms_bytes_of_text("");
 }
 
+/* Like ms_initial_cluster_name(), this uses the pairs that precede an error. */
+static void parse_current(const struct ms_config *config, struct entries *out)
+{
+    const char *pairs =
+        ms_initial_cluster_is_file(config) ? config->declared_pairs : config->initial_cluster;
+    struct ms_err ignored;
+
+    (void)parse(config, ms_bytes_of_text(pairs), out, &ignored);
+}
+
+bool ms_initial_cluster_urls(const struct ms_config *config, const char *name,
+                             char dst[static MS_PEER_URL_BYTES])
+{
+    struct entries entries = {.count = 0};
+    const struct entry *entry;
+
+    parse_current(config, &entries);
+    entry = find_entry(&entries, name, strlen(name));
+    if (entry != NULL) {
+        memcpy(dst, entry->peer_urls, sizeof(entry->peer_urls));
+    }
+    return entry != NULL;
+}
+
+size_t ms_initial_cluster_size(const struct ms_config *config)
+{
+    struct entries entries = {.count = 0};
+
+    parse_current(config, &entries);
+    return entries.count;
+}
+
 bool ms_initial_cluster_is_file(const struct ms_config *config)
 {
     return config->auto_membership && config->initial_cluster[0] == '/' &&
@@ -412,6 +444,30 @@ static int check_own_entry(const struct ms_config *config, const struct entry *o
     return MS_OK;
 }
 
+/* Both fields are large enough, because neither is longer than the file. */
+static void set_declared(struct ms_config *config, const struct entries *entries)
+{
+    size_t urls_bytes = 0;
+    size_t pairs_bytes = 0;
+
+    memset(config->declared, 0, sizeof(config->declared));
+    memset(config->declared_pairs, 0, sizeof(config->declared_pairs));
+    for (size_t i = 0; i < entries->declared_count; i++) {
+        const struct entry *entry = &entries->at[i];
+        struct ms_peer_url url;
+
+        urls_bytes +=
+            (size_t)snprintf(config->declared + urls_bytes, sizeof(config->declared) - urls_bytes,
+                             "%s%s", i > 0 ? " " : "", entry->peer_urls);
+        for (const char *rest = entry->peer_urls; ms_peer_urls_next(&rest, &url);) {
+            pairs_bytes += (size_t)snprintf(config->declared_pairs + pairs_bytes,
+                                            sizeof(config->declared_pairs) - pairs_bytes,
+                                            "%s%.*s=%s", pairs_bytes > 0 ? "," : "",
+                                            (int)entry->name_bytes, entry->name, url.text);
+        }
+    }
+}
+
 int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
 {
     const char *name = ms_config_name(config);
@@ -429,6 +485,11 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
     qsort(entries.at, entries.declared_count > 0 ? entries.declared_count : entries.count,
           sizeof(entries.at[0]), by_urls);
     own = config->resize_cluster ? NULL : find_entry(&entries, name, strlen(name));
+    if (own != NULL && ms_initial_cluster_is_file(config) &&
+        config->advertise_peer_urls[0] != '\0' &&
+        !ms_peer_urls_overlap(own->peer_urls, config->advertise_peer_urls)) {
+        own = NULL; /* The name has passed to the node that replaces this one. */
+    }
     memset(config->members, 0, sizeof(config->members));
     MS_TRY(check_own_entry(config, own, err));
     for (size_t i = 0; i < entries.count; i++) {
@@ -447,11 +508,6 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
             config->id = member.id;
         }
     }
-    memset(config->declared, 0, sizeof(config->declared));
-    /* The URLs fit, because config->members holds them too. */
-    for (size_t i = 0, used = 0; i < entries.declared_count; i++) {
-        used += (size_t)snprintf(config->declared + used, sizeof(config->declared) - used, "%s%s",
-                                 i > 0 ? " " : "", entries.at[i].peer_urls);
-    }
+    set_declared(config, &entries);
     return MS_OK;
 }

@@ -27,10 +27,12 @@ bool ms_initial_cluster_is_file(const struct ms_config *config);
  * ids are not the cluster's real ids, and members that have not started may have empty names.
  *
  * With --resize-cluster, this node is not looked up in the list. With both --auto-membership and
- * --advertise-peer-urls, this node may be missing from the list. If the node is not looked up or is
+ * --advertise-peer-urls, this node may be missing from the list, and a file may list its name with
+ * other URLs, which means the same. If the node is not looked up or is
  * missing, config->id is unchanged.
  *
- * A file is read on every call. Its declared nodes are numbered first, and set config->declared.
+ * A file is read on every call. Its declared nodes are numbered first, and set config->declared
+ * and config->declared_pairs.
  *
  * Returns MS_EUSAGE if the list is unreadable or malformed, lacks this node, or disagrees with
  * --advertise-peer-urls. May block to resolve host names.
@@ -52,5 +54,15 @@ bool ms_initial_cluster_same_address(const char *a, const char *b);
 
 /* Returns the name that --initial-cluster lists for one of `peer_urls`, or an empty string. */
 struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const char *peer_urls);
+
+/*
+ * Copies the peer URLs that --initial-cluster lists for `name` to dst. Returns false if it lists
+ * none. Of a file, only the declared nodes count, as they were last read.
+ */
+bool ms_initial_cluster_urls(const struct ms_config *config, const char *name,
+                             char dst[static MS_PEER_URL_BYTES]);
+
+/* Returns the number of nodes that ms_initial_cluster_urls() knows. */
+size_t ms_initial_cluster_size(const struct ms_config *config);
 
 #endif

@@ -361,6 +361,10 @@ void raftd_node_reload(struct raftd_node *node, const struct ms_config *config)
     node->env.config.max_cluster_version = config->max_cluster_version;
     node->env.config.slow_request_ms = config->slow_request_ms;
     memcpy(node->env.config.declared, config->declared, sizeof(config->declared));
+    memcpy(node->env.config.declared_pairs, config->declared_pairs, sizeof(config->declared_pairs));
+    if (raftd_has_core(&node->env)) {
+        address_book_update(&node->addresses, node->members.membership.index, &node->status_writer);
+    }
     leader_priorities_reload(&node->priorities, config);
 }
 

@@ -18,12 +18,13 @@
 #include "common/base/log.h"
 #include "common/base/wire.h"
 #include "common/config/client_urls.h"
+#include "common/config/initial_cluster.h"
 #include "common/status/member_names.h"
 
 void address_book_init(struct address_book *book, const struct ms_config *config,
                        const struct peers_network *network, const struct admission *admission)
 {
-    *book = (struct address_book){.network = network, .admission = admission};
+    *book = (struct address_book){.config = config, .network = network, .admission = admission};
     ms_client_urls_of(config, book->client_urls);
     (void)snprintf(book->name, sizeof(book->name), "%s", ms_config_name(config));
 }
@@ -87,6 +88,21 @@ static size_t merge_address(const struct member_address *address, bool is_newer,
     return count;
 }
 
+/*
+ * Makes the URL that --initial-cluster lists under a member's name its fallback URL, unless the
+ * membership has that URL. Unlike a process's own claim, the list cannot come from a copy.
+ */
+static void merge_listed_url(const struct address_book *book, struct peers_member *contact)
+{
+    const struct ms_conf_member *member = membership_find(&book->admission->conf, contact->id);
+    char urls[MS_PEER_URL_BYTES];
+
+    if (member != NULL && ms_initial_cluster_urls(book->config, member->name, urls) &&
+        !ms_peer_urls_overlap(urls, member->peer_url)) {
+        ms_peer_urls_at(urls, 0, contact->fallback_url);
+    }
+}
+
 void address_book_name_members(struct address_book *book, const struct ms_conf_state *conf)
 {
     ms_member_names_begin();
@@ -109,6 +125,9 @@ void address_book_update(struct address_book *book, raft_index conf_index,
     size_t count = admission_contacts(book->admission, contacts);
     struct ms_err err;
 
+    for (size_t i = 0; i < count; i++) {
+        merge_listed_url(book, &contacts[i]);
+    }
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
         struct member_address *address = &book->addresses[i];
         const bool is_newer = address->conf_index > conf_index;

@@ -5,7 +5,8 @@
  * The membership alone is not enough, for three reasons:
  *
  *   - A lagging or new member must respond to a leader that is not yet in its membership.
- *   - A member might no longer use the URL that the membership records.
+ *   - A member might no longer use the URL that the membership records. If a majority has moved,
+ *     only --initial-cluster or --cluster can say where.
  *   - Client URLs are known only to the member itself.
  */
 #ifndef METASTORE_RAFTD_REPORTS_ADDRESS_BOOK_H
@@ -28,6 +29,7 @@ struct member_address {
 };
 
 struct address_book {
+    const struct ms_config *config;
     const struct peers_network *network;
     /* Provides this node's id and URL, and the list of cluster members. */
     const struct admission *admission;
@@ -38,7 +40,7 @@ struct address_book {
     struct ms_instant gossip_at;
 };
 
-/* Initializes an empty address book. network and admission must outlive it. */
+/* Initializes an empty address book. config, network and admission must outlive it. */
 void address_book_init(struct address_book *book, const struct ms_config *config,
                        const struct peers_network *network, const struct admission *admission);
 

@@ -62,10 +62,11 @@ static bool read_declared(struct supervisor *s)
     if (s->is_list_invalid && !was_invalid) {
         ms_log_err(MS_LOG_WARN, "ignoring the list of members until it is valid", &err);
     }
-    if (s->is_list_invalid || strcmp(fresh.declared, s->config.declared) == 0) {
+    if (s->is_list_invalid || strcmp(fresh.declared_pairs, s->config.declared_pairs) == 0) {
         return false;
     }
     memcpy(s->config.declared, fresh.declared, sizeof(fresh.declared));
+    memcpy(s->config.declared_pairs, fresh.declared_pairs, sizeof(fresh.declared_pairs));
     ms_log(MS_LOG_INFO, "read the list of members", MS_F_STR("urls", fresh.declared));
     return true;
 }
@@ -130,9 +131,20 @@ static int send_request(struct wait *wait, int helper_fd, struct ms_err *err)
                                    err);
 }
 
+/* Returns true if a valid file lists other nodes than the helper was given, on either line. */
+static bool has_new_list(struct wait *wait)
+{
+    struct ms_config fresh = wait->request.config;
+    struct ms_err ignored;
+
+    return read_declared(wait->s) || (ms_initial_cluster_is_file(&fresh) &&
+                                      ms_initial_cluster_resolve(&fresh, &ignored) == MS_OK &&
+                                      strcmp(fresh.members, wait->request.config.members) != 0);
+}
+
 /*
  * Runs the lookup helper until it responds. Returns MS_EPEER if the helper must be restarted,
- * because it has exited or because the peer certificates or the declared nodes have changed.
+ * because it has exited or because the peer certificates or the listed nodes have changed.
  */
 static int run_helper(struct wait *wait, struct ms_err *err)
 {
@@ -154,7 +166,7 @@ static int run_helper(struct wait *wait, struct ms_err *err)
     wait->fds[POLL_HELPER] = (struct pollfd){.fd = helper.fd, .events = POLLIN};
     MS_TRY_GOTO(out, send_request(wait, helper.fd, err));
     while (wait->fds[POLL_HELPER].revents == 0) {
-        MS_TRY_GOTO(out, certificates->bundle_fd == bundle_fd && !read_declared(wait->s)
+        MS_TRY_GOTO(out, certificates->bundle_fd == bundle_fd && !has_new_list(wait)
                              ? tick(wait, err)
                              : MS_EPEER);
     }
@@ -224,6 +236,9 @@ static int bootstrap(struct supervisor *s, struct ms_err *err)
     config->id = self.id;
     ms_log_plain(MS_LOG_WARN,
                  "bootstrapping a new cluster, because no node in --initial-cluster has any data");
+    if (ms_initial_cluster_size(config) > 1) {
+        ms_log_plain(MS_LOG_INFO, "clients wait until a majority of the listed nodes has joined");
+    }
     return record_member(s, err);
 }
 

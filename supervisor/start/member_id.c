@@ -56,15 +56,16 @@ static int load_without_file(struct ms_config *config, const struct datadir_info
     return keep_only_self(config, info->id, err);
 }
 
-/* Returns true if --initial-cluster lists exactly these peer URLs for this node. */
-static bool is_listed(const struct ms_config *config, const char *urls)
+/* The members file has the URLs of the first start, and the node may have moved since. */
+static void adopt_listed_urls(struct ms_config *config)
 {
     struct ms_config listed = *config;
-    char listed_urls[MS_PEER_URL_BYTES];
     struct ms_err ignored;
 
-    return ms_initial_cluster_resolve(&listed, &ignored) == MS_OK &&
-           ms_config_own_urls(&listed, listed_urls) == MS_OK && strcmp(listed_urls, urls) == 0;
+    if (config->advertise_peer_urls[0] == '\0' &&
+        ms_initial_cluster_resolve(&listed, &ignored) == MS_OK) {
+        (void)ms_initial_cluster_urls(&listed, ms_config_name(config), config->advertise_peer_urls);
+    }
 }
 
 /*
@@ -81,7 +82,7 @@ static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
         return MS_OK;
     }
     for (const char *rest = urls; ms_peer_urls_next(&rest, &url);) {
-        if (url.path[0] != '\0' && !is_listed(config, urls)) {
+        if (url.path[0] != '\0') {
             return ms_err_set(err, MS_EINVAL, 0,
                               "%s/members names a Unix-domain socket that is not in the options; "
                               "set --advertise-peer-urls to this node's peer URLs",
@@ -114,6 +115,7 @@ int member_id_load(struct ms_config *config, struct ms_err *err)
     }
     config->id = info.id;
     MS_TRY(rc);
+    adopt_listed_urls(config);
     return check_stored_urls(config, err);
 }
 

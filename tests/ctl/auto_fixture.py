@@ -52,13 +52,15 @@ class AutoCase(Case):
     def start(self, size, *numbers, options=()):
         """Starts nodes with a list of `size` nodes. Without numbers, starts all listed nodes that are not running."""
         for number in numbers or [number for number in range(size) if number not in self.nodes]:
-            with open(f"{self.dir}/db-{number}.log", "w") as log:
-                self.nodes[number] = Process(
-                    (*self.wrapper, NODE, "--auto-membership", f"--name=db-{number}", f"--node-dir=db-{number}",
-                     f"--advertise-peer-urls={self.peer[number]}", self.listing(size), f"--port={self.port[number]}",
-                     f"--memory-dir={self.dir}", "--memory-limit=256M", "--heartbeat-interval=50",
-                     "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}", *self.credentials,
-                     *self.options, *options), stdout=subprocess.PIPE, stderr=log, env=self.env, cwd=self.dir)
+            self.launch(number, *self.wrapper, NODE, "--auto-membership", f"--name=db-{number}",
+                        f"--node-dir=db-{number}", f"--advertise-peer-urls={self.peer[number]}", self.listing(size),
+                        f"--port={self.port[number]}", f"--memory-dir={self.dir}", "--memory-limit=256M",
+                        "--heartbeat-interval=50", "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}",
+                        *self.credentials, *self.options, *options)
+
+    def launch(self, number, *command):
+        with open(f"{self.dir}/db-{number}.log", "w") as log:
+            self.nodes[number] = Process(command, stdout=subprocess.PIPE, stderr=log, env=self.env, cwd=self.dir)
 
     def crash(self, *numbers):
         for number in numbers:
@@ -163,10 +165,12 @@ class DeclaredCase(AutoCase):
     def setUp(self):
         super().setUp()
         self.credentials = []  # With the short heartbeat interval, TLS handshakes time out on a busy machine.
+        self.largest = 0  # As in the chart, the second line has the nodes of earlier, larger sizes.
 
     def declare(self, size, *numbers):
         """Replaces the files of some nodes."""
-        lines = [self.listing(part).partition("=")[2] for part in (size, range(size, 3))]
+        self.largest = max(self.largest, size)
+        lines = [self.listing(part).partition("=")[2] for part in (size, range(size, self.largest))]
         for number in numbers:
             with open(f"{self.dir}/list", "w") as file:
                 file.write("\n".join(lines) + "\n")

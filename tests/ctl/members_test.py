@@ -269,8 +269,9 @@ class Members(Case):
             text = file.read().replace("/own", "/planted")
             file.seek(0)
             file.write(text)
-        for options in ((), (self.listing("a"),), (f"--listen-peer-urls={self.peer['b']}",)):
+        for options in ((), (f"--listen-peer-urls={self.peer['b']}",)):
             self.fails("names a Unix-domain socket that is not in the options", "a", *options)
+        self.assertEqual(self.start("a", self.listing("a")).stop(), 0)
         self.start("a", f"--advertise-peer-urls={self.peer['a']}")
         self.assertFalse(os.path.exists(f"{self.dir}/planted"))
 
