@@ -55,6 +55,7 @@ struct read_queue {
      */
     raft_index local_index;
     bool local_pending;
+    bool holds_clients; /* While the owner sets this, the requests of the apids stay unsent. */
     /* Callback that delivers the response to a read index request from an admin command. */
     void (*on_admin_response)(void *ctx, const struct ms_read_ready *response);
     void *ctx;

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/base/clock.h"
+#include "common/config/initial_cluster.h"
 #include "common/node/version.h"
 
 /*
@@ -218,10 +219,33 @@ static bool is_registered(const struct raftd_publisher *publisher)
     return self != NULL && (is_restored || self->data_id == publisher->env->options.data_id);
 }
 
+/*
+ * Returns true while a cluster with automatic membership, which begins with one member, has too few
+ * voters for its first write. One lost disk could otherwise lose what it has acknowledged.
+ */
+static bool is_forming(const struct raftd_publisher *publisher)
+{
+    const struct ms_conf_state *conf = &publisher->members->membership.conf;
+    const struct raftd_env *env = publisher->env;
+    const struct ms_status_page *page = env->options.page;
+    size_t voters = 0;
+
+    if (!env->config.auto_membership || ms_status_get(&page->raftd.first_read_index) != 0 ||
+        ms_status_get(&page->storaged.revision) > 1) {
+        return false;
+    }
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        voters += (conf->members[i].flags & MS_CONF_VOTER) != 0;
+    }
+    return 2 * voters <= ms_initial_cluster_size(&env->config);
+}
+
 void raftd_publisher_publish(struct raftd_publisher *publisher)
 {
     struct ms_status_value *first_read = &publisher->env->options.page->raftd.first_read_index;
     const raft_index read_index = publisher->requests->reads.local_index;
+    /* A member that has not caught up serves nobody before it has confirmed a read. */
+    const bool holds_clients = is_forming(publisher);
     const bool is_full =
         publisher->storage->log.space_level || publisher->disk->quorum_level != MS_LOG_SPACE_OK;
     /*
@@ -235,7 +259,9 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .log_first_index = publisher->storage->log_first_index,
         .durable_index = log_client_stable_index(&publisher->storage->log),
         .conf_applied = publisher->storage->apply.applied >= publisher->members->membership.index,
-        .is_member = publisher->status_writer->status.has_joined != 0 || is_registered(publisher),
+        .is_member = publisher->status_writer->status.has_joined != 0 ||
+                     (!holds_clients && is_registered(publisher)),
+        .holds_clients = holds_clients,
         .log_full = is_full,
         .log_stalled = is_stalled,
         .quorum_stalled = publisher->health->quorum_stalled && !is_full,
@@ -248,9 +274,10 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .cluster_commit = cluster_commit,
         .catch_up_index = catch_up_index(publisher),
         .leaderless_since = publisher->election->leaderless_since,
-        .lease_end = publisher->lease->end};
+        .lease_end = holds_clients ? (struct ms_instant){} : publisher->lease->end};
 
-    if (ms_status_get(first_read) == 0 && read_index != READ_QUEUE_UNKNOWN) {
+    publisher->requests->reads.holds_clients = holds_clients;
+    if (ms_status_get(first_read) == 0 && read_index != READ_QUEUE_UNKNOWN && !holds_clients) {
         ms_status_set(first_read, read_index);
     }
     report_health(publisher, &inputs);

@@ -14,7 +14,7 @@
 struct raftd_publisher {
     const struct raftd_env *env;
     const struct raftd_storage *storage;
-    const struct raftd_requests *requests;
+    struct raftd_requests *requests;
     const struct raftd_members *members;
     const struct admission *admission;
     const struct disk_pressure *disk;

@@ -143,7 +143,7 @@ void status_writer_update(struct status_writer *status_writer,
      */
     bool cannot_lead = inputs->log_full && !inputs->log_corrupt && basic->lead == 0 &&
                        basic->state != RAFT_STATE_FOLLOWER && basic->applied == basic->last_index;
-    bool sole_voter = basic->sole_voter && inputs->conf_applied &&
+    bool sole_voter = basic->sole_voter && inputs->conf_applied && !inputs->holds_clients &&
                       (cannot_lead || (basic->state == RAFT_STATE_LEADER && basic->term_committed));
     bool has_joined = status->has_joined != 0 || (inputs->is_member && inputs->conf_applied);
 

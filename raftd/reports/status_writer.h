@@ -34,6 +34,7 @@ struct status_writer_inputs {
      * Its log must also have entries from a leader.
      */
     bool is_member;
+    bool holds_clients; /* If true, even a sole voter's reads must go through raftd. */
     bool log_corrupt;
     bool log_full;
     bool log_stalled;
