@@ -372,6 +372,10 @@ struct connection *grpc_connection(struct grpc_channel *channel)
 int grpc_connect(struct grpc_channel *channel, const char *url, const struct connection_wait *wait,
                  struct ms_err *err)
 {
+    /* A node that is not a member yet closes the connection before any TLS handshake. */
+    const char *hint = ms_url_is_https(url)
+                           ? " (is --cacert or --cert missing?)"
+                           : " (the node may be waiting to become a member, or may need --cacert)";
     struct ms_err why;
     int rc;
 
@@ -395,8 +399,7 @@ int grpc_connect(struct grpc_channel *channel, const char *url, const struct con
     return MS_OK;
 fail:
     disconnect(channel, why.text);
-    return ms_err_set(err, rc, 0, "%s%s", why.text,
-                      rc == MS_EUNAVAILABLE ? " (is --cacert or --cert missing?)" : "");
+    return ms_err_set(err, rc, 0, "%s%s", why.text, rc == MS_EUNAVAILABLE ? hint : "");
 }
 
 /* ---- calls ---- */
