@@ -8,8 +8,13 @@ enum ms_outage store_outage(const struct store *store)
     if (store->halt != MS_OUTAGE_NONE) {
         return store->halt;
     }
-    return (store->gate_state & GATE_BIT(GATE_SUPERSEDED)) != 0 ? MS_OUTAGE_SUPERSEDED
-                                                                : store->detected;
+    if ((store->gate_state & GATE_BIT(GATE_SUPERSEDED)) != 0) {
+        return MS_OUTAGE_SUPERSEDED;
+    }
+    /* This outage closes no gate, because an operator must be able to compare the clusters. */
+    return ms_status_get(&store->options.status_page->raftd.sees_other_cluster) != 0
+               ? MS_OUTAGE_OTHER_CLUSTER
+               : store->detected;
 }
 
 bool store_has_fault(const struct store *store)

@@ -27,6 +27,7 @@
     X(CORRUPT, "corrupt",                                                                         \
       "the data of this member is corrupt or differs from the rest of the cluster")               \
     X(HUNG, "hung", "a worker of this member is not responding")                                  \
+    X(OTHER_CLUSTER, "other_cluster", "another cluster runs on a node in this member's list")     \
     X(SUPERSEDED, "superseded", MS_OUTAGE_SUPERSEDED_TEXT)
 
 enum ms_outage {

@@ -306,8 +306,8 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     if (tally.can_promise && out->voters_healthy > tally.quorum) {
         out->failure_tolerance = out->voters_healthy - tally.quorum;
     }
-    if (node->outage == MS_OUTAGE_SUPERSEDED) {
-        add_reason(out, MS_CLUSTER_UNAVAILABLE, MS_OUTAGE_SUPERSEDED_TEXT);
+    if (node->outage == MS_OUTAGE_SUPERSEDED || node->outage == MS_OUTAGE_OTHER_CLUSTER) {
+        add_reason(out, MS_CLUSTER_UNAVAILABLE, "%s", ms_outage_text(node->outage));
     }
     if (node->has_corrupt_alarm) {
         add_reason(out, MS_CLUSTER_UNAVAILABLE, "the CORRUPT alarm is active and blocks writes");

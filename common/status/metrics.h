@@ -280,6 +280,7 @@ enum ms_metric_type {
     X(OUTAGE_LOG_CORRUPT, APID, SAMPLED, "metastore_outage", "reason=\"log_corrupt\"", "")                                       \
     X(OUTAGE_CORRUPT, APID, SAMPLED, "metastore_outage", "reason=\"corrupt\"", "")                                               \
     X(OUTAGE_HUNG, APID, SAMPLED, "metastore_outage", "reason=\"hung\"", "")                                                     \
+    X(OUTAGE_OTHER_CLUSTER, APID, SAMPLED, "metastore_outage", "reason=\"other_cluster\"", "")                                   \
     X(OUTAGE_SUPERSEDED, APID, SAMPLED, "metastore_outage", "reason=\"superseded\"", "")                                         \
     X(STALENESS, APID, SAMPLED, "metastore_staleness_seconds", "",                                                               \
       "Estimated age of this member's data, in whole seconds. It grows while the member lags or has no leader.")                 \

@@ -217,6 +217,7 @@ struct ms_raftd_status {
     struct ms_status_value term_with_leader;
     /* the first read index that a leader has confirmed since the node started, or 0 */
     struct ms_status_value first_read_index;
+    struct ms_status_value sees_other_cluster; /* see raftd/join/other_cluster.h */
     /* the part of a request's duration that the distance between the zones explains */
     struct ms_status_value travel_ms;
     struct ms_status_value may_stop; /* see raftd/node/departures.h */

@@ -19,9 +19,8 @@
 #define FRESH_MS_MIN     2000u
 /* Interval at which an unchanged reason for waiting is logged again. */
 #define REPEAT_MS 30000u
-/* Election timeouts for which a bootstrap waits for the undeclared nodes in a file to respond. */
-#define UNDECLARED_TIMEOUTS 5u
 
+#define LIST_HINT "to add the node, put it on the first line of --initial-cluster"
 #define RESTORE_HINT                                                                         \
     "start the members that have data. If a majority has lost its data, the cluster cannot " \
     "recover by itself: use \"metastorectl restore\" with a backup or a surviving data directory"
@@ -39,6 +38,7 @@ struct auto_join {
     size_t listed_count;
     uint64_t list_hash;
     bool follows_file; /* True if --initial-cluster is a file. */
+    bool is_declared;  /* True if the first line of that file lists this node. */
     bool may_join;
     /*
      * True if the leader last listed this node as a learner. While this is set, the node does not
@@ -104,7 +104,7 @@ static bool any_is(const struct auto_join *join, enum auto_state state)
 
 /*
  * Returns the position of the first other node in --initial-cluster that prevents a bootstrap.
- * Returns listed_count if there is no such node.
+ * Returns listed_count if there is no such node. The undeclared nodes of a file count too.
  */
 static size_t find_obstacle(const struct auto_join *join)
 {
@@ -182,6 +182,8 @@ static void check_as_removed(struct auto_join *join, const struct auto_response 
 {
     const struct ms_offline_request *request = join->request;
     const struct ms_conf_member *member = membership_find_urls(&response->conf, join->own_urls);
+    const struct ms_conf_member *successor =
+        membership_find_successor(&response->conf, request->removed_id);
     const bool has_no_data = request->removed_cluster_id == 0 && !request->data_was_used;
 
     if (!has_no_data && response->conf.cluster_id != request->removed_cluster_id) {
@@ -193,6 +195,13 @@ static void check_as_removed(struct auto_join *join, const struct auto_response 
                member->data_id != request->data_id &&
                response->index > request->config.join_index) {
         finish(join, MS_OFFLINE_STEP_DISCARD);
+    } else if (successor != NULL && !ms_peer_urls_overlap(successor->peer_url, join->own_urls)) {
+        join->may_join = false;
+        (void)snprintf(join->leader_reason, sizeof(join->leader_reason),
+                       "this node's member was replaced by the one at %.200s; stop this node",
+                       successor->peer_url);
+    } else if (join->follows_file && !join->is_declared) {
+        set_reason(join, "this node's member was removed; " LIST_HINT);
     } else if (join->follows_file) {
         if (response->state == AUTO_LEADER) {
             join->may_join = member == NULL;
@@ -297,6 +306,14 @@ static void describe_bootstrap(const struct auto_join *join, char text[static MS
                        join->transport.contacts[0].url);
         return;
     }
+    if (state_of(join, position) == 0 && join->follows_file &&
+        !auto_codec_lists(join->request->config.declared, join->transport.contacts[position].url)) {
+        (void)snprintf(text, MS_ERR_TEXT_BYTES,
+                       "%s is on the second line of --initial-cluster and %s; start it. To start "
+                       "without its data, remove that line (Helm: set bootstrap=true)",
+                       join->transport.contacts[position].url, problem);
+        return;
+    }
     if (state_of(join, position) == AUTO_EMPTY) {
         problem = "has a different --initial-cluster";
     } else if (state_of(join, position) == AUTO_OTHER_NODE) {
@@ -317,8 +334,9 @@ static const char *describe(const struct auto_join *join, char text[static MS_ER
     const bool is_removed = join->request->removed_id != 0;
 
     if (!is_removed && !join->may_join) {
-        return "--initial-cluster does not list this node; to add it, run metastore "
-               "--resize-cluster with a list that includes it";
+        return join->follows_file ? "--initial-cluster does not list this node; " LIST_HINT
+                                  : "--initial-cluster does not list this node; to add it, run "
+                                    "metastore --resize-cluster with a list that includes it";
     }
     if (any_is(join, AUTO_LEADER)) {
         return is_removed || owns_url(join)
@@ -382,20 +400,12 @@ static void on_timer(uv_timer_t *timer)
 static int run(struct auto_join *join, const struct auto_join_fds *fds)
 {
     const uint64_t interval_ms = join->request->config.election_timeout_ms;
-    uint64_t listen_ms = peers_redial_ms(join->transport.peers);
+    const uint64_t listen_ms = peers_redial_ms(join->transport.peers);
 
     for (size_t i = 0; i < fds->listener_count; i++) {
         MS_TRY(peers_add_listener(join->transport.peers, fds->listeners[i], join->err));
     }
     join->listed_count = join->transport.contact_count;
-    while (join->follows_file &&
-           !auto_codec_lists(join->request->config.declared,
-                             join->transport.contacts[join->listed_count - 1].url)) {
-        join->listed_count--;
-    }
-    if (join->listed_count < join->transport.contact_count) {
-        listen_ms += UNDECLARED_TIMEOUTS * interval_ms;
-    }
     uv_update_time(&join->transport.loop);
     join->listens_until_ms = uv_now(&join->transport.loop) + listen_ms;
     /* Shorten the first interval so that one of the timer's ticks falls on listens_until_ms. */
@@ -410,13 +420,12 @@ int auto_join_run(struct ms_offline_request *request, const struct auto_join_fds
 {
     const struct ms_config *config = &request->config;
     const bool follows_file = config->declared[0] != '\0';
-    struct auto_join join = {
-        .request = request,
-        .list_hash = XXH3_64bits(config->members, strlen(config->members)),
-        .follows_file = follows_file,
-        .may_join = request->removed_id == 0 && (config->id != 0 || follows_file),
-        .knows_cluster = request->removed_id != 0 || request->knows_cluster != 0,
-        .err = err};
+    struct auto_join join = {.request = request,
+                             .list_hash = XXH3_64bits(config->members, strlen(config->members)),
+                             .follows_file = follows_file,
+                             .knows_cluster =
+                                 request->removed_id != 0 || request->knows_cluster != 0,
+                             .err = err};
     const struct peers_events events = {.auto_respond = respond,
                                         .auto_fill = fill_request,
                                         .auto_received = on_response,
@@ -427,6 +436,8 @@ int auto_join_run(struct ms_offline_request *request, const struct auto_join_fds
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "this node has no peer URL");
     }
+    join.is_declared = auto_codec_lists(config->declared, join.own_urls);
+    join.may_join = request->removed_id == 0 && (follows_file ? join.is_declared : config->id != 0);
     MS_TRY(lookup_transport_init(&join.transport, config, &events, fds->bundle, err));
     rc = run(&join, fds);
     *next_step = join.next_step;

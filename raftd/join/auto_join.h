@@ -9,10 +9,10 @@
  *   - The first node in --initial-cluster bootstraps a cluster of one member. It does so only if
  *     all listed nodes have recently reported that they have no data and the same list. None of
  *     them may have seen an existing cluster. The wait has no timeout, because a node that does
- *     not respond might belong to an existing cluster.
+ *     not respond might belong to an existing cluster. This includes a file's undeclared nodes.
  *   - A node must not add itself if it was removed or is not in its own --initial-cluster. It waits
- *     until the leader's membership has a member with its peer URL. This rule does not apply if
- *     --initial-cluster is a file: every node that runs then becomes a member.
+ *     until the leader's membership has a member with its peer URL. If --initial-cluster is a
+ *     file, a removed node adds itself too while the file declares it, unless it has a successor.
  */
 #ifndef METASTORE_RAFTD_JOIN_AUTO_JOIN_H
 #define METASTORE_RAFTD_JOIN_AUTO_JOIN_H

@@ -5,23 +5,6 @@
 #include "common/base/log.h"
 #include "raftd/storage/allocator.h"
 
-/* Does nothing, because the transport has already logged the rejection and will dial again. */
-static void on_rejected(void *ctx, const struct peers_hello *theirs, enum peers_rejection reason,
-                        const char *text)
-{
-    (void)ctx;
-    (void)theirs;
-    (void)reason;
-    (void)text;
-}
-
-/* Does nothing, because the transport has already logged the failure and will dial again. */
-static void on_node_down(void *ctx, node_id peer)
-{
-    (void)ctx;
-    (void)peer;
-}
-
 static void on_closed(void *ctx)
 {
     (void)ctx;
@@ -65,8 +48,6 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
         return ms_err_set(err, MS_EIO, -rc, "cannot create the event loop");
     }
     transport->events = *events;
-    transport->events.rejected = on_rejected;
-    transport->events.node_down = on_node_down;
     transport->peers = NULL;
     (void)uv_timer_init(&transport->loop, &transport->timer); /* uv_timer_init() cannot fail. */
     transport->timer.data = events->ctx;

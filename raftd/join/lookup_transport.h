@@ -27,9 +27,8 @@ struct lookup_transport {
 
 /*
  * Prepares to dial the other nodes in config->members. The caller runs the loop. `events` is
- * copied. Its `rejected` and `node_down` callbacks are not used and may be NULL. bundle_fd is
- * borrowed, and holds the peer credentials if peers use TLS. After a failure, there is nothing to
- * release.
+ * copied. bundle_fd is borrowed, and holds the peer credentials if peers use TLS. After a failure,
+ * there is nothing to release.
  */
 int lookup_transport_init(struct lookup_transport *transport, const struct ms_config *config,
                           const struct peers_events *events, int bundle_fd, struct ms_err *err);

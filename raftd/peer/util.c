@@ -42,6 +42,9 @@ void peers_warn_limited(struct peers *peers, enum peer_warning kind, const char 
 {
     uint64_t now_ms = peers_now_ms(peers);
 
+    if (peers->options.is_quiet) {
+        return;
+    }
     if (peers->last_warning_ms[kind] != 0 &&
         now_ms < peers->last_warning_ms[kind] + WARNING_INTERVAL_MS) {
         peers->warnings_suppressed[kind]++;
