@@ -39,7 +39,8 @@ persistence:
   annotations: {}
 
 # Whether pods that all have empty volumes may create a new cluster: true, false or auto.
-# With auto, they may until `helm upgrade` finds a ready pod.
+# With auto, they may not once `helm upgrade` has found a ready pod, or if the release has had
+# more pods, whose volumes might hold the data.
 bootstrap: auto
 
 logLevel: info

@@ -59,6 +59,8 @@ def lower_a_release_that_never_formed():
     apply(3, "--set=antiAffinity.node=required")
     wait_for("the first pod waits", lambda: "does not respond" in log(f"{NAME}-0")[before:])
     apply(1, "--set=antiAffinity.node=required")
+    wait_for("it waits for the former pods", lambda: "is on the second line" in log(f"{NAME}-0")[before:])
+    apply(1, "--set=antiAffinity.node=required,bootstrap=true")
     summary = settle(1)
     kubectl("uncordon", *NODES[1:])
     return summary

@@ -80,6 +80,16 @@ def read_secret(name):
     return {key: base64.b64decode(value) for key, value in caches["secrets"].objects[name]["data"].items()}
 
 
+def read_source(source):
+    """Returns the variables of an item of envFrom."""
+    if "secretRef" in source:
+        return {name: value.decode() for name, value in read_secret(source["secretRef"]["name"]).items()}
+    reference = source["configMapRef"]
+    assert reference["optional"]
+    found = api.call("GET", f"{CORE}/configmaps?fieldSelector=metadata.name={reference['name']}")["items"]
+    return found[0]["data"] if found else {}
+
+
 class Pod(threading.Thread):
     def __init__(self, pod):
         super().__init__(daemon=True)
@@ -189,8 +199,7 @@ class Pod(threading.Thread):
         return api.call("GET", f"{CORE}/configmaps/{reference['name']}")["data"][reference["key"]]
 
     def launch(self, spec):
-        variables = {name: value.decode() for source in spec.get("envFrom", [])
-                     for name, value in read_secret(source["secretRef"]["name"]).items()}
+        variables = {name: value for source in spec.get("envFrom", []) for name, value in read_source(source).items()}
 
         def expand(text):
             return re.sub(r"\$\((\w+)\)", lambda match: variables.get(match[1], match[0]), text)

@@ -129,6 +129,35 @@ def restore_from_s3():
     return "gets its target and identity, needs no claim, and suspends backups"
 
 
+def empty_pods_wait_only_for_former_pods():
+    def waits_for(sizes, *settings):
+        """Applies each size in turn without pruning. Returns the nodes on the second line of a new pod's list."""
+        maps = {}
+        for size in sizes:
+            manifest = helm("template", "db", CHART, "--set=fullnameOverride=db", f"--set=replicaCount={size}", *settings)
+            objects = json.loads("[" + kubectl("create", "--dry-run=client", "--validate=false", "--output=json",
+                                               "--filename=-", stdin=manifest).replace("}\n{", "},{") + "]")
+            maps |= {item["metadata"]["name"]: item["data"] for item in objects if item["kind"] == "ConfigMap"}
+        pod = next(item for item in objects if item["kind"] == "StatefulSet")["spec"]["template"]["spec"]
+        sources = [maps.get(source["configMapRef"]["name"]) for source in pod["containers"][0]["envFrom"]]
+        path = list(filter(None, sources))[-1]["METASTORE_INITIAL_CLUSTER"]
+        return re.findall(r"db-(\d)=", maps["db-members"][path.rpartition("/")[2]].partition("\n")[2])
+
+    for sizes, former in (([1], ""), ([2], ""), ([3], ""), ([7], ""), ([1, 3], ""), ([1, 3, 1], "12"), ([2, 1], "1"),
+                          ([7, 3], "34")):
+        assert waits_for(sizes) == list(former), sizes
+    assert not waits_for([3, 1], "--set=bootstrap=true")
+
+    def helm_waits():
+        return "db-2=" in helm("install", "db", CHART, "--dry-run=server", "--set=fullnameOverride=db,replicaCount=1")
+
+    assert not helm_waits()
+    api.call("POST", f"{CORE}/persistentvolumeclaims", {"metadata": {"name": "data-db-2"}, "spec": {
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
+    assert helm_waits()
+    return "with `helm template` and with Helm"
+
+
 def startup():
     start_api_server()
     define_third_party_kinds()
@@ -165,4 +194,5 @@ def server_side_apply():
     return f"{len(GOOD_VALUES)} releases are accepted, and so are the pods of their {len(workloads)} workloads"
 
 
-main(lint, bad_values_fail, restore_from_s3, startup, risky_values_warn, server_side_apply)
+main(lint, bad_values_fail, restore_from_s3, startup, risky_values_warn, empty_pods_wait_only_for_former_pods,
+     server_side_apply)

@@ -133,6 +133,17 @@ annotations:
 {{ include "metastore.nodes" (list . (until (int .Values.replicaCount))) }}
 {{- end }}
 
+{{/*
+`helm template` and Argo CD cannot look for the volumes of former pods. They leave a ConfigMap for each
+size instead, and a pod takes its list from the largest that exists. This is the last of those sizes.
+*/}}
+{{- define "metastore.largestSize" }}5{{ end }}
+
+{{/* The file with the list for a release that has had at most this size. */}}
+{{- define "metastore.listFile" -}}
+nodes{{ if ne (int .) 3 }}-{{ . }}{{ end }}
+{{- end }}
+
 {{/* All names by which clients reach a member, separated by commas. */}}
 {{- define "metastore.clientHosts" -}}
 {{- $name := include "metastore.fullname" . }}
@@ -240,13 +251,6 @@ s3-ca: {secret: {{ quote . }}, keys: [ca.crt]}
 {{- end }}
 {{- if .Values.backup.s3.caSecret }}
 - {name: AWS_CA_BUNDLE, value: /etc/metastore/s3-ca/ca.crt}
-{{- end }}
-{{- end }}
-
-{{- define "metastore.s3EnvFrom" -}}
-{{- with .Values.backup.s3.credentialsSecret }}
-envFrom:
-  - secretRef: {name: {{ quote . }}}
 {{- end }}
 {{- end }}
 

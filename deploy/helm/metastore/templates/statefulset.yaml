@@ -22,6 +22,16 @@
 {{- $secrets = print $secrets (include "metastore.s3Secrets" .) }}
 {{- end }}
 
+{{- $s3EnvFrom := list }}
+{{- with .Values.backup.s3.credentialsSecret }}
+{{- $s3EnvFrom = list (dict "secretRef" (dict "name" .)) }}
+{{- end }}
+{{- $envFrom := ternary (list) $s3EnvFrom (empty $writesToS3) }}
+{{- /* The last source that exists sets METASTORE_INITIAL_CLUSTER. */}}
+{{- range include "metastore.largestSize" . | int | until }}
+{{- $envFrom = append $envFrom (dict "configMapRef" (dict "name" (print $name "-size-" (add1 .)) "optional" true)) }}
+{{- end }}
+
 {{- $required := list }}
 {{- $preferred := list }}
 {{- range $scope, $key := dict "node" "kubernetes.io/hostname" "zone" "topology.kubernetes.io/zone" }}
@@ -105,7 +115,9 @@ spec:
             - --backup-key-file=/etc/metastore/backup-key/backup.key
             {{- end }}
           {{- if $restoresFromS3 }}
-          {{- include "metastore.s3EnvFrom" . | indent 10 }}
+          {{- with $s3EnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -172,14 +184,14 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
-          {{- if $writesToS3 }}
-          {{- include "metastore.s3EnvFrom" . | indent 10 }}
-          {{- end }}
+          envFrom:
+            {{- range $envFrom }}
+            - {{ toJson . }}
+            {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - {name: METASTORE_INITIAL_CLUSTER, value: /etc/metastore/members/nodes}
             - name: METASTORE_JOIN
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}-members, key: join}
