@@ -44,6 +44,12 @@ enum sim_command {
     SIM_POWER_OFF,  /* Kills the host without a word to its peers, and tears unsynced writes. */
     SIM_POWER_ON,   /* The host has a new boot ID and uptime, and resets its old connections. */
 
+    /*
+     * Holds a thread of the host back before `a` percent of its turns, for up to b microseconds. A
+     * packet from or to the host is half as likely to hold back its connection or its whole link.
+     */
+    SIM_JITTER,
+
     /* These affect the packets from `host` to host a. */
     SIM_LINK_LOSS,  /* b percent are lost, and TCP retransmits them. 100 cuts this direction. */
     SIM_LINK_DELAY, /* Each takes up to b microseconds longer. */

@@ -24,6 +24,7 @@ static const struct limits {
     [SIM_PAUSE_HOST] = {1, 0, 1, 0},
     [SIM_POWER_OFF] = {1, 0, 0, 0},
     [SIM_POWER_ON] = {1, 0, 0, 0},
+    [SIM_JITTER] = {1, 0, 100, DAY_US},
     [SIM_LINK_LOSS] = {0, 0, SIM_HOSTS - 1, 100},
     [SIM_LINK_DELAY] = {0, 0, SIM_HOSTS - 1, DAY_US},
     [SIM_LINK_RESET] = {0, 0, SIM_HOSTS - 1, 0},
@@ -79,6 +80,10 @@ static long perform(struct thread *thread, enum sim_command command, int host, i
             host_boot(host);
             disk_power_on(disk_of_host(host));
         }
+        break;
+    case SIM_JITTER:
+        hosts[host].jitter_percent = a;
+        hosts[host].jitter_max_ns = b * US;
         break;
     case SIM_LINK_LOSS:
         network_link(host, (int)a)->loss_percent = b;

@@ -35,10 +35,22 @@ struct network_link *network_link(int from_host, int to_host)
     return &links[from_host][to_host];
 }
 
+/* Returns when a packet leaves. Holding back one connection lets the others overtake it. */
+static int64_t draw_departure_ns(int from_host, int to_host, struct network_link *link)
+{
+    const int64_t jitter_ns = host_draw_jitter_ns(random_chance(50) ? from_host : to_host);
+
+    if (jitter_ns > 0 && link->held_until_ns <= shared->now_ns && random_chance(50)) {
+        link->held_until_ns = shared->now_ns + jitter_ns;
+    }
+    return MAX(shared->now_ns + jitter_ns, link->held_until_ns);
+}
+
 void network_take_packet(struct packet *packet, int from_host, int to_host,
                          int64_t *last_arrival_ns)
 {
-    const struct network_link *link = network_link(from_host, to_host);
+    struct network_link *link = network_link(from_host, to_host);
+    const int64_t departure_ns = draw_departure_ns(from_host, to_host, link);
     const int64_t latency_ns =
         from_host == to_host ? LOCAL_LATENCY_NS
                              : random_between(LATENCY_MIN_NS, LATENCY_MAX_NS + link->delay_ns);
@@ -48,7 +60,7 @@ void network_take_packet(struct packet *packet, int from_host, int to_host,
         free(packet);
         return;
     }
-    packet->due_ns = *last_arrival_ns = MAX(*last_arrival_ns, shared->now_ns + latency_ns);
+    packet->due_ns = *last_arrival_ns = MAX(*last_arrival_ns, departure_ns + latency_ns);
     while (before != NULL && before->due_ns > packet->due_ns) {
         before = TAILQ_PREV(before, packets, entry);
     }

@@ -13,6 +13,7 @@
 struct network_link {
     int64_t loss_percent;
     int64_t delay_ns;
+    int64_t held_until_ns; /* By SIM_JITTER. */
 };
 
 enum packet_kind {

@@ -28,7 +28,8 @@ static struct thread *choose_thread(int64_t *next_ns)
     int candidates = 0;
 
     FOR_EACH_THREAD(thread) {
-        const int64_t due_ns = thread->is_waiting ? thread->call.deadline.due_ns : 0;
+        const int64_t due_ns =
+            MAX(thread->is_waiting ? thread->call.deadline.due_ns : 0, thread->held_until_ns);
 
         if (due_ns > *next_ns || is_suspended(thread)) {
             continue;
@@ -97,6 +98,20 @@ static void run_slice(struct thread *thread, FILE *trace)
     }
 }
 
+/* A thread that has just been held back runs, so that each delay stays within its limit. */
+static void run_or_hold_back(struct thread *thread, FILE *trace)
+{
+    const int64_t jitter_ns =
+        thread->held_until_ns == 0 ? host_draw_jitter_ns(thread->process->host) : 0;
+
+    if (jitter_ns > 0) {
+        thread->held_until_ns = shared->now_ns + jitter_ns;
+    } else {
+        thread->held_until_ns = 0;
+        run_slice(thread, trace);
+    }
+}
+
 bool scheduler_run(const struct process *program, int64_t end_ns, FILE *trace)
 {
     while (program->thread_count > 0 && shared->now_ns < end_ns) {
@@ -109,7 +124,7 @@ bool scheduler_run(const struct process *program, int64_t end_ns, FILE *trace)
         tcp_run();
         thread = choose_thread(&next_ns);
         if (thread != NULL) {
-            run_slice(thread, trace);
+            run_or_hold_back(thread, trace);
         } else if (!tcp_run_until(next_ns)) {
             fail("deadlock: every thread waits, and none has a timeout");
         }

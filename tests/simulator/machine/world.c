@@ -145,6 +145,12 @@ void host_boot(int host)
     hosts[host].is_off = false;
 }
 
+int64_t host_draw_jitter_ns(int host)
+{
+    return random_chance(hosts[host].jitter_percent) ? random_between(0, hosts[host].jitter_max_ns)
+                                                     : 0;
+}
+
 bool host_is_running(int host)
 {
     return !hosts[host].is_off && !hosts[host].is_paused;

@@ -33,6 +33,8 @@ struct host {
     bool is_off;
     bool is_paused;
     uint64_t boot_id;
+    int64_t jitter_percent;
+    int64_t jitter_max_ns;
     struct host_clock clock;
 };
 
@@ -89,6 +91,9 @@ void host_boot(int host);
 
 /* Returns true if the host is neither off nor paused. */
 bool host_is_running(int host);
+
+/* Draws how long SIM_JITTER holds back a turn or a packet of the host. Usually, that is 0. */
+int64_t host_draw_jitter_ns(int host);
 
 /* Reads a clock of the host, or CLOCK_TRUE. */
 int64_t host_time_ns(int host, clockid_t clock);

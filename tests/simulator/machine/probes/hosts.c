@@ -61,6 +61,26 @@ PROBE(pause_and_kill)
     CHECK(count_ticks() == 0 && finish(pid) == SIGKILL);
 }
 
+PROBE(jitter_of_threads)
+{
+    int64_t total_ms = 0;
+
+    sim_control(SIM_JITTER, 1, 100, 100000);
+    enter(1);
+    for (int i = 0; i < 20; i++) {
+        int64_t sleep_ms;
+
+        CHECK(usleep(1) == 0);
+        sleep_ms = lap_ms();
+        CHECK(sleep_ms <= 300); /* The thread can also lose its turn before and after the call. */
+        total_ms += sleep_ms;
+    }
+    CHECK(total_ms > 200);
+    sim_control(SIM_JITTER, 1, 0, 0);
+    lap_ms();
+    CHECK(usleep(1) == 0 && lap_ms() == 0);
+}
+
 PROBE(parent_death)
 {
     const pid_t pid = start_ticks(supervise_tick);

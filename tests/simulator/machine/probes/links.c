@@ -90,6 +90,26 @@ PROBE(link_delay)
     CHECK(total_ms > 200 && total_ms < 2000);
 }
 
+PROBE(jitter_of_packets)
+{
+    int64_t total_ms = 0;
+
+    establish();
+    sim_control(SIM_JITTER, 1, 100, 100000);
+    lap_ms();
+    for (int i = 0; i < 20; i++) {
+        int64_t trip_ms;
+
+        CHECK(write(client, "a", 1) == 1 && read(server, &byte, 1) == 1);
+        trip_ms = lap_ms();
+        CHECK(trip_ms <= 100);
+        total_ms += trip_ms;
+    }
+    CHECK(total_ms > 200);
+    sim_control(SIM_JITTER, 1, 0, 0);
+    CHECK(write(client, "a", 1) == 1 && read(server, &byte, 1) == 1 && lap_ms() == 0);
+}
+
 static uint32_t words[STREAM_WORDS];
 
 static void send_stream(void)
