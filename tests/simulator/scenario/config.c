@@ -45,6 +45,8 @@ static void draw_options(uint64_t *random)
     (void)fprintf(out, " --state-check-interval %us", config.checks_state_often ? 5 : 300);
     (void)fprintf(out, " --auth-token-ttl %us", ONE_OF_NUMBERS(random, 3, 3600));
     (void)fprintf(out, " --rocksdb-write-buffer %uM", ONE_OF_NUMBERS(random, 1, 16));
+    (void)fprintf(out, " --watch-progress-notify-interval %ums",
+                  ONE_OF_NUMBERS(random, 100, 1000, 600000));
     (void)fclose(out);
 }
 

@@ -342,7 +342,7 @@ enum {
 
 const struct step_kind fault_kinds[] = {
     /* name, function, weight, traits, symptoms */
-    {"kill-worker", kill_worker, 3, STEP_AIMS, RESTARTS},
+    {"kill-worker", kill_worker, 4, STEP_AIMS, RESTARTS},
     {"pause-worker", pause_worker, 2, STEP_AIMS, RESTARTS},
     {"pause-storaged", pause_storaged, 3, STEP_AIMS, RESTARTS & ~SYMPTOM_LOST_LEASE},
     {"stop", stop_node, 2, OUTAGE, HALTS},

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "tests/simulator/scenario/bursts.h"
 #include "tests/simulator/scenario/checks.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/faults.h"
@@ -166,7 +167,10 @@ static int aim(struct step *step)
         (void)usleep((useconds_t)test_random_below(&step->random, WRITE_US));
         return task_one_in(&step->random, 2) ? host : 0;
     case 2:
-        return 0;
+        host = ONE_OF_NUMBERS(&step->random, monitor_leader(),
+                              machine_any(machine_hosts(ROLE_VOTER), &step->random));
+        bursts_await_middle(host, &step->random);
+        return host;
     default:
         return await_disk_work(step);
     }

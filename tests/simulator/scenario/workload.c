@@ -5,6 +5,7 @@
 #include "tests/crash/watchers.h"
 #include "tests/simulator/scenario/balancer.h"
 #include "tests/simulator/scenario/bank.h"
+#include "tests/simulator/scenario/bursts.h"
 #include "tests/simulator/scenario/deadlines.h"
 #include "tests/simulator/scenario/gate.h"
 #include "tests/simulator/scenario/locks.h"
@@ -102,6 +103,7 @@ void workload_start(uint64_t random)
     deadlines_start(test_random(&random));
     locks_start(test_random(&random));
     balancer_start(test_random(&random));
+    bursts_start(test_random(&random));
 }
 
 /* Reads every key once more, so that the history shows a write that was lost late. */
@@ -152,6 +154,7 @@ void workload_finish(void)
     gate_finish();
     deadlines_finish();
     balancer_finish();
+    bursts_finish();
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
     ledger_check(bank_finish(), BANK_TELLERS, &connection, &totals);
     check_that(totals.errors == 0, "transactions were lost or repeated");
