@@ -57,7 +57,9 @@ static void schedule_check(struct client_watcher *watcher)
 static int add_watch(struct client_watcher *watcher, uint64_t revision, struct ms_err *err)
 {
     struct query keys = watcher->keys;
+    int32_t no_puts = V3_FILTER_NOPUT;
     struct v3_watch_create_request watch = {.start_revision = (int64_t)revision,
+                                            .filters = {&no_puts, watcher->omits_puts ? 1 : 0},
                                             .progress_notify = true};
     const struct v3_watch_request create = {.which = V3_WATCH_CREATE, .create_request = &watch};
     struct v3_arena arena;
@@ -76,11 +78,16 @@ out:
     return rc;
 }
 
-static int open_watch(struct client_watcher *watcher, struct ms_err *err)
+static int ask_for_progress(struct client_watcher *watcher, struct ms_err *err)
 {
     struct v3_watch_progress_request progress = {};
     const struct v3_watch_request ask = {.which = V3_WATCH_PROGRESS, .progress_request = &progress};
 
+    return watcher->request_progress ? grpc_send(watcher->watches[0].call, &ask, err) : MS_OK;
+}
+
+static int open_watch(struct client_watcher *watcher, struct ms_err *err)
+{
     close_watches(watcher, 0);
     watcher->failovers = watcher->client->failovers;
     if (watcher->channel == NULL) {
@@ -88,7 +95,7 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
         grpc_connection(watcher->channel)->keepalive_s = IDLE_MS_MAX / 1000;
     }
     MS_TRY(add_watch(watcher, watcher->next_revision, err));
-    return watcher->request_progress ? grpc_send(watcher->watches[0].call, &ask, err) : MS_OK;
+    return ask_for_progress(watcher, err);
 }
 
 /* Decides how far to read ahead after a message of len_bytes, which began at first_revision. */
@@ -190,10 +197,9 @@ static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
     }
     rc = client_find_node(watcher->client, err);
     schedule_check(watcher);
-    if (rc != MS_OK || is_at_current_node(watcher)) {
-        return rc;
-    }
-    rc = open_watch(watcher, err);
+    MS_TRY(rc);
+    /* etcd drops a progress request that arrives while the watch is catching up. */
+    rc = is_at_current_node(watcher) ? ask_for_progress(watcher, err) : open_watch(watcher, err);
     return rc == MS_EUNAVAILABLE ? on_broken(watcher, err) : rc;
 }
 

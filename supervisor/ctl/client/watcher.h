@@ -33,6 +33,7 @@ struct client_watcher {
      * watch has caught up with the node.
      */
     bool request_progress;
+    bool omits_puts; /* The caller sets this to receive only deletions. */
 
     struct client *client;
     struct query keys;
