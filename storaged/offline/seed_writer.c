@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/kv/op.h"
 #include "common/os/file.h"
@@ -61,10 +63,8 @@ static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct 
     return rc;
 }
 
-static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+static int write_version(struct seed_writer *writer, const struct ms_kv *kv, struct ms_err *err)
 {
-    struct seed_writer *writer = ctx;
-    const struct ms_kv *kv = &change->kv;
     const struct ms_offline_change item = {.create_revision = kv->create_revision,
                                            .mod_revision = kv->mod_revision,
                                            .version = kv->version,
@@ -72,9 +72,16 @@ static int on_change(void *ctx, const struct engine_change *change, struct ms_er
                                            .key_bytes = (uint32_t)kv->key_bytes,
                                            .value_bytes = (uint32_t)kv->value_bytes};
 
+    return write_item(writer, &item, kv->key, kv->value, err);
+}
+
+static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
+    struct seed_writer *writer = ctx;
+
     MS_TRY(end_key(writer, err));
-    return kv->mod_revision > writer->revision ? write_item(writer, &item, kv->key, kv->value, err)
-                                               : MS_OK;
+    return change->kv.mod_revision > writer->revision ? write_version(writer, &change->kv, err)
+                                                      : MS_OK;
 }
 
 int seed_writer_open(struct seed_writer *writer, int fd, uint64_t revision,
@@ -99,4 +106,44 @@ int seed_writer_close(struct seed_writer *writer, int status, struct ms_err *err
 
     MS_TRY(status);
     return is_written ? MS_OK : write_error(err);
+}
+
+struct key_scan {
+    struct seed_writer writer;
+    const struct check_events *events;
+    struct ms_err *err;
+    int status;
+};
+
+static bool on_version(void *ctx, const struct ms_kv *kv)
+{
+    struct key_scan *scan = ctx;
+
+    scan->events->progress(scan->events->ctx, "extracting", 0, 0);
+    scan->status = write_version(&scan->writer, kv, scan->err);
+    return scan->status == MS_OK;
+}
+
+int seed_writer_keys(struct engine *engine, const struct ms_offline_request *request,
+                     const struct check_events *events, int fd, struct ms_err *err)
+{
+    const struct ms_scan range = {
+        .prefix = request->prefix[0] != '\0' ? (const uint8_t *)request->prefix : NULL,
+        .prefix_bytes = strlen(request->prefix),
+        .revision = request->target.revision};
+    struct key_scan scan = {.events = events, .err = err};
+    struct ms_store_meta meta;
+    int rc;
+
+    engine_meta(engine, &meta);
+    if (range.revision < meta.compact_revision || range.revision > meta.revision) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "%s has only the revisions from %" PRIu64 " to %" PRIu64, request->file,
+                          MAX(meta.compact_revision, 1), meta.revision);
+    }
+    MS_TRY(seed_writer_open(&scan.writer, fd, range.revision, &(struct engine_sink){0}, err));
+    MS_TRY_GOTO(out, engine_range(engine, &range, on_version, &scan, err));
+    rc = scan.status;
+out:
+    return seed_writer_close(&scan.writer, rc, err);
 }

@@ -10,6 +10,7 @@
 #include "supervisor/ctl/manual.h"
 #include "supervisor/ctl/offline/commands.h"
 #include "supervisor/ctl/replace.h"
+#include "supervisor/ctl/revert.h"
 #include "supervisor/ctl/usage.h"
 
 #define ANY                ARGUMENTS_MAX
@@ -17,16 +18,24 @@
 #define LOCK_OPTIONS       (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 #define PASSWORD_OPTIONS   (OPTIONS_DATA | OPTION(NEW_PASSWORD) | OPTION(INTERACTIVE))
 #define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
-#define REVERT_OPTIONS \
-    (OPTIONS_DATA | OPTION(EXACT) | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
+#define PREVIEW_OPTIONS    (OPTIONS_DATA | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
+#define PREFIX_OPTIONS     (PREVIEW_OPTIONS | OPTION(EXACT) | OPTION(SKIP_CHANGED))
+#define PAST_OPTIONS \
+    (OPTIONS_POINT | OPTION(NAMESPACE) | OPTION(FROM_BACKUP) | OPTION(BACKUP_KEY_FILE))
 
-#define REVERT_HELP                                                                     \
+#define PAST_HELP                                                                       \
+    "TIME is as for restore. With --confirm, pass the preview's to_revision instead.\n" \
+    "--from-backup accepts everything that restore does. With --namespace, the\n"       \
+    "operand is the API server's --etcd-prefix, and defaults to /registry.\n"
+
+#define PREVIEW_HELP                                                                    \
     "\nShows a preview and asks. A script passes the output of --dry-run -o raw to\n"   \
-    "--confirm, with the same arguments. If the keys have changed since the preview,\n" \
-    "or a lease has ended, the exit status is 4. Up to 128 keys and 1 MiB change\n"     \
-    "atomically. If a larger change is interrupted, run it again. Once the writes\n"    \
-    "have begun, only keys yet to be written are checked. Keys whose lease has ended\n" \
-    "are skipped. --force writes them without a lease, so they never expire.\n"
+    "--confirm, with the same arguments. A later write is never overwritten. Up to\n"   \
+    "128 keys and 1 MiB change atomically. If a larger change is interrupted, run it\n" \
+    "again. The cluster holds the history for that, and the preview warns if it has\n"  \
+    "too little space. Keys whose lease has ended are skipped. --force writes them\n"   \
+    "without a lease, so they never expire. If all keys are skipped, the exit status\n" \
+    "is 4.\n"
 
 /*
  * Defines the table row of an admin command. The node checks the number of arguments, so the row
@@ -82,21 +91,29 @@ const struct ctl_command ctl_commands[] = {
     {{"deleted", NULL, 0, 1, "deleted [PREFIX]", .options = OPTIONS_DATA},
      "list deleted keys, with revision and time",
      "The latest deletion is last. Keys that exist again are not shown. To bring keys\n"
-     "back, pass their revision to undo.\n",
+     "back, pass their revision to undo, or use undelete.\n",
      .run_data = ctl_deleted},
-    {{"undo", NULL, 1, 2, "undo REVISION [PREFIX]", .options = REVERT_OPTIONS},
+    {{"undelete", NULL, 0, ANY, "undelete PATTERN...", .options = PREVIEW_OPTIONS | PAST_OPTIONS},
+     "bring back the keys that were deleted since a time",
+     "Writes the values of that time, and touches no key that exists, except a named\n"
+     "Kubernetes namespace that is still terminating. A PATTERN matches a key and\n"
+     "everything below it, and * stands for any text without a slash.\n" PAST_HELP PREVIEW_HELP
+     "  metastorectl undelete '/tenants/*/config/' --to-time 10:04Z\n"
+     "  metastorectl undelete --namespace shop --to-time 2h --from-backup /backups\n",
+     .run_data = ctl_undelete},
+    {{"undo", NULL, 1, 2, "undo REVISION [PREFIX]", .options = PREFIX_OPTIONS},
      "take back a put, a deletion or a transaction",
      "Exits with status 4 if a key now differs from what that change left. PREFIX\n"
-     "selects some of the keys, and is needed if you may not read all of the store.\n" REVERT_HELP
+     "selects some of the keys, and is needed if you may not read all of the store.\n" PREVIEW_HELP
      "  n=$(metastorectl undo 8127 --dry-run -o raw)\n"
      "  metastorectl undo 8127 --confirm \"$n\"\n",
      .run_data = ctl_undo},
-    {{"revert", NULL, 1, 1, "revert PREFIX",
-      .options = REVERT_OPTIONS | OPTION(TO_TIME) | OPTION(TO_REVISION)},
+    {{"revert", NULL, 0, 1, "revert PREFIX", .options = PREFIX_OPTIONS | PAST_OPTIONS},
      "restore a prefix to an earlier revision or time",
-     "Writes the old values again, and deletes the keys that were created since. TIME\n"
-     "is as for restore. With --confirm, pass the preview's to_revision instead.\n" REVERT_HELP
-     "  metastorectl revert /app/ --to-time 10:04Z\n",
+     "Writes the old values again, and deletes the keys that were created since. Exits\n"
+     "with status 4 if one of those keys changes after the preview.\n" PAST_HELP PREVIEW_HELP
+     "  metastorectl revert /app/ --to-time 10:04Z\n"
+     "  metastorectl revert /app/ --to-time 10:04Z --from-backup s3://bucket/prod\n",
      .run_data = ctl_revert},
     {{"du", NULL, 0, 1, "du [PREFIX]",
       .options =

@@ -272,26 +272,26 @@ out:
 static int measure_source(struct restore_source_env *env, struct ms_offline_request *request,
                           struct ms_usage *usage, struct ms_err *err)
 {
-    struct restore_point point;
-    struct source source;
+    const uint64_t wanted = env->arguments->number[OPTION_TO_REVISION];
+    struct ms_offline_response done;
+    uint64_t cluster_id;
+    uint64_t revision;
     int fd = -1;
     int rc;
 
-    MS_TRY_GOTO(out,
-                restore_point_open(env, (char *[]){request->file}, 1, NULL, &source, &point, err));
-    if (source.info.last_index > source.info.index) {
-        (void)fprintf(stderr, "warning: the log entries after index %" PRIu64 " are not counted\n",
-                      source.info.index);
+    MS_TRY(restore_point_load(env, request->file, &revision, &cluster_id, err));
+    if (wanted != 0 && wanted != revision) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "%s has revision %" PRIu64
+                          "; another one needs a directory or S3 prefix with backups",
+                          request->file, revision);
     }
-    request->work = MS_OFFLINE_REPLAY_BASE;
-    MS_TRY_GOTO(out, restore_source_run(env, request, source.fd, &source.info, err));
-    MS_TRY_GOTO(out, restore_source_scratch(env, &fd, err));
+    MS_TRY(restore_source_scratch(env, &fd, err));
     request->work = MS_OFFLINE_DISK_USAGE;
-    MS_TRY_GOTO(out, restore_source_run(env, request, fd, &source.info, err));
+    MS_TRY_GOTO(out, restore_source_run(env, request, fd, &done, err));
     rc = read_report(fd, usage, err);
 out:
     ms_file_close(fd);
-    ms_file_close(source.fd);
     return rc;
 }
 
@@ -309,8 +309,7 @@ static int measure_file(struct command_context *ctx, const struct v3_usage_reque
     }
     memcpy(offline.file, file, strlen(file) + 1);
     memcpy(offline.prefix, request->prefix.data, request->prefix.len_bytes);
-    (void)snprintf(offline.scratch_dir, sizeof(offline.scratch_dir), "%s", ms_file_temporary_dir());
-    MS_TRY_GOTO(out, restore_source_init(&env, ctx->arguments, offline.scratch_dir, err));
+    MS_TRY_GOTO(out, restore_source_init(&env, ctx->arguments, ms_file_temporary_dir(), err));
     rc = measure_source(&env, &offline, &tally->usage, err);
 out:
     restore_source_fini(&env);

@@ -147,6 +147,25 @@ class Scenarios:
         self.rejects("is encrypted")
         self.rejects("wrong backup key", self.create_key("wrong"))
 
+    def test_a_running_cluster_is_reverted_from_the_archive(self):
+        key = self.create_key("key")
+        self.start(key)
+        self.put("/app/kept", "old")
+        target = self.put("/app/deleted", "old")
+        self.put("/app/kept", "new")
+        self.put("/app/added", "new")
+        self.ctl("del", "/app/deleted")
+        self.call("kv/compaction", revision=self.archived(self.put("/other", "new")))
+        self.env["TMPDIR"] = tempfile.mkdtemp(dir=self.dir)
+        revert = "revert", "/app/", f"--to-revision={target}", f"--from-backup={self.store}"
+        self.ctl(*revert, "--dry-run", status=FAILED)
+        self.assertIn("is encrypted", self.stderr)
+        self.ctl(*revert, key, "--confirm", self.raw(*revert, key, "--dry-run"))
+        self.assertNotIn("warning", self.stderr)
+        self.assertEqual({each["key"]: each["value"] for each in self.json("list")},
+                         {"/app/deleted": "old", "/app/kept": "old", "/other": "new"})
+        self.assertEqual(os.listdir(self.env["TMPDIR"]), [])
+
     def test_a_restore_never_stops_short_at_a_bad_segment(self):
         self.start()
         revisions = [self.archived(self.put("k", str(number))) for number in range(3)]

@@ -1,12 +1,11 @@
 """Tests of archiving to a directory, and of point-in-time restore."""
-import os
 import pathlib
 import re
 import shutil
 import time
 
 from archive_fixture import LAG, ArchiveCase, Scenarios, iso, next_second
-from fixture import CTL, FAILED, USAGE, free_ports, until
+from fixture import FAILED, USAGE, until
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/restore-prefix.md"
 
@@ -246,25 +245,14 @@ class Directory(Scenarios, ArchiveCase):
 
     def test_the_guide_brings_back_a_deleted_prefix(self):
         self.start(self.create_key("backup.key"))
-        earlier = self.put("/app/a", "old")
+        self.put("/app/a", "old")
         second = next_second()
-        self.enable()
-        self.path("root.password").write_text("root-secret\n")
-        root = "--user=root:root-secret"
-        last = self.json(root, "put", "/app/a", "new")[0]["revision"]
-        self.ctl(root, "del", "--prefix", "/app/")
-        self.archived(self.json(root, "put", "/other", "later")[0]["revision"])
-        text = GUIDE.read_text(encoding="utf-8").partition("## If the history is compacted")[2]
-        values = {"s3://bucket/prod": self.store, "10:04Z": iso(second), "8126": last,
-                  **dict(zip(("9131", "9031"), free_ports(2)))}
-        text = re.sub("|".join(values), lambda match: str(values[match[0]]), text)
-        self.env.update(PATH=os.path.dirname(CTL) + os.pathsep + self.env["PATH"])
-        output = ""
-        variables, *lines = filter(str.strip, "".join(re.findall(r"```sh\n(.*?)```", text, re.S)).splitlines())
-        for line in lines:
-            if line.endswith("&"):
-                self.start_server(*self.node_command(*line.split()[1:-1]))
-            else:
-                output += self.execute("bash", "-o", "pipefail", "-c", f"{variables}\n{line}")
-        self.assertIn(f"revision {earlier},", output)
-        self.assertEqual([self.raw(root, "get", key) for key in ("/app/a", "/other")], ["new", "later"])
+        self.put("/app/a", "new")
+        self.ctl("del", "--prefix", "/app/")
+        self.call("kv/compaction", revision=self.archived(self.put("/other", "later")))
+        line = re.search("^metastorectl (.* --from-backup .*)", GUIDE.read_text(encoding="utf-8"), re.M)[1]
+        words = line.replace("s3://bucket/prod", self.store).split()
+        summary = self.json(*[iso(second) if word == "10:04Z" else word for word in words], "--dry-run")[-1]
+        self.ctl(*[word for word in words if word not in ("--to-time", "10:04Z")],
+                 f"--to-revision={summary['to_revision']}", f"--confirm={summary['confirm']}")
+        self.assertEqual([self.raw("get", key) for key in ("/app/a", "/other")], ["old", "later"])

@@ -7,7 +7,7 @@ from fixture import CTL, FAILED, DEAD_URL, NODE, UNAVAILABLE, USAGE, Case
 DATA_COMMANDS = ["get k", "put k v", "del k", "list", "watch k", "history k", "txn", "lease grant 5", "lease keep-alive 1",
             "lease show 1", "lease list", "lease revoke 1", "lock k", "elect k", "elect k v", "export", "import",
             f"import --from {DEAD_URL}", "user add u:p", "user list", "role get r", "auth enable", "auth status",
-            "deleted", "undo 2", "revert k --to-revision 1"]
+            "deleted", "undo 2", "revert k --to-revision 1", "undelete k --to-revision 1"]
 
 
 class Help(Case):

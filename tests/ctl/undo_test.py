@@ -1,8 +1,10 @@
-"""The times of changes, and the commands deleted, undo and revert."""
+"""The times of changes, and the commands deleted, undelete, undo and revert."""
 import datetime
 import itertools
 import os
 import pty
+import random
+import re
 import subprocess
 import time
 
@@ -31,6 +33,9 @@ class HistoryCase(MirrorCase):
 
     def confirm(self, *args):
         return self.json(*self.previewed(*args))[0]
+
+    def values(self):
+        return {key["key"]: key["value"] for key in self.json("list")}
 
     def revision(self):
         return self.call("kv/range", self.login, key=b64("/"))["header"]["revision"]
@@ -88,7 +93,7 @@ class Undo(HistoryCase):
         states = [(self.write({key: values[i] for key, values in cases.items()}), self.content()) for i in range(3)]
         self.assertCountEqual([change["key_base64"] for change in self.json("deleted", "/k/")],
                               [b64(key) for key, values in cases.items() if values[2] is None and set(values) != {None}])
-        self.assert_rejected(CONDITION, "changed again at revision 4", "undo", "3")
+        self.assert_rejected(CONDITION, "was written at revision 4, after that change", "undo", "3")
         for i in 2, 1:
             self.confirm("undo", states[i][0])
             self.assertEqual(self.content(), states[i - 1][1])
@@ -97,14 +102,76 @@ class Undo(HistoryCase):
             self.confirm("revert", "/k/", "--to-revision", revision)
             self.assertEqual(self.content(), content + [{"key": "/other", "value": "stays"}])
 
-    def test_bad_input_and_any_change_since_the_preview_change_nothing(self):
+    def test_a_newer_change_always_stays_and_stops_only_a_write_of_its_key(self):
         self.start()
-        for key, value in [("/planned", "x"), ("/planned", None), ("/kept", "x"), ("/kept", None), ("/new", "x")]:
-            old = self.write({"/planned": "old", "/kept": "old"})
-            preview = self.write({"/planned": "new"})
-            revert, undo = self.previewed("revert", "/", "--to-revision", old), self.previewed("undo", preview)
+        for key, value, is_undo in itertools.product(["/planned", "/kept", "/new"], ["x", None], [False, True]):
+            old = {"/planned": "old", "/other": "old", "/kept": "old", "/new": None}
+            target = self.write(old)
+            preview = self.write({"/planned": "new", "/other": "new"})
+            command = self.previewed(*("undo", preview) if is_undo else ("revert", "/", "--to-revision", target))
             self.write({key: value})
-            self.assert_rejected(CONDITION, f"{key} was", *revert)
+            if key == "/planned":
+                self.assert_rejected(CONDITION, f"{key} was", *command)
+                skipped, summary = self.json(*command, "--skip-changed")
+                self.assertEqual((skipped["key"], skipped["has_newer_change"], summary["skipped"]), (key, True, 1))
+            else:
+                self.ctl(*command)
+            self.assertEqual(self.values(), {key: value for key, value in (old | {key: value}).items() if value})
+
+    def test_an_undo_can_skip_keys_that_changed_again_but_not_all_of_them(self):
+        self.start()
+        self.write({"/a": "old", "/b": "old"})
+        deletion = self.write({"/a": None, "/b": None})
+        undo = self.previewed("undo", deletion, "/a", "--skip-changed")
+        self.write({"/a": "theirs"})
+        self.assert_rejected(CONDITION, "every key is skipped", *undo)
+        self.assert_rejected(CONDITION, "--skip-changed", "undo", deletion, "--dry-run")
+        self.confirm("undo", deletion, "--skip-changed")
+        self.assertEqual(self.values(), {"/a": "theirs", "/b": "old"})
+
+    def test_a_prefix_with_a_heartbeat_is_reverted(self):
+        self.start()
+        self.set_leases({1})
+        self.call("kv/put", key=b64("/heartbeat"), lease=1)
+        target = self.write({"/config": "old"})
+        self.write({"/config": None})
+        self.set_leases({2})
+        revert = self.previewed("revert", "/", "--to-revision", target)
+        self.call("kv/put", key=b64("/heartbeat"), lease=2)
+        self.ctl(*revert)
+        self.assertEqual(self.values(), {"/config": "old", "/heartbeat": ""})
+
+    def test_a_preview_holds_its_history(self):
+        self.start("--history=1", "--history-retention=2s")
+        self.write({"/a": "older"})
+        target = self.write({"/a": "old"})
+        self.write({"/a": "new"})
+        revert = self.previewed("revert", "/a", "--to-revision", target)
+        self.assertIn("fit; the history is held", self.stderr)
+        # The compaction goes as far as it may, and would pass the target soon afterwards.
+        aged = time.monotonic() + 3
+        until(lambda: self.write({"/other": "v"}) and time.monotonic() > aged and self.ctl("deleted") == ""
+              and f"before revision {target} " in self.stderr, pause_s=0.1)
+        self.ctl(*revert)
+        self.assertEqual(self.raw("get", "/a"), "old")
+
+    def test_writes_that_would_compact_their_target_get_a_warning_and_work_from_a_backup(self):
+        self.start("--history-max-bytes=6M")
+        for value in "ab":
+            target = self.revision()
+            self.ctl("import", stdin=as_export((f"/{number:03}", value * 40000) for number in range(100)))
+        revert = "revert", "/", "--to-revision", target
+        self.ctl(*revert, "--dry-run")
+        self.assertIn("warning: the writes do not fit", self.stderr)
+        self.ctl("backup", "file")
+        self.confirm(*revert, "--from-backup=file")
+        self.assertEqual(set(self.values().values()), {"a" * 40000})
+
+    def test_bad_input_changes_nothing(self):
+        self.start()
+        for _ in range(7):
+            self.write({"/planned": "old"})
+            preview = self.write({"/planned": "new"})
         self.call("kv/compaction", revision=3)
         for status, text, line in [
             (COMPACTED, "return to revision 2, which has been compacted", "undo 3"),
@@ -113,10 +180,14 @@ class Undo(HistoryCase):
             (FAILED, "future", "revert / --to-revision 99"), (USAGE, "future", "revert / --to-time 2200-01-01T00:00Z"),
             (USAGE, "--to-revision", "revert /"), (USAGE, "--to-time", "revert / --to-time 1m --confirm 4-0"),
             *((USAGE, "--confirm needs", f"undo 4 --confirm={name}") for name in ("4", "0-0", "x-0", "-0")),
-            (USAGE, "--confirm 16-", f"undo {preview}"), (NOT_FOUND, "no matching key", "undo 4 /plan --exact"),
+            (USAGE, "--confirm 15-", f"undo {preview}"), (NOT_FOUND, "no matching key", "undo 4 /plan --exact"),
+            (USAGE, "PREFIX", "revert --to-revision 4"), (USAGE, "PATTERN", "undelete --to-revision 4"),
+            (USAGE, "--to-time", "undelete /"), (NOT_FOUND, "is missing", "undelete / --to-revision 4"),
+            (USAGE, "lowercase", "undelete -n a/b --to-revision 4"), (USAGE, "only operand", "undelete -n a /a /b"),
+            (USAGE, "--from-backup", "undelete / --to-revision 4 --series x"),
+            (COMPACTED, "--from-backup", "undelete / --to-revision 2"), (FAILED, "missing", "revert / --from-backup missing"),
         ]:
             self.assert_rejected(status, text, *line.split())
-        self.assertEqual(self.raw(*undo), "1", "other keys may change")
 
     def test_a_preview_applies_only_to_the_same_changes(self):
         self.start()
@@ -131,7 +202,7 @@ class Undo(HistoryCase):
         self.start()
         undo = self.previewed("undo", self.write({"/\x1b[2J\0z": "1"}))
         self.write({"/\x1b[2J\0z": "2"})
-        self.assert_rejected(CONDITION, "/?[2J?z changed again", "undo", "2")
+        self.assert_rejected(CONDITION, "/?[2J?z was written", "undo", "2")
         self.assert_rejected(CONDITION, "/?[2J?z was written", *undo)
 
     def on_being_asked(self, typed, meanwhile, *args):
@@ -175,6 +246,13 @@ class Undo(HistoryCase):
         self.assertIn("wrote 128 keys", self.stderr)
         self.assertEqual(self.raw("get", "/200"), "theirs")
 
+        self.ctl("import", stdin=as_export((f"/{number:03}", "v") for number in range(300)))
+        calls = itertools.count()
+        with proxy(self.node, True, None, skip=None,
+                   on_call=lambda: next(calls) == trials and self.write({"/200": "theirs"})) as url:
+            self.assertEqual(self.raw("-e", url, *delete_all(), "--skip-changed"), "299")
+        self.assertEqual(self.raw("get", "/200"), "theirs")
+
     def test_keys_keep_their_lease_or_are_skipped(self):
         self.start()
         leases = {key: self.raw("lease", "grant", "600") for key in ("/alive", "/gone")}
@@ -191,6 +269,7 @@ class Undo(HistoryCase):
             self.assertEqual([row.get("lease_ended") for row in rows], [None, True])
             self.assert_rejected(CONDITION, "arguments differ", "undo", "4", "--confirm", summary["confirm"], *confirmed)
         self.assertEqual(self.confirm("undo", "4"), {"changed": 1, "skipped": 1, "revision": 5})
+        self.assert_rejected(CONDITION, "every key is skipped", "undo", "4", "--dry-run")
         self.confirm("undo", "4", "--force")
         self.assertEqual([key.get("lease") for key in self.json("list")], [leases["/alive"], None])
 
@@ -207,6 +286,7 @@ class Undo(HistoryCase):
         subsets = [set(), {1}, {2}, {1, 2}]
         for previewed, confirmed, force in itertools.product(subsets, subsets, ([], ["--force"])):
             self.set_leases({1, 2})
+            self.write({"/0": ""})
             for lease in 1, 2:
                 self.call("kv/put", key=b64(f"/{lease}"), lease=lease)
             deletion = self.json("del", "/", "--prefix")[0]["revision"]
@@ -221,7 +301,7 @@ class Undo(HistoryCase):
                 self.ctl(*command)
                 self.assertEqual({key["key"]: int(key.get("lease", "0"), 16) for key in self.json("list")},
                                  {f"/{lease}": lease * (lease in previewed)
-                                  for lease in (1, 2) if force or lease in previewed})
+                                  for lease in (0, 1, 2) if force or lease in previewed | {0}})
 
     def test_a_lease_ends_while_the_terminal_is_asked_or_between_two_transactions(self):
         self.start()
@@ -237,7 +317,7 @@ class Undo(HistoryCase):
         with proxy(self.node, True, None, skip=None,
                    on_call=lambda: next(calls) == trials + 1 and self.set_leases(set())) as url:
             self.ctl("-e", url, *self.previewed("undo", str(deletion)), status=CONDITION)
-        self.assertIn("lease has ended after the preview; this run wrote 128 keys; make a new preview", self.stderr)
+        self.assertIn("has ended after the preview; this run wrote 128 keys; make a new preview", self.stderr)
 
     def test_all_permissions_are_checked_first_and_lower_limits_are_respected(self):
         self.start("--max-txn-ops=2", "--max-request-bytes=65536")
@@ -255,3 +335,81 @@ class Undo(HistoryCase):
         self.assert_rejected(FAILED, "add a key or prefix that you may read", "--user=u:p", "undo", "7")
         self.assertEqual(["time" in change for change in self.json("--user=u:p", "deleted", "/app/")], [True] * 4)
         self.assertEqual(self.confirm("--user=u:p", "undo", "7", "/app/a")["changed"], 3)
+
+
+class Undelete(HistoryCase):
+    ACTIVE, TERMINATING = "k8s\0\x1a\x08\n\x06Active", "k8s\0\x1a\r\n\x0bTerminating"
+
+    def sources(self, target):
+        """Returns the options that select a revision in the history, and in a backup."""
+        self.ctl("backup", f"backup{self.revision()}")
+        return [f"--to-revision={target}"], [f"--to-revision={target}", f"--from-backup=backup{self.revision()}"]
+
+    def planned(self, *args):
+        return [(row["action"], row["key"]) for row in self.json(*args, "--dry-run")[:-1]]
+
+    def test_patterns_match_as_a_regular_expression_does(self):
+        self.start()
+        keys = sorted("".join(parts) for length in range(1, 5) for parts in itertools.product("ab/", repeat=length))
+        target = self.write(dict.fromkeys(keys, "v"))
+        self.write(dict.fromkeys(keys))
+        seed = int(os.environ.get("MS_SEED", 1))
+        generator = random.Random(seed)
+        for _ in range(60):
+            patterns = ["".join(generator.choices("ab/*", k=generator.randint(1, 4)))
+                        for _ in range(generator.randint(1, 2))]
+            regex = "|".join(each.replace("*", "[^/]*") + ("" if each[-1] == "/" else "(/|$)") for each in patterns)
+            self.assertEqual(self.planned("undelete", *patterns, "--to-revision", target),
+                             [("create", key) for key in keys if re.match(regex, key)], (seed, patterns))
+
+    def test_only_missing_keys_come_back_and_a_backup_gives_the_same_preview(self):
+        self.start()
+        cases = {f"/k/{number:02}": values for number, values in enumerate(itertools.product([None, "a", "b"], repeat=3))}
+        target, *_ = [self.write({key: values[i] for key, values in cases.items()}) for i in range(3)]
+        history, backup = self.sources(target)
+        for command in "revert", "undelete":
+            self.assertEqual(self.ctl(command, "/k/", *history, "--dry-run"), self.ctl(command, "/k/", *backup, "--dry-run"))
+        undelete = self.previewed("undelete", "/k/", *backup)
+        for _ in range(2):
+            self.ctl(*undelete)
+            self.assertEqual(self.values(), {key: last or first for key, (first, _, last) in cases.items() if last or first})
+        self.assert_rejected(FAILED, "has only the revisions from 1 to 4", "undelete", "/", backup[1], "--to-revision=5")
+
+    def test_a_namespace_is_told_from_cluster_wide_objects_of_that_name(self):
+        self.start()
+        inside = ["example.com/carts/shop/a", "namespaces/shop", "pods/shop/a", "services/endpoints/shop/a",
+                  "services/specs/shop/a", "services/specs/shop/shop"]
+        outside = ["clusterroles/shop", "example.com/shop/a", "example.com/carts/shop", "example.com/shop/other/a",
+                   "namespaces/shop2", "pods/other/shop", "pods/shop2/a", "services/specs/other/shop", "shop", "pods"]
+        keys = [f"{root}/{path}" for root in ("/registry", "/registry2", "/k.io") for path in inside + outside]
+        target = self.write(dict.fromkeys(keys, self.ACTIVE))
+        self.write(dict.fromkeys(keys))
+        for source, (root, *operand) in itertools.product(self.sources(target), [
+                ["/registry"], ["/k.io", "/k.io"], ["/k.io", "/k.io/"]]):
+            self.assertEqual(self.planned("undelete", *operand, "-n", "shop", *source),
+                             [("create", f"{root}/{path}") for path in inside])
+        self.assert_rejected(NOT_FOUND, "no matching key", "undelete", "-n", "specs", "--to-revision", target)
+
+    def test_a_namespace_never_comes_back_terminating(self):
+        self.start()
+        namespace, pod = "/registry/namespaces/shop", "/registry/pods/shop/a"
+        for terminating in self.TERMINATING, '{"status":{"phase":"Terminating"}}':
+            active = self.write({namespace: self.ACTIVE, pod: "v"})
+            late = self.write({namespace: terminating})
+            for action, deleted in ("update", pod), ("create", namespace):
+                self.write({deleted: None})
+                for source, names in itertools.product(self.sources(active), (["-nshop"], [namespace, "/registry/*/shop/"])):
+                    self.assertEqual(self.planned("undelete", *names, *source), [(action, namespace), ("create", pod)])
+                    self.assert_rejected(FAILED, "already terminating", "undelete", *names, *source, "--to-revision", late)
+            undelete = self.previewed("undelete", "-nshop", "--to-revision", active)
+            self.write({namespace: terminating})
+            self.assert_rejected(CONDITION, f"{namespace} was written", *undelete)
+
+    def test_keys_come_back_in_the_order_of_their_creation(self):
+        self.start("--max-txn-ops=2")
+        keys = ["/owner", "/dependent", "/z", "/a", "/m"]
+        target = [self.write({key: "v"}) for key in keys][-1]
+        self.ctl("del", "/", "--prefix")
+        self.confirm("undelete", "/", "--to-revision", target)
+        revisions = {key["key"]: key["mod_revision"] for key in self.json("list")}
+        self.assertEqual([revisions[key] for key in keys], sorted(revisions.values()))

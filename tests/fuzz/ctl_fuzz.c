@@ -1,6 +1,6 @@
 /*
- * Fuzzes metastorectl's parsers for server responses, exports and transactions. Also checks that
- * arbitrary bytes survive a round trip through quoting and through the export format.
+ * Fuzzes metastorectl's parsers for server responses, exports, patterns and transactions. Also
+ * checks that arbitrary bytes survive a round trip through quoting and through the export format.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -11,6 +11,7 @@
 #include "supervisor/ctl/client/record.h"
 #include "supervisor/ctl/copy/etcd_http.h"
 #include "supervisor/ctl/keys/quote.h"
+#include "supervisor/ctl/keys/selection.h"
 #include "supervisor/ctl/keys/txn_parser.h"
 
 #define LINE_BYTES_MAX 2048
@@ -122,6 +123,28 @@ static void read_metrics(struct ms_bytes input)
     free(text);
 }
 
+/* The first line is a pattern or a prefix, and the rest is a key or a value. */
+static void select_key(struct ms_bytes input)
+{
+    const struct ms_bytes line = ms_bytes_split(&input, '\n');
+    char *text = strndup(ms_bytes_chars(line), line.len_bytes);
+    struct selection selection;
+
+    if (selection_of_patterns(&selection, &text, 1, NULL) != MS_OK ||
+        !selection_has(&selection, ms_bytes_of_text(text))) {
+        abort();
+    }
+    (void)selection_has(&selection, input);
+    (void)selection_is_terminating(&selection,
+                                   &(struct record){.key = ms_bytes_of_text(text), .value = input});
+    selection_fini(&selection);
+    if (selection_of_namespace(&selection, text, "a", NULL) == MS_OK) {
+        (void)selection_has(&selection, input);
+    }
+    selection_fini(&selection);
+    free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct ms_bytes input = {data, size};
@@ -130,6 +153,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_response(input);
     read_in_chunks(input);
     read_metrics(input);
+    select_key(input);
     round_trip_quoting(input);
     round_trip_export(input);
     (void)txn_parser_parse(input, &request, NULL);

@@ -10,6 +10,7 @@
 #include "supervisor/ctl/client/watcher.h"
 
 #define LIST_BYTES_MAX ((size_t)2 << 30)
+#define HOLD_RENEW_MS  60000
 
 /* ---- changes ---- */
 
@@ -34,10 +35,12 @@ static int watch_once(struct client_history *history, client_history_fn *visit, 
 {
     struct client_watcher watcher;
     const struct records *changes = &watcher.changes;
+    const uint64_t begin = history->first;
     int rc;
 
     client_watcher_init(&watcher, history->client, history->keys, history->first);
     watcher.request_progress = true;
+    watcher.omits_puts = history->omits_puts;
     do {
         MS_TRY_GOTO(out, client_watcher_next(&watcher, CLIENT_NEVER, err));
         for (size_t i = 0; i < changes->count && changes->at[i].mod_revision <= history->last;
@@ -45,6 +48,10 @@ static int watch_once(struct client_history *history, client_history_fn *visit, 
             MS_TRY_GOTO(out, visit(ctx, &changes->at[i], err));
         }
         history->first = MIN(watcher.next_revision, history->last + 1);
+        if (history->progress != NULL) {
+            progress_show_count(history->progress, "reading the history", history->first - begin,
+                                history->last + 1 - begin, "revisions");
+        }
     } while (changes->count > 0 && history->first <= history->last);
 out:
     if (rc == MS_ECOMPACTED) {
@@ -144,6 +151,69 @@ int client_history_latest(struct client_history *history, bool with_values, stru
     return MS_OK;
 }
 
+/* ---- old versions ---- */
+
+struct versions {
+    struct record *records;
+    struct ms_err *err;
+    int status;
+};
+
+static void on_version(void *ctx, size_t index, const void *fields)
+{
+    const struct v3_range_response *response = fields;
+    const bool exists = response->kvs.count > 0;
+    const struct v3_key_value kv = exists ? response->kvs.items[0] : (struct v3_key_value){0};
+    struct versions *versions = ctx;
+    struct record *record = &versions->records[index];
+
+    record->is_deletion = !exists;
+    record->create_revision = (uint64_t)kv.create_revision;
+    record->mod_revision = (uint64_t)kv.mod_revision;
+    record->version = (uint64_t)kv.version;
+    record->lease = (uint64_t)kv.lease;
+    if (record_copy_bytes(&record->value, kv.value, versions->err) != MS_OK) {
+        versions->status = MS_ENOMEM;
+    }
+}
+
+int client_history_read(struct client *client, struct record *records, size_t count,
+                        uint64_t revision, struct ms_err *err)
+{
+    struct v3_range_request requests[CLIENT_VERSIONS_MAX];
+    struct versions versions = {.records = records, .err = err};
+
+    for (size_t i = 0; i < count; i++) {
+        requests[i] =
+            (struct v3_range_request){.key = records[i].key, .revision = (int64_t)revision};
+    }
+    MS_TRY(client_invoke_all(client, V3_CALL_RANGE, requests, count, on_version, &versions, err));
+    return versions.status;
+}
+
+int client_hold_renew(struct client *client, struct client_hold *hold, struct ms_err *err)
+{
+    const struct v3_hold_request request = {.revision = hold->revision};
+    const struct v3_hold_response *response;
+    int rc;
+
+    if (!client_has_passed(hold->renew_at)) {
+        return MS_OK;
+    }
+    *hold = (struct client_hold){.revision = request.revision,
+                                 .spare_bytes = UINT64_MAX,
+                                 .renew_at = ms_clock_add_ms(ms_clock_now(), HOLD_RENEW_MS)};
+    rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_HOLD_HISTORY, &request, err);
+    if (rc == MS_EVERSION || rc == MS_ECOMPACTED) {
+        return MS_OK;
+    }
+    MS_TRY(rc);
+    response = client->response.fields;
+    hold->seconds = response->seconds;
+    hold->spare_bytes = response->spare_bytes;
+    return MS_OK;
+}
+
 /* ---- times ---- */
 
 static const struct v3_time_span *seek_in_page(struct client_times *times, uint64_t revision)
@@ -224,7 +294,7 @@ static int find_revision(struct time_order *order, uint64_t time_s, uint64_t cur
         return ms_err_set(err, MS_ECOMPACTED, 0,
                           "revisions %" PRIu64 " to %" PRIu64
                           " have been compacted or have no known time, as after a jump of the "
-                          "leader's clock; use --to-revision, or a backup",
+                          "leader's clock; use --to-revision, or --from-backup",
                           before + 1, after - 1);
     }
     *out = before;

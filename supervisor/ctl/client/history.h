@@ -1,10 +1,12 @@
 /*
- * Reads the MVCC history: the changes between two revisions, and the times of revisions. The
- * functions return the errors of client_invoke().
+ * Reads the MVCC history: the changes between two revisions, old versions, and the times of
+ * revisions. It also keeps the history from being compacted. The functions return the errors of
+ * client_invoke().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_HISTORY_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_HISTORY_H
 
+#include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/client/scan.h"
 
 /* The changes of some keys, from the revision `first` to the revision `last`. */
@@ -13,6 +15,8 @@ struct client_history {
     struct query keys;
     uint64_t first; /* After MS_ECOMPACTED, the oldest revision that is available. */
     uint64_t last;
+    bool omits_puts;
+    struct progress *progress; /* May be NULL. */
 };
 
 /* Advances history->last to the cluster's revision, with a linearizable read. */
@@ -34,6 +38,29 @@ int client_history_charge(size_t *size_bytes, const struct record *record, struc
  */
 int client_history_latest(struct client_history *history, bool with_values, struct records *out,
                           struct ms_err *err);
+
+#define CLIENT_VERSIONS_MAX 128
+
+/*
+ * Replaces up to CLIENT_VERSIONS_MAX records with the versions that their keys have at `revision`,
+ * or now if that is 0. A key that does not exist becomes a deletion without a revision.
+ */
+int client_history_read(struct client *client, struct record *records, size_t count,
+                        uint64_t revision, struct ms_err *err);
+
+/* Keeps automatic compaction from removing a revision. Set `revision`, and zero the rest. */
+struct client_hold {
+    uint64_t revision;
+    uint64_t seconds;     /* How long the hold outlasts its last renewal, or 0 if there is none. */
+    uint64_t spare_bytes; /* How much can be written before a lack of space ends it. */
+    struct ms_instant renew_at;
+};
+
+/*
+ * Begins or renews the hold if that is due, so frequent calls are cheap. Succeeds without a hold if
+ * the revision has been compacted, or if the server does not have the call.
+ */
+int client_hold_renew(struct client *client, struct client_hold *hold, struct ms_err *err);
 
 /* A cursor over the times of revisions. Set `client`, zero the rest, and free `page` at the end. */
 struct client_times {

@@ -86,3 +86,14 @@ int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, st
     *ttl_s = (uint64_t)response->granted_ttl;
     return MS_OK;
 }
+
+int client_lease_has_ended(struct client *client, struct client_lease_cache *cache, uint64_t id,
+                           bool *out, struct ms_err *err)
+{
+    if (id != 0 && id != cache->id) {
+        MS_TRY(client_lease_get_ttl(client, id, &cache->ttl_s, err));
+        cache->id = id;
+    }
+    *out = id != 0 && cache->ttl_s == 0;
+    return MS_OK;
+}

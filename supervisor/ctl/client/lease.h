@@ -42,4 +42,14 @@ int client_lease_revoke(const struct client_lease *lease, struct client *client,
 /* Sets *ttl_s to the lease's granted TTL, or to 0 if the lease no longer exists. */
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err);
 
+/* The last result of client_lease_has_ended(). Zero-initialize it. */
+struct client_lease_cache {
+    uint64_t id;
+    uint64_t ttl_s;
+};
+
+/* Sets *out to true if `id` is not 0 and no such lease exists. Asks only if the id is another. */
+int client_lease_has_ended(struct client *client, struct client_lease_cache *cache, uint64_t id,
+                           bool *out, struct ms_err *err);
+
 #endif

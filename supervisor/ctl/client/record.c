@@ -94,6 +94,15 @@ void records_fini(struct records *records)
     *records = (struct records){.count = 0};
 }
 
+int record_copy(struct record *copy, const struct record *record, struct ms_err *err)
+{
+    record_fini(copy);
+    *copy = *record;
+    copy->key = copy->value = ms_bytes_of(NULL, 0);
+    MS_TRY(record_copy_bytes(&copy->key, record->key, err));
+    return record_copy_bytes(&copy->value, record->value, err);
+}
+
 void record_fini(struct record *record)
 {
     record_free_bytes(&record->key);
@@ -233,6 +242,12 @@ bool record_lease_parse(struct ms_bytes text, uint64_t *out)
     }
     *out = strtoull(digits, NULL, 16);
     return true;
+}
+
+bool record_is_equivalent(const struct record *a, const struct record *b)
+{
+    return a->is_deletion == b->is_deletion && a->lease == b->lease &&
+           ms_bytes_equal(a->value, b->value);
 }
 
 bool record_is_same(const struct record *a, const struct record *b)

@@ -75,6 +75,12 @@ int record_parse(struct ms_bytes line, struct record_line *out, struct ms_err *e
 /* Returns true if two records are the same version of the same key. */
 bool record_is_same(const struct record *a, const struct record *b);
 
+/* Returns true if both are deletions, or if they have the same value and lease. */
+bool record_is_equivalent(const struct record *a, const struct record *b);
+
+/* Replaces *copy, which is zeroed or owns its bytes, with a copy of *record. Returns MS_ENOMEM. */
+int record_copy(struct record *copy, const struct record *record, struct ms_err *err);
+
 /* Frees the record's key and value. */
 void record_fini(struct record *record);
 

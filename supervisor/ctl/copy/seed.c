@@ -12,7 +12,7 @@
 #include "common/base/array.h"
 #include "common/base/clock.h"
 #include "common/os/file.h"
-#include "supervisor/ctl/client/buffer.h"
+#include "supervisor/ctl/client/change_file.h"
 
 struct seed {
     struct copy_sink *sink;
@@ -26,38 +26,10 @@ struct seed {
     size_t survivor_count;
 };
 
-/* Consumes len_bytes, or fewer at the end of the file. */
-static int take(struct seed *seed, size_t len_bytes, struct ms_bytes *out, struct ms_err *err)
-{
-    bool is_at_end = false;
-
-    while (!is_at_end && buffer_peek(&seed->input).len_bytes < len_bytes) {
-        MS_TRY(buffer_read(&seed->input, seed->snapshot.fd, &is_at_end, err));
-    }
-    *out = buffer_take(&seed->input, len_bytes);
-    seed->activity->done += out->len_bytes;
-    return MS_OK;
-}
-
 static int next_item(struct seed *seed, struct ms_err *err)
 {
-    struct ms_offline_change item = {0};
-    struct ms_bytes bytes;
-
-    MS_TRY(take(seed, sizeof(item), &bytes, err));
-    memcpy(&item, bytes.data, bytes.len_bytes);
-    MS_TRY(take(seed, (size_t)item.key_bytes + item.value_bytes, &bytes, err));
-    if (bytes.len_bytes != (size_t)item.key_bytes + item.value_bytes) {
-        return ms_err_set(err, MS_EIO, 0, "the temporary file is truncated");
-    }
-    seed->item = (struct record){.key = {bytes.data, item.key_bytes},
-                                 .value = {bytes.data + item.key_bytes, item.value_bytes},
-                                 .create_revision = item.create_revision,
-                                 .mod_revision = item.mod_revision,
-                                 .version = item.version,
-                                 .lease = item.lease,
-                                 .is_deletion = item.version == 0};
-    return MS_OK;
+    return change_file_next(seed->snapshot.fd, &seed->input, &seed->item, &seed->activity->done,
+                            err);
 }
 
 static int rewind_items(struct seed *seed, struct ms_err *err)

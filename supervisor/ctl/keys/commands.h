@@ -31,12 +31,6 @@ data_command_fn ctl_history;
 /* Runs `deleted`: prints the keys with a prefix whose last change is a deletion. */
 data_command_fn ctl_deleted;
 
-/* Runs `undo`: takes back the changes of one revision. */
-data_command_fn ctl_undo;
-
-/* Runs `revert`: returns the keys with a prefix to their state at a revision or a time. */
-data_command_fn ctl_revert;
-
 /* Runs `lease grant`: creates a lease and prints its id. */
 data_command_fn ctl_lease_grant;
 

@@ -205,12 +205,15 @@ void output_change(struct output *output, const struct record *change, const cha
 }
 
 void output_action(struct output *output, const char *action, const struct record *write,
-                   bool has_lost_lease)
+                   bool has_lost_lease, bool has_changed)
 {
     if (output->format == OUTPUT_JSON) {
         json_t *object =
             message_with(record_to_json(write, !write->is_deletion), "action", json_string(action));
 
+        if (has_changed) {
+            object = message_with(object, "has_newer_change", json_true());
+        }
         output_json(output,
                     has_lost_lease ? message_with(object, "lease_ended", json_true()) : object);
     } else if (output->format == OUTPUT_TABLE) {
@@ -218,7 +221,9 @@ void output_action(struct output *output, const char *action, const struct recor
         if (write->lease != 0) {
             (void)printf("  (lease %016" PRIx64 ")", write->lease);
         }
-        (void)puts(has_lost_lease ? "  (its lease has ended)" : "");
+        (void)puts(has_changed      ? "  (it has a newer change)"
+                   : has_lost_lease ? "  (its lease has ended)"
+                                    : "");
     }
 }
 

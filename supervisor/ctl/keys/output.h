@@ -57,10 +57,11 @@ void output_change(struct output *output, const struct record *change, const cha
 
 /*
  * Prints a planned write with the name of its action. has_lost_lease is true if the version to be
- * written had a lease that has ended. The raw format prints nothing.
+ * written had a lease that has ended, and has_changed if the key has a newer change that stays. The
+ * raw format prints nothing.
  */
 void output_action(struct output *output, const char *action, const struct record *write,
-                   bool has_lost_lease);
+                   bool has_lost_lease, bool has_changed);
 
 /* Returns MS_EIO if any earlier output failed. */
 int output_check(const struct output *output, struct ms_err *err);

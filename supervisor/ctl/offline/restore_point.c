@@ -380,13 +380,25 @@ static int replay_history(struct search *search, uint64_t started_id, struct ms_
     return replay_to_target(search, err);
 }
 
+/* Leaves the target's state in the helper. */
+static int load_state(struct search *search, uint64_t started_id, struct ms_err *err)
+{
+    struct ms_offline_request *request = &search->request;
+    int rc;
+
+    request->target = search->target;
+    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s",
+                   search->env->scratch_dir);
+    rc = replay_history(search, started_id, err);
+    return rc == MS_ERANGE ? load_target_revision(search, err) : rc;
+}
+
 static int open_state(struct search *search, struct source *source, struct ms_err *err)
 {
     struct restore_source_env *env = search->env;
     struct ms_offline_request *request = &search->request;
     const uint64_t started_id =
         search->group != NULL ? restore_group_find_started(search->group, env, &search->dir) : 0;
-    int rc;
 
     if (started_id != 0) {
         (void)fprintf(stderr, "other members have already started as cluster %016" PRIx64 "\n",
@@ -400,10 +412,7 @@ static int open_state(struct search *search, struct source *source, struct ms_er
                 MAX(search->point->highest_revision, search->dir.files[i].revision);
         }
     }
-    request->target = search->target;
-    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
-    rc = replay_history(search, started_id, err);
-    MS_TRY(rc == MS_ERANGE ? load_target_revision(search, err) : rc);
+    MS_TRY(load_state(search, started_id, err));
     MS_TRY(restore_source_scratch(env, &source->fd, err));
     request->work = MS_OFFLINE_REPLAY_END;
     MS_TRY(restore_source_run(env, request, source->fd, &search->response, err));
@@ -421,6 +430,13 @@ static int open_state(struct search *search, struct source *source, struct ms_er
     }
     return restore_group_assign_id(search->group, env->arguments, &search->dir, &source->info,
                                    started_id, err);
+}
+
+static int reject_point(const char *name, struct ms_err *err)
+{
+    return ms_err_set(
+        err, MS_EINVAL, 0,
+        "a point in time needs one directory or S3 prefix with backups, and %s is none", name);
 }
 
 int restore_point_open(struct restore_source_env *env, char *const names[], int count,
@@ -449,13 +465,60 @@ int restore_point_open(struct restore_source_env *env, char *const names[], int 
         rc = open_state(search, source, err);
     } else if (search->target.time_s != 0 || search->target.revision != 0 ||
                arguments_has(env->arguments, OPTION_SERIES)) {
-        rc = ms_err_set(
-            err, MS_EINVAL, 0,
-            "a point in time needs one directory or S3 prefix with backups, and %s is none",
-            names[0]);
+        rc = reject_point(names[0], err);
     } else {
         rc = restore_source_open_best(env, names, count, source, err);
     }
+out:
+    backup_dir_close(&search->dir);
+    free(search);
+    return rc;
+}
+
+/* Loads a source that is not a --backup-dir. */
+static int load_single(struct search *search, const char *name, struct ms_err *err)
+{
+    struct ms_offline_request *request = &search->request;
+    struct restore_source_env *env = search->env;
+    struct source source;
+    int rc;
+
+    if (search->target.time_s != 0 || arguments_has(env->arguments, OPTION_SERIES)) {
+        return reject_point(name, err);
+    }
+    MS_TRY(restore_source_open_best(env, (char *[]){(char *)name}, 1, &source, err));
+    if (source.info.last_index > source.info.index) {
+        (void)fprintf(stderr, "warning: the log entries after index %" PRIu64 " are left out\n",
+                      source.info.index);
+    }
+    request->work = MS_OFFLINE_REPLAY_BASE;
+    (void)snprintf(request->file, sizeof(request->file), "%s", name);
+    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
+    rc = restore_source_run(env, request, source.fd, &search->response, err);
+    search->response.cluster_id = source.info.cluster_id;
+    ms_file_close(source.fd);
+    return rc;
+}
+
+int restore_point_load(struct restore_source_env *env, const char *name, uint64_t *revision,
+                       uint64_t *cluster_id, struct ms_err *err)
+{
+    struct search *search = calloc(1, sizeof(*search));
+    struct restore_point point = {0};
+    int rc;
+
+    if (search == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    search->env = env;
+    search->point = &point;
+    MS_TRY_GOTO(out, read_target(search, err));
+    MS_TRY_GOTO(out, restore_point_list(env, name, &search->dir, err));
+    MS_TRY_GOTO(out, search->dir.count > 0 ? load_state(search, 0, err)
+                                           : load_single(search, name, err));
+    *revision = search->response.replay.revision;
+    *cluster_id = search->dir.count > 0 ? search->dir.files[search->count].cluster_id
+                                        : search->response.cluster_id;
 out:
     backup_dir_close(&search->dir);
     free(search);

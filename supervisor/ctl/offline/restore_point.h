@@ -36,4 +36,12 @@ int restore_point_open(struct restore_source_env *env, char *const names[], int 
                        const struct restore_group *group, struct source *source,
                        struct restore_point *point, struct ms_err *err);
 
+/*
+ * Like restore_point_open() for one name, but leaves the state in the helper, for a caller that
+ * needs only its keys. Sets *revision and *cluster_id, which is 0 if it is unknown. A source that
+ * is no --backup-dir is loaded whole, so it is up to the caller to apply --to-revision to it.
+ */
+int restore_point_load(struct restore_source_env *env, const char *name, uint64_t *revision,
+                       uint64_t *cluster_id, struct ms_err *err);
+
 #endif

@@ -1,0 +1,151 @@
+#include "supervisor/ctl/keys/selection.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define NAMESPACES "/namespaces/"
+
+/* ---- patterns ---- */
+
+static bool matches(const char *pattern, struct ms_bytes key)
+{
+    const char *next = pattern;
+    const char *after_star = NULL;
+    size_t star_end = 0; /* Where the bytes end for which the last star stands. */
+    size_t at = 0;
+
+    while (*next != '\0' ||
+           !(at == key.len_bytes || key.data[at] == '/' || next == pattern || next[-1] == '/')) {
+        if (*next == '*') {
+            after_star = ++next;
+            star_end = at;
+        } else if (*next != '\0' && at < key.len_bytes && key.data[at] == (uint8_t)*next) {
+            next++;
+            at++;
+        } else if (after_star != NULL && star_end < key.len_bytes && key.data[star_end] != '/') {
+            next = after_star;
+            at = ++star_end;
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int add_namespace(struct selection *selection, const char *key, struct ms_err *err)
+{
+    const struct v3_key_value kv = {.key = ms_bytes_of_text(key)};
+
+    return selection_names_namespace(selection, kv.key)
+               ? MS_OK
+               : records_add(&selection->namespaces, &kv, true, err);
+}
+
+int selection_of_patterns(struct selection *out, char *const *patterns, size_t count,
+                          struct ms_err *err)
+{
+    size_t common_bytes = strcspn(patterns[0], "*");
+
+    *out = (struct selection){.patterns = patterns, .pattern_count = count};
+    for (size_t i = 0; i < count; i++) {
+        while (strncmp(patterns[i], patterns[0], common_bytes) != 0) {
+            common_bytes--;
+        }
+        if (strstr(patterns[i], NAMESPACES) != NULL && strchr(patterns[i], '*') == NULL) {
+            MS_TRY(add_namespace(out, patterns[i], err));
+        }
+    }
+    out->range = query_prefix(ms_bytes_of(patterns[0], common_bytes));
+    return MS_OK;
+}
+
+/* ---- Kubernetes ---- */
+
+int selection_of_namespace(struct selection *out, const char *root, const char *name,
+                           struct ms_err *err)
+{
+    const size_t root_bytes = strlen(root) - (*root != '\0' && root[strlen(root) - 1] == '/');
+    char *key;
+    int rc;
+
+    *out = (struct selection){.namespace_name = name};
+    if (*name == '\0' || name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-")] != '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "the name of a namespace has only lowercase letters, digits and dashes");
+    }
+    if (asprintf(&key, "%.*s" NAMESPACES "%s", (int)root_bytes, root, name) < 0) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    rc = add_namespace(out, key, err);
+    free(key);
+    MS_TRY(rc);
+    out->range = query_prefix(ms_bytes_of(out->namespaces.at->key.data, root_bytes + 1));
+    return MS_OK;
+}
+
+/*
+ * An object's path is RESOURCE/NAMESPACE/NAME, and a cluster-wide one's is RESOURCE/NAME. RESOURCE
+ * has two segments for services, and if it starts with an API group, which always has a dot.
+ */
+static bool is_in_namespace(struct ms_bytes path, const char *name)
+{
+    const struct ms_bytes first = ms_bytes_split(&path, '/');
+
+    if (ms_bytes_equal_text(first, "services") ||
+        memchr(ms_bytes_chars(first), '.', first.len_bytes) != NULL) {
+        (void)ms_bytes_split(&path, '/');
+    }
+    return ms_bytes_skip(&path, name) && ms_bytes_skip(&path, "/");
+}
+
+bool selection_names_namespace(const struct selection *selection, struct ms_bytes key)
+{
+    for (size_t i = 0; i < selection->namespaces.count; i++) {
+        if (ms_bytes_equal(selection->namespaces.at[i].key, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool selection_is_terminating(const struct selection *selection, const struct record *version)
+{
+    /* The phase in the namespace's status, as protobuf or as JSON. */
+    const struct ms_bytes value = version->value;
+    const char *phase =
+        ms_bytes_starts_with(value, "k8s") ? "\n\vTerminating" : "\"phase\":\"Terminating\"";
+
+    return selection_names_namespace(selection, version->key) &&
+           memmem(ms_bytes_chars(value), value.len_bytes, phase, strlen(phase)) != NULL;
+}
+
+/* ---- any selection ---- */
+
+bool selection_has(const struct selection *selection, struct ms_bytes key)
+{
+    const struct query *range = &selection->range;
+    const size_t root_bytes = range->prefix.len_bytes;
+
+    if (range->is_prefix ? key.len_bytes < root_bytes ||
+                               !ms_bytes_equal(ms_bytes_of(key.data, root_bytes), range->prefix)
+                         : !ms_bytes_equal(key, range->request.key)) {
+        return false;
+    }
+    if (selection->namespace_name != NULL) {
+        return selection_names_namespace(selection, key) ||
+               is_in_namespace(ms_bytes_of(key.data + root_bytes, key.len_bytes - root_bytes),
+                               selection->namespace_name);
+    }
+    for (size_t i = 0; i < selection->pattern_count; i++) {
+        if (matches(selection->patterns[i], key)) {
+            return true;
+        }
+    }
+    return selection->pattern_count == 0;
+}
+
+void selection_fini(struct selection *selection)
+{
+    records_fini(&selection->namespaces);
+}
