@@ -1,8 +1,11 @@
-"""Recovers a deleted namespace from the archive, and finds the resource that floods the store."""
+"""Recovers a deleted namespace in three ways, and finds the resource that floods the store."""
 import json
 import os
+import pty
 import signal
+import subprocess
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from control_plane import api, config_map, create_credentials, restart_api_server, start_controllers
@@ -11,7 +14,9 @@ from harness import DIR, ENGINE, METASTORE, METASTORECTL, STORE_ENVIRONMENT, mai
 BACKUPS, DATA = f"{DIR}/backups", f"{DIR}/data"
 SHOP = "/api/v1/namespaces/shop"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
-COLLECTIONS = [DEPLOYMENTS, f"{SHOP}/pods", f"{SHOP}/configmaps"]
+CARTS, BRANCHES = "/apis/example.com/v1/namespaces/shop/carts", "/apis/example.com/v1/shop"
+COLLECTIONS = [DEPLOYMENTS, CARTS, f"{SHOP}/pods", f"{SHOP}/configmaps", f"{SHOP}/services"]
+COMPACTED = 7
 ENDPOINT = "--endpoints=127.0.0.1:2379"
 PODS, FLOOD = 10, 1000
 
@@ -56,16 +61,80 @@ def startup():
     return f"revision {wait_until_archived()} is archived"
 
 
-def restore_deleted_namespace():
+def create_namespace():
     api.call("POST", "/api/v1/namespaces", {"metadata": {"name": "shop"}})
     api.create_deployment("shop", PODS)
-    wait_for_pods(PODS)
+    for plural, kind, scope in ("carts", "Cart", "Namespaced"), ("shop", "Branch", "Cluster"):
+        api.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+            "metadata": {"name": f"{plural}.example.com"},
+            "spec": {"group": "example.com", "scope": scope, "names": {"plural": plural, "kind": kind}, "versions": [
+                {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}]}})
+    for path in CARTS, BRANCHES:
+        wait_for(f"{path} is served", lambda: api.status("GET", path) == 200)
+    api.call("POST", CARTS, {"apiVersion": "example.com/v1", "kind": "Cart", "metadata": {"name": "cart"}})
     api.call("POST", f"{SHOP}/configmaps", config_map("settings"))
+    api.call("POST", f"{SHOP}/services", {"metadata": {"name": "web"}, "spec": {"clusterIP": "None"}})
+    wait_for_pods(PODS)
+    return f"{len(objects())} objects"
+
+
+def delete_namespace():
+    """Returns the objects that it had, and the time at which its deletion began."""
     before, second = objects(), int(time.time()) + 1
     wait_for("the next second begins", lambda: time.time() > second + 0.02)  # The server's clock is coarse.
     deleted_at = api.call("DELETE", SHOP)["metadata"]["deletionTimestamp"]
     wait_for("the namespace is deleted", lambda: api.status("GET", SHOP) == 404)
     assert objects() == []
+    return before, deleted_at
+
+
+def without_versions(items):
+    return [item | {"metadata": item["metadata"] | {"resourceVersion": None}} for item in items]
+
+
+def unowned(items):
+    return [item["metadata"]["uid"] for item in items if "ownerReferences" not in item["metadata"]]
+
+
+def undelete_namespace(source):
+    # The key of this cluster-wide object is /registry/example.com/shop/NAME.
+    api.call("POST", BRANCHES, {"apiVersion": "example.com/v1", "kind": "Branch", "metadata": {"name": source}})
+    before, deleted_at = delete_namespace()
+    api.call("DELETE", f"{BRANCHES}/{source}")
+    command = [METASTORECTL, ENDPOINT, "undelete", "--namespace=shop", f"--to-time={deleted_at}"]
+    if source == "archive":
+        compaction = json.dumps({"revision": wait_until_archived()}).encode()
+        urllib.request.urlopen("http://127.0.0.1:2379/v3/kv/compaction", compaction).close()
+        assert subprocess.run(command, capture_output=True, check=False).returncode == COMPACTED
+        command.append(f"--from-backup={BACKUPS}")
+        stop("kube-controller-manager")
+    ours, theirs = pty.openpty()
+    os.write(ours, b"y\n")
+    result = subprocess.run(command, stdin=theirs, capture_output=True, text=True, check=False, timeout=90)
+    os.close(ours)
+    os.close(theirs)
+    assert result.returncode == 0, result.stderr
+
+    namespace = api.call("GET", SHOP)
+    assert namespace["status"]["phase"] == "Active" and "deletionTimestamp" not in namespace["metadata"], namespace
+    assert api.names(BRANCHES) == [], "a cluster-wide object is back"
+    if source == "archive":
+        wait_for("the objects are as before", lambda: without_versions(objects()) == without_versions(before))
+        start_controllers()
+    else:
+        # A running controller may see a ReplicaSet before its pods, and replace some of them.
+        assert all(item["metadata"]["name"] in result.stdout for item in before), result.stdout
+        wait_for("the objects other than pods are back", lambda: unowned(objects()) == unowned(before))
+    for path in COLLECTIONS:
+        wait_for(f"the watch cache of {path} has them", lambda: cached(path))
+    for count in PODS + 1, PODS:
+        api.call("PATCH", f"{DEPLOYMENTS}/web", {"spec": {"replicas": count}}, "application/merge-patch+json")
+        wait_for_pods(count)
+    return f"{len(before)} objects are back, and the controllers continue"
+
+
+def restore_deleted_namespace():
+    before, deleted_at = delete_namespace()
     last_revision = wait_until_archived()
 
     # kube-apiserver and the controllers keep running, so they have to notice that their caches are wrong.
@@ -99,4 +168,5 @@ def find_flood():
     return f"du and top name {resource} first, and then the namespace"
 
 
-main(startup, restore_deleted_namespace, find_flood)
+main(startup, create_namespace, (undelete_namespace, "history"), (undelete_namespace, "archive"),
+     restore_deleted_namespace, find_flood)
