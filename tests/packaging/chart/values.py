@@ -158,6 +158,16 @@ def empty_pods_wait_only_for_former_pods():
     return "with `helm template` and with Helm"
 
 
+def openshift_assigns_the_ids():
+    adapt = "--set=global.compatibility.openshift.adaptSecurityContext="
+    on_openshift = "--api-versions=security.openshift.io/v1"
+    for options, has_ids in (([], True), ([on_openshift], False), ([adapt + "force"], False),
+                             ([on_openshift, adapt + "disabled"], True)):
+        manifest = helm("template", "db", CHART, "--set=backup.enabled=true,securityContext.runAsUser=1001", *options)
+        assert bool(re.search(r"runAsUser|runAsGroup|fsGroup:", manifest)) == has_ids, options
+    return "unless that is disabled"
+
+
 def startup():
     start_api_server()
     define_third_party_kinds()
@@ -194,5 +204,5 @@ def server_side_apply():
     return f"{len(GOOD_VALUES)} releases are accepted, and so are the pods of their {len(workloads)} workloads"
 
 
-main(lint, bad_values_fail, restore_from_s3, startup, risky_values_warn, empty_pods_wait_only_for_former_pods,
-     server_side_apply)
+main(lint, bad_values_fail, restore_from_s3, openshift_assigns_the_ids, startup, risky_values_warn,
+     empty_pods_wait_only_for_former_pods, server_side_apply)

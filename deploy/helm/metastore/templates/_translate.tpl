@@ -119,10 +119,16 @@ this chart's own. All templates share their context, so only the first call has 
 {{- if dig "containerSecurityContext" "enabled" true $values }}
   {{- $_ := set $values "securityContext" (mergeOverwrite (default dict $values.securityContext) (default dict $values.containerSecurityContext)) }}
 {{- end }}
-{{- $adapt := dig "global" "compatibility" "openshift" "adaptSecurityContext" "" $values }}
+{{- $adapt := (((($values.global).compatibility).openshift).adaptSecurityContext) | default "auto" }}
+{{- if not (has $adapt (list "auto" "force" "disabled")) }}
+  {{- fail (printf "global.compatibility.openshift.adaptSecurityContext is %v; set it to auto, force or disabled" $adapt) }}
+{{- end }}
 {{- $isOpenShift := or (eq $adapt "force") (and (eq $adapt "auto") (.Capabilities.APIVersions.Has "security.openshift.io/v1")) }}
 {{- if or $isOpenShift (not (dig "podSecurityContext" "enabled" true $values)) }}
-  {{- $_ := set $values "podSecurityContext" (omit $values.podSecurityContext "runAsUser" "runAsGroup" "fsGroup") }}
+  {{- $_ := set $values "podSecurityContext" (omit (default dict $values.podSecurityContext) "runAsUser" "runAsGroup" "fsGroup") }}
+{{- end }}
+{{- if $isOpenShift }}
+  {{- $_ := set $values "securityContext" (omit (default dict $values.securityContext) "runAsUser" "runAsGroup") }}
 {{- end }}
 {{- range list "podSecurityContext" "securityContext" "startupProbe" "livenessProbe" "readinessProbe" }}
   {{- $_ := unset (get $values . | default dict) "enabled" }}
