@@ -5,6 +5,9 @@
 #include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
 
+/* Time by which the service manager's startup timeout is extended while the node catches up. */
+#define CATCH_UP_EXTEND_MS 30000
+
 void service_status_log_failure(int rc, const struct ms_err *err)
 {
     if (rc != MS_OK) {
@@ -31,6 +34,23 @@ static bool needs_retry(int rc, const struct ms_err *err)
     return rc == MS_EAGAIN;
 }
 
+/* Under etcd's command line, the node is ready only once it has caught up, as etcd is. */
+static bool awaits_cluster(const struct supervisor *s)
+{
+    return uv_is_active((const uv_handle_t *)&s->announce_timer) != 0;
+}
+
+/* A restart would not make a long catch-up shorter. Without a leader, the timeout applies. */
+static void extend_while_catching_up(const struct supervisor *s)
+{
+    struct ms_raft_status raft;
+    struct ms_err ignored; /* The next health check sends the notification again. */
+
+    if (ms_status_page_read(s->status_page, false, &raft) == MS_OK && raft.leader != 0) {
+        (void)notify_extend(CATCH_UP_EXTEND_MS, &ignored);
+    }
+}
+
 void service_status_send_pending(struct supervisor *s)
 {
     struct ms_err err = {0};
@@ -38,11 +58,14 @@ void service_status_send_pending(struct supervisor *s)
     if (s->state != NODE_SERVING) {
         return;
     }
-    if (s->ready_pending) {
+    if (awaits_cluster(s)) {
+        extend_while_catching_up(s);
+    } else if (s->ready_pending) {
         s->ready_pending = needs_retry(notify_ready(&err), &err);
     }
     if (s->status_pending) {
-        const int rc = notify_status(&err, "serving on %.160s, %zu of %zu workers running",
+        const int rc = notify_status(&err, "%s on %.160s, %zu of %zu workers running",
+                                     awaits_cluster(s) ? "waiting for the cluster" : "serving",
                                      s->listeners.api.urls, count_running(s), s->workers.count);
 
         s->status_pending = needs_retry(rc, &err);
@@ -82,10 +105,12 @@ bool service_status_has_caught_up(const struct ms_status_page *page)
 
 void service_status_announce(uv_timer_t *timer)
 {
-    const struct supervisor *s = timer->data;
+    struct supervisor *s = timer->data;
 
     if (s->state == NODE_SERVING && service_status_has_caught_up(s->status_page)) {
         ms_log_plain(MS_LOG_INFO, "ready to serve client requests");
         (void)uv_timer_stop(timer);
+        s->status_pending = true;
+        service_status_send_pending(s);
     }
 }

@@ -10,7 +10,7 @@ import subprocess
 import time
 import unittest
 
-from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, UNAVAILABLE, USAGE, Case, free_ports, needs_etcd, until
+from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, UNAVAILABLE, USAGE, Case, free_ports, needs_etcd, until
 
 ETCD = os.path.join(os.path.dirname(NODE), "compat", "etcd")
 DEBIAN = pathlib.Path(shutil.which("etcd") or "/").parent  # see tests/support/fetch-etcd.sh
@@ -18,6 +18,31 @@ DEBIAN = pathlib.Path(shutil.which("etcd") or "/").parent  # see tests/support/f
 
 def contents(directory):
     return {path: path.is_file() and path.read_bytes() for path in pathlib.Path(directory).rglob("*")}
+
+
+class Readiness(Case):
+    def test_the_service_manager_waits_for_a_quorum(self):
+        urls = [f"http://127.0.0.1:{port}" for port in free_ports(4)]
+
+        def member(number):
+            return (ETCD, f"--name=n{number}", f"--listen-client-urls={urls[number + 2]}",
+                    f"--advertise-client-urls={urls[number + 2]}", f"--listen-peer-urls={urls[number]}",
+                    f"--initial-advertise-peer-urls={urls[number]}", f"--initial-cluster=n0={urls[0]},n1={urls[1]}")
+
+        def receive_until(text):
+            messages = b""
+            while text not in messages:
+                messages += manager.recv(4096)
+            return messages
+
+        self.env["METASTORE_MEMORY_DIR"] = self.dir
+        manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        manager.bind(f"{self.dir}/notify")
+        manager.settimeout(TIMEOUT_S)
+        self.addCleanup(self.kill, self.spawn(*member(0), NOTIFY_SOCKET=manager.getsockname()))
+        self.assertNotIn(b"READY=1", receive_until(b"STATUS=waiting for the cluster"))
+        self.start_server(*member(1))
+        self.assertIn(b"READY=1", receive_until(b"STATUS=serving"))
 
 
 class EtcdCommand(Case):

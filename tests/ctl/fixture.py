@@ -129,7 +129,8 @@ class Case(unittest.TestCase):
             server = self.spawn(*args, NOTIFY_SOCKET=manager.getsockname())
             with open(os.pidfd_open(server.pid), "rb", 0) as exited:
                 while manager in select.select([manager, exited], [], [], TIMEOUT_S)[0]:
-                    if b"READY=1" in manager.recv(4096):
+                    message = manager.recv(4096)  # Under etcd's command line, READY=1 would need a quorum.
+                    if b"READY=1" in message or b"STATUS=waiting for the cluster" in message:
                         break
                 else:
                     log = os.pread(server.log.fileno(), 1 << 24, 0).decode(errors="replace")
