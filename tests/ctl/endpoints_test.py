@@ -32,7 +32,22 @@ class RebootingRelay(Relay):
                     target.sendall(data)
 
 
+class DistantRelay(Relay):
+    def copy(self, source, target):
+        with contextlib.suppress(OSError):  # The node or the client has ended.
+            while data := source.recv(1 << 16):
+                time.sleep(0.3)
+                target.sendall(data)
+
+
 class Endpoints(Case):
+    def test_a_call_may_outlast_the_share_of_an_endpoint_that_responds(self):
+        node, = self.start_cluster(1)
+        self.ctl("put", "k", "v")
+        port, = free_ports(1)
+        self.enterContext(DistantRelay(port, int(node.url.rpartition(":")[2])))
+        self.assertEqual(self.raw("get", "k", "--timeout=16", "-e", ",".join([f"127.0.0.1:{port}"] * 16)), "v")
+
     def test_write_is_retried_only_after_a_definite_rejection(self):
         node, = self.start_cluster(1)
         self.ctl("list")  # Until the node has a leader, the client may skip the proxy.

@@ -16,8 +16,9 @@
 #include "supervisor/ctl/client/introduction.h"
 
 /*
- * Initial timeout for one attempt on one endpoint. The timeout doubles each time all endpoints have
- * been tried. It is not used if there is only one endpoint.
+ * Initial time for which one endpoint may be silent before the next is tried. A distant one thus
+ * gets it for each round trip. It doubles each time all endpoints have been tried, and is not used
+ * if there is only one endpoint.
  */
 #define FIRST_ATTEMPT_MS 1000
 
@@ -168,18 +169,17 @@ out:
  * Sends one request and decodes its response. Returns MS_EUNAVAILABLE if the request may be
  * retried. Returns MS_ETIMEDOUT if the outcome is unknown and the request must not be retried.
  */
-static int exchange(struct client *client, const struct call *call, struct ms_instant until,
-                    struct ms_err *err)
+static int exchange(struct client *client, const struct call *call,
+                    const struct connection_wait *wait, struct ms_err *err)
 {
-    const struct connection_wait wait = client_wait(client, until);
     const struct grpc_request request = request_of(client, call);
     struct grpc_call *started = NULL;
     struct identity found;
     bool was_sent = false;
     int rc;
 
-    MS_TRY_GOTO(out, grpc_connect(client->channel, client->endpoints[client->current], &wait, err));
-    rc = introduce(client, client->channel, call->method, &wait, &found, err);
+    MS_TRY_GOTO(out, grpc_connect(client->channel, client->endpoints[client->current], wait, err));
+    rc = introduce(client, client->channel, call->method, wait, &found, err);
     if (rc != MS_OK) {
         /* Nothing has been sent, and another endpoint may still lead to the right cluster. */
         rc = rc == MS_EPROTO && client->endpoint_count > 1 && client->cluster_id == 0
@@ -191,9 +191,9 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
         found.follows_restore_ms = client->known.follows_restore_ms;
         client->known = found;
     }
-    MS_TRY_GOTO(out, identify(client, client->channel, call->method, &wait, err));
+    MS_TRY_GOTO(out, identify(client, client->channel, call->method, wait, err));
     MS_TRY_GOTO(out, grpc_begin(client->channel, &request, &started, err));
-    rc = receive(client, started, call->method, &wait, &client->response, err);
+    rc = receive(client, started, call->method, wait, &client->response, err);
     was_sent = grpc_was_sent(started);
     if (rc == MS_OK && client->known.cluster_id == 0 && message_header(&client->response) != NULL) {
         client->known.cluster_id = message_header(&client->response)->cluster_id;
@@ -251,8 +251,8 @@ static int keep_password(struct client *client, struct ms_err *err)
     return client->token != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
-static int request_token(struct client *client, enum client_call kind, struct ms_instant until,
-                         struct ms_err *err)
+static int request_token(struct client *client, enum client_call kind,
+                         const struct connection_wait *wait, struct ms_err *err)
 {
     const struct v3_authenticate_request request = {.name = ms_bytes_of_text(client->options.user),
                                                     .password =
@@ -263,12 +263,12 @@ static int request_token(struct client *client, enum client_call kind, struct ms
         !ms_utf8_is_valid(request.password.data, request.password.len_bytes)) {
         return ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
     }
-    MS_TRY(exchange(client, &call, until, err));
+    MS_TRY(exchange(client, &call, wait, err));
     return keep_token(client, err);
 }
 
 /* Gets a new token. If authentication is disabled, the client continues without a token. */
-static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
+static int log_in(struct client *client, enum client_call kind, const struct connection_wait *wait,
                   struct ms_err *err)
 {
     int rc;
@@ -280,14 +280,14 @@ static int log_in(struct client *client, enum client_call kind, struct ms_instan
         strchr(client->options.user, ':') == NULL) {
         return keep_password(client, err);
     }
-    rc = request_token(client, kind, until, err);
+    rc = request_token(client, kind, wait, err);
     if (rc == MS_EINVAL && message_error_has(err, "authentication failed") &&
         client->options.other_password != NULL) {
         const struct client_options first = client->options;
 
         client->options.password = first.other_password;
         client->options.other_password = first.password;
-        rc = request_token(client, kind, until, err);
+        rc = request_token(client, kind, wait, err);
         if (rc != MS_OK) {
             client->options = first;
         }
@@ -335,27 +335,27 @@ static const struct call *probe_of(const struct client *client)
 }
 
 static int log_in_and_exchange(struct client *client, const struct call *call,
-                               struct ms_instant until, struct ms_err *err)
+                               const struct connection_wait *wait, struct ms_err *err)
 {
     if (client->needs_login) {
         MS_TRY(
-            log_in(client, call->kind == CLIENT_ONCE ? CLIENT_IDEMPOTENT : call->kind, until, err));
+            log_in(client, call->kind == CLIENT_ONCE ? CLIENT_IDEMPOTENT : call->kind, wait, err));
     }
-    return exchange(client, call, until, err);
+    return exchange(client, call, wait, err);
 }
 
 /*
  * Sends a call to the current endpoint. If the server requires authentication or the token has
  * expired, logs in and sends the call again.
  */
-static int call_node(struct client *client, const struct call *call, struct ms_instant until,
-                     struct ms_err *err)
+static int call_node(struct client *client, const struct call *call,
+                     const struct connection_wait *wait, struct ms_err *err)
 {
     unsigned attempts = 0;
     int rc;
 
     do {
-        rc = log_in_and_exchange(client, call, until, err);
+        rc = log_in_and_exchange(client, call, wait, err);
     } while (rc == MS_EPERM && client_handle_denial(client, err) &&
              ++attempts < TOKEN_ATTEMPTS_MAX);
     /* A superseded cluster rejects reads of keys, but its nodes are working. */
@@ -367,11 +367,11 @@ static int call_node(struct client *client, const struct call *call, struct ms_i
     return rc;
 }
 
-static int verify_endpoint(struct client *client, const struct call *call, struct ms_instant until,
-                           struct ms_err *err)
+static int verify_endpoint(struct client *client, const struct call *call,
+                           const struct connection_wait *wait, struct ms_err *err)
 {
     const int rc =
-        client->endpoint_verified ? MS_OK : call_node(client, probe_of(client), until, err);
+        client->endpoint_verified ? MS_OK : call_node(client, probe_of(client), wait, err);
 
     /*
      * Accept a learner as the endpoint for a membership change. Although it rejects the health
@@ -423,11 +423,14 @@ void client_next_endpoint(struct client *client)
 static int try_endpoint(struct client *client, const struct call *call, uint64_t attempt_ms,
                         struct ms_instant deadline, struct ms_err *err)
 {
-    if (call->kind != CLIENT_ONCE) {
-        return call_node(client, call, within(attempt_ms, deadline), err);
+    struct connection_wait wait = client_wait(client, deadline);
+
+    wait.silence_ms = attempt_ms;
+    if (call->kind == CLIENT_ONCE) {
+        MS_TRY(verify_endpoint(client, call, &wait, err));
+        wait.silence_ms = 0;
     }
-    MS_TRY(verify_endpoint(client, call, within(attempt_ms, deadline), err));
-    return call_node(client, call, deadline, err);
+    return call_node(client, call, &wait, err);
 }
 
 /* Tries each endpoint once. On MS_EUNAVAILABLE, err lists the error of each endpoint. */
@@ -556,10 +559,11 @@ int client_begin_stream(const struct client *client, struct grpc_channel *channe
                         enum client_call kind, enum v3_call_id method, const void *request,
                         struct grpc_call **out, struct ms_err *err)
 {
-    const struct connection_wait wait = client_wait(
-        client, within(client->options.timeout_ms / client->endpoint_count, client->not_after));
+    struct connection_wait wait =
+        client_wait(client, within(client->options.timeout_ms, client->not_after));
     int rc;
 
+    wait.silence_ms = client->options.timeout_ms / client->endpoint_count;
     grpc_disconnect(channel);
     MS_TRY_GOTO(out, grpc_connect(channel, client->endpoints[client->current], &wait, err));
     MS_TRY_GOTO(out, introduce(client, channel, method, &wait, &(struct identity){0}, err));

@@ -30,14 +30,27 @@
 
 #define KEEPALIVE_S_DEFAULT 60
 
+#define HOSTS_MAX  32u  /* The number of hosts whose addresses are remembered. */
+#define REFRESH_MS 200u /* The time for which an attempt prefers a new lookup to those addresses. \
+                         */
+
 struct address {
     char host[NI_MAXHOST];
     char port[NI_MAXSERV];
 };
 
+/* Returns the time at which a wait that begins now ends. */
+static struct ms_instant end_of(const struct connection_wait *wait)
+{
+    const struct ms_instant silent = ms_clock_add_ms(ms_clock_now(), wait->silence_ms);
+
+    return wait->silence_ms != 0 && silent.ns < wait->until.ns ? silent : wait->until;
+}
+
 static int wait_for(struct pollfd wanted, const struct connection_wait *wait, struct ms_err *err)
 {
     struct pollfd fds[] = {wanted, {.fd = wait->interrupt_fd, .events = POLLIN}};
+    const struct ms_instant until = end_of(wait);
 
     for (;;) {
         const struct ms_instant now = ms_clock_now();
@@ -45,8 +58,8 @@ static int wait_for(struct pollfd wanted, const struct connection_wait *wait, st
          * Poll once more after the deadline. The response may have arrived in time even though this
          * process was delayed and did not notice it.
          */
-        const bool is_late = now.ns >= wait->until.ns;
-        const uint64_t left_ms = is_late ? 0 : ms_clock_elapsed_ms(now, wait->until) + 1;
+        const bool is_late = now.ns >= until.ns;
+        const uint64_t left_ms = is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1;
         const int ready = poll(fds, 2, (int)MIN(left_ms, CONNECTION_TICK_MS));
 
         if (wait->ticker.tick != NULL) {
@@ -149,38 +162,103 @@ static int start_lookup(struct lookup *lookup)
     return error;
 }
 
-static int resolve(const struct address *address, const struct connection_wait *wait,
-                   struct addrinfo **out, struct ms_err *err)
-{
-    struct lookup *lookup;
-    int status;
-    int rc;
+/* A lookup outlives the attempt that began it, so that a slow one still helps the next attempt. */
+struct host {
+    struct address address;
+    struct lookup *lookup;      /* The lookup whose result has not been taken yet, or NULL. */
+    struct addrinfo *addresses; /* The last result, or NULL. */
+};
 
-    if (find_addresses(address, AI_NUMERICHOST, out) == 0) {
-        return MS_OK;
+static void set_addresses(struct host *host, struct addrinfo *addresses)
+{
+    if (host->addresses != NULL) {
+        freeaddrinfo(host->addresses);
     }
-    lookup = malloc(sizeof(*lookup));
+    host->addresses = addresses;
+}
+
+/* Returns the entry for an address. A new one replaces the oldest. */
+static struct host *find_host(const struct address *address)
+{
+    static struct host hosts[HOSTS_MAX];
+    static size_t added;
+    struct host *host = &hosts[added % HOSTS_MAX];
+
+    for (size_t i = 0; i < MIN(added, HOSTS_MAX); i++) {
+        if (strcmp(hosts[i].address.host, address->host) == 0 &&
+            strcmp(hosts[i].address.port, address->port) == 0) {
+            return &hosts[i];
+        }
+    }
+    added++;
+    if (host->lookup != NULL) {
+        release_lookup(host->lookup);
+    }
+    set_addresses(host, NULL);
+    *host = (struct host){.address = *address};
+    return host;
+}
+
+static int begin_lookup(struct host *host, struct ms_err *err)
+{
+    struct lookup *lookup = malloc(sizeof(*lookup));
+    int error;
+
     if (lookup == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    *lookup = (struct lookup){.references = 2, .address = *address};
-    status = start_lookup(lookup);
-    if (status != 0) {
+    *lookup = (struct lookup){.references = 2, .address = host->address};
+    error = start_lookup(lookup);
+    if (error != 0) {
         ms_file_close(lookup->done_fd);
         free(lookup);
-        return ms_err_set(err, MS_EIO, status, "cannot look up %s", address->host);
+        return ms_err_set(err, MS_EIO, error, "cannot look up %s", host->address.host);
     }
-    rc = wait_for((struct pollfd){.fd = lookup->done_fd, .events = POLLIN}, wait, err);
-    status = atomic_load(&lookup->status);
-    if (rc == MS_OK && status == 0) {
-        *out = lookup->found;
-        lookup->found = NULL;
-    } else if (rc == MS_OK || rc == MS_EAGAIN) {
-        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot resolve %s: %s", address->host,
-                        rc == MS_OK ? gai_strerror(status) : "timed out");
+    host->lookup = lookup;
+    return MS_OK;
+}
+
+/* Takes the result of a lookup that has ended. Without any response, the last result stays. */
+static int end_lookup(struct host *host, struct ms_err *err)
+{
+    const int status = atomic_load(&host->lookup->status);
+
+    if (status != EAI_AGAIN) {
+        set_addresses(host, host->lookup->found);
+        host->lookup->found = NULL;
     }
-    release_lookup(lookup);
-    return rc;
+    release_lookup(host->lookup);
+    host->lookup = NULL;
+    return host->addresses != NULL ? MS_OK
+                                   : ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot resolve %s: %s",
+                                                host->address.host, gai_strerror(status));
+}
+
+/* Sets host->addresses. Waits only briefly for a new result if there is an earlier one. */
+static int resolve(struct host *host, const struct connection_wait *wait, struct ms_err *err)
+{
+    struct connection_wait limit = *wait;
+    struct addrinfo *literal;
+    int rc;
+
+    if (find_addresses(&host->address, AI_NUMERICHOST, &literal) == 0) {
+        set_addresses(host, literal);
+        return MS_OK;
+    }
+    if (host->lookup == NULL) {
+        MS_TRY(begin_lookup(host, err));
+    }
+    if (host->addresses != NULL) {
+        limit.silence_ms = REFRESH_MS;
+    }
+    rc = wait_for((struct pollfd){.fd = host->lookup->done_fd, .events = POLLIN}, &limit, err);
+    if (rc == MS_EAGAIN) {
+        return host->addresses != NULL
+                   ? MS_OK
+                   : ms_err_set(err, rc, 0, "cannot resolve %s: timed out", host->address.host);
+    }
+    MS_TRY(rc);
+    return end_lookup(host, err);
 }
 
 /* ---- sockets ---- */
@@ -231,7 +309,8 @@ static int connect_to_any(struct connection *connection, const struct addrinfo *
         struct connection_wait share = *wait;
 
         if (to->ai_next != NULL) {
-            share.until.ns -= ms_clock_elapsed_ns(ms_clock_now(), wait->until) / 2;
+            share.until = end_of(wait);
+            share.until.ns -= ms_clock_elapsed_ns(ms_clock_now(), share.until) / 2;
         }
         connection_close(connection);
         rc = connect_to(connection, to, &share, err);
@@ -260,14 +339,12 @@ static int connect_to_file(struct connection *connection, const char *url, struc
 static int connect_to_host(struct connection *connection, const char *url, struct address *out,
                            const struct connection_wait *wait, struct ms_err *err)
 {
-    struct addrinfo *found = NULL;
-    int rc;
+    struct host *host;
 
     parse_url(url, out);
-    MS_TRY(resolve(out, wait, &found, err));
-    rc = connect_to_any(connection, found, wait, err);
-    freeaddrinfo(found);
-    return rc;
+    host = find_host(out);
+    MS_TRY(resolve(host, wait, err));
+    return connect_to_any(connection, host->addresses, wait, err);
 }
 
 /* ---- TLS ---- */

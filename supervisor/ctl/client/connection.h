@@ -33,6 +33,8 @@ struct connection_ticker {
  */
 struct connection_wait {
     struct ms_instant until;
+    uint64_t
+        silence_ms;   /* If not 0, it also returns MS_EAGAIN once nothing happens for this long. */
     int interrupt_fd; /* May be -1. */
     struct connection_ticker ticker;
 };
@@ -53,7 +55,7 @@ struct connection {
 /*
  * Connects to a URL of the form http[s]://HOST[:PORT] or unix[s]://PATH, and verifies the server's
  * certificate. Returns MS_EUNAVAILABLE if that fails, or MS_EUSAGE if a TLS file is invalid. After
- * any error, the connection is closed.
+ * any error, the connection is closed. Only one thread may call this function.
  */
 int connection_open(struct connection *connection, const char *url,
                     const struct connection_wait *wait, struct ms_err *err);

@@ -10,7 +10,8 @@
 #include "supervisor/ctl/client/connection.h"
 #include "supervisor/ctl/offline/restore_history.h"
 
-#define CONNECT_TIMEOUT_MS 5000
+/* This includes the lookup, which loses 5 s for each of up to two name servers that are down. */
+#define CONNECT_TIMEOUT_MS 15000
 
 static uint64_t upper_half(const struct restore_group *group, uint64_t old_id)
 {
