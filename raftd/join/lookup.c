@@ -89,11 +89,6 @@ static void on_members(void *ctx, const struct ms_conf_state *conf, raft_index i
     }
 }
 
-static void on_deadline(uv_timer_t *timer)
-{
-    uv_stop(timer->loop);
-}
-
 int lookup_run(struct ms_config *config, int bundle_fd, struct ms_err *err)
 {
     struct lookup lookup = {.config = config, .err = err};
@@ -107,7 +102,7 @@ int lookup_run(struct ms_config *config, int bundle_fd, struct ms_err *err)
     lookup.rc = ms_err_set(err, MS_ETIMEDOUT, 0,
                            "cannot join: no other member in --initial-cluster responded; check "
                            "that the cluster is running, and see the warnings above");
-    (void)uv_timer_start(&lookup.transport.timer, on_deadline, config->request_timeout_ms, 0);
+    lookup_transport_set_deadline(&lookup.transport, config->request_timeout_ms);
     (void)uv_run(&lookup.transport.loop, UV_RUN_DEFAULT);
     lookup_transport_fini(&lookup.transport);
     return lookup.rc;

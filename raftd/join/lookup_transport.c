@@ -1,6 +1,7 @@
 #include "raftd/join/lookup_transport.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/log.h"
 #include "raftd/storage/allocator.h"
@@ -61,6 +62,26 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
 fail:
     lookup_transport_fini(transport);
     return rc;
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+    struct lookup_transport *transport = MS_CONTAINER_OF(timer, struct lookup_transport, timer);
+    const uint64_t now_ms = uv_now(timer->loop);
+    const uint64_t resolved_ms = peers_resolved_ms(transport->peers);
+    const uint64_t spent_ms = now_ms - MIN(resolved_ms, now_ms);
+
+    if (spent_ms < transport->timeout_ms) {
+        (void)uv_timer_start(timer, on_deadline, transport->timeout_ms - spent_ms, 0);
+    } else {
+        uv_stop(timer->loop);
+    }
+}
+
+void lookup_transport_set_deadline(struct lookup_transport *transport, uint64_t timeout_ms)
+{
+    transport->timeout_ms = timeout_ms;
+    (void)uv_timer_start(&transport->timer, on_deadline, timeout_ms, 0);
 }
 
 static bool is_contact(const struct lookup_transport *transport, const char *urls)

@@ -15,6 +15,7 @@
 struct lookup_transport {
     uv_loop_t loop;
     uv_timer_t timer; /* A timer that the caller may use. timer.data is set to peers_events.ctx. */
+    uint64_t timeout_ms; /* See lookup_transport_set_deadline(). */
     struct peers *peers;
     struct peers_events events;
     /*
@@ -39,6 +40,12 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
  * index plus one.
  */
 void lookup_transport_add(struct lookup_transport *transport, const struct ms_conf_state *conf);
+
+/*
+ * Uses the timer to stop the loop after timeout_ms, which another call restarts. The time also
+ * restarts when a host name has been looked up for the first time, however long that takes.
+ */
+void lookup_transport_set_deadline(struct lookup_transport *transport, uint64_t timeout_ms);
 
 /* Closes the connections and the loop. */
 void lookup_transport_fini(struct lookup_transport *transport);

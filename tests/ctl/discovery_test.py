@@ -1,4 +1,4 @@
-"""Tests of --discovery-srv, with the system's resolver and a DNS server in a private network."""
+"""Tests of --discovery-srv and of slow lookups, with the system's resolver and a DNS server in a private network."""
 import os
 import pathlib
 import socket
@@ -6,6 +6,7 @@ import socketserver
 import struct
 import subprocess
 import threading
+import time
 import unittest
 
 from fixture import FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, isolate, until
@@ -30,6 +31,7 @@ class Dns(socketserver.BaseRequestHandler):
             at += 1 + query[at]
         name, (kind,) = ".".join(labels), struct.unpack_from("!H", query, at + 1)
         zone = self.server.zone
+        time.sleep(self.server.delay_s)
         records = zone.get((name, kind), [])
         records[:] = records[1:] + records[:1]  # real servers rotate the records too
         code = 0 if any(name == known for known, _ in zone) else self.server.unknown
@@ -38,7 +40,7 @@ class Dns(socketserver.BaseRequestHandler):
                       self.client_address)
 
 
-class Discovery(Case):
+class DnsCase(Case):
     def setUp(self):
         super().setUp()
         self.env.update(METASTORE_MEMORY_DIR=self.dir, METASTORE_LIVENESS_DEADLINE=LIVENESS_DEADLINE)
@@ -46,14 +48,15 @@ class Discovery(Case):
             pathlib.Path(self.dir, name).write_text(text)
             subprocess.run(["mount", "--bind", f"{self.dir}/{name}", f"/etc/{name}"], check=True)
             self.addCleanup(subprocess.run, ["umount", f"/etc/{name}"], check=True)
-        self.dns = socketserver.UDPServer(("127.0.0.53", 53), Dns)
-        self.dns.unknown = NO_SUCH_NAME
+        self.dns = socketserver.ThreadingUDPServer(("127.0.0.53", 53), Dns)
+        self.dns.unknown, self.dns.delay_s = NO_SUCH_NAME, 0
         self.dns.zone = {(f"n{n}.example.test", A): [socket.inet_aton(f"127.0.0.{n}")] for n in range(1, 5)}
         threading.Thread(target=self.dns.serve_forever, args=(0.05,)).start()
         self.addCleanup(self.stop_dns)
 
     def stop_dns(self):
         self.dns.shutdown()
+        time.sleep(self.dns.delay_s)  # Pending responses still need the socket.
         self.dns.server_close()
 
     def publish(self, service, *numbers):
@@ -69,6 +72,38 @@ class Discovery(Case):
     def wait_for_write(self, number):
         until(lambda: self.spawn(NODE, "metastorectl", f"-e127.0.0.{number}:2379", "put", "/k", "v").status() == 0)
 
+
+class SlowNameServer(DnsCase):
+    """A lookup takes longer than a handshake, a request and an attempt of metastorectl may."""
+
+    def setUp(self):
+        super().setUp()
+        self.dns.delay_s = 2.5
+
+    def node(self, number, size, *options):
+        pairs = ",".join(f"n{n}=http://n{n}.example.test:2380" for n in range(1, size + 1))
+        return self.spawn(NODE, f"--name=n{number}", f"--node-dir=n{number}", f"--initial-cluster={pairs}",
+                          f"--listen-peer-urls=http://127.0.0.{number}:2380", f"--listen=127.0.0.{number}",
+                          "--port=2379", "--heartbeat-interval=20", "--election-timeout=500", "--request-timeout=2s",
+                          "--peer-allow-plaintext", *options)
+
+    def test_members_connect_and_a_node_joins(self):
+        self.node(1, 2)
+        self.node(2, 2)
+        self.wait_for_write(1)
+        self.ctl("-e127.0.0.1:2379", "member", "add", "http://n3.example.test:2380", "--learner")
+        self.node(3, 3, "--join")
+        self.wait_for_write(3)
+        endpoints = ",".join(f"n{n}.example.test:2379" for n in range(1, 4))
+        self.assertEqual(self.raw(f"-e{endpoints}", "--timeout=7", "get", "/k"), "v")
+
+    def test_automatic_membership_bootstraps(self):
+        for number in 1, 2, 3:
+            self.node(number, 3, "--auto-membership")
+        self.wait_for_write(3)
+
+
+class Discovery(DnsCase):
     def test_a_cluster_bootstraps_and_grows(self):
         self.publish("etcd-server", 1, 2, 3)
         self.dns.zone["_etcd-server-ssl._tcp.example.test", SRV] = [bytes(7)]  # the target ".": no such service

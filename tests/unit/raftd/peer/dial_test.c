@@ -92,20 +92,18 @@ static void on_done(struct peer_dial *dial, int status)
     attempt->status = status;
 }
 
-static int dial(struct attempt *attempt, const char *url, bool cancel)
+static int dial(struct attempt *attempt, const char *url)
 {
     struct peer_target target = parse(url);
     uv_loop_t loop;
     uv_tcp_t tcp;
     int rc;
 
-    *attempt = (struct attempt){.dial = {.tcp = &tcp, .loopback_only = true, .done = on_done}};
+    *attempt = (struct attempt){
+        .dial = {.to = target.address, .tcp = &tcp, .loopback_only = true, .done = on_done}};
     cr_assert_eq(uv_loop_init(&loop), 0);
     cr_assert_eq(uv_tcp_init(&loop, &tcp), 0);
-    rc = peer_dial_start(&attempt->dial, &loop, &target);
-    if (cancel) {
-        peer_dial_cancel(&attempt->dial);
-    }
+    rc = peer_dial_start(&attempt->dial);
     while (rc == MS_OK && attempt->done_calls == 0) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
@@ -119,9 +117,7 @@ Test(peer_dial, dial_reports_its_result)
 {
     struct attempt attempt;
 
-    cr_assert_eq(dial(&attempt, "http://127.0.0.1:1", false), MS_EUNAVAILABLE);
-    cr_assert_eq(dial(&attempt, "http://192.0.2.1:1", false), MS_EPERM);
+    cr_assert_eq(dial(&attempt, "http://127.0.0.1:1"), MS_EUNAVAILABLE);
+    cr_assert_eq(dial(&attempt, "http://192.0.2.1:1"), MS_EPERM);
     cr_assert_eq(attempt.done_calls, 0, "done must not be called from within peer_dial_start()");
-    cr_assert_eq(dial(&attempt, "http://localhost:1", false), MS_EUNAVAILABLE);
-    cr_assert_eq(dial(&attempt, "http://localhost:1", true), MS_EAGAIN);
 }
