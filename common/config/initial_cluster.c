@@ -193,6 +193,18 @@ bool ms_initial_cluster_urls(const struct ms_config *config, const char *name,
     return entry != NULL;
 }
 
+bool ms_initial_cluster_urls_at(const struct ms_config *config, size_t position,
+                                char dst[static MS_PEER_URL_BYTES])
+{
+    struct entries entries = {.count = 0};
+
+    parse_current(config, &entries);
+    if (position < entries.count) {
+        memcpy(dst, entries.at[position].peer_urls, MS_PEER_URL_BYTES);
+    }
+    return position < entries.count;
+}
+
 size_t ms_initial_cluster_size(const struct ms_config *config)
 {
     struct entries entries = {.count = 0};

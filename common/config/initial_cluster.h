@@ -62,6 +62,10 @@ struct ms_bytes ms_initial_cluster_name(const struct ms_config *config, const ch
 bool ms_initial_cluster_urls(const struct ms_config *config, const char *name,
                              char dst[static MS_PEER_URL_BYTES]);
 
+/* Like ms_initial_cluster_urls(), for the node at `position`, starting at 0. */
+bool ms_initial_cluster_urls_at(const struct ms_config *config, size_t position,
+                                char dst[static MS_PEER_URL_BYTES]);
+
 /* Returns the number of nodes that ms_initial_cluster_urls() knows. */
 size_t ms_initial_cluster_size(const struct ms_config *config);
 

@@ -15,7 +15,7 @@ static void add_contact(struct lookup_transport *transport, node_id id, const ch
 {
     struct peers_member *contact = &transport->contacts[transport->contact_count++];
 
-    contact->id = id;
+    *contact = (struct peers_member){.id = id};
     ms_peer_urls_at(urls, 0, contact->url);
     ms_peer_urls_at(urls, 1, contact->fallback_url);
 }

@@ -126,7 +126,7 @@ void other_cluster_tick(struct other_cluster *detector, const struct peers *memb
     for (node_id id = 1; id <= MS_STATUS_MEMBERS_MAX && auto_codec_next_member(&rest, urls); id++) {
         if (!ms_peer_urls_overlap(urls, detector->own_urls) &&
             !is_connected(&detector->status, members, urls)) {
-            contacts[count].id = id;
+            contacts[count] = (struct peers_member){.id = id};
             ms_peer_urls_at(urls, 0, contacts[count].url);
             ms_peer_urls_at(urls, 1, contacts[count].fallback_url);
             count++;

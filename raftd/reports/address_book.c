@@ -103,6 +103,53 @@ static void merge_listed_url(const struct address_book *book, struct peers_membe
     }
 }
 
+/* Copies the URLs at `position` in the list of the current options, whichever kind it is. */
+static bool listed_at(const struct ms_config *config, size_t position,
+                      char dst[static MS_PEER_URL_BYTES])
+{
+    struct ms_config_member member;
+
+    if (config->finds_id) {
+        return ms_initial_cluster_urls_at(config, position, dst);
+    }
+    if (ms_config_member_at(config, position, &member) != MS_OK) {
+        return false;
+    }
+    memcpy(dst, member.peer_urls, sizeof(member.peer_urls));
+    return true;
+}
+
+/*
+ * Returns all other listed URLs if this node has moved, and otherwise NULL. The list need not say
+ * whose they are, because ids differ from positions after a replacement, and names can change. If
+ * a majority has moved, it finds itself this way. A node that has stayed tries none of them, since
+ * a former member's URL could lead to a copy.
+ */
+static const char *list_candidates(struct address_book *book)
+{
+    const struct ms_conf_member *self =
+        membership_find(&book->admission->conf, book->admission->self);
+    char own[MS_PEER_URL_BYTES];
+    char urls[MS_PEER_URL_BYTES];
+    size_t used = 0;
+
+    if (!ms_initial_cluster_urls(book->config, book->name, own)) {
+        memcpy(own, book->admission->own_url, sizeof(own));
+    }
+    if (self == NULL || admission_is_joining(book->admission) ||
+        ms_peer_urls_overlap(own, self->peer_url)) {
+        return NULL;
+    }
+    /* The URLs fit, because they are part of an option of the same size. */
+    for (size_t i = 0; listed_at(book->config, i, urls); i++) {
+        if (!ms_peer_urls_overlap(urls, own)) {
+            used += (size_t)snprintf(book->candidates + used, sizeof(book->candidates) - used,
+                                     "%s%s", used > 0 ? " " : "", urls);
+        }
+    }
+    return used > 0 ? book->candidates : NULL;
+}
+
 void address_book_name_members(struct address_book *book, const struct ms_conf_state *conf)
 {
     ms_member_names_begin();
@@ -123,9 +170,11 @@ void address_book_update(struct address_book *book, raft_index conf_index,
     const struct peers_network *network = book->network;
     struct peers_member contacts[ADMISSION_CONTACTS_MAX];
     size_t count = admission_contacts(book->admission, contacts);
+    const char *candidates = list_candidates(book);
     struct ms_err err;
 
     for (size_t i = 0; i < count; i++) {
+        contacts[i].candidates = candidates;
         merge_listed_url(book, &contacts[i]);
     }
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {

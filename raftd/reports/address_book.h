@@ -36,6 +36,7 @@ struct address_book {
     char client_urls[MS_CLIENT_URLS_BYTES]; /* This node's client URLs. */
     char name[MS_MEMBER_NAME_BYTES];        /* This node's name, or empty. */
     struct member_address addresses[MS_STATUS_MEMBERS_MAX];
+    char candidates[MS_CONFIG_CLUSTER_BYTES]; /* See struct peers_member. */
     /* Time at which this node next tells the other members about changed peer URLs (gossip). */
     struct ms_instant gossip_at;
 };

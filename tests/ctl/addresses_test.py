@@ -6,9 +6,11 @@ from fixture import NODE
 
 
 class NewAddresses(AutoCase):
+    prefix = "db"
+
     def start_member(self, number, addresses, style):
         """Starts member number % 3 on the directory db-NUMBER. `addresses` are indexes into self.peer."""
-        pairs = ",".join(f"db-{member}={self.peer[address]}" for member, address in enumerate(addresses))
+        pairs = ",".join(f"{self.prefix}-{member}={self.peer[address]}" for member, address in enumerate(addresses))
         own, client = self.peer[addresses[number % 3]], f"http://127.0.0.1:{self.port[number]}"
         with open(f"{self.dir}/list", "w") as file:
             file.write(pairs + "\n")
@@ -18,7 +20,7 @@ class NewAddresses(AutoCase):
             "names": [f"--initial-cluster={pairs}"],
             "file": ["--auto-membership", f"--initial-cluster={self.dir}/list", f"--advertise-peer-urls={own}"],
         }[style]
-        self.launch(number, NODE, *options, f"--name=db-{number % 3}", f"--data-dir=db-{number}",
+        self.launch(number, NODE, *options, f"--name={self.prefix}-{number % 3}", f"--data-dir=db-{number}",
                     f"--listen-client-urls={client}", "--heartbeat-interval=50", "--election-timeout=500")
 
     def create(self, style):
@@ -30,11 +32,14 @@ class NewAddresses(AutoCase):
         self.crash(0, 1, 2)
         return ids
 
-    def move(self, style, addresses):
-        ids = self.create(style)
+    def restart_at(self, style, addresses):
         for number in range(3):
             self.start_member(number, addresses, style)
         self.eventually(lambda: all(self.request(n, "GET", "/owner") == (200, b"original") for n in range(3)))
+
+    def move(self, style, addresses):
+        ids = self.create(style)
+        self.restart_at(style, addresses)
         return ids
 
     def test_two_move_with_etcds_flags_and_are_updated(self):
@@ -45,6 +50,12 @@ class NewAddresses(AutoCase):
 
     def test_all_trade_addresses_that_only_the_list_has(self):
         self.move("names", (1, 2, 0))
+
+    def test_all_move_and_the_list_has_other_names(self):
+        """The same holds for --cluster once ids differ from positions."""
+        self.create("names")
+        self.prefix = "renamed"
+        self.restart_at("names", (3, 4, 5))
 
     def test_all_move_with_a_list_file(self):
         self.move("file", (3, 4, 5))
