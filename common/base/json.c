@@ -28,7 +28,7 @@ static size_t escape_character(const uint8_t *at, size_t length, enum ms_json_st
         memcpy(dst, replacement, strlen(replacement));
         return strlen(replacement);
     }
-    /* The last UTF-8 byte of a control character equals the character's code point. */
+    /* The last byte of a longer character equals no ASCII character. */
     last = at[length - 1];
     if (last == '"' || last == '\\' || (last == '\n' && is_terminal)) {
         dst[0] = '\\';
@@ -36,10 +36,14 @@ static size_t escape_character(const uint8_t *at, size_t length, enum ms_json_st
         return 2;
     }
     if (last < ' ' || (last == 0x7f && style != MS_JSON_MINIMAL) ||
-        (is_terminal && at[0] == 0xc2 && last < 0xa0)) {
-        memcpy(dst, "\\u00", 4);
-        dst[4] = hex_digits[last >> 4];
-        dst[5] = hex_digits[last & 15];
+        (is_terminal && length > 1 && ms_utf8_printable(at, length) == 0)) {
+        const uint32_t point = ms_utf8_decode(at, length);
+
+        dst[0] = '\\';
+        dst[1] = 'u';
+        for (size_t i = 0; i < 4; i++) {
+            dst[2 + i] = hex_digits[point >> (12 - 4 * i) & 15];
+        }
         return 6;
     }
     return 0;

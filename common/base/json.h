@@ -27,7 +27,7 @@ enum ms_json_style {
     MS_JSON_MINIMAL,  /* escapes quotes, backslashes and C0 control characters, as JSON requires */
     MS_JSON_WITH_DEL, /* like MS_JSON_MINIMAL, but also escapes DEL */
     /*
-     * like MS_JSON_WITH_DEL, but also escapes C1 control characters and invalid bytes; a newline
+     * like MS_JSON_WITH_DEL, but also escapes all else that ms_utf8_printable() rejects; a newline
      * becomes \n
      */
     MS_JSON_TERMINAL,

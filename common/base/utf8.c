@@ -41,6 +41,35 @@ size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes)
     return length;
 }
 
+uint32_t ms_utf8_decode(const uint8_t *data, size_t len_bytes)
+{
+    uint32_t point = len_bytes == 1 ? data[0] : data[0] & (0x7fU >> len_bytes);
+
+    for (size_t i = 1; i < len_bytes; i++) {
+        point = point << 6 | (data[i] & 0x3fU);
+    }
+    return point;
+}
+
+size_t ms_utf8_printable(const uint8_t *data, size_t len_bytes)
+{
+    /* The general categories Cc, Zl and Zp, and the property Bidi_Control. */
+    static const struct {
+        uint32_t first;
+        uint32_t last;
+    } unsafe[] = {{0x00, 0x1f},     {0x7f, 0x9f},     {0x061c, 0x061c},
+                  {0x200e, 0x200f}, {0x2028, 0x202e}, {0x2066, 0x2069}};
+    const size_t length = ms_utf8_sequence(data, len_bytes);
+    const uint32_t point = length > 0 ? ms_utf8_decode(data, length) : 0;
+
+    for (size_t i = 0; i < sizeof(unsafe) / sizeof(unsafe[0]) && point >= unsafe[i].first; i++) {
+        if (point <= unsafe[i].last) {
+            return 0;
+        }
+    }
+    return length;
+}
+
 bool ms_utf8_is_valid(const uint8_t *data, size_t len_bytes)
 {
     for (size_t at = 0; at < len_bytes;) {

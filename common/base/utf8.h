@@ -14,6 +14,15 @@
  */
 size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes);
 
+/* Returns the code point of a valid sequence, whose length ms_utf8_sequence() has returned. */
+uint32_t ms_utf8_decode(const uint8_t *data, size_t len_bytes);
+
+/*
+ * Like ms_utf8_sequence(), but also returns 0 for a character that must be escaped in a terminal or
+ * a log: one that is a control character, ends a line, or changes the direction of text.
+ */
+size_t ms_utf8_printable(const uint8_t *data, size_t len_bytes);
+
 /* Returns true if data is entirely valid UTF-8. */
 bool ms_utf8_is_valid(const uint8_t *data, size_t len_bytes);
 

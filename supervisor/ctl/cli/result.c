@@ -3,8 +3,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/exit_codes.h"
+#include "common/base/json.h"
+#include "common/base/utf8.h"
 
 int ctl_failure(const struct ms_err *err)
 {
@@ -33,6 +37,27 @@ json_t *ctl_json_name(const char *name)
 
 int ctl_json_print(const json_t *value)
 {
-    /* json_dumpf() also fails if `value` is NULL, so no separate check is needed. */
-    return json_dumpf(value, stdout, JSON_COMPACT) == 0 ? printf("\n") : -1;
+    char *text = json_dumps(value, JSON_COMPACT); /* This also fails if `value` is NULL. */
+    const size_t len_bytes = text != NULL ? strlen(text) : 0;
+    size_t printed_bytes = 0;
+
+    if (text == NULL) {
+        return -1;
+    }
+    /* jansson escapes only what JSON requires. The other characters occur only in strings. */
+    for (size_t at = 0, step; at < len_bytes; at += step) {
+        const uint8_t *next = (const uint8_t *)text + at;
+        char escape[MS_JSON_ESCAPED_BYTES(1)];
+
+        step = ms_ascii_is_printable(*next) ? 1 : ms_utf8_printable(next, len_bytes - at);
+        if (step == 0) {
+            step = MAX(ms_utf8_sequence(next, len_bytes - at), 1);
+            (void)fwrite(text + printed_bytes, 1, at - printed_bytes, stdout);
+            (void)fwrite(escape, 1, ms_json_escape(next, step, MS_JSON_TERMINAL, escape), stdout);
+            printed_bytes = at + step;
+        }
+    }
+    (void)puts(text + printed_bytes);
+    free(text);
+    return ferror(stdout) ? -1 : 0;
 }

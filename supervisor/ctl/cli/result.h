@@ -20,7 +20,10 @@ int ctl_failure(const struct ms_err *err);
  */
 json_t *ctl_json_name(const char *name);
 
-/* Prints value as one line of JSON. Returns a negative number on failure or if value is NULL. */
+/*
+ * Prints value as one line of JSON that is safe for a terminal. Returns a negative number on
+ * failure or if value is NULL.
+ */
 int ctl_json_print(const json_t *value);
 
 #endif

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/quote.h"
 
@@ -68,8 +69,7 @@ static void print_cell(const struct output *output, struct ms_bytes value)
 
 void output_json(struct output *output, json_t *value)
 {
-    output->has_failed |= json_dumpf(value, stdout, JSON_COMPACT) != 0;
-    (void)putchar('\n');
+    output->has_failed |= ctl_json_print(value) < 0;
     json_decref(value);
 }
 

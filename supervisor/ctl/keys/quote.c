@@ -12,17 +12,10 @@
 static const char escaped[] = "\\\"\n\t";
 static const char letters[] = "\\\"nt";
 
-/*
- * Returns the length of the UTF-8 character at offset `at`. Returns 0 for a control character (C0,
- * DEL, C1) or invalid UTF-8.
- */
+/* Applies ms_utf8_printable() to the character at offset `at`. */
 static size_t printable_bytes(struct ms_bytes bytes, size_t at)
 {
-    const uint8_t *data = bytes.data + at;
-    const size_t len_bytes = ms_utf8_sequence(data, bytes.len_bytes - at);
-    const bool is_c1 = len_bytes == 2 && data[0] == 0xc2 && data[1] < 0xa0;
-
-    return iscntrl(data[0]) || is_c1 ? 0 : len_bytes;
+    return ms_utf8_printable(bytes.data + at, bytes.len_bytes - at);
 }
 
 bool quote_is_text(struct ms_bytes bytes)

@@ -22,6 +22,7 @@ Test(json, each_style_escapes_its_characters)
     expect_escaped(text, MS_JSON_MINIMAL, "a\\\"\\\\\\u000a\x7f\xc2\x9b\xc2\xa0\xef\xbf\xbd");
     expect_escaped(text, MS_JSON_WITH_DEL, "a\\\"\\\\\\u000a\\u007f\xc2\x9b\xc2\xa0\xef\xbf\xbd");
     expect_escaped(text, MS_JSON_TERMINAL, "a\\\"\\\\\\n\\u007f\\u009b\xc2\xa0\\ufffd");
+    expect_escaped("\xd8\x9c\xe2\x80\x8f\xd7\x90", MS_JSON_TERMINAL, "\\u061c\\u200f\xd7\x90");
 }
 
 static struct ms_json_scanner scanner_of(const char *text)

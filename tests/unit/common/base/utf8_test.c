@@ -19,6 +19,24 @@ Test(utf8, all_code_points_except_surrogates_are_valid)
     }
 }
 
+Test(utf8, controls_line_ends_and_changes_of_direction_are_not_printable)
+{
+    size_t count = 0;
+
+    for (uint32_t point = 0; point < 0x110000; point = point == 0xd7ff ? 0xe000 : point + 1) {
+        uint8_t bytes[4];
+        const size_t length = ms_utf8_encode(point, bytes);
+
+        if (ms_utf8_decode(bytes, length) != point) {
+            cr_assert_fail("U+%04X", (unsigned)point);
+        }
+        count += ms_utf8_printable(bytes, length) == 0;
+    }
+    cr_assert_eq(count, 65 + 2 + 12); /* The sizes of Cc, of Zl and Zp, and of Bidi_Control. */
+    cr_assert_eq(ms_utf8_printable((const uint8_t *)"\xe2\x80\x8f", 3), 0);
+    cr_assert_eq(ms_utf8_printable((const uint8_t *)"\xe2\x80\x8d", 3), 3); /* It joins emoji. */
+}
+
 Test(utf8, rejects_invalid_sequences)
 {
     static const char *const texts[] = {
