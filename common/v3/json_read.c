@@ -145,10 +145,10 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
     if (field->kind == V3_BOOL) {
         number = ms_bytes_equal_text(text, "true");
         is_valid = !is_string && (number == 1 || ms_bytes_equal_text(text, "false"));
-    } else if (field->kind == V3_ENUM && is_string) {
-        is_valid = enumeration_value(field->enumeration, text, &number);
     } else {
-        is_valid = v3_json_integer(text, field->kind, &number);
+        is_valid = (field->kind == V3_ENUM && is_string &&
+                    enumeration_value(field->enumeration, text, &number)) ||
+                   v3_json_integer(text, field->kind, &number);
     }
     if (!is_valid) {
         const char *reason = "invalid value for the field's type";

@@ -87,6 +87,10 @@ Test(v3_json, numbers_are_exact_as_numbers_and_as_strings)
                       "{\"sort_order\":\"DESCEND\",\"sort_target\":3,\"key\":\"_-8\"}", &range),
                  MS_OK);
     cr_assert(range.sort_order == V3_SORT_DESCEND && range.sort_target == V3_SORT_BY_MOD);
+    cr_assert_eq(READ(&v3_json, &v3_range_request_type,
+                      "{\"sort_order\":\"2\",\"sort_target\":\"3\",\"key\":\"_-8\"}", &range),
+                 MS_OK);
+    cr_assert(range.sort_order == V3_SORT_DESCEND && range.sort_target == V3_SORT_BY_MOD);
     cr_assert(span_is(range.key, "\xff\xef"));
 }
 
@@ -123,7 +127,7 @@ Test(v3_json, malformed_input_is_rejected)
         "{\"keys_only\":nul}",
         "{\"sort_order\":\"UP\"}",
         "{\"sort_order\":\"descend\"}",
-        "{\"sort_order\":\"2\"}",
+        "{\"sort_order\":\"2x\"}",
         "{\"sort_order\":2147483648}",
         "{\"limit\":1,\"limit\":2}",
         "{\"range_end\":\"bA==\",\"rangeEnd\":\"YQ==\"}",
