@@ -565,6 +565,7 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision)
         .member_id = raft->self,
         .revision = (int64_t)revision,
         .raft_term = raft->term,
+        .leader_id = raft->leader,
     };
     return &rpc->header;
 }
