@@ -143,11 +143,12 @@ static void on_enqueued(struct rpc *rpc, const struct ticket_position *position)
     }
 }
 
-static void enqueue(struct rpc *rpc)
+static void enqueue(struct rpc *rpc, bool owns_lease)
 {
     struct candidate *candidate = rpc->state;
     const struct ticket_options options = {.queue = candidate->queue.keys,
                                            .lease = (uint64_t)candidate->request.lease,
+                                           .owns_lease = owns_lease,
                                            .value = candidate->request.value,
                                            .on_written = on_enqueued};
 
@@ -169,7 +170,7 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
         return;
     }
     candidate->request.lease = (int64_t)lease.lease;
-    enqueue(rpc);
+    enqueue(rpc, true);
 }
 
 static void grant_lease(struct rpc *rpc, const struct store_result *result)
@@ -196,7 +197,13 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     wait_queue_init(&candidate->queue);
     rpc->state = candidate;
     rpc->on_call_end = on_call_end;
-    if (request->lease == 0) {
+    if (rpc->v3->abandoned_count >= TICKETS_ABANDONED_MAX) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    } else if (request->lease != 0) {
+        enqueue(rpc, false);
+    } else if (keys.key_bytes + TICKET_LEASE_DIGITS_MAX > MS_KEY_BYTES_MAX) {
+        rpc_reject(rpc, V3_ERROR_KEY_TOO_LONG);
+    } else {
         /*
          * Check the permissions before granting a lease, so that a denied call leaves no lease
          * behind. The lock key contains the lease ID and is not known yet, so check the whole key
@@ -205,8 +212,6 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
          */
         rpc->op = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .flags = MS_OP_PREV_KV, .range = keys};
         access_require_op(rpc, grant_lease);
-    } else {
-        enqueue(rpc);
     }
 }
 

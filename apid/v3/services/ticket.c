@@ -11,7 +11,7 @@
 #include "apid/v3/services/wait_queue.h"
 
 /* Maximum size of the lease ID suffix of a key: a sign, the hex digits and a NUL. */
-#define LEASE_TEXT_BYTES 18
+#define LEASE_TEXT_BYTES (TICKET_LEASE_DIGITS_MAX + 2)
 
 /* Interval between attempts to delete a key that an ended Lock or Campaign call left behind. */
 #define RETRY_MS 100
@@ -71,9 +71,6 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     struct ticket *ticket;
     uint8_t *at;
 
-    if (rpc->v3->abandoned_count >= TICKETS_ABANDONED_MAX) {
-        return NULL;
-    }
     ticket =
         allocate(queue->key_bytes + LEASE_TEXT_BYTES + queue->end_bytes + options->value.len_bytes,
                  rpc->origin);
@@ -135,8 +132,11 @@ static void destroy(struct ticket *ticket)
     free(ticket);
 }
 
-/* Proposes ticket->txn. The ticket may be freed before this function returns. */
-static void propose(struct ticket *ticket, uint32_t user, store_done *done,
+/*
+ * Proposes `command`, whose operation, if it has one, is ticket->txn. The ticket may be freed
+ * before this function returns.
+ */
+static void propose(struct ticket *ticket, const struct ms_command *command, store_done *done,
                     void (*on_overdue)(void *ctx))
 {
     ticket->is_pending = true;
@@ -146,8 +146,8 @@ static void propose(struct ticket *ticket, uint32_t user, store_done *done,
                  .origin = ticket->origin,
                  .waits_for_leader = ticket->rpc != NULL && ticket->rpc->waits_for_leader,
                  .deadline = ms_clock_add_ms(ms_clock_now(), ticket->v3->timeout_ms)},
-        .command = {.kind = MS_COMMAND_OP, .user = user},
-        .op = &ticket->txn,
+        .command = *command,
+        .op = command->kind == MS_COMMAND_OP ? &ticket->txn : NULL,
         .on_overdue = on_overdue};
     store_propose(ticket->v3->store, &ticket->proposal);
 }
@@ -166,12 +166,41 @@ static void on_withdrawn(void *ctx, const struct store_result *result)
 }
 
 /*
+ * With authentication enabled, the system user cleans up, because the client may have lost its
+ * permission for the key. Otherwise no user is named: the cluster may still be at version 1, whose
+ * commands cannot carry one.
+ */
+static uint32_t cleanup_user(const struct ticket *ticket)
+{
+    return store_requires_credentials(ticket->v3->store) ? MS_USER_SYSTEM : MS_USER_ANONYMOUS;
+}
+
+static void on_revoked(void *ctx, const struct store_result *result)
+{
+    struct store_result outcome = *result;
+
+    if (outcome.code == MS_RESULT_LEASE_NOT_FOUND) {
+        outcome.code = MS_RESULT_OK; /* The lease has expired, or an earlier attempt succeeded. */
+    }
+    on_withdrawn(ctx, &outcome);
+}
+
+/*
  * Proposes to delete the key that a Lock or Campaign call wrote. `ticket` is the record that tracks
  * this key. If no deletion is needed, frees the ticket instead. The call must have ended, and the
  * ticket must have no pending proposal.
  */
 static void withdraw(struct ticket *ticket)
 {
+    if (ticket->options.owns_lease) {
+        /* No client knows this lease. Revoking it also deletes the key. */
+        propose(ticket,
+                &(struct ms_command){.kind = MS_COMMAND_LEASE_REVOKE,
+                                     .user = cleanup_user(ticket),
+                                     .lease.lease = ticket->options.lease},
+                on_revoked, NULL);
+        return;
+    }
     if (!ticket->must_withdraw) {
         destroy(ticket);
         return;
@@ -182,13 +211,7 @@ static void withdraw(struct ticket *ticket)
     ticket->txn = (struct ms_op){
         .kind = MS_OP_TXN,
         .txn = {.compares = ticket->compares, .compare_count = 1, .success = {ticket->ops, 1}}};
-    /*
-     * With authentication enabled, delete the key as the system user, because the client may have
-     * lost its permission for the key. With authentication disabled, name no user: the cluster may
-     * still be at version 1, whose commands cannot carry a user.
-     */
-    propose(ticket,
-            store_requires_credentials(ticket->v3->store) ? MS_USER_SYSTEM : MS_USER_ANONYMOUS,
+    propose(ticket, &(struct ms_command){.kind = MS_COMMAND_OP, .user = cleanup_user(ticket)},
             on_withdrawn, NULL);
 }
 
@@ -295,6 +318,7 @@ static uint64_t *granted_revision(const struct ticket *ticket)
 
 void ticket_grant(struct ticket *ticket)
 {
+    ticket->options.owns_lease = false;
     set_must_withdraw(ticket, false);
     *granted_revision(ticket) = ticket->position.mod_revision;
 }
@@ -439,5 +463,6 @@ void ticket_write(struct ticket *ticket)
     }
     ticket->rpc->awaits_store = true;
     ticket->rpc->may_have_written = true;
-    propose(ticket, ticket->rpc->user, on_written, on_write_overdue);
+    propose(ticket, &(struct ms_command){.kind = MS_COMMAND_OP, .user = ticket->rpc->user},
+            on_written, on_write_overdue);
 }

@@ -21,6 +21,9 @@
 
 #include "apid/v3/rpc/rpc.h"
 
+/* Maximum length of a positive lease ID in a key, in hexadecimal. */
+#define TICKET_LEASE_DIGITS_MAX 16
+
 /*
  * Maximum number of Lock and Campaign calls that have ended but whose keys still have to be
  * deleted. At this limit, new Lock and Campaign calls are rejected.
@@ -44,6 +47,7 @@ struct ticket_position {
 struct ticket_options {
     struct ms_key_range queue; /* All keys of the wait queue. */
     uint64_t lease;
+    bool owns_lease; /* The call granted the lease, which is revoked unless it gets the lock. */
     struct ms_bytes value;
     /* Called after each successful ticket_write(). */
     void (*on_written)(struct rpc *rpc, const struct ticket_position *position);
@@ -51,8 +55,7 @@ struct ticket_options {
 
 /*
  * Creates a ticket (a wait queue entry) for a Lock or Campaign call. `options` is copied. Returns
- * NULL if memory is exhausted, or if too many abandoned calls are waiting for cleanup (see
- * TICKETS_ABANDONED_MAX).
+ * NULL if memory is exhausted.
  */
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options);
 
