@@ -86,6 +86,15 @@ static bool wants_stream(void *ctx, const struct request_input *input)
     return v3_wants_stream(input);
 }
 
+static bool accepts_websocket(void *ctx, const struct http_exchange *exchange,
+                              const struct request_input *input)
+{
+    const struct apid *apid = ctx;
+
+    return !http_is_monitoring(exchange) && !is_turned_off(&apid->restrictions, exchange, input) &&
+           v3_accepts_websocket(input);
+}
+
 static bool requires_credentials(void *ctx)
 {
     return store_requires_credentials(((const struct apid *)ctx)->store);
@@ -123,6 +132,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
 
     http_options.on_request = on_request;
     http_options.wants_stream = wants_stream;
+    http_options.accepts_websocket = accepts_websocket;
     http_options.requires_credentials = requires_credentials;
     http_options.on_credentials = on_credentials;
     http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;

@@ -23,7 +23,7 @@ fail() {
 libraries="libuv1-dev:libuv libnghttp2-dev:libnghttp2 liblmdb-dev:lmdb libsodium-dev:libsodium
 libjansson-dev:jansson libxxhash-dev:libxxhash libzstd-dev:libzstd zlib1g-dev:zlib
 libyaml-dev:yaml-0.1 libsystemd-dev:libsystemd libseccomp-dev:libseccomp libssl-dev:openssl
-libcrypt-dev:libcrypt libcurl4-openssl-dev:libcurl libexpat1-dev:expat"
+libcrypt-dev:libcrypt libcurl4-openssl-dev:libcurl libexpat1-dev:expat libwslay-dev:libwslay"
 [ "${ROCKSDB:-1}" = 0 ] || libraries="$libraries librocksdb-dev:rocksdb"
 
 os_release() {
@@ -116,6 +116,8 @@ list_missing_for_build() {
         command -v "$tool" >/dev/null || echo "  $tool"
     done
     for library in $libraries; do
+        # Debian's package of wslay, which its derivatives share, has no file for pkg-config.
+        [ "${library#*:}" != libwslay ] || [ ! -e /usr/include/wslay/wslay.h ] || continue
         pkg-config --exists "${library#*:}" 2>/dev/null ||
             printf '  %-14s (Debian package %s)\n' "${library#*:}" "${library%:*}"
     done

@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 
 #include "common/base/wire.h"
 
@@ -33,6 +34,24 @@ void http_connection_abort(const struct http_connection *connection)
 {
     /* shutdown() fails only if the client has already disconnected. */
     (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RDWR);
+}
+
+void http_connection_close(struct http_connection *connection)
+{
+    /* With TLS, the socket outlives this call until its last record is sent. Treat it as new. */
+    connection->protocol = connection->server->protocols[0];
+    connection->protocol_state = NULL;
+    if (ms_queue_is_linked(&connection->turn_node)) {
+        ms_queue_remove(&connection->turn_node);
+    }
+    h2o_socket_close(connection->socket);
+}
+
+void http_limit_unsent(const struct http_connection *connection, int unsent_bytes)
+{
+    /* On a Unix-domain socket, this fails harmlessly. */
+    (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, TCP_NOTSENT_LOWAT,
+                     &unsent_bytes, sizeof(unsent_bytes));
 }
 
 bool http_connection_process(const struct http_connection *connection, struct ucred *out)

@@ -24,6 +24,19 @@ void http_linger_on_close(struct http_connection *connection);
 /* Makes the next read or write on the connection fail, so that the event loop closes it. */
 void http_connection_abort(const struct http_connection *connection);
 
+/* Closes the socket. The protocol must have freed its state. May free the connection. */
+void http_connection_close(struct http_connection *connection);
+
+/*
+ * Limit on the unsent bytes that the kernel buffers for a streaming response. apid can tell that a
+ * client is reading only when the kernel accepts more data. A large buffer takes so long to drain
+ * that a slow client would seem to have stopped reading.
+ */
+#define HTTP_STREAM_UNSENT_BYTES (128 << 10)
+
+/* Limits the unsent bytes in the kernel (TCP_NOTSENT_LOWAT). 0 restores the default. */
+void http_limit_unsent(const struct http_connection *connection, int unsent_bytes);
+
 /* Implements http_client_process(). */
 bool http_connection_process(const struct http_connection *connection, struct ucred *out);
 

@@ -52,6 +52,16 @@ static bool is_embedded_by_other_site(struct http_exchange *exchange)
            !ms_bytes_equal_text(http_header(exchange, "sec-fetch-mode"), "navigate");
 }
 
+bool http_is_foreign(struct http_exchange *exchange)
+{
+    const struct ms_bytes origin = http_header(exchange, "origin");
+
+    return origin.data != NULL &&
+           !is_listed(exchange->connection->server->options.origins, ms_bytes_chars(origin),
+                      origin.len_bytes) &&
+           !is_same_origin(exchange, origin);
+}
+
 /*
  * Returns true if the request comes from an origin that is not allowed. The caller must reject such
  * a request, not just omit the CORS headers. Browsers send some writes without a preflight request,
@@ -59,18 +69,11 @@ static bool is_embedded_by_other_site(struct http_exchange *exchange)
  */
 static bool is_disallowed(struct http_exchange *exchange)
 {
-    const char *allowed = exchange->connection->server->options.origins;
-    struct ms_bytes origin;
-
-    if (strcmp(allowed, "*") == 0) {
+    if (strcmp(exchange->connection->server->options.origins, "*") == 0) {
         return false;
     }
-    origin = http_header(exchange, "origin");
-    if (origin.data == NULL) {
-        return is_embedded_by_other_site(exchange);
-    }
-    return !is_listed(allowed, ms_bytes_chars(origin), origin.len_bytes) &&
-           !is_same_origin(exchange, origin);
+    return http_header(exchange, "origin").data != NULL ? http_is_foreign(exchange)
+                                                        : is_embedded_by_other_site(exchange);
 }
 
 /*
@@ -98,6 +101,11 @@ static bool is_misdirected(const struct http_exchange *exchange, const struct re
            (options->requires_credentials == NULL || !options->requires_credentials(options->ctx));
 }
 
+bool http_is_blocked(struct http_exchange *exchange, const struct request_input *input)
+{
+    return is_misdirected(exchange, input) || is_disallowed(exchange);
+}
+
 static void block(struct http_exchange *exchange, const struct request_input *input,
                   enum api_error error, const char *reason)
 {
@@ -120,8 +128,8 @@ bool http_handle_cors(struct http_exchange *exchange, const struct request_input
         block(exchange, input, API_ERROR_ORIGIN, "origin not allowed");
         return true;
     }
-    if (ms_bytes_equal_text(input->method, "OPTIONS") &&
-        http_header(exchange, "access-control-request-method").data != NULL) {
+    /* As in etcd, this need not be a preflight request. It is also HAProxy's default check. */
+    if (ms_bytes_equal_text(input->method, "OPTIONS") && input->framing == FRAMING_VALID) {
         http_respond(exchange, &(struct response){.status = 200, .type = RESPONSE_TEXT});
         return true;
     }

@@ -1,7 +1,7 @@
 /*
  * The interface through which an API front end reads one request and responds to it.
  *
- * The interface is the same for HTTP/1.1 and HTTP/2, including streaming calls.
+ * The interface is the same for HTTP/1.1, HTTP/2 and WebSockets, including streaming calls.
  */
 #ifndef METASTORE_APID_HTTP_EXCHANGE_H
 #define METASTORE_APID_HTTP_EXCHANGE_H
@@ -140,7 +140,8 @@ struct http_stream_events {
      *
      * `body` holds all bytes that have not been consumed yet. The callback returns how many of them
      * it consumed. The rest is passed to it again when more data arrives. The request fails if the
-     * unconsumed bytes exceed the body size limit.
+     * unconsumed bytes exceed the body size limit. On a WebSocket, `body` is one whole message,
+     * which the callback must consume.
      */
     size_t (*on_body)(void *memory, const uint8_t *body, size_t len_bytes, bool is_last);
     /* Called when all queued response data has been passed on for transmission. May be NULL. */
@@ -153,6 +154,11 @@ struct http_stream_events {
      * If this field is NULL, the call instead ends at the send timeout, without an error message.
      */
     void (*on_stalled)(void *memory);
+    /*
+     * Called when the server discards the unconsumed body, because memory is short. The callback
+     * must end the call. If this field is NULL, the stream is reset instead.
+     */
+    void (*on_evicted)(void *memory);
     /* Called when the client resets the call or disconnects. The exchange is no longer valid. */
     void (*on_gone)(void *memory);
 };

@@ -11,17 +11,32 @@
 
 #include <stddef.h>
 
+#include "common/base/bytes.h"
+
 enum framing_defect {
     FRAMING_VALID,
     /*
-     * The request has more than one Content-Length or Transfer-Encoding header, or uses
-     * Transfer-Encoding with HTTP/1.0.
+     * The request has Content-Length headers that differ, or Transfer-Encoding with another of
+     * these headers or with HTTP/1.0.
      */
     FRAMING_LENGTH,
     /* A header continues on the next line (RFC 9112 5.2). libh2o would ignore the continuation. */
     FRAMING_FOLDED,
     FRAMING_HOST, /* More than one Host header, or none in HTTP/1.1 (RFC 9112 3.2). */
 };
+
+/* Returns `text` without the spaces and tabs at both ends. */
+static inline struct ms_bytes framing_trim(struct ms_bytes text)
+{
+    while (text.len_bytes > 0 &&
+           (text.data[text.len_bytes - 1] == ' ' || text.data[text.len_bytes - 1] == '\t')) {
+        text.len_bytes--;
+    }
+    while (text.len_bytes > 0 && (text.data[0] == ' ' || text.data[0] == '\t')) {
+        text = ms_bytes_of(text.data + 1, text.len_bytes - 1);
+    }
+    return text;
+}
 
 /*
  * Scans a raw request line and header section that libh2o has already parsed, and returns the

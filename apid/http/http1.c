@@ -18,6 +18,7 @@
 #include "apid/http/http1_exchange.h"
 #include "apid/http/http1_response.h"
 #include "apid/http/untrusted.h"
+#include "apid/http/websocket.h"
 #include "common/base/clock.h"
 
 /*
@@ -66,6 +67,50 @@ static struct ms_bytes authority_of(const h2o_req_t *request)
     return http_text_of(request->input.authority);
 }
 
+/*
+ * Reduces a target in absolute form to its path and query. Its authority then replaces the Host
+ * header (RFC 9112 3.2.2).
+ */
+static void resolve_target(struct http_exchange *exchange, struct ms_bytes *target)
+{
+    struct ms_bytes rest = *target;
+    const struct ms_bytes scheme = ms_bytes_split(&rest, ':');
+    size_t at = 0;
+
+    if ((!h2o_lcstris(ms_bytes_chars(scheme), scheme.len_bytes, H2O_STRLIT("http")) &&
+         !h2o_lcstris(ms_bytes_chars(scheme), scheme.len_bytes, H2O_STRLIT("https"))) ||
+        !ms_bytes_skip(&rest, "//")) {
+        return;
+    }
+    while (at < rest.len_bytes && rest.data[at] != '/' && rest.data[at] != '?') {
+        at++;
+    }
+    exchange->authority = ms_bytes_of(rest.data, at);
+    *target = ms_bytes_of(rest.data + at, rest.len_bytes - at);
+    if (!ms_bytes_starts_with(*target, "/")) {
+        *target = http_text_of(h2o_concat(exchange->pool, h2o_iovec_init(H2O_STRLIT("/")),
+                                          h2o_iovec_init(target->data, target->len_bytes)));
+    }
+}
+
+/*
+ * Returns true if the connection may carry another request (RFC 9112 9.3). libh2o reads only the
+ * last Connection header, and takes any without "keep-alive" as "close".
+ */
+static bool is_persistent(const h2o_req_t *request)
+{
+    for (size_t i = 0; i < request->headers.size; i++) {
+        const h2o_header_t *header = &request->headers.entries[i];
+
+        if (header->name == &H2O_TOKEN_CONNECTION->buf &&
+            h2o_contains_token(header->value.base, header->value.len, H2O_STRLIT("close"), ',')) {
+            return false;
+        }
+    }
+    return request->version >= 0x101 ? !request->conn->ctx->shutdown_requested
+                                     : request->http1_is_persistent;
+}
+
 /* Returns true if an untrusted connection has sent too many requests without waiting. */
 static bool pipelines_too_much(struct http_connection *connection)
 {
@@ -100,7 +145,14 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
                  .send_queue.connection_bytes = &connection->response_bytes},
         .request = request,
     };
+    if (!ms_bytes_starts_with(input.target, "/")) {
+        resolve_target(&exchange->base, &input.target);
+    }
     http_read_headers(&request->headers, &input);
+    if (request->upgrade.base != NULL && websocket_upgrade(request, &exchange->base, &input)) {
+        return 0;
+    }
+    request->http1_is_persistent = is_persistent(request);
     http_add_cors(&exchange->base, &request->res.headers);
     /* After a framing defect, the start of the next request cannot be determined. */
     if (input.framing != FRAMING_VALID ||
@@ -218,7 +270,10 @@ static int check_request(h2o_req_t *request, void *ctx)
     struct http1_exchange *exchange = connection->protocol_state;
 
     if (!untrusted_is_limited(connection)) {
-        http_usage_add(usage, connection->socket->input->size + held_bytes_of(connection));
+        http_usage_add(usage, connection,
+                       connection->socket->input->size + held_bytes_of(connection));
+    } else {
+        untrusted_offer_input(connection);
     }
     if (exchange != NULL) {
         (void)http_end_stalled(&exchange->base,

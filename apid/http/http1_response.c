@@ -1,21 +1,11 @@
 #include "apid/http/http1_response.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "apid/http/dispatch.h"
 #include "apid/http/headers.h"
 #include "apid/http/http1_exchange.h"
 #include "common/base/clock.h"
-
-/*
- * Limit on the unsent bytes that the kernel buffers for a streaming response (TCP_NOTSENT_LOWAT).
- * apid can tell that a client is reading only when the kernel accepts more data. A large buffer
- * takes so long to drain that a slow client would seem to have stopped reading.
- */
-#define SOCKET_UNSENT_BYTES (128 << 10)
 
 /* Passed to h2o_start_response() to mark a response as created by apid, not by libh2o itself. */
 static h2o_generator_t apid_generator;
@@ -152,13 +142,6 @@ static void on_stop(h2o_generator_t *self, h2o_req_t *request)
     (void)request;
 }
 
-/* Sets a TCP option. On a Unix-domain socket, setsockopt() fails harmlessly. */
-static void set_tcp_option(const struct http_connection *connection, int option, int value)
-{
-    (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, option, &value,
-                     sizeof(value));
-}
-
 static void begin(struct http1_exchange *exchange, const struct response *headers)
 {
     exchange->has_begun = true;
@@ -169,7 +152,7 @@ static void begin(struct http1_exchange *exchange, const struct response *header
          */
         exchange->request->http1_is_persistent = 0;
     }
-    set_tcp_option(exchange->base.connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
+    http_limit_unsent(exchange->base.connection, HTTP_STREAM_UNSENT_BYTES);
     set_headers(exchange->request, headers);
     http_add_stream_headers(&exchange->request->pool, &exchange->request->res.headers);
     exchange->generator = (h2o_generator_t){.proceed = on_proceed, .stop = on_stop};

@@ -8,16 +8,12 @@
 #include "apid/http/connection.h"
 #include "apid/http/dispatch.h"
 #include "apid/http/http2_divert.h"
+#include "apid/http/http2_flow.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/http2_stream.h"
 #include "apid/http/turns.h"
 #include "apid/http/untrusted.h"
 #include "common/base/clock.h"
-
-/* Initial flow control window for the body of each request. */
-#define STREAM_WINDOW_BYTES (16 << 10)
-/* Flow control window for all request bodies on a connection. */
-#define CONNECTION_WINDOW_BYTES (4 << 20)
 
 /*
  * Input is passed to libnghttp2 in slices of this size. Input frames can trigger output, such as
@@ -55,12 +51,7 @@ static void destroy(struct http2_connection *connection)
     nghttp2_session_del(connection->session);
     free(connection->out);
     free(connection->writing);
-    /* With TLS, the socket outlives this call until its last record is sent. Treat it as a new one.
-     */
-    connection->base->protocol = connection->server->protocols[0];
-    connection->base->protocol_state = NULL;
-    turns_cancel(connection->base);
-    h2o_socket_close(connection->base->socket);
+    http_connection_close(connection->base);
     free(connection);
 }
 
@@ -357,7 +348,7 @@ static void measure_and_check(struct http2_connection *connection, struct http_u
         return;
     }
     if (!untrusted_is_limited(connection->base)) {
-        http_usage_add(usage, connection->body_bytes);
+        http_usage_add(usage, connection->base, connection->body_bytes);
     }
     switch (keepalive_check(&connection->keepalive, &connection->server->options.keepalive,
                             usage->at)) {
@@ -441,7 +432,7 @@ static void set_options(nghttp2_option *option)
 {
     /*
      * Replenish flow control windows when data is consumed, not when it arrives. See
-     * http2_stream.c.
+     * http2_flow.h.
      */
     nghttp2_option_set_no_auto_window_update(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
@@ -480,22 +471,6 @@ static bool create_session(struct http2_connection *connection)
     return ok;
 }
 
-static int submit_settings(nghttp2_session *session, uint32_t streams_max)
-{
-    const nghttp2_settings_entry settings[] = {
-        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streams_max},
-        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
-        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HTTP2_HEADER_LIST_BYTES_MAX},
-        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
-    };
-    int rc = nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings,
-                                     sizeof(settings) / sizeof(settings[0]));
-
-    return rc != 0 ? rc
-                   : nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
-                                                           CONNECTION_WINDOW_BYTES);
-}
-
 void http2_start(struct http_connection *base)
 {
     struct http_server *server = base->server;
@@ -515,8 +490,7 @@ void http2_start(struct http_connection *base)
     ms_queue_init(&connection->waiting);
     base->protocol_state = connection;
     base->socket->data = connection;
-    if (!create_session(connection) ||
-        submit_settings(connection->session, server->options.streams_max) != 0) {
+    if (!create_session(connection) || http2_flow_start(connection) != 0) {
         destroy(connection);
         return;
     }

@@ -3,6 +3,7 @@
  *
  *   http2.c           connection I/O, timeouts and shutdown
  *   http2_stream.c    request headers and bodies
+ *   http2_flow.c      flow control of request bodies
  *   http2_response.c  responses
  *   http2_session.c   state that the files above share, and limits on abuse
  *

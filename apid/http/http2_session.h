@@ -14,6 +14,11 @@
 /* Requests with larger headers are rejected with 431. The limit is advertised to clients. */
 #define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
 /*
+ * The HTTP layer accepts a body that exceeds options.body_max by up to this many bytes. The API
+ * front end can then reject the request with a more specific error.
+ */
+#define HTTP2_BODY_SLACK_BYTES (512 << 10)
+/*
  * Each connection has a budget for frames that do no useful work; see http2_charge(). This is the
  * budget's upper limit.
  */
@@ -45,6 +50,9 @@ struct http2_connection {
     size_t response_estimate_bytes;
     /* True if the server is withholding a flow control window update from at least one stream. */
     bool has_deferred_windows;
+    bool is_throttled;            /* See http2_flow.h. */
+    bool awaits_acknowledgment;   /* The client has not acknowledged the last SETTINGS yet. */
+    size_t deferred_window_bytes; /* What the server withholds from the connection's window. */
     /*
      * True if the client has sent SETTINGS since the server's last HEADERS frame. While this is
      * true, apid lets libnghttp2 encode the gRPC trailers instead of writing them itself, because

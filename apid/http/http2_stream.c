@@ -1,5 +1,5 @@
 /*
- * Receives HTTP/2 requests: headers, bodies, flow control and per-stream limits.
+ * Receives HTTP/2 requests: headers, bodies and per-stream limits.
  */
 #include "apid/http/http2_stream.h"
 
@@ -11,6 +11,7 @@
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
 #include "apid/http/http2_divert.h"
+#include "apid/http/http2_flow.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/untrusted.h"
 
@@ -32,29 +33,11 @@
 #define STREAM_BYTES (4 << 10)
 
 /*
- * The HTTP layer accepts a body that exceeds options.body_max by up to this many bytes. The API
- * front end can then reject the request with a more specific error.
- */
-#define BODY_SLACK_BYTES (512 << 10)
-
-/*
- * Limit on the unsent response bytes of a streaming call. Above this limit, the server sends no
- * flow control window updates for the call, which keeps the client from sending more requests on
- * it.
- */
-#define UNREAD_BYTES_MAX (64 << 10)
-/*
  * Limit on a connection's response backlog, which is the unsent response data plus the estimated
  * size of the responses still to come. Above this limit, the connection's next request is not
  * passed to its handler.
  */
 #define UNREAD_RESPONSES_MAX (1 << 20)
-/*
- * Limit on the total size of a connection's request bodies. Above this limit, the server lets the
- * client continue sending only the oldest incomplete body. It does so by withholding HTTP/2 window
- * updates from the other streams.
- */
-#define BODIES_BYTES_MAX (16 << 20)
 
 /*
  * Each connection has an abuse budget, which limits how much useless work a client can cause. A
@@ -270,7 +253,7 @@ static void dispatch_too_large(struct http2_stream *stream)
 
 static size_t body_max_of(const struct http2_stream *stream)
 {
-    return stream->connection->server->options.body_max + BODY_SLACK_BYTES;
+    return stream->connection->server->options.body_max + HTTP2_BODY_SLACK_BYTES;
 }
 
 static void send_100_continue(const struct http2_stream *stream)
@@ -422,66 +405,13 @@ static void add_to_body(struct http2_stream *stream, const uint8_t *data, size_t
     stream->connection->body_bytes += len_bytes;
 }
 
-/* Returns true if no older stream on the connection has a partly received body. */
-static bool is_oldest_body(const struct http2_stream *stream)
-{
-    const struct ms_queue_node *node = ms_queue_first(&stream->connection->streams);
-
-    while (node != &stream->node) {
-        const struct http2_stream *older = MS_CONTAINER_OF(node, struct http2_stream, node);
-
-        if (!older->is_complete && older->body_bytes > 0) {
-            return false;
-        }
-        node = ms_queue_next(&stream->connection->streams, node);
-    }
-    return true;
-}
-
-static bool may_open_window(const struct http2_stream *stream)
-{
-    return stream->retained_bytes == 0 && stream->base.send_queue.len_bytes <= UNREAD_BYTES_MAX &&
-           (stream->connection->body_bytes <= BODIES_BYTES_MAX || is_oldest_body(stream));
-}
-
-/*
- * Replenishes the stream's flow control window by len_bytes plus any amount that was deferred
- * earlier. If a memory limit is exceeded, defers the update instead. Returns 0 or a libnghttp2
- * error code.
- */
-static int open_window(struct http2_stream *stream, size_t len_bytes)
-{
-    size_t window_bytes = stream->deferred_window_bytes + len_bytes;
-
-    if (!may_open_window(stream)) {
-        stream->deferred_window_bytes = window_bytes;
-        stream->connection->has_deferred_windows = true;
-        return 0;
-    }
-    if (stream->deferred_window_bytes > 0) {
-        stream->deferred_window_bytes = 0;
-        /*
-         * Restart the timeout for receiving the request. The server itself caused the delay, by
-         * withholding the window update.
-         */
-        stream->received_at = http_now(stream->connection->server);
-    }
-    return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) !=
-                   0
-               ? NGHTTP2_ERR_CALLBACK_FAILURE
-               : 0;
-}
-
 static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *data,
                    size_t len_bytes, void *ctx)
 {
     struct http2_stream *stream = stream_of(ctx, id);
 
-    /*
-     * Replenish the connection window immediately, so that one blocked stream does not block the
-     * others.
-     */
-    if (nghttp2_session_consume_connection(session, len_bytes) != 0) {
+    (void)session;
+    if (http2_flow_open_connection(ctx, len_bytes) != 0) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
     if (stream != NULL) {
@@ -509,7 +439,9 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     if (stream->input.is_partial) {
         deliver_body(stream);
     }
-    return (flags & NGHTTP2_FLAG_END_STREAM) != 0 ? 0 : open_window(stream, len_bytes);
+    return (flags & NGHTTP2_FLAG_END_STREAM) != 0 || http2_flow_open_stream(stream, len_bytes) == 0
+               ? 0
+               : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
 
 /*
@@ -546,6 +478,10 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         if (frame->hd.type == NGHTTP2_SETTINGS) {
             connection->has_new_settings = true;
             http2_read_settings(connection, &frame->settings);
+            if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0 &&
+                http2_flow_on_acknowledged(connection) != 0) {
+                return NGHTTP2_ERR_CALLBACK_FAILURE;
+            }
         }
         return 0;
     }
@@ -605,32 +541,29 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 void http2_resume_streams(struct http2_connection *connection)
 {
     serve_waiting(connection);
-    if (!connection->has_deferred_windows) {
-        return;
-    }
-    connection->has_deferred_windows = false;
-    for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
-         node = ms_queue_next(&connection->streams, node)) {
-        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
-
-        if (stream->deferred_window_bytes > 0 && open_window(stream, 0) == 0 &&
-            stream->deferred_window_bytes == 0) {
-            http2_schedule_flush(connection);
-        }
-    }
+    http2_flow_resume(connection);
 }
 
 void http2_stream_reject(struct http2_stream *stream)
 {
-    struct response response = response_error(API_ERROR_BUSY);
+    const struct http_exchange *exchange = &stream->base;
+    const struct response response = response_error(API_ERROR_BUSY);
 
-    if (stream->is_dispatched) {
+    if (stream->is_dispatched &&
+        (exchange->events == NULL || exchange->events->on_evicted == NULL || exchange->responded)) {
         http2_reset(stream, NGHTTP2_CANCEL);
         return;
     }
-    stream->is_dispatched = true;
     drop_body(stream);
-    http2_respond(&stream->base, &response);
+    if (stream->is_dispatched) {
+        exchange->events->on_evicted(exchange->memory);
+    } else if (ms_bytes_starts_with(stream->input.content_type, "application/grpc")) {
+        stream->input.is_evicted = true;
+        dispatch(stream);
+    } else {
+        stream->is_dispatched = true;
+        http2_respond(&stream->base, &response);
+    }
 }
 
 void http2_stream_setup(nghttp2_session_callbacks *callbacks)

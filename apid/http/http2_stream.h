@@ -19,8 +19,8 @@ void http2_stream_destroy(struct http2_stream *stream);
 void http2_resume_streams(struct http2_connection *connection);
 
 /*
- * Rejects an incomplete request to free memory. Responds with 503, or resets the stream if the
- * request was already dispatched.
+ * Rejects an incomplete request to free memory. Responds with 503, unless the request is a gRPC
+ * call or was already dispatched. The API front end then responds.
  */
 void http2_stream_reject(struct http2_stream *stream);
 

@@ -3,8 +3,8 @@
  *
  * With TLS, ALPN selects the protocol. Without TLS, an HTTP/2 client starts with the connection
  * preface, which is not a valid HTTP/1 request (prior knowledge, RFC 9113 3.3). Upgrading from
- * HTTP/1 is not supported: RFC 9113 deprecates it, and an upgrade would let requests bypass a
- * proxy's inspection.
+ * HTTP/1 to HTTP/2 is not supported: RFC 9113 deprecates it, and an upgrade would let requests
+ * bypass a proxy's inspection.
  *
  * A listener may accept connections both with and without TLS. The first byte then tells them
  * apart, because no HTTP request starts like a TLS handshake.
@@ -19,6 +19,7 @@
 #include "apid/http/http1.h"
 #include "apid/http/http2.h"
 #include "apid/http/tls.h"
+#include "apid/http/websocket.h"
 
 static const char preface[] = NGHTTP2_CLIENT_MAGIC;
 
@@ -102,6 +103,7 @@ void http_protocols_init(struct http_server *server)
 {
     server->protocols[0] = &http1_protocol;
     server->protocols[1] = &http2_protocol;
+    server->protocols[2] = &websocket_protocol;
     http1_setup(server);
 }
 

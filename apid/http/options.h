@@ -52,11 +52,17 @@ struct http_options {
     void (*on_request)(void *ctx, struct http_exchange *exchange,
                        const struct request_input *input);
     /*
-     * Called when the headers of an HTTP/2 request have arrived and a body will follow. Returns
-     * true to stream the body, in which case on_request is called immediately with
+     * Called when the headers of an HTTP/2 request or a WebSocket have arrived, and a body will
+     * follow. Returns true to stream the body, in which case on_request is called immediately with
      * input->is_partial set. If this callback is NULL, bodies are never streamed.
      */
     bool (*wants_stream)(void *ctx, const struct request_input *input);
+    /*
+     * Optional callback, which requires wants_stream. Returns true if the request may be served
+     * over a WebSocket.
+     */
+    bool (*accepts_websocket)(void *ctx, const struct http_exchange *exchange,
+                              const struct request_input *input);
     /*
      * Optional callback. Returns true if requests need credentials. The Host header is then not
      * checked against allowed_hosts, and untrusted connections are limited.

@@ -1,5 +1,6 @@
 /*
- * The interface between the protocol-independent code and the implementations of HTTP/1 and HTTP/2.
+ * The interface between the protocol-independent code and the implementations of HTTP/1, HTTP/2
+ * and WebSockets.
  *
  * The server calls an implementation only through struct http_protocol. An implementation passes
  * requests to the server through dispatch.h. negotiate.c selects the implementation of a
@@ -9,6 +10,7 @@
 #define METASTORE_APID_HTTP_PROTOCOL_H
 
 #include "apid/http/private.h"
+#include "apid/http/receive_buffer.h"
 #include "apid/http/response.h"
 
 /*
@@ -51,11 +53,16 @@ struct http_usage {
     uint64_t min_age_ms;
 };
 
-/* Adds the memory used by one connection's requests to the totals in `usage`. */
-static inline void http_usage_add(struct http_usage *usage, size_t held_bytes)
+/*
+ * Adds the memory used by one connection's requests to the totals in `usage`, and adapts its
+ * receive buffer. Do not call it for a connection that has the budget of untrusted.h.
+ */
+static inline void http_usage_add(struct http_usage *usage, struct http_connection *connection,
+                                  size_t held_bytes)
 {
     usage->held_bytes += held_bytes;
     usage->holders += held_bytes > 0;
+    receive_buffer_adapt(connection, held_bytes, usage->at);
 }
 
 struct http_protocol {

@@ -41,6 +41,8 @@ struct request_input {
     enum framing_defect framing;
     struct ms_bytes body;
     bool is_too_large; /* The body exceeded the size limit and was discarded. */
+    bool is_evicted;   /* The body of a gRPC call was discarded, because memory is short. */
+    bool is_websocket; /* See websocket.h. */
     bool is_partial;   /* The body has not arrived yet and will be streamed; see http_stream(). */
 };
 

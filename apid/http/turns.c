@@ -34,13 +34,6 @@ bool turns_may_continue(struct http_connection *connection, struct ms_instant tu
     return false;
 }
 
-void turns_cancel(struct http_connection *connection)
-{
-    if (ms_queue_is_linked(&connection->turn_node)) {
-        ms_queue_remove(&connection->turn_node);
-    }
-}
-
 static void serve(struct http_server *server, struct ms_queue *queue)
 {
     struct http_connection *next;

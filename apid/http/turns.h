@@ -14,9 +14,6 @@
  */
 bool turns_may_continue(struct http_connection *connection, struct ms_instant turn_began);
 
-/* Cancels a pending call of `resume`. The protocol must do this before it closes the connection. */
-void turns_cancel(struct http_connection *connection);
-
 /* Gives waiting connections their turns. Call it once per iteration, outside libh2o's callbacks. */
 void turns_pump(struct http_server *server);
 

@@ -1,7 +1,5 @@
 #include "apid/http/untrusted.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -36,13 +34,6 @@ struct candidate {
     bool is_too_young;
 };
 
-/* 0 restores the default. On a Unix-domain socket, setsockopt() fails harmlessly. */
-static void limit_unsent(const struct http_connection *connection, int unsent_bytes)
-{
-    (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, TCP_NOTSENT_LOWAT,
-                     &unsent_bytes, sizeof(unsent_bytes));
-}
-
 void untrusted_add(struct http_connection *connection)
 {
     struct http_untrusted *untrusted = &connection->server->untrusted;
@@ -51,7 +42,7 @@ void untrusted_add(struct http_connection *connection)
     ms_queue_append(&untrusted->connections, &connection->untrusted_node);
     untrusted->count++;
     if (untrusted->is_enforced) {
-        limit_unsent(connection, SOCKET_UNSENT_BYTES);
+        http_limit_unsent(connection, SOCKET_UNSENT_BYTES);
     }
 }
 
@@ -70,7 +61,7 @@ void untrusted_promote(struct http_connection *connection)
 {
     if (ms_queue_is_linked(&connection->untrusted_node)) {
         untrusted_remove(connection);
-        limit_unsent(connection, 0);
+        http_limit_unsent(connection, 0);
         connection->is_trusted = true;
     }
 }
@@ -106,6 +97,15 @@ static bool becomes_trusted(struct http_connection *connection)
     untrusted_offer_credentials(
         &(struct http_exchange){.connection = connection, .headers = &headers});
     return connection->is_trusted;
+}
+
+void untrusted_offer_input(struct http_connection *connection)
+{
+    if (!connection->has_offered_input &&
+        connection->socket->input->size >= RECEIVE_BUFFER_BULK_BYTES) {
+        connection->has_offered_input = true;
+        (void)becomes_trusted(connection);
+    }
 }
 
 static bool is_within_handshake_message(const struct http_connection *connection)

@@ -39,6 +39,12 @@ void untrusted_promote(struct http_connection *connection);
 /* Lets the credentials of an incomplete request make its connection trusted. */
 void untrusted_offer_credentials(struct http_exchange *exchange);
 
+/*
+ * Lets the credentials of a large HTTP/1 request that is still arriving make its connection
+ * trusted, so that its receive buffer can grow. Each connection has one attempt.
+ */
+void untrusted_offer_input(struct http_connection *connection);
+
 /* Updates the memory that an untrusted connection is charged for. */
 void untrusted_measure(struct http_connection *connection);
 

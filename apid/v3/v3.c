@@ -66,12 +66,26 @@ bool v3_matches_request(const struct request_input *input)
     return is_grpc(input) || request_is_v3_path(input->target);
 }
 
+static const struct v3_call *json_call_of(const struct request_input *input)
+{
+    struct ms_bytes target = input->target;
+
+    return v3_call_by_json(ms_bytes_split(&target, '?'));
+}
+
+bool v3_accepts_websocket(const struct request_input *input)
+{
+    return request_is_v3_path(input->target) && json_call_of(input) != NULL;
+}
+
 bool v3_wants_stream(const struct request_input *input)
 {
     const struct v3_call *call = NULL;
 
     if (is_grpc(input)) {
         call = v3_call_by_grpc(input->target);
+    } else if (input->is_websocket) {
+        call = json_call_of(input);
     }
     return call != NULL && call->streams == V3_STREAMS_BOTH;
 }
@@ -83,7 +97,7 @@ static void respond_plain_text(struct http_exchange *exchange, int status, const
 {
     const struct response response = {
         .status = status,
-        .type = text[0] != '\0' ? RESPONSE_TEXT : RESPONSE_EMPTY,
+        .type = RESPONSE_TEXT,
         .body = text,
         .body_bytes = strlen(text),
         .body_is_stable = true,
@@ -107,6 +121,8 @@ static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
         error = V3_ERROR_NO_CALL;
     } else if (input->is_too_large) {
         error = V3_ERROR_MESSAGE_TOO_LARGE;
+    } else if (input->is_evicted) {
+        error = V3_ERROR_BUSY;
     }
     if (error == V3_ERROR_NONE) {
         requests_begin(v3, &reply, handlers[reply.call->id], input);
@@ -123,17 +139,13 @@ static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
 static void on_json(struct v3 *v3, struct http_exchange *exchange,
                     const struct request_input *input)
 {
-    struct ms_bytes target = input->target;
-    const struct ms_bytes path = ms_bytes_split(&target, '?');
     const struct reply reply = {
-        .exchange = exchange, .call = v3_call_by_json(path), .codec = &v3_json};
+        .exchange = exchange, .call = json_call_of(input), .codec = &v3_json};
 
     if (input->framing != FRAMING_VALID) {
         respond_plain_text(exchange, 400, "Bad Request\n");
     } else if (reply.call == NULL) {
         respond_plain_text(exchange, 404, "Not Found\n");
-    } else if (ms_bytes_equal_text(input->method, "OPTIONS")) {
-        respond_plain_text(exchange, 200, "");
     } else if (!ms_bytes_equal_text(input->method, "POST")) {
         respond_plain_text(exchange, 405, "Method Not Allowed\n");
     } else if (input->is_too_large) {

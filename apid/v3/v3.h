@@ -32,8 +32,12 @@ bool v3_is_withdrawing(const struct v3 *v3);
 /* Returns true if the request uses gRPC or has a JSON gateway path. */
 bool v3_matches_request(const struct request_input *input);
 
+/* Returns true if the request names a JSON call, all of which are served over WebSockets too. */
+bool v3_accepts_websocket(const struct request_input *input);
+
 /*
- * Returns true if the request is a bidirectional gRPC stream. Implements http_options.wants_stream.
+ * Returns true if the request is a bidirectional stream over gRPC or a WebSocket. Implements
+ * http_options.wants_stream.
  */
 bool v3_wants_stream(const struct request_input *input);
 

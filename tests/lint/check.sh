@@ -121,7 +121,7 @@ cycle=$(tsort <<<"$calls" 2>&1 >/dev/null) || fail "modules call each other: $cy
 find tests/support $components -name '*.h' | case $compile in *-DMS_ROCKSDB=0*) grep -vE '/(rocks|librocksdb)/' ;; *) cat ;; esac |
     xargs -P "$(nproc)" -n 10 $compile -x c-header -fsyntax-only || fail "a header does not compile on its own"
 
-others=$(grep -rlE '\bh2o_[a-z]' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^apid/http/([a-z0-9_]*\.c|(private|connection|cors|headers|http1_exchange|http1_response|http2_session)\.h)$')
+others=$(grep -rlE '\bh2o_[a-z]' --include='*.c' --include='*.h' supervisor raftd storaged common apid | grep -vE '^apid/http/([a-z0-9_]*\.c|(private|connection|cors|headers|http1_exchange|http1_response|http2_session|websocket|websocket_handshake)\.h)$')
 [ -z "$others" ] || fail "h2o is used outside apid/http/: $others"
 others=$(grep -rlE '\bmdb_[a-z]' --include='*.c' --include='*.h' supervisor raftd apid)
 [ -z "$others" ] || fail "LMDB is used outside storaged/ and common/memdb/: $others"

@@ -562,7 +562,7 @@ Test(rest, reserved_paths_are_not_keys)
 
 Test(rest, other_methods_are_rejected_with_allow)
 {
-    static const char *const methods[] = {"OPTIONS", "TRACE", "FOO"};
+    static const char *const methods[] = {"TRACE", "FOO"};
 
     node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++) {

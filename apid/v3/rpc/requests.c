@@ -202,10 +202,10 @@ static bool process_next_request(struct rpc *rpc)
     if (reply_is_grpc(&rpc->reply)) {
         return process_grpc_message(rpc);
     }
-    if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
+    if (rpc->requests.len_bytes == 0 && (rpc->has_processed || !rpc->is_last)) {
         /*
-         * No requests are left in the JSON body. A body that was empty from the start does not
-         * reach this point until it has been handled once, as an empty request.
+         * No requests are left in the JSON body. A complete body that is empty does not reach this
+         * point until it has been handled once, as an empty request.
          */
         return false;
     }
@@ -337,11 +337,15 @@ static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body,
     return at;
 }
 
-/* Appends data to the call's buffered requests. Returns false if memory is exhausted. */
-static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
+/*
+ * Moves the buffered requests to an inbox that has space for more_bytes. Returns false if memory is
+ * exhausted.
+ */
+static bool grow_inbox(struct rpc *rpc, size_t more_bytes)
 {
     const size_t waiting_bytes = rpc->requests.len_bytes;
-    uint8_t *inbox = malloc(waiting_bytes + len_bytes);
+    /* Doubling keeps the copying linear if many small requests arrive while the call is busy. */
+    uint8_t *inbox = malloc(2 * waiting_bytes + more_bytes);
 
     if (inbox == NULL) {
         return false;
@@ -349,7 +353,6 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
     if (waiting_bytes > 0) {
         memcpy(inbox, rpc->requests.data, waiting_bytes);
     }
-    memcpy(inbox + waiting_bytes, data, len_bytes);
     if (rpc->is_busy && rpc->request_buffer == NULL) {
         /*
          * Keep the old inbox buffer, because the request in progress might point into that buffer.
@@ -359,19 +362,35 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
         free(rpc->inbox);
     }
     rpc->inbox = inbox;
-    rpc->requests = (struct ms_bytes){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
+    rpc->inbox_spare_bytes = waiting_bytes + more_bytes;
+    rpc->requests.data = inbox;
+    return true;
+}
+
+/* Appends data to the call's buffered requests. Returns false if memory is exhausted. */
+static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
+{
+    if ((rpc->inbox == NULL || len_bytes > rpc->inbox_spare_bytes) && !grow_inbox(rpc, len_bytes)) {
+        return false;
+    }
+    memcpy(rpc->inbox + (rpc->requests.data - rpc->inbox) + rpc->requests.len_bytes, data,
+           len_bytes);
+    rpc->inbox_spare_bytes -= len_bytes;
+    rpc->requests.len_bytes += len_bytes;
     http_set_retained_bytes(rpc->reply.exchange, rpc->requests.len_bytes);
     return true;
 }
 
 /*
  * Consumes the complete messages in `body`. A partial message stays in the HTTP layer, which
- * enforces the arrival timeout and the memory limit.
+ * enforces the arrival timeout and the memory limit. JSON arrives only in whole messages.
  */
 static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
 {
     struct rpc *rpc = memory;
-    const size_t used_bytes = is_last ? len_bytes : complete_message_bytes(rpc, body, len_bytes);
+    const size_t used_bytes = is_last || !reply_is_grpc(&rpc->reply)
+                                  ? len_bytes
+                                  : complete_message_bytes(rpc, body, len_bytes);
 
     rpc->is_last = is_last;
     if (used_bytes > 0 && !add_to_inbox(rpc, body, used_bytes)) {
@@ -417,6 +436,11 @@ static void on_stalled(void *memory)
     rpc_reject(memory, V3_ERROR_STALLED);
 }
 
+static void on_evicted(void *memory)
+{
+    rpc_reject(memory, V3_ERROR_BUSY);
+}
+
 void rpc_stream_response(struct rpc *rpc)
 {
     /*
@@ -446,8 +470,11 @@ static void read_leader_option(struct rpc *rpc)
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
                     const struct request_input *input)
 {
-    static const struct http_stream_events events = {
-        .on_body = on_body, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
+    static const struct http_stream_events events = {.on_body = on_body,
+                                                     .on_sent = on_sent,
+                                                     .on_stalled = on_stalled,
+                                                     .on_evicted = on_evicted,
+                                                     .on_gone = on_gone};
     const struct ms_bytes body = input->body;
     struct http_exchange *exchange = reply->exchange;
     struct rpc *rpc = rpc_is_long_lived(reply->call) ? http_stream(exchange, sizeof(*rpc), &events)

@@ -90,6 +90,7 @@ struct rpc {
      * points into this buffer.
      */
     uint8_t *inbox;
+    size_t inbox_spare_bytes; /* Free space in `inbox` after the requests. */
     /*
      * Owned buffer that holds the current request, if the request is not in `inbox`. It is either
      * the output of decompression or a previous inbox buffer.

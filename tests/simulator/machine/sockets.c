@@ -209,6 +209,8 @@ long sockets_set_option(struct thread *thread)
     case OPTION(SOL_SOCKET, SO_SNDBUF):
     case OPTION(IPPROTO_TCP, TCP_NODELAY):
     case OPTION(IPPROTO_TCP, TCP_NOTSENT_LOWAT):
+    case OPTION(IPPROTO_TCP, TCP_WINDOW_CLAMP):
+    case OPTION(SOL_SOCKET, SO_BUF_LOCK):
         return 0;
     case OPTION(IPPROTO_TCP, TCP_ULP): /* OpenSSL tries the kernel's TLS. */
         return -ENOENT;

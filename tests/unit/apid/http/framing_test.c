@@ -15,6 +15,8 @@ Test(framing, ordinary_requests_are_valid)
     cr_assert_eq(CHECK("GET /k HTTP/1.1\nhost:\n\n", true), FRAMING_VALID);
     cr_assert_eq(CHECK("\r\nGET /k HTTP/1.1\r\nHOST: h\r\n\r\n", true), FRAMING_VALID);
     cr_assert_eq(CHECK("GET /k HTTP/1.0\r\n\r\n", false), FRAMING_VALID);
+    cr_assert_eq(CHECK("PUT /k HTTP/1.0\nContent-Length:3 \ncontent-length: 3\n\n", false),
+                 FRAMING_VALID);
     cr_assert_eq(CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", true),
                  FRAMING_VALID);
     cr_assert_eq(
@@ -38,11 +40,11 @@ Test(framing, conflicting_length_headers_are_detected)
 {
     static const char *const requests[] = {
         "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\n",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\ncontent-length: 3\r\n\r\n",
+        "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\ncontent-length: 03\r\n\r\n",
         "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n",
         "PUT /k HTTP/1.1\r\nTRANSFER-ENCODING: chunked\r\nHost: h\r\nContent-Length: 3\r\n\r\n",
         "PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: x\r\nTransfer-Encoding: chunked\r\n\r\n",
-        "\nPUT /k HTTP/1.1\nHost: h\nContent-Length:3\nContent-Length:3\n\n",
+        "\nPUT /k HTTP/1.1\nHost: h\nContent-Length:3\nContent-Length:3\nContent-Length:\n\n",
     };
 
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {

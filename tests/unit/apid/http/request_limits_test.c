@@ -196,12 +196,8 @@ static void send_frame(int fd, uint8_t type, uint8_t flags, uint8_t stream, cons
  * This test builds raw HTTP/2 frames. See section 6 of RFC 9113 for the frame types and flags, and
  * section 6 of RFC 7541 for the header encoding.
  */
-Test(request_limits, stalled_streams_get_503)
+static void expect_stalled_streams_get(struct ms_bytes head, struct ms_bytes response)
 {
-    static const char head[] =
-        "\x02\x03PUT\x86\x01\x01x\x04\x02/a"; /* :method, :scheme http, :authority, :path */
-    static const char status[] = "\x03"
-                                 "503";
     static char responses[FIXTURE_RESPONSE_MAX];
     const struct ms_instant start = ms_clock_now();
     const size_t frame_bytes = 16384;
@@ -213,12 +209,13 @@ Test(request_limits, stalled_streams_get_503)
     fixture_send(fd, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
     send_frame(fd, 4, 0, 0, "", 0);
     for (uint8_t stream = 1; stream < 2 * STALLED_COUNT; stream += 2) {
-        send_frame(fd, 1, 4, stream, head, sizeof(head) - 1);
+        send_frame(fd, 1, 4, stream, ms_bytes_chars(head), head.len_bytes);
+        send_frame(fd, 0, 0, stream, "\0\0\x0f\0\0", 5); /* The prefix of a long gRPC message. */
         for (size_t sent = 0; sent < STALLED_BYTES; sent += frame_bytes) {
             send_frame(fd, 0, 0, stream, stalled_body, frame_bytes);
         }
     }
-    while (memmem(responses, len_bytes, status, sizeof(status) - 1) == NULL) {
+    while (memmem(responses, len_bytes, response.data, response.len_bytes) == NULL) {
         ssize_t got = recv(fd, responses + len_bytes, sizeof(responses) - len_bytes, 0);
 
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
@@ -233,6 +230,28 @@ Test(request_limits, stalled_streams_get_503)
     fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
                          "HTTP/1.1 200");
     (void)close(fd);
+}
+
+Test(request_limits, stalled_streams_get_503)
+{
+    /* The fields are :method, :scheme, :authority and :path. */
+    expect_stalled_streams_get(MS_BYTES_LITERAL("\x02\x03PUT\x86\x01\x01x\x04\x02/a"),
+                               MS_BYTES_LITERAL("\003503"));
+}
+
+/* The field "grpc-status: 8", with its name in Huffman code. */
+#define EXHAUSTED MS_BYTES_LITERAL("\x88\x9a\xca\xc8\xb2\x12\x34\xda\x8f\0018")
+#define GRPC_CALL(length, path) \
+    MS_BYTES_LITERAL("\x83\x86\x01\x01x\x04" length path "\x0f\x10\020application/grpc")
+
+Test(request_limits, a_stalled_grpc_call_gets_a_grpc_status)
+{
+    expect_stalled_streams_get(GRPC_CALL("\024", "/etcdserverpb.KV/Put"), EXHAUSTED);
+}
+
+Test(request_limits, a_stalled_grpc_stream_gets_a_grpc_status)
+{
+    expect_stalled_streams_get(GRPC_CALL("\031", "/etcdserverpb.Watch/Watch"), EXHAUSTED);
 }
 
 Test(request_limits, monitoring_clients_cannot_use_up_the_connections)

@@ -388,7 +388,8 @@ Test(grpc, fast_client_is_slowed_by_flow_control)
     for (int i = 0; i < 200; i++) {
         http2_run_once(&client);
     }
-    cr_assert_gt(client.body_bytes, sizeof(body) - 100000);
+    /* The window is the largest body plus 512 KiB, and some requests are already in progress. */
+    cr_assert_gt(client.body_bytes, sizeof(body) - FIXTURE_BODY_MAX - 600000);
     for (size_t i = 0; i < COUNT; i++) {
         client.log_bytes = 0;
         respond_no_lease(expect_renewal(5));
