@@ -25,13 +25,11 @@
     X(BAD_PREFIX, 400, "prefix must be true or false")                                        \
     X(BAD_LIMIT, 400, "limit must be a positive integer")                                     \
     X(BAD_REVISION, 400, "revision must be a positive integer")                               \
-    X(BAD_SERIALIZABLE, 400, "serializable must be true or false")                            \
     X(BAD_WATCH, 400, "watch must be true or false")                                          \
     X(BAD_FROM, 400, "from must be a revision (a positive integer)")                          \
     X(BAD_EVENT_ID, 400, "Last-Event-ID must be the id of a previously received event")       \
     X(BAD_TTL, 400, "ttl must be an integer number of seconds from 1 to 9000000000")          \
     X(BAD_LEASE, 400, "lease must be a lease ID (a decimal integer)")                         \
-    X(BAD_EXCLUDE, 400, "exclude must be NOSPACE or CORRUPT")                                 \
     X(TTL_AND_LEASE, 400, "ttl and lease cannot be used together")                            \
     X(BAD_PARAMETER, 400, "a query parameter is unknown or does not apply to this request")   \
     X(PARAMETER_TWICE, 400, "a query parameter is specified more than once")                  \

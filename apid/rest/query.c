@@ -54,14 +54,14 @@ static bool parse_number(const struct ms_bytes *value, uint64_t *out)
 }
 
 /* Records the name of an alarm or a check. The valid names depend on the endpoint. */
-static void parse_exclude(const struct ms_bytes *value, struct query *out)
+static void parse_exclude(const struct ms_bytes *value, struct status_query *out)
 {
     const uint32_t alarm = ms_bytes_equal_text(*value, "NOSPACE") ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
                            : ms_bytes_equal_text(*value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
                                                                     : 0;
 
-    out->excluded |= alarm;
-    out->excludes_non_alarm |= alarm == 0;
+    out->has_exclude = true;
+    out->excluded_alarms |= alarm;
 #define ROW(enumerator, name) \
     out->excluded_checks |= ms_bytes_equal_text(*value, name) ? PROBE_BIT(PROBE_##enumerator) : 0;
     PROBE_CHECK_LIST(ROW)
@@ -74,8 +74,6 @@ static bool parse_value(enum query_parameter parameter, const struct ms_bytes *v
     switch (parameter) {
     case QUERY_CONSISTENCY:
         return parse_choice(value, "serializable", "linearizable", &out->serializable);
-    case QUERY_SERIALIZABLE:
-        return parse_choice(value, "true", "false", &out->serializable);
     case QUERY_PREFIX:
         return parse_choice(value, "true", "false", &out->prefix);
     case QUERY_WATCH:
@@ -90,11 +88,6 @@ static bool parse_value(enum query_parameter parameter, const struct ms_bytes *v
         return parse_number(value, &out->ttl_s) && out->ttl_s <= MS_LEASE_TTL_MAX_S;
     case QUERY_LEASE:
         return parse_number(value, &out->lease);
-    case QUERY_EXCLUDE:
-        parse_exclude(value, out);
-        return true;
-    case QUERY_VERBOSE:
-        return true; /* As in etcd, the value is ignored. */
     case QUERY_AFTER:
         out->after = *value;
         return true;
@@ -117,9 +110,6 @@ static int set_parameter(const struct ms_bytes *name, const struct ms_bytes *val
         {"revision", QUERY_REVISION, API_ERROR_BAD_REVISION},
         {"ttl", QUERY_TTL, API_ERROR_BAD_TTL},
         {"lease", QUERY_LEASE, API_ERROR_BAD_LEASE},
-        {"exclude", QUERY_EXCLUDE, API_ERROR_BAD_EXCLUDE},
-        {"serializable", QUERY_SERIALIZABLE, API_ERROR_BAD_SERIALIZABLE},
-        {"verbose", QUERY_VERBOSE, API_ERROR_BAD_PARAMETER},
         {"watch", QUERY_WATCH, API_ERROR_BAD_WATCH},
         {"from", QUERY_FROM, API_ERROR_BAD_FROM},
     };
@@ -129,7 +119,7 @@ static int set_parameter(const struct ms_bytes *name, const struct ms_bytes *val
         if (!ms_bytes_equal_text(*name, rows[i].name)) {
             continue;
         }
-        if ((out->given & rows[i].parameter & ~(unsigned)QUERY_EXCLUDE) != 0) {
+        if ((out->given & rows[i].parameter) != 0) {
             *error = API_ERROR_PARAMETER_TWICE;
             return MS_EINVAL;
         }
@@ -140,29 +130,51 @@ static int set_parameter(const struct ms_bytes *name, const struct ms_bytes *val
     return MS_EINVAL;
 }
 
-/* Parses one name=value pair. */
-static int parse_part(struct ms_bytes part, uint8_t **scratch, struct query *out,
-                      enum api_error *error)
+/* Splits and decodes one name=value pair. Returns false if it has a malformed escape. */
+static bool split_part(struct ms_bytes part, uint8_t **scratch, struct ms_bytes *name,
+                       struct ms_bytes *value)
 {
-    struct ms_bytes name = ms_bytes_split(&part, '=');
-    struct ms_bytes value = part;
+    const struct ms_bytes escaped_name = ms_bytes_split(&part, '=');
 
-    if (query_unescape(name, true, scratch, &name) != MS_OK ||
-        query_unescape(value, true, scratch, &value) != MS_OK) {
-        *error = API_ERROR_BAD_PERCENT;
-        return MS_EINVAL;
-    }
-    return set_parameter(&name, &value, out, error);
+    return query_unescape(escaped_name, true, scratch, name) == MS_OK &&
+           query_unescape(part, true, scratch, value) == MS_OK;
 }
 
 int query_parse(struct ms_bytes text, uint8_t **scratch, struct query *out, enum api_error *error)
 {
     while (text.len_bytes > 0) {
         const struct ms_bytes part = ms_bytes_split(&text, '&');
+        struct ms_bytes name;
+        struct ms_bytes value;
 
-        if (part.len_bytes > 0 && parse_part(part, scratch, out, error) != MS_OK) {
+        if (!split_part(part, scratch, &name, &value)) {
+            *error = API_ERROR_BAD_PERCENT;
+            return MS_EINVAL;
+        }
+        if (part.len_bytes > 0 && set_parameter(&name, &value, out, error) != MS_OK) {
             return MS_EINVAL;
         }
     }
     return MS_OK;
+}
+
+struct status_query query_parse_status(struct ms_bytes text, uint8_t *scratch)
+{
+    struct status_query query = {0};
+
+    while (text.len_bytes > 0) {
+        struct ms_bytes name;
+        struct ms_bytes value;
+
+        if (!split_part(ms_bytes_split(&text, '&'), &scratch, &name, &value)) {
+            continue;
+        }
+        if (ms_bytes_equal_text(name, "exclude")) {
+            parse_exclude(&value, &query);
+        }
+        query.is_verbose |= ms_bytes_equal_text(name, "verbose");
+        query.serializable |=
+            ms_bytes_equal_text(name, "serializable") && ms_bytes_equal_text(value, "true");
+    }
+    return query;
 }

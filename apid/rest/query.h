@@ -3,7 +3,8 @@
  *
  * Ignoring a misspelled parameter would silently change the meaning of a request. A request is
  * therefore rejected unless every parameter is known, appears once and applies to that kind of
- * request.
+ * request. The status endpoints instead ignore what they do not know, as etcd's do, because probes
+ * and scrapers add parameters of their own.
  */
 #ifndef METASTORE_APID_REST_QUERY_H
 #define METASTORE_APID_REST_QUERY_H
@@ -22,11 +23,8 @@ enum query_parameter {
     QUERY_REVISION = 16,
     QUERY_TTL = 32,
     QUERY_LEASE = 64,
-    QUERY_EXCLUDE = 128, /* `exclude` is the only query parameter that may be repeated. */
-    QUERY_WATCH = 256,
-    QUERY_FROM = 512,
-    QUERY_SERIALIZABLE = 1024,
-    QUERY_VERBOSE = 2048,
+    QUERY_WATCH = 128,
+    QUERY_FROM = 256,
 };
 
 struct query {
@@ -39,12 +37,20 @@ struct query {
     uint64_t from;
     uint64_t ttl_s;
     uint64_t lease;
-    /* Alarms named by the `exclude` parameter, as a set of MS_ALARM_BIT() values. */
-    uint32_t excluded;
-    bool excludes_non_alarm;  /* True if an `exclude` parameter names anything but an alarm. */
-    uint32_t excluded_checks; /* Checks named by `exclude`, as a set of PROBE_BIT() values. */
     struct ms_bytes after;
 };
+
+/* The parameters of a status endpoint. */
+struct status_query {
+    bool serializable;
+    bool is_verbose;
+    bool has_exclude;
+    uint32_t excluded_alarms; /* Alarms named by `exclude`, as a set of MS_ALARM_BIT() values. */
+    uint32_t excluded_checks; /* Checks named by `exclude`, as a set of PROBE_BIT() values. */
+};
+
+/* Parses the query string of a status endpoint. `scratch` must hold text.len_bytes. */
+struct status_query query_parse_status(struct ms_bytes text, uint8_t *scratch);
 
 /*
  * Parses a query string into *out. Escaped names and values are decoded into the buffer at

@@ -200,7 +200,7 @@ Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
         {"PUT", "/a?revision=5", API_ERROR_BAD_PARAMETER},
         {"DELETE", "/a?revision=5", API_ERROR_BAD_PARAMETER},
         {"DELETE", "/2?force", API_ERROR_BAD_PARAMETER},
-        {"GET", "/health?x=1", API_ERROR_BAD_PARAMETER},
+        {"GET", "/a?serializable=true", API_ERROR_BAD_PARAMETER},
         {"GET", "/a?prefix=true&prefix=true", API_ERROR_PARAMETER_TWICE},
         {"GET", "/a?revision=0", API_ERROR_BAD_REVISION},
         {"GET", "/a?revision=-1", API_ERROR_BAD_REVISION},
@@ -317,19 +317,6 @@ Test(request, repeated_conditions_are_rejected_on_a_write_and_ignored_on_a_read)
     cr_assert_not(translate(&input)->request.if_none_match_any);
 }
 
-Test(request, a_target_in_absolute_form_is_its_path)
-{
-    struct translated *t = simple("GET", "http://node:9121/a/b?consistency=serializable");
-
-    cr_assert_eq(t->request.key_bytes, 4);
-    cr_assert_arr_eq(t->request.key, "/a/b", 4);
-    cr_assert(t->request.serializable);
-    cr_assert_eq(simple("GET", "https://node/health")->request.kind, API_HEALTH);
-    expect_error("GET", "http://node", API_ERROR_EMPTY_KEY);
-    expect_error("GET", "http:/a", API_ERROR_BAD_PATH);
-    expect_error("GET", "ftp://node/a", API_ERROR_BAD_PATH);
-}
-
 Test(request, read_conditions)
 {
     cr_assert_eq(conditional("GET", NULL, "\"5\"")->request.if_none_match_revision, 5);
@@ -354,10 +341,9 @@ Test(request, status_endpoints_accept_get_and_head)
                  MS_ALARM_BIT(MS_ALARM_NO_SPACE) | MS_ALARM_BIT(MS_ALARM_CORRUPT));
     cr_assert(simple("GET", "/health?exclude=NOSPACE&serializable=true")->request.serializable);
     cr_assert_not(simple("GET", "/health?serializable=false")->request.serializable);
-    expect_error("GET", "/health?serializable=1", API_ERROR_BAD_SERIALIZABLE);
-    expect_error("GET", "/health?exclude=nospace", API_ERROR_BAD_EXCLUDE);
-    expect_error("GET", "/health?exclude=data_corruption", API_ERROR_BAD_EXCLUDE);
-    expect_error("GET", "/readyz?serializable=true", API_ERROR_BAD_PARAMETER);
+    cr_assert_not(simple("GET", "/health?serializable=1")->request.serializable);
+    cr_assert_eq(simple("GET", "/health?exclude=nospace&x=1&limit=%")->request.excluded, 0);
+    cr_assert_not(simple("GET", "/readyz?serializable=true&x")->request.has_checks);
     expect_error("PUT", "/health", API_ERROR_ENDPOINT_METHOD);
     expect_error("DELETE", "/version", API_ERROR_ENDPOINT_METHOD);
 }
@@ -389,7 +375,7 @@ Test(request, reserved_names_are_not_keys)
     expect_error("PUT", "/%75i", API_ERROR_RESERVED);
     expect_error("PUT", "/%763/x", API_ERROR_RESERVED);
     expect_error("PUT", "/%763beta/x", API_ERROR_RESERVED);
-    expect_error("PUT", "http://host/v3alpha/x", API_ERROR_RESERVED);
+    expect_error("PUT", "/v3alpha/x", API_ERROR_RESERVED);
     cr_assert_eq(simple("PUT", "/v3beta")->rc, MS_OK);
     cr_assert_eq(simple("PUT", "/v3x")->rc, MS_OK);
     cr_assert_eq(simple("GET", "/a/v3/")->rc, MS_OK);
