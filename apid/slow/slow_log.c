@@ -4,7 +4,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "apid/slow/activity.h"
 #include "common/base/ascii.h"
 #include "common/base/log.h"
 
@@ -122,6 +121,20 @@ static void add_to_tally(struct slow_log *log, const struct slow_request *reques
         ms_ascii_sanitize(client);
         tally_attribute(&log->tally, client, item.key, duration_ms, trace->since);
     }
+    ms_status_page_set_slow_totals(log->own_status, &log->tally.totals);
+}
+
+void slow_log_count_replay(struct slow_log *log, const struct activity_item *watch,
+                           uint64_t mebibytes)
+{
+    char client[ACTIVITY_CLIENT_BYTES];
+
+    activity_name_client(log->auth, watch, client);
+    ms_ascii_sanitize(client);
+    /* The votes are halved over time, and would round to nothing with a weight of 1. */
+    tally_attribute(&log->replays, client, watch->key, mebibytes << 10, ms_clock_now());
+    log->tally.totals.sums[MS_SUM_REPLAY_MIB] += mebibytes;
+    log->tally.totals.replay_source = log->replays.totals.source;
     ms_status_page_set_slow_totals(log->own_status, &log->tally.totals);
 }
 

@@ -5,6 +5,7 @@
 #define METASTORE_APID_SLOW_SLOW_LOG_H
 
 #include "apid/auth/auth.h"
+#include "apid/slow/activity.h"
 #include "apid/slow/tally.h"
 #include "apid/store/trace.h"
 
@@ -21,6 +22,7 @@ struct slow_log {
     const struct ms_status_page *status_page;
     struct ms_apid_status *own_status;
     struct tally tally;
+    struct tally replays;                  /* only finds the source of the replays */
     struct ms_instant samples_refilled_at; /* the rate limit of tally_attribute() */
     /* time at which the rate limit will again allow SLOW_LOG_BURST lines at once */
     struct ms_instant refilled_at;
@@ -53,5 +55,9 @@ static inline bool slow_log_is_slow(const struct slow_log *log, uint64_t duratio
 
 /* Counts a slow request, and logs it unless the rate limit has been reached. */
 void slow_log_report(struct slow_log *log, const struct slow_request *request);
+
+/* Counts replayed history for `watch`, so that replays can be named as the cause of slowness. */
+void slow_log_count_replay(struct slow_log *log, const struct activity_item *watch,
+                           uint64_t mebibytes);
 
 #endif

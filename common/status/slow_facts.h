@@ -22,6 +22,9 @@ enum ms_slow_signal {
     MS_SIGNAL_COUNT,
 };
 
+/* A bit in ms_slow_signals.lasting: watches keep replaying much history. It has no level. */
+#define MS_SLOW_REPLAYS_BIT (UINT64_C(1) << 63)
+
 struct ms_slow_signals {
     uint64_t levels[MS_SIGNAL_COUNT]; /* 0 unless the signal has occurred several times */
     uint64_t lasting;                 /* one bit for each signal that keeps occurring */
@@ -31,8 +34,8 @@ struct ms_slow_signals {
 #define MS_SLOW_NAME_BYTES 96
 
 /*
- * Where most of a member's slow requests come from. Each string is printable ASCII, and is empty if
- * no name stands out. Not every user may see them.
+ * Where most of a member's slow requests come from, or its replays if MS_SLOW_REPLAYS_BIT is set.
+ * Each string is printable ASCII, and is empty if no name stands out. Not every user may see them.
  */
 struct ms_slow_source {
     char client[MS_SLOW_NAME_BYTES];
@@ -51,6 +54,7 @@ enum ms_slow_sum {
     MS_SUM_EXECUTION_MS,
     MS_SUM_APPLY_MS,
     MS_SUM_WRITES_MS,
+    MS_SUM_REPLAY_MIB, /* the history that watches have replayed, whether or not that was slow */
     MS_SUM_COUNT,
 };
 
@@ -58,6 +62,7 @@ enum ms_slow_sum {
 struct ms_slow_totals {
     uint64_t sums[MS_SUM_COUNT];
     struct ms_slow_source source;
+    struct ms_slow_source replay_source;
 };
 
 #endif

@@ -83,6 +83,20 @@ static bool consider_all(const struct ms_raft_status *raft, enum ms_slow_signal 
     return slow->cause != MS_SLOW_NONE;
 }
 
+/* Replays take CPU time from everything else, so they also make applying entries look slow. */
+static bool consider_replays(const struct ms_raft_status *raft, struct ms_slowness *slow)
+{
+    const struct ms_slow_facts *facts = facts_of(raft, slow->member);
+
+    if ((facts->signals.lasting & MS_SLOW_REPLAYS_BIT) == 0) {
+        return false;
+    }
+    slow->cause = MS_SLOW_REPLAYS;
+    slow->at = slow->member;
+    slow->source = &facts->source;
+    return true;
+}
+
 /* Considers what delays a member's copy of the log: its disk, and its link to the leader. */
 static bool consider_replica(const struct ms_raft_status *raft, node_id at,
                              struct ms_slowness *slow)
@@ -127,7 +141,7 @@ static bool explain_requests(const struct ms_raft_status *raft, struct ms_slowne
     }
     return consider_replica(raft, self, slow) || consider_quorum(raft, slow) ||
            consider(raft, raft->leader, MS_SIGNAL_DISK, slow) ||
-           consider_all(raft, MS_SIGNAL_WRITES, slow) ||
+           consider_all(raft, MS_SIGNAL_WRITES, slow) || consider_replays(raft, slow) ||
            consider(raft, self, MS_SIGNAL_APPLY, slow) ||
            consider(raft, self, MS_SIGNAL_EXECUTION, slow) ||
            consider(raft, self, MS_SIGNAL_SATURATION, slow) ||
@@ -144,8 +158,9 @@ struct ms_slowness ms_slowness_diagnose(const struct ms_raft_status *raft, node_
     if (is_lasting(facts, MS_SIGNAL_REQUESTS)) {
         slow.request_ms = facts->signals.levels[MS_SIGNAL_REQUESTS];
         (void)explain_requests(raft, &slow);
-    } else if (!consider_replica(raft, member, &slow)) {
-        (void)consider(raft, member, MS_SIGNAL_APPLY, &slow);
+    } else if (!consider_replica(raft, member, &slow) &&
+               consider(raft, member, MS_SIGNAL_APPLY, &slow)) {
+        (void)consider_replays(raft, &slow);
     }
     return slow;
 }
@@ -155,9 +170,11 @@ struct ms_slowness ms_slowness_diagnose(const struct ms_raft_status *raft, node_
 const char *ms_slowness_cause_name(enum ms_slow_cause cause)
 {
     static const char *const names[] = {
-        [MS_SLOW_NONE] = "none",           [MS_SLOW_DISK] = "disk",      [MS_SLOW_LINK] = "link",
-        [MS_SLOW_BANDWIDTH] = "bandwidth", [MS_SLOW_APPLY] = "apply",    [MS_SLOW_READS] = "reads",
-        [MS_SLOW_WRITES] = "writes",       [MS_SLOW_UNKNOWN] = "unknown"};
+        [MS_SLOW_NONE] = "none",      [MS_SLOW_DISK] = "disk",
+        [MS_SLOW_LINK] = "link",      [MS_SLOW_BANDWIDTH] = "bandwidth",
+        [MS_SLOW_APPLY] = "apply",    [MS_SLOW_READS] = "reads",
+        [MS_SLOW_WRITES] = "writes",  [MS_SLOW_REPLAYS] = "replays",
+        [MS_SLOW_UNKNOWN] = "unknown"};
 
     return names[cause];
 }
@@ -199,6 +216,9 @@ static void append_cause(const struct ms_slowness *slow, char dst[static MS_SLOW
     case MS_SLOW_WRITES:
         append(dst, "member %s gets a flood of writes, %" PRIu64 " at a time", at, slow->level);
         break;
+    case MS_SLOW_REPLAYS:
+        append(dst, "member %s replays much history to watches", at);
+        break;
     case MS_SLOW_NONE:
     case MS_SLOW_UNKNOWN:
         append(dst, "no cause stands out, so check its CPU and its log");
@@ -220,7 +240,7 @@ const char *ms_slowness_describe(const struct ms_slowness *slow,
     }
     append_cause(slow, dst);
     if (has_client || has_prefix) {
-        append(dst, "; the requests are mainly");
+        append(dst, "; the %s are mainly", slow->cause == MS_SLOW_REPLAYS ? "watches" : "requests");
     }
     if (has_prefix) {
         append(dst, " for prefix \"%.*s\"", MS_SLOW_NAME_BYTES, slow->source->prefix);

@@ -20,6 +20,7 @@ enum ms_slow_cause {
     MS_SLOW_APPLY,
     MS_SLOW_READS,
     MS_SLOW_WRITES,
+    MS_SLOW_REPLAYS,
     MS_SLOW_UNKNOWN,
 };
 

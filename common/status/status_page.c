@@ -147,15 +147,21 @@ void ms_status_page_set_slow_totals(struct ms_apid_status *apid,
     set_checked(apid->slow_totals, totals, sizeof(*totals));
 }
 
+static void sanitize_source(struct ms_slow_source *source)
+{
+    source->client[MS_SLOW_NAME_BYTES - 1] = '\0';
+    source->prefix[MS_SLOW_NAME_BYTES - 1] = '\0';
+    ms_ascii_sanitize(source->client);
+    ms_ascii_sanitize(source->prefix);
+}
+
 void ms_status_page_get_slow_totals(const struct ms_apid_status *apid, struct ms_slow_totals *out)
 {
     struct ms_slow_totals copy;
 
     if (get_checked(apid->slow_totals, &copy, sizeof(copy))) {
-        copy.source.client[MS_SLOW_NAME_BYTES - 1] = '\0';
-        copy.source.prefix[MS_SLOW_NAME_BYTES - 1] = '\0';
-        ms_ascii_sanitize(copy.source.client);
-        ms_ascii_sanitize(copy.source.prefix);
+        sanitize_source(&copy.source);
+        sanitize_source(&copy.replay_source);
         *out = copy;
     }
 }

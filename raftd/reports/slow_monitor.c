@@ -30,6 +30,9 @@
 /* The number of concurrent slow writes that make a flood. */
 #define FLOOD_WRITES 32
 
+/* Replays are heavy from this many MiB per second, read or sent. */
+#define REPLAY_MIB_PER_S 16
+
 /* No distance on Earth explains a longer round trip. */
 #define DISTANCE_US_MAX 500000
 
@@ -62,8 +65,8 @@ static uint64_t time_queue(struct slow_timer *timer, struct slow_queue queue,
     return took_ms > tick_ms && is_delay(config, took_ms) ? took_ms : 0;
 }
 
-/* Adds what is new in the apids' sums to `sums`. Returns the source of the most affected apid. */
-static const struct ms_slow_source *read_apids(struct slow_monitor *monitor,
+/* Adds what is new in the apids' sums to `sums`. Returns the most affected apid. */
+static const struct ms_slow_totals *read_apids(struct slow_monitor *monitor,
                                                const struct ms_status_page *page,
                                                uint64_t sums[static MS_SUM_COUNT])
 {
@@ -80,12 +83,12 @@ static const struct ms_slow_source *read_apids(struct slow_monitor *monitor,
             const uint64_t added = after[sum] - MIN(before.sums[sum], after[sum]);
 
             sums[sum] += added;
-            weights[i] += sum == MS_SUM_TOTAL_MS ? added : 0;
+            weights[i] += sum == MS_SUM_TOTAL_MS || sum == MS_SUM_REPLAY_MIB ? added : 0;
         }
         weights[i] = weights[i] * 7 / 8;
         heaviest = weights[i] > weights[heaviest] ? i : heaviest;
     }
-    return &monitor->apids[heaviest].source;
+    return &monitor->apids[heaviest];
 }
 
 static void observe_requests(struct slow_monitor *monitor, const uint64_t sums[static MS_SUM_COUNT],
@@ -99,6 +102,7 @@ static void observe_requests(struct slow_monitor *monitor, const uint64_t sums[s
     observe(monitor, MS_SIGNAL_EXECUTION, sums[MS_SUM_EXECUTION_MS] > total_ms / 2 ? mean_ms : 0);
     observe(monitor, MS_SIGNAL_APPLY_WAIT, sums[MS_SUM_APPLY_MS] > total_ms / 2 ? mean_ms : 0);
     observe(monitor, MS_SIGNAL_WRITES, writes >= FLOOD_WRITES ? writes : 0);
+    monitor->replay_seconds |= sums[MS_SUM_REPLAY_MIB] * 1000 / elapsed_ms >= REPLAY_MIB_PER_S;
 }
 
 static void observe_leader_link(struct slow_monitor *monitor, const struct slow_inputs *inputs,
@@ -192,6 +196,24 @@ static void update_signal(struct slow_monitor *monitor, enum ms_slow_signal sign
         all_s >= EVIDENCE_S || (signals->lasting & bit) != 0 ? sum / MAX(all_s, 1) : 0;
 }
 
+/* Sets the source, and MS_SLOW_REPLAYS_BIT. A flood of requests keeps its own source. */
+static void update_source(struct slow_monitor *monitor, const struct ms_slow_totals *apid)
+{
+    struct ms_slow_facts *facts = &monitor->facts;
+    const uint64_t *levels = facts->signals.levels;
+
+    facts->signals.lasting &= ~MS_SLOW_REPLAYS_BIT;
+    facts->source = levels[MS_SIGNAL_REQUESTS] > 0 ? apid->source : (struct ms_slow_source){0};
+    if (__builtin_popcountll(monitor->replay_seconds) >= EVIDENCE_S &&
+        levels[MS_SIGNAL_REQUESTS] + levels[MS_SIGNAL_APPLY] > 0 &&
+        levels[MS_SIGNAL_WRITES] + levels[MS_SIGNAL_EXECUTION] == 0) {
+        facts->signals.lasting |= MS_SLOW_REPLAYS_BIT;
+        facts->source = apid->replay_source;
+    }
+    static_assert(SLOW_HISTORY_S < 64);
+    monitor->replay_seconds = monitor->replay_seconds << 1 & ((UINT64_C(1) << SLOW_HISTORY_S) - 1);
+}
+
 /* Records the start of a slow period, each further cause that is found in it, and its end. */
 static void record_period(struct slow_monitor *monitor, const struct slow_inputs *inputs)
 {
@@ -223,7 +245,7 @@ static void end_second(struct slow_monitor *monitor, const struct slow_inputs *i
 {
     const struct ms_raft_status *raft = inputs->raft;
     uint64_t sums[MS_SUM_COUNT] = {0};
-    const struct ms_slow_source *source = read_apids(monitor, inputs->page, sums);
+    const struct ms_slow_totals *apid = read_apids(monitor, inputs->page, sums);
 
     /* The first sums predate this process, and the lack of a leader is reported as an outage. */
     if (monitor->second_began.ns != 0 && raft->leader != 0) {
@@ -240,9 +262,7 @@ static void end_second(struct slow_monitor *monitor, const struct slow_inputs *i
     for (enum ms_slow_signal signal = 0; signal < MS_SIGNAL_COUNT; signal++) {
         update_signal(monitor, signal);
     }
-    monitor->facts.source = monitor->facts.signals.levels[MS_SIGNAL_REQUESTS] > 0
-                                ? *source
-                                : (struct ms_slow_source){0};
+    update_source(monitor, apid);
     memmove(monitor->history + 1, monitor->history,
             sizeof(monitor->history) - sizeof(monitor->history[0]));
     memset(monitor->history[0], 0, sizeof(monitor->history[0]));

@@ -44,6 +44,7 @@ struct slow_monitor {
     struct ms_instant second_began;
     uint64_t history[SLOW_HISTORY_S]
                     [MS_SIGNAL_COUNT]; /* The levels in each second, newest first. */
+    uint64_t replay_seconds; /* One bit for each second with heavy replays, the newest lowest. */
     struct slow_timer log;
     struct slow_timer apply;
     struct ms_slow_totals apids[MS_API_WORKERS_MAX];      /* As of the last second. */

@@ -12,7 +12,8 @@ static struct ms_config config = {.heartbeat_interval_ms = 100, .slow_request_ms
 static struct ms_raft_status raft = {.self = 1, .leader = 2, .member_count = 2};
 static struct ms_member_report *const own = &raft.members[0].health.report;
 static struct slow_inputs inputs = {.config = &config, .raft = &raft};
-static struct ms_slow_totals totals = {.source = {"secret", "/secret/"}};
+static struct ms_slow_totals totals = {.source = {"secret", "/secret/"},
+                                       .replay_source = {"secret too", "/secret/noisy/"}};
 static struct slow_monitor monitor;
 static char causes[256]; /* Of the events so far. */
 
@@ -92,6 +93,35 @@ Test(slow_monitor, outliers_and_busy_queues_do_not_count)
     ping(1, 20000);
     ping(100, 1);
     cr_assert_str_eq(causes, "");
+}
+
+/* Replays history for ten seconds, in each of which some requests wait for the state machine. */
+static void replay(uint64_t mib_per_s, uint64_t slow_requests)
+{
+    for (int i = 0; i < 10; i++) {
+        totals.sums[MS_SUM_REPLAY_MIB] += mib_per_s;
+        totals.sums[MS_SUM_REQUESTS] += slow_requests;
+        totals.sums[MS_SUM_TOTAL_MS] += 800 * slow_requests;
+        totals.sums[MS_SUM_APPLY_MS] += 800 * slow_requests;
+        ms_status_page_set_slow_totals(&inputs.page->apids[3], &totals);
+        pass(10);
+    }
+}
+
+Test(slow_monitor, heavy_replays_are_named_only_while_requests_are_slow)
+{
+    replay(100, 0);
+    cr_assert_str_eq(causes, "");
+    replay(100, 1);
+    cr_assert_str_eq(causes, "replays;");
+    cr_assert_str_eq(monitor.facts.source.prefix, "/secret/noisy/");
+}
+
+Test(slow_monitor, light_replays_are_not_blamed)
+{
+    replay(1, 1);
+    cr_assert_str_eq(causes, "apply;");
+    cr_assert_str_eq(monitor.facts.source.prefix, "/secret/");
 }
 
 Test(slow_monitor, a_period_with_pauses_has_one_start_and_one_end)
