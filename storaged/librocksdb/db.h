@@ -56,6 +56,18 @@ struct rocks_key {
     size_t bytes;
 };
 
+/* The keys from `first` to `last` in one column family. An empty bound is no bound. */
+struct rocks_range {
+    size_t cf;
+    struct ms_bytes first;
+    struct ms_bytes last;
+    /*
+     * For a compaction: if true, no tombstone survives it. RocksDB otherwise moves a file to the
+     * last level unchanged if it overlaps nothing there.
+     */
+    bool purges;
+};
+
 /* Definition of a column family. Keys are sorted bytewise. */
 struct rocks_cf {
     const char *name;
@@ -185,9 +197,8 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
  * compaction can free space on it. While the compaction runs, live data takes twice its normal
  * space.
  *
- * If `last` is NULL, all column families are compacted. Otherwise, only last->cf is compacted, up
- * to that key, or entirely if the key is empty. The key's bytes are borrowed until the compaction
- * ends.
+ * If `range` is NULL, all column families are compacted. Otherwise, its bounds are borrowed until
+ * the compaction ends.
  *
  * The compaction of each column family begins with a flush. Unless it is NULL, prepare_flush(ctx)
  * is called on the background thread directly before each flush. If it fails, the compaction ends.
@@ -195,7 +206,7 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
  * Returns false if the compaction cannot start, for example because the previous one is still
  * running. Always call this function from the same thread.
  */
-bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *last,
+bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_range *range,
                                    int (*prepare_flush)(void *ctx), void *ctx);
 
 /*
@@ -408,6 +419,9 @@ struct rocks_stats {
  * should then wait, so that RocksDB does not have to delay all writes.
  */
 bool rocks_has_backlog(struct rocks *db, size_t cf);
+
+/* Returns the number of tombstones that the calling thread's iterators have stepped over. */
+uint64_t rocks_tombstone_steps(const struct rocks *db);
 
 /* Returns the sequence number of the last change that the database holds. */
 uint64_t rocks_last_sequence(struct rocks *db);

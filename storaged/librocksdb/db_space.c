@@ -52,23 +52,23 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
 }
 
 /* Compacts one column family. Returns false if the manual compaction must end instead. */
-static bool compact_column_family(struct rocks *db, const struct rocks_key *last)
+static bool compact_column_family(struct rocks *db, const struct rocks_range *range)
 {
     if (atomic_load(&db->compactor.cancel) ||
         (db->prepare_flush != NULL && db->prepare_flush(db->prepare_flush_ctx) != MS_OK)) {
         return false;
     }
-    rocks_library_compact(db, last);
+    rocks_library_compact(db, range);
     return true;
 }
 
 static void run_manual_compaction(void *ctx)
 {
     struct rocks *db = ctx;
-    struct rocks_key whole = {.cf = 0};
+    struct rocks_range whole = {.cf = 0};
 
     if (!db->compacts_all) {
-        (void)compact_column_family(db, &db->compact_last);
+        (void)compact_column_family(db, &db->compacted);
         return;
     }
     while (whole.cf < db->cf_count && compact_column_family(db, &whole)) {
@@ -81,7 +81,7 @@ bool rocks_manual_compaction_running(struct rocks *db)
     return db->compactor.busy && !ms_work_thread_collect(&db->compactor);
 }
 
-bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *last,
+bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_range *range,
                                    int (*prepare_flush)(void *ctx), void *ctx)
 {
     struct ms_work_thread *compactor = &db->compactor;
@@ -95,9 +95,9 @@ bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *las
     }
     db->prepare_flush = prepare_flush;
     db->prepare_flush_ctx = ctx;
-    db->compacts_all = last == NULL;
-    if (last != NULL) {
-        db->compact_last = *last;
+    db->compacts_all = range == NULL;
+    if (range != NULL) {
+        db->compacted = *range;
     }
     ms_work_thread_start(compactor);
     return true;

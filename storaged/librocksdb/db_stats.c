@@ -3,6 +3,7 @@
  */
 #include "storaged/librocksdb/db.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 
 #include "storaged/librocksdb/library.h"
@@ -38,6 +39,45 @@ bool rocks_has_backlog(struct rocks *db, size_t cf)
     return files >= BACKLOG_FILES || property(db, cf, "rocksdb.num-immutable-mem-table") > 1;
 }
 
+/* Each thread keeps its handle on RocksDB's counters, because creating one allocates memory. */
+static thread_local struct counters {
+    rocksdb_perfcontext_t *handle;
+    typeof(&rocksdb_perfcontext_destroy) destroy;
+} counters;
+static pthread_key_t counters_key;
+static bool has_counters_key;
+
+static void destroy_counters(void *ctx)
+{
+    const struct counters *own = ctx;
+
+    own->destroy(own->handle);
+}
+
+static void create_counters_key(void)
+{
+    has_counters_key = pthread_key_create(&counters_key, destroy_counters) == 0;
+}
+
+static uint64_t thread_counter(const struct rocks *db, int counter)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    if (counters.handle == NULL) {
+        counters = (struct counters){db->lib.perfcontext_create(), db->lib.perfcontext_destroy};
+        (void)pthread_once(&once, create_counters_key);
+        if (has_counters_key) {
+            (void)pthread_setspecific(counters_key, &counters);
+        }
+    }
+    return db->lib.perfcontext_metric(counters.handle, counter);
+}
+
+uint64_t rocks_tombstone_steps(const struct rocks *db)
+{
+    return thread_counter(db, rocksdb_internal_delete_skipped_count);
+}
+
 uint64_t rocks_last_sequence(struct rocks *db)
 {
     return db->lib.get_latest_sequence_number(db->db);
@@ -45,18 +85,15 @@ uint64_t rocks_last_sequence(struct rocks *db)
 
 void rocks_stats(struct rocks *db, struct rocks_stats *out)
 {
-    rocksdb_perfcontext_t *thread = db->lib.perfcontext_create();
-
     *out = (struct rocks_stats){
         .cache_bytes = db->lib.cache_get_usage(db->cache),
         .running_flushes = property(db, 0, "rocksdb.num-running-flushes"),
         .running_compactions = property(db, 0, "rocksdb.num-running-compactions"),
         .background_errors = rocks_library_background_errors(db),
         .writes_stopped = property(db, 0, "rocksdb.is-write-stopped") != 0,
-        .cache_hits = db->lib.perfcontext_metric(thread, rocksdb_block_cache_hit_count),
-        .cache_misses = db->lib.perfcontext_metric(thread, rocksdb_block_read_count),
+        .cache_hits = thread_counter(db, rocksdb_block_cache_hit_count),
+        .cache_misses = thread_counter(db, rocksdb_block_read_count),
     };
-    db->lib.perfcontext_destroy(thread);
     for (size_t i = 0; i < db->cf_count; i++) {
         out->file_bytes += property(db, i, "rocksdb.total-sst-files-size");
         out->write_buffer_bytes += property(db, i, "rocksdb.cur-size-all-mem-tables");

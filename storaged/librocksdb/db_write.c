@@ -129,7 +129,7 @@ int rocks_write(struct rocks *db, const struct rocks_batch *batch, struct ms_err
  */
 void rocks_flush(struct rocks *db, size_t marker_cf)
 {
-    const struct rocks_key whole = {.cf = marker_cf};
+    const struct rocks_range whole = {.cf = marker_cf};
 
     rocks_library_compact(db, &whole);
 }

@@ -125,14 +125,26 @@ int rocks_library_result(const struct rocks *db, const char *what, char *text, s
     return rc;
 }
 
-void rocks_library_compact(struct rocks *db, const struct rocks_key *last)
+/* BottommostLevelCompaction::kForceOptimized, which the C API has no name for. */
+#define BOTTOMMOST_FORCE_OPTIMIZED 3
+
+static const char *bound_of(struct ms_bytes key)
+{
+    return key.len_bytes > 0 ? (const char *)key.data : NULL;
+}
+
+void rocks_library_compact(struct rocks *db, const struct rocks_range *range)
 {
     rocksdb_compactoptions_t *options = db->lib.compactoptions_create();
 
-    assert(last->cf < db->cf_count);
+    assert(range->cf < db->cf_count);
     /* Allow automatic compactions to run concurrently with this manual compaction. */
     db->lib.compactoptions_set_exclusive_manual_compaction(options, 0);
-    db->lib.compact_range_cf_opt(db->db, db->cfs[last->cf], options, NULL, 0,
-                                 last->bytes > 0 ? (const char *)last->data : NULL, last->bytes);
+    if (range->purges) {
+        db->lib.compactoptions_set_bottommost_level_compaction(options, BOTTOMMOST_FORCE_OPTIMIZED);
+    }
+    db->lib.compact_range_cf_opt(db->db, db->cfs[range->cf], options, bound_of(range->first),
+                                 range->first.len_bytes, bound_of(range->last),
+                                 range->last.len_bytes);
     db->lib.compactoptions_destroy(options);
 }

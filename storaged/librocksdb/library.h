@@ -43,7 +43,8 @@
     X(checkpoint_create) X(checkpoint_object_destroy) X(readoptions_set_ignore_range_deletions)   \
     X(create_default_env) X(env_destroy) X(env_get_background_threads)                            \
     X(env_set_background_threads) X(env_get_high_priority_background_threads)                     \
-    X(env_set_high_priority_background_threads)
+    X(env_set_high_priority_background_threads)                                                   \
+    X(compactoptions_set_bottommost_level_compaction)
 // clang-format on
 
 struct rocks_library {
@@ -72,11 +73,8 @@ struct rocks {
      * compaction.
      */
     struct ms_work_thread compactor;
-    bool compacts_all; /* True if the manual compaction covers all column families. */
-    /*
-     * The column family to compact, and the key at which to stop. Unused if compacts_all is true.
-     */
-    struct rocks_key compact_last;
+    bool compacts_all;               /* True if the manual compaction covers all column families. */
+    struct rocks_range compacted;    /* Unused if compacts_all is true. */
     int (*prepare_flush)(void *ctx); /* See rocks_manual_compaction_start(). */
     void *prepare_flush_ctx;
 };
@@ -117,10 +115,9 @@ int rocks_library_result(const struct rocks *db, const char *what, char *text, s
 uint64_t rocks_library_background_errors(struct rocks *db);
 
 /*
- * Flushes the column family last->cf, and compacts its keys up to the key in `last`. An empty key
- * selects the whole column family. Blocks until that is done. RocksDB does not report failures of
- * this operation.
+ * Flushes and compacts a range. Blocks until that is done. RocksDB does not report failures of this
+ * operation.
  */
-void rocks_library_compact(struct rocks *db, const struct rocks_key *last);
+void rocks_library_compact(struct rocks *db, const struct rocks_range *range);
 
 #endif

@@ -89,13 +89,13 @@ void rocks_engine_start_flush(struct rocks_engine *engine)
     ms_work_thread_start(&engine->flusher);
 }
 
-bool rocks_engine_start_compaction(struct rocks_engine *engine, const struct rocks_key *last)
+bool rocks_engine_start_compaction(struct rocks_engine *engine, const struct rocks_range *range)
 {
     if (engine->compacting) {
         return false;
     }
     atomic_store(&engine->flush_revision, engine->meta.meta.revision);
-    engine->compacting = rocks_manual_compaction_start(engine->db, last, prepare_flush, engine);
+    engine->compacting = rocks_manual_compaction_start(engine->db, range, prepare_flush, engine);
     return engine->compacting;
 }
 

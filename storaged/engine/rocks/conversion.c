@@ -116,11 +116,12 @@ void rocks_engine_finish_conversion(struct rocks_engine *engine)
 static void reclaim(struct rocks_engine *engine)
 {
     struct rocks_conversion *conversion = &engine->conversion;
-    const struct rocks_key last = {
-        ROCKS_LAYOUT_VERSIONS, conversion->next,
-        conversion->stage == ROCKS_CONVERSION_SCANNED ? 0 : conversion->next_bytes};
+    const struct rocks_range scanned = {
+        .cf = ROCKS_LAYOUT_VERSIONS,
+        .last = {conversion->next,
+                 conversion->stage == ROCKS_CONVERSION_SCANNED ? 0 : conversion->next_bytes}};
 
-    if (rocks_engine_start_compaction(engine, &last)) {
+    if (rocks_engine_start_compaction(engine, &scanned)) {
         conversion->replaced_bytes = 0;
     }
 }

@@ -212,7 +212,7 @@ void rocks_engine_start_flush(struct rocks_engine *engine);
  * Starts a manual compaction as rocks_manual_compaction_start() does, and sets engine->compacting.
  * Returns false if none was started.
  */
-bool rocks_engine_start_compaction(struct rocks_engine *engine, const struct rocks_key *last);
+bool rocks_engine_start_compaction(struct rocks_engine *engine, const struct rocks_range *range);
 
 /* Refreshes the durable applied index and the disk space figures. */
 int rocks_engine_measure(struct rocks_engine *engine, struct ms_err *err);
