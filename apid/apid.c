@@ -36,6 +36,14 @@ static void count_events(void *ctx, const struct watch_stream *stream,
     }
 }
 
+static void count_replay(void *ctx, const struct watch_stream *stream, struct ms_bytes key,
+                         uint64_t mebibytes)
+{
+    const struct activity_item item = {stream->client, stream->user, key};
+
+    slow_log_count_replay(&((struct apid *)ctx)->slow_log, &item, mebibytes);
+}
+
 /* Returns true if the request's API is turned off on the socket on which it arrived. */
 static bool is_turned_off(const struct ms_restrictions *restrictions,
                           const struct http_exchange *exchange, const struct request_input *input)
@@ -151,6 +159,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
                                                 .catch_up_bytes_max = watches->catch_up_bytes_max,
                                                 .has_capacity = streams_have_space,
                                                 .on_sending = count_events,
+                                                .on_replay = count_replay,
                                                 .ctx = apid},
                         &apid->watches, err));
     apid->auth_options.store = apid->store;

@@ -59,22 +59,17 @@ static int send_op(struct ms_link *link, struct ms_store_read *body, const struc
 static int send_events(struct ms_link *link, struct ms_store_read *body,
                        const struct ms_events_request *request)
 {
-    const struct ms_key_range *range = &request->range;
-    void *payload;
+    const struct ms_key_filter *keys = request->keys;
 
     body->kind = MS_STORE_READ_EVENTS;
     body->events.from_revision = request->from.revision;
     body->events.from_sub = request->from.sub;
-    body->events.key_bytes = (uint32_t)range->key_bytes;
+    body->events.has_keys = keys != NULL;
     body->events.prev_kv = request->prev_kv;
-    MS_TRY(ms_link_begin_payload(link, MS_IPC_STORE_READ, body, range->key_bytes + range->end_bytes,
-                                 &payload));
-    memcpy(payload, range->key, range->key_bytes);
-    if (range->end_bytes > 0) {
-        memcpy((uint8_t *)payload + range->key_bytes, range->end, range->end_bytes);
-    }
-    ms_link_commit(link);
-    return MS_OK;
+    body->events.is_long = request->is_long;
+    return keys != NULL ? ms_link_send_payload(link, MS_IPC_STORE_READ, body, keys->encoded,
+                                               keys->encoded_bytes)
+                        : ms_link_send(link, MS_IPC_STORE_READ, body);
 }
 
 static int send_read(struct ms_link *link, const struct store_read_request *req)

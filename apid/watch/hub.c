@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "apid/watch/private.h"
 
@@ -21,7 +22,8 @@
  */
 #define SEND_BYTES_PER_ITERATION ((size_t)8 << 20)
 
-static const uint8_t end_of_all[] = {0};
+/* Adding this many watches to a key filter costs less than reading one page. */
+#define FILTER_WATCHES_PER_PAGE 256
 
 /* ---- matching ---- */
 
@@ -92,6 +94,9 @@ static void mark_unsynced(struct watch *watch, uint64_t revision)
         message_destroy(watch->open);
         watch->open = NULL;
     }
+    /* The next filter leaves this watch out. */
+    watch->stream->hub->backlog_pages = 0;
+    watch->stream->hub->has_filter = false;
     unsynced_add(watch, revision);
 }
 
@@ -236,6 +241,7 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     hub->applied = page->more ? 0 : page->applied;
+    hub->backlog_pages = page->more ? hub->backlog_pages + 1 : 0;
     hub->oldest = page->compact_revision;
     if (!hub->is_ready || result->code != MS_RESULT_OK) {
         if (hub->is_ready) {
@@ -260,10 +266,47 @@ static void on_page(void *ctx, const struct store_result *result)
      * Never move backward in the event history. A store that is being rebuilt can report an earlier
      * position than the one already reached.
      */
-    if (page->next.revision > hub->next.revision ||
-        (page->next.revision == hub->next.revision && page->next.sub > hub->next.sub)) {
+    if (ms_history_precedes(hub->next, page->next)) {
         hub->next = page->next;
     }
+}
+
+static int build_filter(struct watch_hub *hub)
+{
+    struct ms_key_span *spans = calloc(hub->watch_count + 1, sizeof(*spans));
+    size_t count = 0;
+    int rc;
+
+    if (spans == NULL) {
+        return MS_ENOMEM;
+    }
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
+        MS_QUEUE_FOR_EACH(stream, &hub->streams[i], struct watch_stream, node) {
+            MS_QUEUE_FOR_EACH(watch, &stream->watches, struct watch, node) {
+                if (!watch->is_unsynced) {
+                    spans[count++] = watch_span(watch);
+                }
+            }
+        }
+    }
+    rc = ms_key_filter_build(&hub->keys, spans, count);
+    free(spans);
+    return rc;
+}
+
+/*
+ * Returns the keys of the synced watches, or NULL to read all keys. A read that waits for a write
+ * has no filter, because new watches would outdate it. In a backlog, such as a large delete, a
+ * filter is built once the pages so far have cost as much as building it.
+ */
+static const struct ms_key_filter *choose_filter(struct watch_hub *hub)
+{
+    if (hub->backlog_pages <= (hub->watch_count + hub->stream_count) / FILTER_WATCHES_PER_PAGE) {
+        hub->has_filter = false;
+    } else if (!hub->has_filter) {
+        hub->has_filter = build_filter(hub) == MS_OK;
+    }
+    return hub->has_filter ? &hub->keys : NULL;
 }
 
 /*
@@ -276,9 +319,7 @@ static void read_next_page(struct watch_hub *hub)
 
     hub->is_reading = true;
     hub->history = (struct store_history){
-        .request = {.range = {.key = end_of_all,
-                              .end = end_of_all,
-                              .end_bytes = sizeof(end_of_all)},
+        .request = {.keys = choose_filter(hub),
                     .from = hub->is_ready ? hub->next : end_of_history,
                     .prev_kv = hub->prev_count > 0,
                     .filter = is_wanted},
@@ -305,18 +346,6 @@ void watch_wait(struct watch_stream *stream)
     }
 }
 
-/*
- * Cancels the pending read of new events. The next event loop iteration starts a new read with
- * up-to-date parameters.
- */
-static void cancel_read(struct watch_hub *hub)
-{
-    if (hub->is_reading) {
-        store_cancel(&hub->read_request.call);
-        hub->is_reading = false;
-    }
-}
-
 int watch_add(struct watch_stream *stream, const struct watch_request *request, int64_t *id)
 {
     const struct ms_key_range *range = &request->range;
@@ -339,12 +368,13 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         return MS_EFULL;
     }
     if ((watch->flags & WATCH_PREV_KV) != 0 && hub->prev_count == 1) {
-        cancel_read(hub);
+        hub_cancel_read(hub);
     }
     if (hub_has_passed(hub, request->from)) {
         unsynced_add(watch, request->from);
     } else {
         watch->flags &= (uint8_t)~WATCH_BATCH;
+        hub_drop_filter(hub);
     }
     if (store_requires_credentials(hub->options.store) &&
         !store_authorize_range(hub->options.store, stream->user, range, &denial)) {
@@ -371,10 +401,11 @@ static bool is_needed(const struct watch_hub *hub)
  */
 static void go_idle(struct watch_hub *hub)
 {
-    cancel_read(hub);
+    hub_cancel_read(hub);
     messages_free_spare(hub);
     hub->is_ready = false;
     hub->applied = 0;
+    hub->backlog_pages = 0;
 }
 
 void watch_pump(struct watch_hub *hub, struct ms_instant now)
@@ -424,7 +455,8 @@ int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)
         return -1;
     }
     (void)streams_next_due(hub, &due);
-    if ((!hub->is_reading || unsynced_has_work(hub)) && hub->retry_at.ns < due.ns) {
+    due.ns = MIN(due.ns, unsynced_next_due(hub).ns);
+    if (!hub->is_reading && hub->retry_at.ns < due.ns) {
         due = hub->retry_at;
     }
     if (hub->unsynced_hold != UINT64_MAX && hub->hold_scan_at.ns < due.ns) {
@@ -471,6 +503,7 @@ void watch_destroy(struct watch_hub *hub)
         return;
     }
     messages_free_spare(hub);
+    ms_key_filter_fini(&hub->keys);
     ms_hash_table_fini(&hub->by_key);
     ms_hash_table_fini(&hub->by_id);
     free(hub);

@@ -4,7 +4,9 @@
  *
  *   hub.c       reads new events once and dispatches them to the matching watches
  *   streams.c   stream life cycle and progress notifications
- *   unsynced.c  replays history to unsynced watches, one page at a time
+ *   unsynced.c  replays history to groups of unsynced watches, one page at a time
+ *   groups.c    the queues of unsynced watches, and which of them share a history reader
+ *   replayed.c  the events that a history reader holds
  *   hold.c      the oldest revision that the watches need
  *   messages.c  ordered queue of outgoing messages
  *   watches.c   allocation of watches, and their lookup tables
@@ -45,8 +47,11 @@
 /* Maximum number of sent messages whose memory is kept for reuse. */
 #define SPARE_MESSAGES_MAX 4096
 
-/* Number of unsynced watches that can read history concurrently. */
+/* Number of groups of unsynced watches that can read history concurrently. */
 #define READERS 8
+
+/* A reader that is waiting for clients drops their watches once in this time. */
+#define READER_WAIT_MS 250
 
 /*
  * If a client reads nothing from its stream for this long, the stream's watches no longer delay
@@ -133,34 +138,53 @@ struct watch {
 /* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
-     * Links the watch into one of two queues. The watch is in hub->unsynced while it waits for a
-     * free history reader. It is in stream->parked while it waits for the client to read earlier
-     * output. It is in neither queue while a reader is serving it.
+     * Links the watch into stream->parked while it waits for its client to read. Otherwise, a watch
+     * without a reader is in hub->unsynced_near or unsynced_far. One with a reader is in its
+     * to_serve, or in no queue once it has had the current page.
      */
     struct ms_queue_node node;
+    struct ms_queue_node reader_node; /* Links the watch into reader->watches. */
     struct watch *watch;
     struct reader *reader; /* The reader that is reading history for this watch, or NULL. */
+    bool must_be_alone;    /* True if the watch must not share its next reader. */
 };
 
-/* Reads history for one unsynced watch at a time. */
+/* The events that a reader holds, in order. A zeroed struct is empty. */
+struct replayed {
+    struct watch_event **events;
+    size_t count;
+    size_t capacity;
+    size_t bytes;
+    size_t offered;            /* Number of events at the start that watches can select from. */
+    struct replayed_key *keys; /* The offered events, sorted by key. */
+    uint64_t *marks;           /* One bit for each offered event. All are 0 between calls. */
+};
+
+/* A part of replayed.keys. */
+struct replayed_slice {
+    size_t begin;
+    size_t end;
+};
+
+/* Reads history for a group of unsynced watches. It is idle if it has none. */
 struct reader {
     struct watch_hub *hub;
-    /* The watch for which past events are being read, or NULL if this reader is idle. */
-    struct unsynced *unsynced;
+    struct ms_queue watches;
+    size_t watch_count;
+    /* The watches that have not had the current page are in to_serve, or parked. */
+    size_t unserved_count;
+    struct ms_queue to_serve;
+    struct ms_instant merge_until; /* Until then, the reader may merge with others. */
+    struct ms_instant wait_until;  /* From then on, the reader drops the parked watches. */
+    struct ms_key_filter keys;
+    bool has_filter; /* False if the watches have changed since `keys` was built. */
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    struct message *message; /* The events read so far, or NULL. */
-    /*
-     * Number of events at the start of `message` that belong to complete revisions. A revision is
-     * complete once all of its events have been read.
-     */
-    size_t complete_count;
-    /* Revision of the last event that was read. More events of that revision might follow. */
-    uint64_t last_revision;
-    /* Revision of the first event for which the requested previous value was unavailable, or 0. */
-    uint64_t bare_revision;
-    /* True if a partial message with some events of last_revision has already been queued. */
+    bool is_batch;              /* True until watches with WATCH_BATCH get their first events. */
+    struct ms_events_page page; /* The last page that was read. */
+    struct replayed replayed;
+    /* True if the only watch has been sent some, but not all, events of a revision. */
     bool sent_fragment;
 };
 
@@ -179,7 +203,14 @@ struct watch_hub {
     /* True once the `next` field has been initialized. Until then, new events cannot be read. */
     bool is_ready;
     struct ms_history_pos next; /* History position of the next event to dispatch. */
-    uint64_t oldest;            /* Oldest revision that has not been compacted. */
+    /*
+     * Number of pages in a row that did not reach the end of the history, since the synced watches
+     * last changed. See choose_filter() in hub.c.
+     */
+    size_t backlog_pages;
+    struct ms_key_filter keys;
+    bool has_filter; /* True if `keys` is up to date. */
+    uint64_t oldest; /* Oldest revision that has not been compacted. */
     /*
      * Time at which storaged wrote the newest queued event to the storage engine, or 0 if no events
      * are queued. Used to measure the delay of watch events.
@@ -200,14 +231,14 @@ struct watch_hub {
 
     struct reader readers[READERS];
     /*
-     * The history reader that is building a message larger than MESSAGE_BYTES_MAX, or NULL. Only
-     * one reader at a time is allowed to do so.
+     * The history reader that adds to more than MESSAGE_BYTES_MAX of events, or NULL. Only one
+     * reader at a time is allowed to do so.
      */
     struct reader *large_reader;
-    /*
-     * Watches that must catch up from history and are waiting for a history reader to become free.
-     */
-    struct ms_queue unsynced;
+    /* The watches that are waiting for a history reader: nearly current ones, and the others. */
+    struct ms_queue unsynced_near;
+    struct ms_queue unsynced_far;
+    uint64_t replayed_bytes;
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /*
      * Lower bound on the revisions that the lagging (unsynced) watches still need, or UINT64_MAX if
@@ -259,6 +290,17 @@ static inline struct ms_key_range watch_range(const struct watch *watch)
                                  .end_bytes = watch->end_bytes};
 }
 
+/* Returns the changes that a watch wants. The result points into the watch. */
+static inline struct ms_key_span watch_span(const struct watch *watch)
+{
+    const struct ms_key_range range = watch_range(watch);
+
+    return ms_key_span_of(&range,
+                          ((watch->flags & WATCH_NO_PUTS) == 0 ? MS_WANT_PUTS : 0u) |
+                              ((watch->flags & WATCH_NO_DELETES) == 0 ? MS_WANT_DELETES : 0u) |
+                              ((watch->flags & WATCH_PREV_KV) != 0 ? MS_WANT_PREV_KV : 0u));
+}
+
 /* ---- hub.c ----------------------------------------------------------------------------------- */
 
 /*
@@ -274,6 +316,25 @@ static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
 static inline bool hub_has_capacity(const struct watch_hub *hub)
 {
     return hub->options.has_capacity(hub->options.ctx, hub->queued_bytes);
+}
+
+/* Cancels the pending read of new events. The next event loop iteration starts a new one. */
+static inline void hub_cancel_read(struct watch_hub *hub)
+{
+    if (hub->is_reading) {
+        store_cancel(&hub->read_request.call);
+        hub->is_reading = false;
+    }
+}
+
+/* Must be called when there is a new synced watch, whose keys the hub's filter may lack. */
+static inline void hub_drop_filter(struct watch_hub *hub)
+{
+    hub->backlog_pages = 0;
+    hub->has_filter = false;
+    if (hub->history.request.keys != NULL) {
+        hub_cancel_read(hub);
+    }
 }
 
 /* ---- streams.c ------------------------------------------------------------------------------- */
@@ -298,6 +359,14 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out);
 
 /* ---- unsynced.c ---- */
 
+/* Passes events to the unsynced watches, and starts their next history reads. */
+void unsynced_pump(struct watch_hub *hub, struct ms_instant now);
+
+/* Returns the next time at which unsynced_pump() has work to do, or UINT64_MAX nanoseconds. */
+struct ms_instant unsynced_next_due(const struct watch_hub *hub);
+
+/* ---- groups.c ---- */
+
 /* Initializes the queue of unsynced watches and the history readers. */
 void unsynced_init(struct watch_hub *hub);
 
@@ -310,11 +379,48 @@ void unsynced_add(struct watch *watch, uint64_t from);
 /* Removes a watch from the unsynced set, because it has caught up or is being destroyed. */
 void unsynced_remove(struct watch *watch);
 
-/* Starts history reads for the unsynced watches that are next in the queue. */
-void unsynced_pump(struct watch_hub *hub, struct ms_instant now);
+/* Returns true if the reader is idle, and watches are waiting that it may take. */
+bool groups_can_form(const struct reader *reader);
 
-/* Returns true if unsynced_pump() could start a history read for a watch that is behind. */
-bool unsynced_has_work(const struct watch_hub *hub);
+/*
+ * Gives the reader the next waiting watch and those that can share its pages, but pauses any whose
+ * stream is full. groups_can_form() must be true.
+ */
+void groups_form(struct reader *reader, struct ms_instant now);
+
+/* Lets a reader that is about to read take over the watches of similar, recently begun replays. */
+void groups_merge(struct reader *reader, struct ms_instant now);
+
+/* Takes a watch out of its queue and away from its reader. A reader without watches becomes idle.
+ */
+void groups_detach(struct unsynced *unsynced);
+
+/* Detaches a watch, and lets it wait for another reader. */
+void groups_requeue(struct unsynced *unsynced);
+
+/* Calls `visit` for each of a reader's watches. It may detach that watch. */
+void groups_for_each(struct reader *reader, void (*visit)(struct unsynced *unsynced));
+
+/* ---- replayed.c ---- */
+
+/* Appends a copy of an event. Returns MS_OK or MS_ENOMEM. */
+int replayed_add(struct replayed *replayed, const struct ms_event *event);
+
+/* Offers the events before revision `until` for selection. Returns MS_OK or MS_ENOMEM. */
+int replayed_offer(struct replayed *replayed, uint64_t until);
+
+/* Returns the offered events of the watch's keys. */
+struct replayed_slice replayed_find(const struct replayed *replayed, const struct watch *watch);
+
+/* Adds the events of `slice` that the watch needs to `message`. Returns MS_OK or MS_ENOMEM. */
+int replayed_select(struct replayed *replayed, struct replayed_slice slice,
+                    const struct watch *watch, struct message *message);
+
+/* Releases the offered events, except for `keep`, which may be NULL. */
+void replayed_drop_offered(struct replayed *replayed, struct watch_event *keep);
+
+/* Releases all events and frees the memory, which leaves the struct empty. */
+void replayed_fini(struct replayed *replayed);
 
 /* ---- hold.c ---- */
 

@@ -1,187 +1,63 @@
 /*
- * Replays history, one page at a time, to the watches that are behind (unsynced watches).
+ * Replays history to the watches that are behind (unsynced watches).
  *
- * A fixed number of history readers is shared by all unsynced watches. A reader works on one watch
- * until it has queued a complete revision for sending, and then takes the next watch. A watch is
- * paused while its stream has too much unsent data. Once a watch has caught up, it is synced and
- * gets new events directly from the hub.
+ * A history reader takes all waiting watches that are about equally far behind, and reads each page
+ * once for all of them. It reads the next page when they all have their events, but goes on without
+ * those whose clients keep it waiting. Once a watch has caught up, it is synced and gets new events
+ * directly from the hub.
  *
- * To limit memory, only one reader at a time is allowed to build a large message. All readers
- * together thus use little more than options.catch_up_bytes_max.
+ * To limit memory, only one reader at a time is allowed to hold many events. All readers together
+ * thus use little more than options.catch_up_bytes_max.
  */
-#include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "apid/watch/private.h"
 
-/* Maximum number of history pages read per event loop iteration. */
-#define PAGES_PER_ITERATION 16
+/* Maximum number of pages that one reader reads per event loop iteration. */
+#define PAGES_PER_ITERATION 2
 
 /* Delay before retrying a failed read. */
 #define RETRY_MS 10
 
 /*
- * For a watch with the WATCH_BATCH flag, pages of history are combined into one message until one
- * of these limits is reached.
+ * For watches with the WATCH_BATCH flag, pages of history are combined into one message until one
+ * of these limits is reached. The first is per watch, and the second for all of them.
  */
 #define BATCH_EVENTS 1000
 #define BATCH_BYTES  ((size_t)16 << 20)
 
-void unsynced_init(struct watch_hub *hub)
+#define MIB_BITS 20
+
+/* ---- passing events to a watch ---- */
+
+/* Ends the watch's stream. The client must reconnect. */
+static void fail(struct unsynced *unsynced)
 {
-    ms_queue_init(&hub->unsynced);
-    for (int i = 0; i < READERS; i++) {
-        hub->readers[i].hub = hub;
+    stream_fail(unsynced->watch->stream);
+    groups_detach(unsynced);
+}
+
+static void count_replayed(const struct watch *watch, size_t bytes)
+{
+    struct watch_hub *hub = watch->stream->hub;
+    const uint64_t before = hub->replayed_bytes >> MIB_BITS;
+
+    hub->replayed_bytes += bytes;
+    if (hub->replayed_bytes >> MIB_BITS > before && hub->options.on_replay != NULL) {
+        hub->options.on_replay(hub->options.ctx, watch->stream,
+                               ms_bytes_of(watch->data, watch->key_bytes),
+                               (hub->replayed_bytes >> MIB_BITS) - before);
     }
 }
 
-/*
- * Adds an unsynced watch to the queue for a history reader. If the watch's stream has too much
- * unsent data, pauses the watch instead.
- */
-static void enqueue(struct unsynced *unsynced)
+static void cancel_compacted(struct unsynced *unsynced, uint64_t compact_revision)
 {
-    struct watch_stream *stream = unsynced->watch->stream;
-
-    ms_queue_append(stream_has_capacity(stream) ? &stream->hub->unsynced : &stream->parked,
-                    &unsynced->node);
-}
-
-void unsynced_add(struct watch *watch, uint64_t from)
-{
-    struct unsynced *unsynced = calloc(1, sizeof(*unsynced));
-
-    watch->from = from;
-    if (unsynced == NULL) {
-        stream_fail(watch->stream);
-        return;
-    }
-    assert(!watch->is_unsynced && watch->open == NULL);
-    unsynced->watch = watch;
-    watch->unsynced = unsynced;
-    watch->is_unsynced = true;
-    watch->stream->unsynced_count++;
-    watch->stream->hub->unsynced_count++;
-    hold_on_unsynced(watch);
-    enqueue(unsynced);
-}
-
-/* Detaches a reader from its watch, canceling any read and discarding unsent events. */
-static void release_reader(struct reader *reader)
-{
-    if (reader->is_reading) {
-        store_cancel(&reader->read_request.call);
-        reader->is_reading = false;
-    }
-    if (reader->message != NULL) {
-        message_destroy(reader->message);
-        reader->message = NULL;
-    }
-    if (reader->hub->large_reader == reader) {
-        reader->hub->large_reader = NULL;
-    }
-    reader->unsynced->watch->flags &= (uint8_t)~WATCH_BATCH;
-    reader->unsynced->reader = NULL;
-    reader->unsynced = NULL;
-}
-
-void unsynced_remove(struct watch *watch)
-{
-    struct unsynced *unsynced = watch->unsynced;
-
-    if (unsynced->reader != NULL) {
-        release_reader(unsynced->reader);
-    }
-    if (ms_queue_is_linked(&unsynced->node)) {
-        ms_queue_remove(&unsynced->node);
-    }
-    watch->stream->unsynced_count--;
-    watch->stream->hub->unsynced_count--;
-    watch->is_unsynced = false;
-    watch->open = NULL;
-    free(unsynced);
-}
-
-void watch_stream_drained(struct watch_stream *stream)
-{
-    if (stream->unsynced_count > 0) {
-        stream->progressed_at = ms_clock_now();
-    }
-    ms_queue_append_all(&stream->hub->unsynced, &stream->parked);
-}
-
-/* ---- reading --------------------------------------------------------------------------------- */
-
-/*
- * Takes the events that a history reader has collected, and queues the first `count` of them for
- * sending. Discards the rest.
- */
-static void queue_events(struct reader *reader, size_t count, uint64_t revision)
-{
-    struct message *message = reader->message;
-
-    message_truncate(message, count);
-    message->revision = revision;
-    message_ready(message);
-    reader->message = NULL;
-    reader->unsynced->watch->had_events = true;
-}
-
-static int collect_event(void *ctx, const struct ms_event *event)
-{
-    struct reader *reader = ctx;
-    struct watch_event *copy;
-    int rc;
-
-    if (event->kv.mod_revision != reader->last_revision) {
-        reader->complete_count = reader->message->count;
-        reader->last_revision = event->kv.mod_revision;
-    }
-    if (watch_ignores(reader->unsynced->watch, event)) {
-        return MS_OK;
-    }
-    if (reader->bare_revision == 0 && watch_lacks_prev(reader->unsynced->watch, event)) {
-        reader->bare_revision = event->kv.mod_revision;
-    }
-    copy = event_create(event);
-    rc = copy != NULL ? message_add(reader->message, copy) : MS_ENOMEM;
-    event_release(copy);
-    return rc;
-}
-
-/*
- * Marks the watch of this history reader as synced, which means that the watch has caught up. The
- * watch then receives new events directly, starting at revision `from`.
- */
-static void mark_synced(struct reader *reader, uint64_t from)
-{
-    struct watch *watch = reader->unsynced->watch;
-
-    unsynced_remove(watch);
-    watch->from = from;
-}
-
-/*
- * Releases a history reader for other work and requeues its watch. The watch will resume at
- * revision `from`.
- */
-static void requeue(struct reader *reader, uint64_t from)
-{
-    struct unsynced *unsynced = reader->unsynced;
-
-    unsynced->watch->from = from;
-    release_reader(reader);
-    enqueue(unsynced);
-}
-
-static void on_compacted(struct reader *reader, uint64_t compact_revision)
-{
-    struct watch *watch = reader->unsynced->watch;
+    struct watch *watch = unsynced->watch;
     struct message *message = message_create(watch, MESSAGE_COMPACTED, compact_revision);
 
     if (message == NULL) {
-        stream_fail(watch->stream);
+        fail(unsynced);
         return;
     }
     unsynced_remove(watch);
@@ -190,120 +66,267 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
 }
 
 /*
- * Marks the stream that this history reader is serving as failed, and releases the reader for other
- * work. The client must reconnect.
+ * Compaction keeps the events at the compact revision, but removes their previous values. Returns
+ * true if the watch needs one of those values.
  */
-static void fail_reader(struct reader *reader)
+static bool needs_compacted_prev(const struct watch *watch, const struct message *message,
+                                 uint64_t compact_revision)
 {
-    stream_fail(reader->unsynced->watch->stream);
-    release_reader(reader);
+    for (size_t i = 0;
+         i < message->count && message->events[i]->event.kv.mod_revision <= compact_revision; i++) {
+        if (watch_lacks_prev(watch, &message->events[i]->event)) {
+            return true;
+        }
+    }
+    return false;
 }
 
-/*
- * Queues a partial message (a fragment) for a very large revision. The fragment holds the events
- * that have been read so far, except the last one. That event is kept for the next message, so that
- * the revision's final message is never empty.
- */
-static void queue_fragment(struct reader *reader, uint64_t revision)
+/* Returns a message with the watch's events in `slice`, or NULL if it has left its reader. */
+static struct message *select_events(struct unsynced *unsynced, struct replayed_slice slice)
 {
-    struct message *part = reader->message;
-    struct message *rest = message_create(reader->unsynced->watch, MESSAGE_EVENTS, 0);
+    struct reader *reader = unsynced->reader;
+    const struct watch *watch = unsynced->watch;
+    struct message *message = message_create(watch, MESSAGE_EVENTS, reader->page.revision);
 
-    if (rest == NULL) {
-        fail_reader(reader);
+    if (message == NULL || replayed_select(&reader->replayed, slice, watch, message) != MS_OK) {
+        fail(unsynced);
+    } else if (needs_compacted_prev(watch, message, reader->page.compact_revision)) {
+        cancel_compacted(unsynced, reader->page.compact_revision + 1);
+    } else {
+        return message;
+    }
+    if (message != NULL) {
+        message_destroy(message);
+    }
+    return NULL;
+}
+
+static void queue_events(struct watch *watch, struct message *message)
+{
+    if (message->count == 0) {
+        message_destroy(message);
         return;
     }
-    /*
-     * This call cannot fail, because the message `rest` is still empty and adding the first event
-     * to a message allocates no memory.
-     */
-    (void)message_add(rest, part->events[part->count - 1]);
+    count_replayed(watch, message->bytes);
+    message_ready(message);
+    watch->had_events = true;
+    watch->stream->has_replay_turn = false;
+}
+
+/* Gives a watch its events of the complete revisions, unless it has to wait for its client. */
+static void serve(struct unsynced *unsynced)
+{
+    struct reader *reader = unsynced->reader;
+    const struct ms_events_page *page = &reader->page;
+    struct watch *watch = unsynced->watch;
+    struct watch_stream *stream = watch->stream;
+    struct watch_hub *hub = reader->hub;
+    const struct replayed_slice slice = watch->from < page->next.revision
+                                            ? replayed_find(&reader->replayed, watch)
+                                            : (struct replayed_slice){0};
+
+    if (slice.begin < slice.end) {
+        struct message *message;
+
+        if (!reader->sent_fragment && !stream->has_replay_turn && !stream_has_capacity(stream)) {
+            ms_queue_append(&stream->parked, &unsynced->node);
+            reader->unserved_count++;
+            return;
+        }
+        message = select_events(unsynced, slice);
+        if (message == NULL) {
+            return;
+        }
+        queue_events(watch, message);
+        reader->sent_fragment = false;
+    }
+    watch->from = MAX(watch->from, page->next.revision);
+    if (page->more) {
+        return;
+    }
+    if (hub_has_passed(hub, page->next.revision)) {
+        return;
+    }
+    unsynced_remove(watch);
+    hub_drop_filter(hub);
+}
+
+/* The last fragment cannot wait for capacity, because other messages may be waiting for it. */
+static bool can_serve(const struct reader *reader)
+{
+    return !ms_queue_is_empty(&reader->to_serve) &&
+           (reader->sent_fragment || hub_has_capacity(reader->hub));
+}
+
+static bool is_large(const struct reader *reader)
+{
+    return reader->sent_fragment || reader->replayed.bytes > MESSAGE_BYTES_MAX;
+}
+
+static void serve_watches(struct reader *reader)
+{
+    while (can_serve(reader)) {
+        struct unsynced *unsynced = MS_QUEUE_FIRST(&reader->to_serve, struct unsynced, node);
+
+        ms_queue_remove(&unsynced->node);
+        reader->unserved_count--;
+        serve(unsynced);
+    }
+    if (reader->unserved_count == 0 && reader->replayed.offered > 0) {
+        replayed_drop_offered(&reader->replayed, NULL);
+        reader->is_batch = false;
+    }
+    if (reader->hub->large_reader == reader && !is_large(reader)) {
+        reader->hub->large_reader = NULL;
+    }
+}
+
+/* ---- revisions that are too large to hold ---- */
+
+/*
+ * Queues a partial message (a fragment) with the events that have been read so far, except the last
+ * one. That event is kept for the next message, so that the revision's last message is never empty.
+ */
+static void queue_fragment(struct unsynced *unsynced)
+{
+    struct reader *reader = unsynced->reader;
+    struct message *part =
+        select_events(unsynced, replayed_find(&reader->replayed, unsynced->watch));
+
+    if (part == NULL) {
+        return;
+    }
+    replayed_drop_offered(&reader->replayed,
+                          part->count > 0 ? part->events[part->count - 1] : NULL);
+    message_truncate(part, part->count > 0 ? part->count - 1 : 0);
     part->flags |= WATCH_FRAGMENTS;
     part->is_fragment = true;
-    queue_events(reader, part->count - 1, revision);
-    reader->message = rest;
-    reader->sent_fragment = true;
+    reader->sent_fragment |= part->count > 0;
+    queue_events(unsynced->watch, part);
 }
 
-/*
- * Handles a page of history that is not the last. Queues for sending only the revisions whose
- * events have all been read. A partly read revision after them is read again later. If no revision
- * has been fully read yet, the reader continues with the next page.
- */
-static void on_more(struct reader *reader, const struct ms_events_page *page)
+/* Fragments of two watches must not alternate on a stream, so such a watch needs its own reader. */
+static void leave_if_affected(struct unsynced *unsynced)
 {
-    const bool is_complete = page->next.revision > reader->last_revision;
-    const size_t count = is_complete ? reader->message->count : reader->complete_count;
-    const size_t bytes_max = reader->hub->options.catch_up_bytes_max;
+    const struct reader *reader = unsynced->reader;
+    const struct replayed_slice slice = replayed_find(&reader->replayed, unsynced->watch);
 
-    if ((reader->unsynced->watch->flags & WATCH_BATCH) != 0 && count < BATCH_EVENTS &&
-        reader->message->bytes < MIN(BATCH_BYTES, bytes_max)) {
+    if (slice.begin < slice.end && unsynced->watch->from <= reader->page.next.revision) {
+        unsynced->must_be_alone = true;
+        groups_requeue(unsynced);
+    }
+}
+
+/* ---- reading ---- */
+
+static int collect_event(void *ctx, const struct ms_event *event)
+{
+    return replayed_add(&((struct reader *)ctx)->replayed, event);
+}
+
+static void on_read_failed(struct reader *reader)
+{
+    reader->hub->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
+    /* Reading a revision again after part of it was sent would send duplicate events. */
+    groups_for_each(reader, reader->sent_fragment ? fail : groups_requeue);
+}
+
+static void on_compacted(struct unsynced *unsynced)
+{
+    const uint64_t compact_revision = unsynced->reader->page.compact_revision;
+
+    if (unsynced->watch->from < compact_revision) {
+        cancel_compacted(unsynced, compact_revision);
+    } else {
+        groups_requeue(unsynced);
+    }
+}
+
+static void offer_page(struct unsynced *unsynced)
+{
+    ms_queue_append(&unsynced->reader->to_serve, &unsynced->node);
+    unsynced->reader->unserved_count++;
+}
+
+static void on_events_read(struct reader *reader)
+{
+    const size_t bytes_max = reader->hub->options.catch_up_bytes_max;
+    const struct ms_events_page *page = &reader->page;
+    struct replayed *replayed = &reader->replayed;
+    const bool is_too_large = replayed->count > 1 && replayed->bytes > bytes_max &&
+                              replayed->events[0]->event.kv.mod_revision == page->next.revision;
+
+    if (page->more && reader->is_batch && replayed->count < BATCH_EVENTS * reader->watch_count &&
+        replayed->bytes < MIN(BATCH_BYTES, bytes_max)) {
         return;
     }
-    if (count > 0) {
-        queue_events(reader, count, page->revision);
-        requeue(reader, is_complete ? page->next.revision : reader->last_revision);
-    } else if (reader->message->bytes > bytes_max && reader->message->count > 1) {
-        queue_fragment(reader, page->revision);
+    if (replayed_offer(replayed, is_too_large ? UINT64_MAX : page->next.revision) != MS_OK) {
+        on_read_failed(reader);
+    } else if (!is_too_large) {
+        groups_for_each(reader, offer_page);
+        serve_watches(reader);
+    } else if (reader->watch_count == 1) {
+        groups_for_each(reader, queue_fragment);
+    } else {
+        groups_for_each(reader, leave_if_affected);
+        replayed_drop_offered(replayed, NULL);
     }
 }
 
 static void on_page(void *ctx, const struct store_result *result)
 {
     struct reader *reader = ctx;
-    struct watch_hub *hub = reader->hub;
-    const struct ms_events_page *page = result->events;
 
     reader->is_reading = false;
-    if (result->status != STORE_OK && reader->sent_fragment) {
-        /*
-         * Fail the stream, because the read failed after part of a revision was sent. Reading that
-         * revision again would send duplicate events.
-         */
-        fail_reader(reader);
-        return;
-    }
     if (result->status != STORE_OK) {
-        hub->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
-        requeue(reader, reader->unsynced->watch->from);
+        on_read_failed(reader);
         return;
     }
+    reader->page = *result->events;
     if (result->code != MS_RESULT_OK) {
-        on_compacted(reader, page->compact_revision);
+        groups_for_each(reader, on_compacted);
         return;
     }
-    /*
-     * Compaction keeps the events at the compact revision, but removes their previous values. If
-     * the watch needs one of those values, report that its revision has been compacted.
+    reader->history.request.from = reader->page.next;
+    /* The last page must be read in order with the hub's, or the hub would always be ahead of it.
      */
-    if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
-        on_compacted(reader, page->compact_revision + 1);
-        return;
+    reader->history.request.is_long = reader->page.more;
+    if (reader->page.more) {
+        count_replayed(MS_QUEUE_FIRST(&reader->watches, struct unsynced, reader_node)->watch,
+                       MS_EVENTS_PAGE_BYTES);
     }
-    reader->history.request.from = page->next;
-    if (page->more) {
-        on_more(reader, page);
-        return;
-    }
-    if (reader->message->count > 0) {
-        queue_events(reader, reader->message->count, page->revision);
-    }
-    if (hub_has_passed(hub, page->next.revision)) {
-        requeue(reader, page->next.revision);
-    } else {
-        mark_synced(reader, page->next.revision);
-    }
+    on_events_read(reader);
 }
 
-static bool is_large(const struct reader *reader)
+/* Limits the next reads to the keys and the revisions that the reader's watches need. */
+static int update_filter(struct reader *reader)
 {
-    return reader->sent_fragment || reader->message->bytes > MESSAGE_BYTES_MAX;
+    struct ms_key_span *spans = calloc(reader->watch_count, sizeof(*spans));
+    struct ms_events_request *request = &reader->history.request;
+    uint64_t from = UINT64_MAX;
+    size_t count = 0;
+    int rc;
+
+    if (spans == NULL) {
+        return MS_ENOMEM;
+    }
+    MS_QUEUE_FOR_EACH(unsynced, &reader->watches, const struct unsynced, reader_node) {
+        spans[count++] = watch_span(unsynced->watch);
+        from = MIN(from, unsynced->watch->from);
+    }
+    if (from > request->from.revision) {
+        request->from = (struct ms_history_pos){.revision = from};
+    }
+    request->keys = &reader->keys;
+    rc = ms_key_filter_build(&reader->keys, spans, count);
+    reader->has_filter = rc == MS_OK;
+    free(spans);
+    return rc;
 }
 
 /*
- * Returns true if a history reader is allowed to read another page. A reader that is building a
- * small message never waits. A reader that is building a large message waits if another reader is
- * building one too, or if there is too much unsent output.
+ * Returns true if a reader is allowed to read another page. One that holds many events waits if
+ * another reader does too, or if there is too much unsent output.
  *
  * Messages queued for the reader's own stream do not count as unsent output here. They might be
  * waiting for this reader's last fragment, so counting them could cause a deadlock.
@@ -311,104 +334,86 @@ static bool is_large(const struct reader *reader)
 static bool may_continue(const struct reader *reader)
 {
     const struct watch_hub *hub = reader->hub;
-    const size_t own_bytes = reader->unsynced->watch->stream->queued_bytes;
+    const struct unsynced *first = MS_QUEUE_FIRST(&reader->watches, struct unsynced, reader_node);
 
-    return !is_large(reader) ||
-           ((hub->large_reader == NULL || hub->large_reader == reader) &&
-            hub->options.has_capacity(hub->options.ctx, hub->queued_bytes - own_bytes));
+    return first != NULL && !reader->is_reading && reader->unserved_count == 0 &&
+           (!is_large(reader) ||
+            ((hub->large_reader == NULL || hub->large_reader == reader) &&
+             hub->options.has_capacity(hub->options.ctx,
+                                       hub->queued_bytes - first->watch->stream->queued_bytes)));
 }
 
 static void read_next_page(struct reader *reader)
 {
+    if (!reader->has_filter && update_filter(reader) != MS_OK) {
+        on_read_failed(reader);
+        return;
+    }
     if (is_large(reader)) {
         reader->hub->large_reader = reader;
     }
     reader->is_reading = true;
+    reader->history.emit = collect_event;
     reader->read_request = (struct store_read_request){
         .call = {.done = on_page, .ctx = reader, .deadline = {.ns = UINT64_MAX}},
         .history = &reader->history};
     store_read(reader->hub->options.store, &reader->read_request);
 }
 
-/* Assigns an unsynced watch to an idle reader. Returns false if out of memory. */
-static bool assign_reader(struct reader *reader, struct unsynced *unsynced)
-{
-    const struct watch *watch = unsynced->watch;
+/* ---- event loop ---- */
 
-    reader->message = message_create(watch, MESSAGE_EVENTS, 0);
-    if (reader->message == NULL) {
-        stream_fail(watch->stream);
-        return false;
-    }
-    reader->unsynced = unsynced;
-    unsynced->reader = reader;
-    reader->complete_count = 0;
-    reader->last_revision = 0;
-    reader->bare_revision = 0;
-    reader->sent_fragment = false;
-    reader->history = (struct store_history){
-        .request = {.range = watch_range(watch),
-                    .from = {.revision = watch->from},
-                    .prev_kv = (watch->flags & WATCH_PREV_KV) != 0},
-        .emit = collect_event,
-    };
-    return true;
+static bool waits_for_clients(const struct reader *reader)
+{
+    return reader->unserved_count > 0 && ms_queue_is_empty(&reader->to_serve);
 }
 
-static bool can_assign_reader(const struct watch_hub *hub)
+/* The watch stays paused, and gets another reader once its client has read. */
+static void leave_if_parked(struct unsynced *unsynced)
 {
-    return !ms_queue_is_empty(&hub->unsynced) && hub_has_capacity(hub);
+    if (ms_queue_is_linked(&unsynced->node)) {
+        groups_requeue(unsynced);
+    }
 }
 
-/*
- * Assigns the next waiting watch to a history reader if the reader is idle. Returns true if the
- * reader now has a watch.
- */
-static bool acquire_watch(struct reader *reader)
+static void pump_reader(struct reader *reader, struct ms_instant now)
 {
-    if (reader->unsynced != NULL) {
-        return true;
-    }
-    while (can_assign_reader(reader->hub)) {
-        struct unsynced *unsynced = MS_QUEUE_FIRST(&reader->hub->unsynced, struct unsynced, node);
+    struct watch_hub *hub = reader->hub;
 
-        ms_queue_remove(&unsynced->node);
-        if (stream_has_capacity(unsynced->watch->stream)) {
-            return assign_reader(reader, unsynced);
+    if (waits_for_clients(reader) && now.ns >= reader->wait_until.ns) {
+        reader->wait_until = ms_clock_add_ms(now, READER_WAIT_MS);
+        groups_for_each(reader, leave_if_parked);
+    }
+    serve_watches(reader);
+    for (int i = 0; i < PAGES_PER_ITERATION && hub->retry_at.ns <= now.ns; i++) {
+        while (groups_can_form(reader)) {
+            groups_form(reader, now);
         }
-        /*
-         * Pause the watch. While it was waiting for its turn to read past events, its stream
-         * reached the limit on unsent data.
-         */
-        enqueue(unsynced);
-    }
-    return false;
-}
-
-void unsynced_pump(struct watch_hub *hub, struct ms_instant now)
-{
-    int pages = 0;
-
-    for (int i = 0; i < READERS; i++) {
-        struct reader *reader = &hub->readers[i];
-
-        while (pages < PAGES_PER_ITERATION && hub->retry_at.ns <= now.ns && !reader->is_reading &&
-               acquire_watch(reader) && may_continue(reader)) {
-            pages++;
+        if (may_continue(reader)) {
+            groups_merge(reader, now);
             read_next_page(reader);
         }
     }
 }
 
-bool unsynced_has_work(const struct watch_hub *hub)
+void unsynced_pump(struct watch_hub *hub, struct ms_instant now)
 {
-    for (int i = 0; i < READERS; i++) {
+    for (int i = 0; i < READERS && hub->unsynced_count > 0; i++) {
+        pump_reader(&hub->readers[i], now);
+    }
+}
+
+struct ms_instant unsynced_next_due(const struct watch_hub *hub)
+{
+    struct ms_instant due = {.ns = UINT64_MAX};
+
+    for (int i = 0; i < READERS && hub->unsynced_count > 0; i++) {
         const struct reader *reader = &hub->readers[i];
 
-        if (!reader->is_reading &&
-            (reader->unsynced != NULL ? may_continue(reader) : can_assign_reader(hub))) {
-            return true;
+        if (can_serve(reader) || groups_can_form(reader) || may_continue(reader)) {
+            due.ns = MIN(due.ns, hub->retry_at.ns);
+        } else if (waits_for_clients(reader)) {
+            due.ns = MIN(due.ns, reader->wait_until.ns);
         }
     }
-    return false;
+    return due;
 }

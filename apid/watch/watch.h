@@ -162,6 +162,12 @@ struct watch_stream {
     /* Number of unsent bytes at the last check of whether the client is still reading. */
     size_t backlog_at_scan_bytes;
     int64_t next_id;
+    /*
+     * True if the stream had capacity when a watch last got a reader, and has had no replayed
+     * events since. It may then exceed its limit once, so that new events cannot starve its
+     * replays.
+     */
+    bool has_replay_turn;
     bool has_failed;
 };
 
@@ -267,6 +273,12 @@ struct watch_options {
     /* Optional. Sees each batch of events before its stream does. */
     void (*on_sending)(void *ctx, const struct watch_stream *stream,
                        const struct watch_message *message);
+    /*
+     * Optional. Reports the history that replays have read or queued since the last call. `key` is
+     * the start of a watch of `stream`, which is sampled in proportion to its share.
+     */
+    void (*on_replay)(void *ctx, const struct watch_stream *stream, struct ms_bytes key,
+                      uint64_t mebibytes);
     void *ctx;
 };
 

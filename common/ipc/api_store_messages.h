@@ -128,8 +128,8 @@ enum ms_store_read_kind {
      */
     MS_STORE_READ_OP = 1,
     /*
-     * The payload is the start key of a range, followed by the range end. The response has a page
-     * of events (common/read/events_page.h), even if its code is MS_RESULT_COMPACTED.
+     * The payload is a key filter (common/read/key_filter.h) if has_keys is set. The response has a
+     * page of events (common/read/events_page.h), even if its code is MS_RESULT_COMPACTED.
      */
     MS_STORE_READ_EVENTS = 2,
     /* The request has no payload. The response has lease information (common/ipc/lease_info.h). */
@@ -166,9 +166,10 @@ struct ms_store_read {
         struct {
             uint64_t from_revision;
             uint32_t from_sub;
-            uint32_t key_bytes;
-            uint32_t prev_kv; /* 1 to include each key's previous version */
-            uint32_t pad;
+            /* The next three fields are 0 or 1. See struct ms_events_request. */
+            uint32_t has_keys;
+            uint32_t prev_kv;
+            uint32_t is_long;
         } events;
         struct ms_lease_read leases;
     };

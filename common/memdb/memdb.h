@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/kv/kv.h"
+#include "common/kv/history.h"
 
 struct ms_memdb;      /* an open LMDB environment */
 struct ms_memdb_read; /* a reusable read transaction and its cursors */
@@ -100,5 +100,18 @@ int ms_memdb_walk(struct ms_memdb_read *read, const struct ms_scan *range,
  */
 int ms_memdb_history(struct ms_memdb_read *read, const struct ms_history_pos *from,
                      bool (*visit)(void *ctx, const struct ms_change *change), void *ctx);
+
+/*
+ * Calls `visit` for the changes that `query` selects, until `visit` returns false. Without
+ * query->keys, the changes are complete.
+ */
+int ms_memdb_changes(struct ms_memdb_read *read, const struct ms_change_query *query,
+                     bool (*visit)(void *ctx, const struct ms_change *change), void *ctx);
+
+/*
+ * Completes *kv, which has the key and the position of a put that ms_memdb_changes() has listed.
+ * Returns MS_ECORRUPT if there is no such put.
+ */
+int ms_memdb_load(struct ms_memdb_read *read, struct ms_kv *kv);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * Reads historical events for a key range, starting at a revision. Watches are served from these
- * events.
+ * Reads the historical events that a filter selects, starting at a revision. Watches are served
+ * from these events. A value is loaded only for an event that is returned.
  *
  * The code works on any struct ms_kv_reader (common/read/kv_reader.h). Events are returned in pages
  * of bounded size and cost. A page may end in the middle of a revision, and it reports where the
@@ -14,31 +14,32 @@
 
 #include "common/base/err.h"
 #include "common/kv/op.h"
+#include "common/read/key_filter.h"
 #include "common/read/kv_reader.h"
 
-/*
- * Limit on the total size of the keys and values in one page of events. The events' previous
- * key-value pairs have a separate limit of the same size. A page can always hold one event, even if
- * that event exceeds the limit.
- */
+/* A page ends with the event that brings its keys and values, old and new, to this size. */
 #define MS_EVENTS_PAGE_BYTES (256u * 1024u)
 
-/* Maximum number of changes scanned for one page, including those outside the range. */
-#define MS_EVENTS_SCAN_MAX 2000u
+/*
+ * Maximum number of rows, wanted or not, in one scan of the history or of the index by key. A page
+ * lists less than three times as many.
+ */
+#define MS_EVENTS_SCAN_MAX 4096u
 
 struct ms_events_request {
-    struct ms_key_range range;
+    const struct ms_key_filter *keys; /* NULL selects all changes */
     /*
      * position at which to start: a revision with sub-revision 0, or the `next` field of the
      * previous page
      */
     struct ms_history_pos from;
     /*
-     * if true, each event includes the key's previous version, unless that version has been
-     * compacted
+     * stands for MS_WANT_PREV_KV if `keys` is NULL: each event includes the key's previous version,
+     * unless that version has been compacted
      */
     bool prev_kv;
-    /* Optional filter. Returns true if events for a key in the range should be included. */
+    bool is_long; /* a hint that the page is part of a long replay, which must not delay writes */
+    /* Optional, and ignored by storaged. Returns false if no events of a key are wanted. */
     bool (*filter)(void *ctx, const uint8_t *key, size_t key_bytes);
 };
 
@@ -61,7 +62,7 @@ struct ms_events_page {
     uint64_t revision;
     uint64_t compact_revision; /* oldest revision from which events can be read */
     raft_index applied;        /* applied index of the store at the time of the read */
-    unsigned scanned;          /* number of changes scanned, including those outside the range */
+    unsigned scanned;          /* number of rows listed, including unwanted ones */
 };
 
 typedef int ms_event_emit(void *ctx, const struct ms_event *event);

@@ -24,13 +24,15 @@ static int write_event(void *ctx, const struct ms_event *event)
 }
 
 int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_events_request *request,
-                         struct ms_result_writer *writer, struct ms_events_page *out)
+                         struct ms_result_writer *writer, enum ms_result_code *code,
+                         struct ms_events_page *out)
 {
     const struct ms_events_page_header empty = {.count = 0};
     const size_t begin = writer->used;
     struct encoder encoder = {.writer = writer};
     int rc;
 
+    writer->limit = MS_EVENTS_BODY_MAX;
     MS_TRY(ms_result_bytes(writer, (const uint8_t *)&empty, sizeof(empty)));
     rc = ms_events_read(reader, request, write_event, &encoder, out);
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
@@ -45,6 +47,8 @@ int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_even
         };
 
         memcpy(writer->data + begin, &header, sizeof(header));
+        *code = rc == MS_OK ? MS_RESULT_OK : MS_RESULT_COMPACTED;
+        return MS_OK;
     }
     return rc;
 }

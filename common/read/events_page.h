@@ -32,11 +32,13 @@ struct ms_events_page_header {
 };
 
 /*
- * Reads a page of events, as ms_events_read() does, and appends its encoding to writer. On
- * MS_ECOMPACTED, appends a page without entries that carries the compact revision.
+ * Reads a page of events, as ms_events_read() does, and appends its encoding to writer, whose limit
+ * it sets. Returns MS_OK also for compacted history: *code is then MS_RESULT_COMPACTED, and the
+ * page has only the compact revision.
  */
 int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_events_request *request,
-                         struct ms_result_writer *writer, struct ms_events_page *out);
+                         struct ms_result_writer *writer, enum ms_result_code *code,
+                         struct ms_events_page *out);
 
 /*
  * Decodes a page of events and calls `emit` for each event. If the page is malformed, returns

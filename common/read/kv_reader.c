@@ -27,11 +27,25 @@ static int memdb_history(void *ctx, const struct ms_history_pos *from, ms_change
     return ms_memdb_history(ctx, from, visit, visit_ctx);
 }
 
+static int memdb_changes(void *ctx, const struct ms_change_query *query, ms_change_visit *visit,
+                         void *visit_ctx)
+{
+    return ms_memdb_changes(ctx, query, visit, visit_ctx);
+}
+
+static int memdb_load(void *ctx, struct ms_kv *kv)
+{
+    return ms_memdb_load(ctx, kv);
+}
+
 struct ms_kv_reader ms_kv_reader_from_memdb(struct ms_memdb_read *read)
 {
     return (struct ms_kv_reader){.meta = memdb_meta,
                                  .get = memdb_get,
                                  .walk = memdb_walk,
                                  .history = memdb_history,
-                                 .ctx = read};
+                                 .changes = memdb_changes,
+                                 .load = memdb_load,
+                                 .ctx = read,
+                                 .is_mapped = true};
 }

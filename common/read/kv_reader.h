@@ -3,8 +3,8 @@
  * transaction on the memory engine, and storaged implements it with any storage engine.
  *
  * The callbacks have the same semantics as the corresponding functions in common/memdb/memdb.h.
- * Data returned by get() is valid until the next call. Data passed to a visitor callback is valid
- * only until the callback returns, and the callback must not use the ms_kv_reader.
+ * Data returned by get() or load() is valid until the next call. Data passed to a visitor callback
+ * is valid only until the callback returns, and the callback must not use the ms_kv_reader.
  */
 #ifndef METASTORE_COMMON_READ_KV_READER_H
 #define METASTORE_COMMON_READ_KV_READER_H
@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/kv/kv.h"
+#include "common/kv/history.h"
 
 typedef bool ms_kv_visit(void *ctx, const struct ms_kv *kv);
 typedef bool ms_change_visit(void *ctx, const struct ms_change *change);
@@ -26,6 +26,10 @@ struct ms_kv_reader {
     int (*walk)(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx);
     int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                    void *visit_ctx);
+    /* Only ms_events_read() needs these two. They are NULL in a reader that pauses. */
+    int (*changes)(void *ctx, const struct ms_change_query *query, ms_change_visit *visit,
+                   void *visit_ctx);
+    int (*load)(void *ctx, struct ms_kv *kv);
     /*
      * Counts work other than reading, such as sorting, toward the reader's byte budget. cost_bytes
      * expresses that work as an equivalent number of bytes read. Returns MS_EAGAIN if the caller
@@ -33,6 +37,11 @@ struct ms_kv_reader {
      */
     int (*charge)(void *ctx, size_t cost_bytes);
     void *ctx;
+    /*
+     * true if all data stays valid as long as the reader, and a listing in revision order has
+     * complete changes, which need no load()
+     */
+    bool is_mapped;
     bool has_count_index; /* true if `walk` counts cheaply, through ms_scan.skipped_keys */
 };
 

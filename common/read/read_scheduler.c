@@ -1,5 +1,7 @@
 #include "common/read/read_scheduler.h"
 
+#include "common/read/events_page.h"
+
 #define STEP_BYTES ((size_t)512 << 10)
 
 /* A step on another thread delays no writes, and covers a whole page of a large response. */
@@ -102,14 +104,21 @@ static void restart_read(struct ms_read_scheduler *scheduler, struct ms_long_rea
     ms_incremental_scan_init(&read->scan);
 }
 
-void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                           const struct ms_op *op)
+static void enqueue(struct ms_read_scheduler *scheduler, struct ms_long_read *read)
 {
     if (scheduler->count++ == 0) {
         ms_queue_init(&scheduler->by_age);
         ms_queue_init(&scheduler->round_robin);
     }
     *read = (struct ms_long_read){0};
+    ms_queue_append(&scheduler->by_age, &read->age_node);
+    ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
+}
+
+void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                           const struct ms_op *op)
+{
+    enqueue(scheduler, read);
     if (scheduler->tried_reader.op == op) {
         ms_op_reader_move(&read->op_reader, &scheduler->tried_reader, &read->result);
         read->scan = scheduler->tried_scan;
@@ -118,8 +127,13 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
     } else {
         restart_read(scheduler, read, op);
     }
-    ms_queue_append(&scheduler->by_age, &read->age_node);
-    ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
+}
+
+void ms_read_scheduler_add_events(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                                  const struct ms_events_request *request)
+{
+    enqueue(scheduler, read);
+    read->events = request;
 }
 
 void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read)
@@ -155,8 +169,8 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
     return NULL;
 }
 
-int ms_read_scheduler_run(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                          const struct ms_kv_reader *reader)
+static int run_op(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                  const struct ms_kv_reader *reader)
 {
     struct ms_kv_reader step_reader;
     int rc = ms_incremental_scan_begin(
@@ -169,6 +183,16 @@ int ms_read_scheduler_run(struct ms_read_scheduler *scheduler, struct ms_long_re
     }
     MS_TRY(rc);
     return ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
+}
+
+int ms_read_scheduler_run(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                          const struct ms_kv_reader *reader)
+{
+    struct ms_events_page page;
+
+    return read->events != NULL
+               ? ms_events_page_write(reader, read->events, &read->result, &read->code, &page)
+               : run_op(scheduler, read, reader);
 }
 
 int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,

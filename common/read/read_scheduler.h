@@ -13,6 +13,7 @@
 #define METASTORE_COMMON_READ_READ_SCHEDULER_H
 
 #include "common/base/queue.h"
+#include "common/read/events.h"
 #include "common/read/incremental_scan.h"
 #include "common/read/read_txn.h"
 
@@ -36,6 +37,7 @@ struct ms_long_read {
     /* The remaining fields are private to the scheduler. */
     struct ms_queue_node round_robin_node;
     size_t held_bytes;
+    const struct ms_events_request *events; /* NULL for an operation */
     struct ms_op_reader op_reader;
     struct ms_incremental_scan scan;
 };
@@ -82,6 +84,13 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
  */
 void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                            const struct ms_op *op);
+
+/*
+ * Queues the read of a page of events (common/read/events_page.h), which takes one step. read and
+ * request must stay valid until ms_read_scheduler_remove().
+ */
+void ms_read_scheduler_add_events(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                                  const struct ms_events_request *request);
 
 /* Removes a read from the queue, whether or not it has finished, and frees its buffers. */
 void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read);

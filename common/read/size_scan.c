@@ -53,16 +53,21 @@ static int read_history(const struct ms_kv_reader *reader, struct scan *scan)
 {
     struct ms_size_cursor *cursor = scan->cursor;
     uint8_t end[MS_KEY_BYTES_MAX];
-    const struct ms_events_request request = {
-        .range = {.key = cursor->key,
-                  .key_bytes = cursor->prefix_bytes,
-                  .end = end,
-                  .end_bytes = ms_key_prefix_end(cursor->key, cursor->prefix_bytes, end)},
-        .from = cursor->next,
-        .prev_kv = true};
-    struct ms_events_page page;
-    const int rc = ms_events_read(reader, &request, on_event, scan, &page);
+    const struct ms_key_range range = {
+        .key = cursor->key,
+        .key_bytes = cursor->prefix_bytes,
+        .end = end,
+        .end_bytes = ms_key_prefix_end(cursor->key, cursor->prefix_bytes, end)};
+    struct ms_key_span span = ms_key_span_of(&range, MS_WANT_CHANGES | MS_WANT_PREV_KV);
+    struct ms_key_filter keys = {0};
+    const struct ms_events_request request = {.keys = &keys, .from = cursor->next};
+    struct ms_events_page page = {0};
+    int rc;
 
+    MS_TRY_GOTO(out, ms_key_filter_build(&keys, &span, 1));
+    rc = ms_events_read(reader, &request, on_event, scan, &page);
+out:
+    ms_key_filter_fini(&keys);
     if (rc != MS_OK && rc != MS_ECOMPACTED) {
         return rc;
     }

@@ -399,6 +399,35 @@ static int memory_history(struct engine *base, const struct ms_history_pos *from
                             (unsigned long long)from->revision);
 }
 
+static int memory_changes(struct engine *base, const struct ms_change_query *query,
+                          bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
+                          struct ms_err *err)
+{
+    struct memory_engine *engine = (struct memory_engine *)base;
+    int rc;
+
+    MS_TRY(memory_begin_read(engine, err));
+    rc = ms_memdb_changes(engine->read, query, visit, ctx);
+    memory_end_read(engine);
+    return rc == MS_OK
+               ? MS_OK
+               : ms_err_set(err, rc, 0, "memory engine: cannot list the changes from revision %llu",
+                            (unsigned long long)query->from.revision);
+}
+
+static int memory_load(struct engine *base, struct ms_kv *kv, struct ms_err *err)
+{
+    struct memory_engine *engine = (struct memory_engine *)base;
+    int rc;
+
+    MS_TRY(memory_begin_read(engine, err));
+    rc = ms_memdb_load(engine->read, kv);
+    return rc == MS_OK
+               ? MS_OK
+               : ms_err_set(err, rc, 0, "memory engine: cannot read a change at revision %llu",
+                            (unsigned long long)kv->mod_revision);
+}
+
 /* ---- housekeeping -------------------------------------------------------------------------- */
 
 static void memory_stats(const struct engine *base, struct engine_stats *out)
@@ -445,6 +474,8 @@ static const struct engine_ops memory_ops = {
     .range = memory_range,
     .records = memory_records,
     .history = memory_history,
+    .changes = memory_changes,
+    .load = memory_load,
     .compact_step = memory_compact_step,
     .stats = memory_stats,
     .tick = memory_tick,

@@ -114,6 +114,7 @@ static int open_database(const struct rocks_engine_options *options, bool must_e
     engine->base.ops = &rocks_engine_ops;
     engine->owner = engine;
     engine->counts_mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    engine->tombstones.mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     engine->disk.reserve_bytes = options->reserve_bytes;
     engine->checkpoint_dir = options->checkpoint_dir;
     engine->batch_bytes_max = options->batch_bytes_max;
@@ -480,6 +481,7 @@ static int rocks_engine_record_remove(struct engine *base, const uint8_t *name, 
 
     assert(engine->in_batch);
     rocks_batch_remove(engine->batch, ROCKS_LAYOUT_RECORDS, name, name_bytes);
+    engine->tombstones.deleted[ROCKS_LAYOUT_RECORDS]++;
     return engine->is_staged ? rocks_engine_stage(engine, err) : MS_OK;
 }
 
@@ -535,8 +537,7 @@ static int rocks_engine_conf(struct engine *base, uint8_t *dst, size_t *len_byte
 static int rocks_engine_records(struct engine *base, const struct engine_record_range *range,
                                 engine_record_visitor *visit, void *ctx, struct ms_err *err)
 {
-    return rocks_engine_walk_records(((struct rocks_engine *)base)->db, NULL, range, visit, ctx,
-                                     err);
+    return rocks_engine_walk_records((struct rocks_engine *)base, NULL, range, visit, ctx, err);
 }
 
 static const struct engine_ops rocks_engine_ops = {
@@ -557,6 +558,8 @@ static const struct engine_ops rocks_engine_ops = {
     .needs_ipc_reads = true,
     .records = rocks_engine_records,
     .history = rocks_engine_history,
+    .changes = rocks_engine_changes,
+    .load = rocks_engine_load,
     .view_open = rocks_engine_view_open,
     .compact_step = rocks_engine_compact_step,
     .stats = rocks_engine_stats,

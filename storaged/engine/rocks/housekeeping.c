@@ -82,6 +82,25 @@ static int consider_flush(struct rocks_engine *engine, struct ms_err *err)
     return MS_OK;
 }
 
+static void consider_purge(struct rocks_engine *engine)
+{
+    /* An open snapshot would keep the tombstones, and a full store has its own compactions. */
+    const struct rocks_tombstone_facts facts = {
+        .now = ms_clock_now(),
+        .commits = engine->commits,
+        .keys = engine->meta.meta.keys,
+        .is_compacting = engine->compacting,
+        .may_compact = engine->snapshots == 0 && !engine->has_failed &&
+                       rocks_is_writable(engine->db) && !rocks_engine_is_full(engine)};
+    struct rocks_range range;
+
+    if (rocks_tombstones_decide(&engine->tombstones, &facts, &range)) {
+        range.purges = true;
+        /* If it cannot start, the next reads ask for it again. */
+        (void)rocks_engine_start_compaction(engine, &range);
+    }
+}
+
 int rocks_engine_tick(struct engine *base, struct ms_err *err)
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
@@ -92,5 +111,7 @@ int rocks_engine_tick(struct engine *base, struct ms_err *err)
     MS_TRY(rocks_engine_measure(engine, err));
     MS_TRY(consider_flush(engine, err));
     rocks_engine_tick_counts(engine);
-    return rocks_engine_tick_conversion(engine, err);
+    MS_TRY(rocks_engine_tick_conversion(engine, err));
+    consider_purge(engine);
+    return MS_OK;
 }

@@ -2,8 +2,8 @@
  * Internal definitions shared by the RocksDB engine's source files: engine.c (opening, batches),
  * housekeeping.c (ticks, statistics), batch.c (writing and measuring), staging.c (large batches),
  * read.c, range.c, write.c (changes, physical compaction), values.c (separated values),
- * conversion.c, count.c (the count index), view.c (reads on other threads) and snapshot_io.c
- * (snapshot export and installation).
+ * history.c, conversion.c, count.c (the count index), view.c (reads on other threads) and
+ * snapshot_io.c (snapshot export and installation).
  *
  * In identifiers, "vacuum" means physical compaction: deleting the revisions that history
  * compaction has made unreadable.
@@ -27,6 +27,7 @@
 #include "storaged/engine/rocks/key_cache.h"
 #include "storaged/engine/rocks/layout.h"
 #include "storaged/engine/rocks/read_ahead.h"
+#include "storaged/engine/rocks/tombstones.h"
 #include "storaged/librocksdb/db.h"
 
 /*
@@ -72,7 +73,7 @@ struct rocks_engine {
     struct engine base;
     /*
      * The engine itself, unless this struct is a view. A view uses only `db`, its copy of `meta`,
-     * its own iterators and buffers, and its owner's `counts` and `read_ahead`.
+     * its own iterators and buffers, and its owner's `counts`, `read_ahead` and `tombstones`.
      */
     struct rocks_engine *owner;
     size_t views;     /* Number of open views. */
@@ -113,6 +114,7 @@ struct rocks_engine {
     size_t splits_allowed;        /* Number of buckets of `counts` to split before the next tick. */
     size_t split_at; /* Position of the next bucket to split, if splits_allowed is not 0. */
     uint64_t commits;
+    struct rocks_tombstones tombstones;
     /*
      * State of the current pass of physical compaction, which deletes compacted versions. The pass
      * scans the history up to the compact revision vacuum_bound, and has reached vacuum_at. It
@@ -123,6 +125,8 @@ struct rocks_engine {
     bool vacuum_all;
     struct engine_rev vacuum_at;
     bool vacuum_done;
+    /* A copy of meta.compacted_to for views, which is set before the rows are deleted. */
+    _Atomic uint64_t vacuumed_to;
     /*
      * Number of open engine snapshots. Physical compaction pauses while any engine snapshot is
      * open.
@@ -387,9 +391,9 @@ int rocks_engine_load_conf(struct rocks *db, const struct rocks_view *view, uint
 
 /*
  * Calls `visit`, in name order, for each metadata record in `view` (NULL for the current state)
- * that is in `range`.
+ * that is in `range`. Any thread may call this function.
  */
-int rocks_engine_walk_records(struct rocks *db, const struct rocks_view *view,
+int rocks_engine_walk_records(struct rocks_engine *engine, const struct rocks_view *view,
                               const struct engine_record_range *range, engine_record_visitor *visit,
                               void *ctx, struct ms_err *err);
 
@@ -402,10 +406,10 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
                        bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
                        struct ms_err *err);
 
-/* Implements engine_history(). */
-int rocks_engine_history(struct engine *base, const struct ms_history_pos *from,
-                         bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
-                         struct ms_err *err);
+/* Implements engine_changes() for a query that uses the index by key. */
+int rocks_engine_key_changes(struct rocks_engine *engine, const struct ms_change_query *query,
+                             bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
+                             struct ms_err *err);
 
 /*
  * Loads one change into *out. On entry, out->kv must hold the change's key, mod revision and
@@ -425,6 +429,21 @@ int rocks_engine_load_change(const struct rocks_engine *engine, const struct roc
  */
 int rocks_engine_decode_change(const struct rocks_engine *engine, struct ms_bytes row,
                                struct ms_change *out, struct ms_err *err);
+
+/* ---- history.c ---- */
+
+/* Implements engine_history(). */
+int rocks_engine_history(struct engine *base, const struct ms_history_pos *from,
+                         bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
+                         struct ms_err *err);
+
+/* Implements engine_changes(). */
+int rocks_engine_changes(struct engine *base, const struct ms_change_query *query,
+                         bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
+                         struct ms_err *err);
+
+/* Implements engine_load(). */
+int rocks_engine_load(struct engine *base, struct ms_kv *kv, struct ms_err *err);
 
 /* ---- view.c ---- */
 

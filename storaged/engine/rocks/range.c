@@ -1,5 +1,5 @@
 /*
- * Range scans of the RocksDB engine.
+ * Range scans of the RocksDB engine, for the keys at one revision or for their changes.
  */
 #include <string.h>
 
@@ -74,13 +74,9 @@ static bool walk_start(struct rocks_engine *engine, struct rocks_iter *iter,
     return valid;
 }
 
-/*
- * Moves the iterator from the newest version of a key to the version that was current at
- * `revision`, and stores the key in engine->seek_key. Returns MS_ENOENT if the key did not exist
- * yet. In that case the iterator has already moved past the key.
- */
-static int walk_to_revision(struct rocks_engine *engine, struct rocks_iter *iter, uint64_t revision,
-                            struct rocks_version *out, struct ms_err *err)
+/* Decodes the version at the iterator, and stores its key in engine->seek_key. */
+static int walk_into_key(struct rocks_engine *engine, const struct rocks_iter *iter,
+                         struct rocks_version *out, struct ms_err *err)
 {
     struct rocks_layout_key *seek_key = &engine->seek_key;
     size_t bytes = 0;
@@ -92,6 +88,18 @@ static int walk_to_revision(struct rocks_engine *engine, struct rocks_iter *iter
     }
     seek_key->prefix_bytes = bytes - ROCKS_LAYOUT_REV_BYTES;
     memcpy(seek_key->data, key, seek_key->prefix_bytes);
+    return MS_OK;
+}
+
+/*
+ * Moves the iterator from the newest version of a key to the version that was current at
+ * `revision`, and stores the key in engine->seek_key. Returns MS_ENOENT if the key did not exist
+ * yet. In that case the iterator has already moved past the key.
+ */
+static int walk_to_revision(struct rocks_engine *engine, struct rocks_iter *iter, uint64_t revision,
+                            struct rocks_version *out, struct ms_err *err)
+{
+    MS_TRY(walk_into_key(engine, iter, out, err));
     return out->rev.revision <= revision ? MS_OK
                                          : rocks_engine_seek(engine, iter, revision, out, err);
 }
@@ -151,7 +159,11 @@ struct walk {
     struct rocks_engine *engine;
     const struct ms_scan *range;
     bool (*visit)(void *ctx, const struct ms_kv *kv);
+    /* Set instead of `visit` to list changes. */
+    bool (*visit_change)(void *ctx, const struct ms_change *change);
+    const struct ms_change_query *query;
     void *ctx;
+    uint64_t keys;    /* Number of keys so far, including deleted ones. */
     size_t key_bytes; /* Length of the current key, which is in engine->found_key. */
     bool may_skip;    /* True once the scan may skip whole buckets of the count index. */
     /*
@@ -269,6 +281,7 @@ static int walk_range(struct walk *walk, struct ms_err *err)
             return rc;
         }
         has_version = rc == MS_OK;
+        walk->keys++;
         MS_TRY(split_key(engine, &walk->key_bytes, err));
         if (reaches_boundary(walk, engine->found_key, walk->key_bytes) && skip_buckets(walk)) {
             valid = rocks_iter_seek(iter, engine->seek_key.data, engine->seek_key.prefix_bytes);
@@ -283,19 +296,127 @@ static int walk_range(struct walk *walk, struct ms_err *err)
     return rocks_iter_status(iter, err);
 }
 
-int rocks_engine_range(struct engine *base, const struct ms_scan *range,
-                       bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
-                       struct ms_err *err)
-{
-    struct rocks_engine *engine = (struct rocks_engine *)base;
-    struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_VERSIONS};
-    uint8_t boundary[MS_KEY_BYTES_MAX];
-    struct walk walk = {
-        .engine = engine, .range = range, .visit = visit, .ctx = ctx, .boundary = boundary};
-    int rc;
+/* ---- changes ---- */
 
-    MS_TRY(check_range(engine, range, err));
-    set_end(range, &engine->range_end);
+/* Visits the version at the iterator. Returns MS_EAGAIN if the visitor ends the scan. */
+static int visit_version(struct walk *walk, struct ms_history_pos *position, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    struct rocks_version version;
+    struct ms_change change;
+
+    MS_TRY(rocks_engine_version(engine, engine->range_iter, &version, err));
+    change = (struct ms_change){.kv = {.key = engine->found_key,
+                                       .key_bytes = walk->key_bytes,
+                                       .mod_revision = version.rev.revision,
+                                       .sub = version.rev.sub},
+                                .tombstone = version.rev.tombstone};
+    *position = ms_history_pos_of(&change.kv);
+    return walk->visit_change(walk->ctx, &change) ? MS_OK : MS_EAGAIN;
+}
+
+/*
+ * Visits the versions of the current key that precede `visited`, oldest first, so that it can stop
+ * at query->before. Then moves to the next key.
+ */
+static int walk_oldest_first(struct walk *walk, struct ms_history_pos visited, struct ms_err *err)
+{
+    struct rocks_layout_key *seek_key = &walk->engine->seek_key;
+    struct rocks_iter *iter = walk->engine->range_iter;
+    const struct ms_change_query *query = walk->query;
+    struct ms_history_pos position;
+    struct rocks_version version;
+
+    rocks_layout_set_rev(seek_key, query->from.revision, query->from.sub);
+    for (bool valid = rocks_iter_seek_before(iter, seek_key->data, rocks_layout_bytes(seek_key));
+         valid; valid = rocks_iter_previous(iter)) {
+        MS_TRY(rocks_engine_version(walk->engine, iter, &version, err));
+        position = ms_history_pos_of(&version.kv);
+        if (!ms_history_precedes(position, visited) ||
+            !ms_history_precedes(position, query->before)) {
+            break;
+        }
+        MS_TRY(visit_version(walk, &position, err));
+    }
+    MS_TRY(rocks_iter_status(iter, err));
+    rocks_layout_skip_key(seek_key);
+    (void)rocks_iter_seek(iter, seek_key->data, seek_key->prefix_bytes);
+    return MS_OK;
+}
+
+/* Visits the changes of the key at the iterator, and moves to the next key. */
+static int walk_versions(struct walk *walk, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    struct rocks_iter *iter = engine->range_iter;
+    struct ms_history_pos position;
+    struct rocks_version newest;
+
+    MS_TRY(walk_into_key(engine, iter, &newest, err));
+    MS_TRY(split_key(engine, &walk->key_bytes, err));
+    /* Most keys have few changes, and stepping forward is much cheaper than turning around. */
+    for (int step = 0; step < STEPS_MAX; step++) {
+        MS_TRY(visit_version(walk, &position, err));
+        if (ms_history_precedes(position, walk->query->from)) {
+            (void)walk_next(engine, iter);
+            return MS_OK;
+        }
+        if (!rocks_iter_next(iter) || !has_prefix(&engine->seek_key, iter)) {
+            return MS_OK;
+        }
+    }
+    return walk_oldest_first(walk, position, err);
+}
+
+static int walk_changes(struct walk *walk, struct ms_err *err)
+{
+    struct rocks_iter *iter = walk->engine->range_iter;
+    struct rocks_layout_key no_prefix;
+
+    no_prefix.prefix_bytes = 0;
+    (void)walk_start(walk->engine, iter, walk->range, &no_prefix);
+    for (; rocks_iter_valid(iter); walk->keys++) {
+        const int rc = walk_versions(walk, err);
+
+        if (rc != MS_OK) {
+            return rc == MS_EAGAIN ? MS_OK : rc;
+        }
+    }
+    return rocks_iter_status(iter, err);
+}
+
+/* ---- scans ---- */
+
+/* Reports the tombstones between the start of the range and where the scan has stopped. */
+static void note_tombstones(const struct walk *walk, uint64_t steps)
+{
+    struct rocks_engine *engine = walk->engine;
+    const struct ms_scan *range = walk->range;
+    struct rocks_range walked = {.cf = ROCKS_LAYOUT_VERSIONS,
+                                 .last = {engine->range_end.data, engine->range_end.prefix_bytes}};
+
+    if (range->from != NULL) {
+        rocks_layout_escape_key(&engine->seek_key, range->from, range->from_bytes);
+    } else {
+        rocks_layout_escape_key(&engine->seek_key, range->prefix,
+                                range->prefix == NULL ? 0 : range->prefix_bytes);
+    }
+    walked.first = ms_bytes_of(engine->seek_key.data, engine->seek_key.prefix_bytes);
+    if (rocks_iter_valid(engine->range_iter)) {
+        walked.last.data = rocks_iter_key(engine->range_iter, &walked.last.len_bytes);
+    }
+    rocks_tombstones_note(&engine->owner->tombstones, &walked, walk->keys, steps);
+}
+
+static int run_walk(struct walk *walk, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_VERSIONS};
+    const uint64_t steps_before = rocks_tombstone_steps(engine->db);
+    uint64_t steps;
+
+    MS_TRY(check_range(engine, walk->range, err));
+    set_end(walk->range, &engine->range_end);
     options.end = ms_bytes_of(engine->range_end.data, engine->range_end.prefix_bytes);
     if (engine->range_iter == NULL) {
         engine->range_iter = rocks_iter_create(engine->db, &options);
@@ -305,9 +426,36 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
     if (engine->range_iter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    rc = walk_range(&walk, err);
+    MS_TRY(walk->query != NULL ? walk_changes(walk, err) : walk_range(walk, err));
+    steps = rocks_tombstone_steps(engine->db) - steps_before;
+    if (steps > 0) {
+        note_tombstones(walk, steps);
+    }
+    return MS_OK;
+}
+
+int rocks_engine_range(struct engine *base, const struct ms_scan *range,
+                       bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
+                       struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+    uint8_t boundary[MS_KEY_BYTES_MAX];
+    struct walk walk = {
+        .engine = engine, .range = range, .visit = visit, .ctx = ctx, .boundary = boundary};
+    const int rc = run_walk(&walk, err);
+
     if (range->read_ahead) {
         rocks_read_ahead_start(&engine->owner->read_ahead);
     }
     return rc;
+}
+
+int rocks_engine_key_changes(struct rocks_engine *engine, const struct ms_change_query *query,
+                             bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
+                             struct ms_err *err)
+{
+    struct walk walk = {
+        .engine = engine, .range = query->keys, .visit_change = visit, .query = query, .ctx = ctx};
+
+    return run_walk(&walk, err);
 }

@@ -1,5 +1,5 @@
 /*
- * Reads from the RocksDB engine: keys at any revision, the history, named metadata
+ * Reads from the RocksDB engine: keys at any revision, single changes, named metadata
  * records, and the engine's own meta record (applied index, revision and so on; see layout.h).
  */
 #include <assert.h>
@@ -40,16 +40,33 @@ int rocks_engine_version(const struct rocks_engine *engine, const struct rocks_i
     return MS_OK;
 }
 
+/* The search for a key that was deleted and compacted steps over all versions that it had. */
+static void note_absent_key(struct rocks_engine *engine, uint64_t steps)
+{
+    struct rocks_layout_key *key = &engine->seek_key;
+
+    if (steps > 0) {
+        const struct rocks_range versions = {.cf = ROCKS_LAYOUT_VERSIONS,
+                                             .first = {key->data, key->prefix_bytes},
+                                             .last = {key->data, rocks_layout_bytes(key)}};
+
+        rocks_layout_set_rev(key, 0, 0);
+        rocks_tombstones_note(&engine->owner->tombstones, &versions, 0, steps);
+    }
+}
+
 int rocks_engine_seek(struct rocks_engine *engine, struct rocks_iter *point_iter, uint64_t revision,
                       struct rocks_version *out, struct ms_err *err)
 {
     struct rocks_layout_key *seek_key = &engine->seek_key;
+    const uint64_t steps_before = rocks_tombstone_steps(engine->db);
     size_t bytes = 0;
     const uint8_t *key;
 
     rocks_layout_set_rev(seek_key, revision, UINT32_MAX);
     if (!rocks_iter_seek(point_iter, seek_key->data, rocks_layout_bytes(seek_key))) {
         MS_TRY(rocks_iter_status(point_iter, err));
+        note_absent_key(engine, rocks_tombstone_steps(engine->db) - steps_before);
         return MS_ENOENT;
     }
     key = rocks_iter_key(point_iter, &bytes);
@@ -165,7 +182,7 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
     return MS_OK;
 }
 
-/* ---- history ------------------------------------------------------------------------------- */
+/* ---- changes ------------------------------------------------------------------------------- */
 
 int rocks_engine_decode_change(const struct rocks_engine *engine, struct ms_bytes row,
                                struct ms_change *out, struct ms_err *err)
@@ -211,76 +228,6 @@ int rocks_engine_load_change(const struct rocks_engine *engine, const struct roc
     if (rc != MS_OK) {
         rocks_value_release(engine->db, value);
     }
-    return rc;
-}
-
-/* Passes the change at the iterator's current position to `visit`. */
-static int visit_change(struct rocks_engine *engine, const struct rocks_iter *iter,
-                        bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
-                        bool *keep_going, struct ms_err *err)
-{
-    const struct rocks_change_item *cached;
-    struct ms_change change = {0};
-    struct rocks_layout_prev prev;
-    struct rocks_value value;
-    size_t bytes = 0;
-    const uint8_t *position = rocks_iter_key(iter, &bytes);
-    int rc;
-
-    if (rocks_layout_decode_history_key(position, bytes, &change.kv.mod_revision, &change.kv.sub) !=
-        MS_OK) {
-        return rocks_engine_corrupt(engine, "a revision in the history", err);
-    }
-    position = rocks_iter_value(iter, &bytes);
-    if (rocks_layout_decode_prev(position, bytes, &prev, &change.kv.key, &change.kv.key_bytes) !=
-        MS_OK) {
-        return rocks_engine_corrupt(engine, "a change in the history", err);
-    }
-    /* Watches mostly read recent changes, which the key cache still holds. */
-    cached = rocks_change_map_find(&engine->key_cache.map, change.kv.key, change.kv.key_bytes);
-    if (cached != NULL && !cached->change.tombstone &&
-        cached->change.kv.mod_revision == change.kv.mod_revision) {
-        change.kv = cached->change.kv;
-        *keep_going = visit(ctx, &change);
-        return MS_OK;
-    }
-    MS_TRY(rocks_engine_load_change(engine, NULL, &engine->seek_key, &change, &value, err));
-    MS_TRY_GOTO(out, rocks_engine_load_value(engine, &change.kv, true, err));
-    *keep_going = visit(ctx, &change);
-out:
-    rocks_value_release(engine->db, &value);
-    return rc;
-}
-
-int rocks_engine_history(struct engine *base, const struct ms_history_pos *from,
-                         bool (*visit)(void *ctx, const struct ms_change *change), void *ctx,
-                         struct ms_err *err)
-{
-    const struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_HISTORY};
-    struct rocks_engine *engine = (struct rocks_engine *)base;
-    const struct ms_store_meta *meta = &engine->meta.meta;
-    uint8_t position[ROCKS_LAYOUT_REV_BYTES];
-    struct rocks_iter *iter;
-    bool keep_going = true;
-    int rc;
-
-    if (from->revision < meta->compact_revision ||
-        (engine->meta.compacted_to > 0 && from->revision <= engine->meta.compacted_to)) {
-        return ms_err_set(err, MS_ECOMPACTED, 0, "the history at revision %llu has been compacted",
-                          (unsigned long long)from->revision);
-    }
-    iter = rocks_iter_create(engine->db, &options);
-    if (iter == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
-    }
-    rocks_layout_history_key(from->revision, from->sub, position);
-    for (bool valid = rocks_iter_seek(iter, position, sizeof(position)); valid && keep_going;
-         valid = rocks_iter_next(iter)) {
-        MS_TRY_GOTO(out, visit_change(engine, iter, visit, ctx, &keep_going, err));
-    }
-    rc = rocks_iter_status(iter, err);
-out:
-    rocks_iter_destroy(iter);
     return rc;
 }
 
@@ -352,7 +299,7 @@ static size_t records_end(const struct engine_record_range *range,
     return bytes;
 }
 
-int rocks_engine_walk_records(struct rocks *db, const struct rocks_view *view,
+int rocks_engine_walk_records(struct rocks_engine *engine, const struct rocks_view *view,
                               const struct engine_record_range *range, engine_record_visitor *visit,
                               void *ctx, struct ms_err *err)
 {
@@ -360,7 +307,11 @@ int rocks_engine_walk_records(struct rocks *db, const struct rocks_view *view,
     uint8_t end[ENGINE_RECORD_NAME_MAX];
     const struct rocks_iter_options options = {
         .cf = ROCKS_LAYOUT_RECORDS, .view = view, .end = {end, records_end(range, end)}};
-    struct rocks_iter *iter = rocks_iter_create(db, &options);
+    const uint64_t steps_before = rocks_tombstone_steps(engine->db);
+    struct rocks_iter *iter = rocks_iter_create(engine->db, &options);
+    const struct rocks_range walked = {
+        .cf = ROCKS_LAYOUT_RECORDS, .first = {from, range->from_bytes}, .last = options.end};
+    uint64_t rows = 0;
     int rc;
 
     if (iter == NULL) {
@@ -373,10 +324,13 @@ int rocks_engine_walk_records(struct rocks *db, const struct rocks_view *view,
         const uint8_t *name = rocks_iter_key(iter, &name_bytes);
         const uint8_t *value = rocks_iter_value(iter, &bytes);
 
+        rows++;
         MS_TRY_GOTO(out, visit(ctx, name, name_bytes, value, bytes, err));
     }
     rc = rocks_iter_status(iter, err);
 out:
+    rocks_tombstones_note(&engine->tombstones, &walked, rows,
+                          rocks_tombstone_steps(engine->db) - steps_before);
     rocks_iter_destroy(iter);
     return rc;
 }

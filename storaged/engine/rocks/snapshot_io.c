@@ -379,7 +379,7 @@ int rocks_engine_snapshot_records(struct engine_snapshot *snapshot,
                                   engine_record_visitor *visit, void *ctx, struct ms_err *err)
 {
     assert(!snapshot->exported);
-    return rocks_engine_walk_records(snapshot->engine->db, snapshot->view, range, visit, ctx, err);
+    return rocks_engine_walk_records(snapshot->engine, snapshot->view, range, visit, ctx, err);
 }
 
 int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
@@ -396,7 +396,7 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
     rows.is_adding =
         snapshot->sorter_options.directory != NULL &&
         is_sort_ok(sorter_create(&snapshot->sorter_options, &rows.sorter, &cause), &cause);
-    MS_TRY_GOTO(out, rocks_engine_walk_records(snapshot->engine->db, snapshot->view,
+    MS_TRY_GOTO(out, rocks_engine_walk_records(snapshot->engine, snapshot->view,
                                                &(struct engine_record_range){0}, sink->record,
                                                sink->ctx, err));
     MS_TRY_GOTO(out, export_keys(snapshot, sink, err));

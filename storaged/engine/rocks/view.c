@@ -6,7 +6,8 @@
  * it had only moved to the last level, which includes most separated values.
  *
  * Only physical compaction can remove what a view reads, and only after the compact revision has
- * advanced. It then waits until the earlier views are closed.
+ * advanced. It then waits until the earlier views are closed. The tombstones at the compact
+ * revision are an exception, which rocks_engine_changes() detects.
  */
 #include <stdlib.h>
 
@@ -69,7 +70,9 @@ struct engine *rocks_engine_view_open(struct engine *base)
                                           .meta = view_meta,
                                           .get = view_get,
                                           .range = view_range,
-                                          .history = view_history};
+                                          .history = view_history,
+                                          .changes = rocks_engine_changes,
+                                          .load = rocks_engine_load};
     struct rocks_engine *owner = (struct rocks_engine *)base;
     struct rocks_engine *view = calloc(1, sizeof(*view));
 

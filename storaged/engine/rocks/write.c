@@ -237,6 +237,7 @@ static void remove_version(struct vacuum *work, const struct engine_rev *rev, bo
     if (may_be_separated) {
         rocks_batch_remove(engine->batch, ROCKS_LAYOUT_VALUES, history_key, sizeof(history_key));
     }
+    engine->tombstones.deleted[ROCKS_LAYOUT_VERSIONS]++;
     work->budget -= work->budget > 0;
 }
 
@@ -411,6 +412,7 @@ static int vacuum_step(struct rocks_engine *engine, size_t budget, struct ms_err
     if (rc != MS_OK) {
         return rc;
     }
+    atomic_store(&engine->vacuumed_to, engine->meta.compacted_to);
     return rocks_engine_write_batch(engine, err);
 }
 

@@ -19,32 +19,31 @@ static struct fake_kv_reader fake;
  */
 static struct {
     struct ms_store_read request;
-    uint8_t range[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
-    size_t range_bytes;
+    uint8_t filter[MS_KEY_FILTER_BYTES_MAX];
+    size_t filter_bytes;
 } pending[PENDING];
 static size_t pending_count;
 
 /* Sends apid the page of history that a request asks for. */
-static inline void respond(const struct ms_store_read *request, const uint8_t *range,
-                           size_t range_bytes)
+static inline void respond(const struct ms_store_read *request, const uint8_t *filter,
+                           size_t filter_bytes)
 {
     const struct ms_kv_reader source = fake_kv_reader(&fake);
+    struct ms_key_filter keys = {0};
     const struct ms_events_request wanted = {
-        .range = {.key = range,
-                  .key_bytes = request->events.key_bytes,
-                  .end = range + request->events.key_bytes,
-                  .end_bytes = range_bytes - request->events.key_bytes},
+        .keys = request->events.has_keys != 0 ? &keys : NULL,
         .from = {request->events.from_revision, request->events.from_sub},
         .prev_kv = request->events.prev_kv != 0,
     };
-    struct ms_result_writer writer = {.limit = MS_EVENTS_BODY_MAX};
+    struct ms_result_writer writer = {0};
+    enum ms_result_code code;
     struct ms_events_page page;
-    const int rc = ms_events_page_write(&source, &wanted, &writer, &page);
 
-    cr_assert(rc == MS_OK || rc == MS_ECOMPACTED);
-    fixture_send_result(request->request, rc == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_OK,
-                        writer.data, writer.used);
+    cr_assert_eq(ms_key_filter_decode(&keys, ms_bytes_of(filter, filter_bytes)), MS_OK);
+    cr_assert_eq(ms_events_page_write(&source, &wanted, &writer, &code, &page), MS_OK);
+    fixture_send_result(request->request, code, writer.data, writer.used);
     ms_result_writer_fini(&writer);
+    ms_key_filter_fini(&keys);
 }
 
 /*
@@ -60,16 +59,16 @@ static inline void serve(void)
             i++;
             continue;
         }
-        respond(&pending[i].request, pending[i].range, pending[i].range_bytes);
+        respond(&pending[i].request, pending[i].filter, pending[i].filter_bytes);
         pending[i] = pending[--pending_count];
     }
     while (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
         cr_assert_eq(message.type, MS_IPC_STORE_READ);
-        cr_assert(pending_count < PENDING && message.payload_bytes <= sizeof(pending[0].range));
+        cr_assert(pending_count < PENDING && message.payload_bytes <= sizeof(pending[0].filter));
         memcpy(&pending[pending_count].request, message.body, sizeof(struct ms_store_read));
         cr_assert_eq(pending[pending_count].request.kind, MS_STORE_READ_EVENTS);
-        memcpy(pending[pending_count].range, message.payload, message.payload_bytes);
-        pending[pending_count++].range_bytes = message.payload_bytes;
+        memcpy(pending[pending_count].filter, message.payload, message.payload_bytes);
+        pending[pending_count++].filter_bytes = message.payload_bytes;
         ms_link_release(&fixture.storaged);
     }
 }

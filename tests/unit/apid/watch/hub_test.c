@@ -217,9 +217,20 @@ static void settle(void)
     }
 }
 
+static uint64_t replayed_mib;
+
+static void on_replay(void *ctx, const struct watch_stream *stream, struct ms_bytes key,
+                      uint64_t mebibytes)
+{
+    (void)ctx;
+    cr_assert(stream->unsynced_count > 0 && key.len_bytes > 0);
+    replayed_mib += mebibytes;
+}
+
 static void begin(void)
 {
     start_with_history();
+    fixture.apid.watches->options.on_replay = on_replay;
     connect_client(&clients[0]);
     while (!watch_is_ready(fixture.apid.watches)) {
         run_iteration();
@@ -370,7 +381,7 @@ Test(hub, progress_is_sent_once_the_stream_is_synced)
  */
 Test(hub, revision_at_a_page_boundary_is_sent_immediately)
 {
-    static const uint8_t large[MS_EVENTS_PAGE_BYTES / 2 + 1];
+    static const uint8_t large[MS_EVENTS_PAGE_BYTES];
 
     begin();
     fake_add(&fake, "a", large, sizeof(large), false);
@@ -403,9 +414,14 @@ Test(hub, progress_never_precedes_the_start_of_a_watch)
     disconnect(&clients[0]);
 }
 
-static size_t held_bytes(const struct reader *reader)
+static size_t held_bytes(void)
 {
-    return reader->message != NULL ? reader->message->bytes : 0;
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < READERS; i++) {
+        bytes += fixture.apid.watches->readers[i].replayed.bytes;
+    }
+    return bytes;
 }
 
 /*
@@ -432,17 +448,146 @@ Test(hub, large_revision_is_sent_in_bounded_uninterrupted_fragments)
         watches[i].allows_fragments = true;
     }
     while (watches[0].fragments + watches[1].fragments == 0 || clients[0].fragmented != NULL) {
-        const struct reader *readers = fixture.apid.watches->readers;
-
         fake_put(&fake, "c", "1");
         run_iteration();
-        cr_assert_lt(held_bytes(&readers[0]) + held_bytes(&readers[1]), 7 * sizeof(large));
+        cr_assert_lt(held_bytes(), 7 * sizeof(large));
     }
     settle();
     for (int i = 0; i < 3; i++) {
         cr_assert_null(next_of(&watches[i]));
         cr_assert(i == 2 || watches[i].fragments > 0);
     }
+    disconnect(&clients[0]);
+}
+
+#define LONG_HISTORY 200
+
+/* Writes many pages of history to the keys "a" and "b". */
+static void write_long_history(void)
+{
+    static const uint8_t value[MS_EVENTS_PAGE_BYTES / 8];
+
+    for (int i = 0; i < LONG_HISTORY; i++) {
+        fake_add(&fake, i % 2 == 0 ? "a" : "b", value, sizeof(value), false);
+    }
+}
+
+static void begin_with_long_history(void)
+{
+    begin();
+    connect_client(&clients[1]);
+    write_long_history();
+    while (fixture.apid.watches->next.revision <= fake.revision) {
+        run_iteration();
+    }
+    fake.values = 0;
+}
+
+Test(hub, watches_that_resume_together_load_each_change_once)
+{
+    begin_with_long_history();
+    for (unsigned i = 0; i < 4; i++) {
+        watch(&watches[i], &clients[i % 2], "a", i < 2 ? "" : "c", 2 + 20 * i, 0);
+    }
+    settle();
+    for (int i = 0; i < 4; i++) {
+        cr_assert_null(next_of(&watches[i]));
+    }
+    cr_assert_eq(fake.values, LONG_HISTORY);
+    cr_assert_gt(replayed_mib, 0);
+    disconnect(&clients[0]);
+    disconnect(&clients[1]);
+}
+
+Test(hub, watches_that_resume_one_after_another_share_most_pages)
+{
+    begin_with_long_history();
+    for (int i = 0; i < 4; i++) {
+        watch(&watches[i], &clients[i % 2], i == 0 ? "a" : "0", i == 0 ? "" : "c", 2, 0);
+        run_iteration();
+        /* Merging must not depend on the speed of this test. */
+        for (int n = 1; n < READERS; n++) {
+            fixture.apid.watches->readers[n].merge_until.ns = UINT64_MAX;
+        }
+    }
+    settle();
+    for (int i = 0; i < 4; i++) {
+        cr_assert_null(next_of(&watches[i]));
+    }
+    cr_assert_lt(fake.values, 2 * LONG_HISTORY);
+    disconnect(&clients[0]);
+    disconnect(&clients[1]);
+}
+
+Test(hub, a_nearly_current_watch_does_not_wait_for_replays)
+{
+    begin_with_long_history();
+    write_long_history();
+    settle();
+    for (int i = 0; i < READERS + 2; i++) {
+        watch(&watches[i], &clients[0], "a", "c", 2, 0);
+        run_iteration();
+        for (int n = 0; n < READERS; n++) {
+            fixture.apid.watches->readers[n].merge_until.ns = 0; /* Keeps all readers busy. */
+        }
+    }
+    watch(&watches[WATCHES - 1], &clients[1], "b", "", fake.revision, 0);
+    for (int i = 0; i < 4; i++) {
+        run_iteration();
+    }
+    cr_assert_null(next_of(&watches[WATCHES - 1]));
+    cr_assert_not_null(next_of(&watches[0]));
+    disconnect(&clients[0]);
+    disconnect(&clients[1]);
+}
+
+Test(hub, a_client_that_stops_reading_is_left_behind)
+{
+    begin_with_long_history();
+    watch(&watches[0], &clients[0], "a", "", 2, 0);
+    watch(&watches[1], &clients[1], "a", "", 2, 0);
+    run_iteration();
+    clients[0].unsent = STREAM_BYTES_MAX;
+    settle();
+    cr_assert_leq(watch_next_due_ms(fixture.apid.watches, ms_clock_now()), READER_WAIT_MS + 1);
+    unsynced_pump(fixture.apid.watches, ms_clock_add_ms(ms_clock_now(), READER_WAIT_MS));
+    settle();
+    cr_assert_not_null(next_of(&watches[0]));
+    cr_assert_null(next_of(&watches[1]));
+    clients[0].unsent = 0;
+    watch_stream_drained(&clients[0].stream);
+    settle();
+    cr_assert_null(next_of(&watches[0]));
+    disconnect(&clients[0]);
+    disconnect(&clients[1]);
+}
+
+Test(hub, a_backlog_of_unwatched_keys_is_not_loaded)
+{
+    begin();
+    watch(&watches[0], &clients[0], "c", "", 0, WATCH_PREV_KV);
+    settle();
+    write_long_history();
+    fake_put(&fake, "c", "1");
+    settle();
+    cr_assert_null(next_of(&watches[0]));
+    cr_assert_lt(fake.values, LONG_HISTORY / 10);
+    disconnect(&clients[0]);
+}
+
+Test(hub, a_watch_that_starts_during_a_backlog_misses_nothing)
+{
+    struct watch_hub *hub;
+
+    begin();
+    hub = fixture.apid.watches;
+    write_long_history();
+    while (hub->history.request.keys == NULL) {
+        run_iteration();
+    }
+    watch(&watches[0], &clients[0], "a", "", fake.revision - 10, 0);
+    settle();
+    cr_assert_null(next_of(&watches[0]));
     disconnect(&clients[0]);
 }
 
@@ -484,6 +629,9 @@ static void disturb(uint64_t *state)
                          &(struct ms_store_opened){.epoch = *state}, sizeof(struct ms_store_opened),
                          NULL, 0);
         break;
+    case 4:
+        unsynced_pump(fixture.apid.watches, ms_clock_add_ms(ms_clock_now(), READER_WAIT_MS));
+        break;
     default:
         break;
     }
@@ -511,11 +659,14 @@ static void change_key(uint64_t *state, unsigned number)
 {
     /* The key names are static, because the fake store does not copy keys. */
     static char names[KEYS][12];
+    static const uint8_t large[MS_EVENTS_PAGE_BYTES / 4];
     char *key = names[number];
 
     (void)snprintf(key, sizeof(names[0]), "%02u", number);
     if (test_random_below(state, 4) == 0 && exists(key)) {
         fake_delete(&fake, key);
+    } else if (test_random_below(state, 100) == 0) {
+        fake_add(&fake, key, large, sizeof(large), false);
     } else {
         fake_put(&fake, key, "value");
     }
@@ -545,7 +696,8 @@ static void begin_watch(uint64_t *state)
     struct tracked *tracked = &watches[test_random_below(state, WATCHES)];
     struct client *client = &clients[test_random_below(state, STREAMS)];
     const unsigned first = (unsigned)test_random_below(state, KEYS);
-    const unsigned flags = (unsigned)test_random_below(state, 8);
+    const unsigned flags = (unsigned)test_random_below(state, 8) |
+                           (test_random_below(state, 4) == 0 ? WATCH_BATCH : 0u);
     uint64_t from = 0;
     char key[12];
     char end[12] = "";

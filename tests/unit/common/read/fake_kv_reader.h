@@ -21,7 +21,7 @@ struct fake_kv_reader {
     uint64_t compact_revision;
     size_t visits; /* number of keys that all calls to fake_walk() have visited */
     size_t walks;  /* number of calls to fake_walk() so far */
-    size_t values; /* number of values that fake_get() and fake_walk() have read */
+    size_t values; /* number of values that fake_get(), fake_walk() and fake_load() have read */
     uint64_t keys; /* number of live keys */
 };
 
@@ -178,6 +178,45 @@ static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_
     return MS_OK;
 }
 
+/* Implements ms_kv_reader.changes. */
+static inline int fake_changes(void *ctx, const struct ms_change_query *query,
+                               ms_change_visit *visit, void *visit_ctx)
+{
+    const struct fake_kv_reader *fake = ctx;
+    const struct ms_scan *keys = query->keys;
+
+    for (size_t i = 0; i < fake->count; i++) {
+        const struct ms_kv *kv = &fake->changes[i].kv;
+
+        if (!ms_history_precedes(ms_history_pos_of(kv), query->from) &&
+            ms_history_precedes(ms_history_pos_of(kv), query->before) &&
+            (keys == NULL ||
+             (ms_key_compare(kv->key, kv->key_bytes, keys->from, keys->from_bytes) >= 0 &&
+              (keys->to == NULL ||
+               ms_key_compare(kv->key, kv->key_bytes, keys->to, keys->to_bytes) < 0))) &&
+            !visit(visit_ctx, &fake->changes[i])) {
+            break;
+        }
+    }
+    return MS_OK;
+}
+
+/* Implements ms_kv_reader.load. */
+static inline int fake_load(void *ctx, struct ms_kv *kv)
+{
+    struct fake_kv_reader *fake = ctx;
+
+    for (size_t i = 0; i < fake->count; i++) {
+        if (fake->changes[i].kv.mod_revision == kv->mod_revision &&
+            fake->changes[i].kv.sub == kv->sub) {
+            *kv = fake->changes[i].kv;
+            fake->values++;
+            return MS_OK;
+        }
+    }
+    return MS_ECORRUPT;
+}
+
 /* Returns an ms_kv_reader that reads from fake. */
 static inline struct ms_kv_reader fake_kv_reader(struct fake_kv_reader *fake)
 {
@@ -185,6 +224,8 @@ static inline struct ms_kv_reader fake_kv_reader(struct fake_kv_reader *fake)
                                  .get = fake_get,
                                  .walk = fake_walk,
                                  .history = fake_history,
+                                 .changes = fake_changes,
+                                 .load = fake_load,
                                  .ctx = fake};
 }
 

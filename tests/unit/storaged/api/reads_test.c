@@ -523,15 +523,50 @@ Test(api_reads, only_read_operations_are_accepted)
     world_fini(&world);
 }
 
+Test(api_reads, a_page_of_a_long_replay_is_read_on_another_thread)
+{
+    const struct ms_key_range key = {.key = (const uint8_t *)"a", .key_bytes = 1};
+    struct ms_key_span span = ms_key_span_of(&key, MS_WANT_CHANGES);
+    struct ms_result_writer pages[2] = {{.limit = 4096}, {.limit = 4096}};
+    struct ms_key_filter keys = {0};
+    struct world world;
+
+    world_init(&world);
+    put(&world, "a", "wanted");
+    put(&world, "b", "unwanted");
+    cr_assert_eq(ms_key_filter_build(&keys, &span, 1), MS_OK);
+    for (uint32_t is_long = 0; is_long < 2; is_long++) {
+        const struct ms_store_read read = {
+            .request = 1,
+            .kind = MS_STORE_READ_EVENTS,
+            .events = {.from_revision = 1, .has_keys = 1, .is_long = is_long}};
+
+        cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &read, sizeof(read),
+                                  (const char *)keys.encoded, keys.encoded_bytes),
+                     MS_OK);
+        cr_assert_eq(take_parts(&world, 1, &pages[is_long]), !is_long);
+    }
+    step(&world);
+    cr_assert(take_parts(&world, 1, &pages[1]));
+    cr_assert(ms_bytes_equal(ms_bytes_of(pages[0].data, pages[0].used),
+                             ms_bytes_of(pages[1].data, pages[1].used)));
+    cr_assert_not_null(memmem(pages[1].data, pages[1].used, "wanted", 6));
+    cr_assert_null(memmem(pages[1].data, pages[1].used, "unwanted", 8));
+    ms_result_writer_fini(&pages[0]);
+    ms_result_writer_fini(&pages[1]);
+    ms_key_filter_fini(&keys);
+    world_fini(&world);
+}
+
 Test(api_reads, invalid_requests_are_rejected)
 {
     static char payload[3 * MS_KEY_BYTES_MAX + 3];
     static const struct ms_store_read reads[] = {
         {.kind = 0},
         {.kind = 99},
-        {.kind = MS_STORE_READ_EVENTS, .events.key_bytes = 6},
-        {.kind = MS_STORE_READ_EVENTS, .events.key_bytes = UINT32_MAX},
-        {.kind = MS_STORE_READ_EVENTS, .events.key_bytes = 1},
+        {.kind = MS_STORE_READ_EVENTS, .events.has_keys = 1},
+        {.kind = MS_STORE_READ_EVENTS, .events.has_keys = 1},
+        {.kind = MS_STORE_READ_EVENTS, .events = {.has_keys = 1, .is_long = 1}},
     };
     static const size_t payloads[] = {0, 0, 5, 4, sizeof(payload)};
     const struct ms_store_get get = {.request = 1};

@@ -224,8 +224,8 @@ static inline int compare_changes(const void *a, const void *b)
  * Computes the event checksum from the reference model. The changes must be sorted first, because
  * the model stores them per key.
  */
-static inline void sum_reference_events(struct pair *pair, const struct ms_events_request *request,
-                                        struct event_sum *sum)
+static inline void sum_reference_events(struct pair *pair, const struct ms_key_range *range,
+                                        uint64_t from, struct event_sum *sum)
 {
     static uint8_t prev_value[16384];
     struct reference *reference = &pair->reference;
@@ -239,8 +239,8 @@ static inline void sum_reference_events(struct pair *pair, const struct ms_event
         for (size_t i = key->count; i > 0; i--) {
             const struct reference_version *version = &key->versions[i - 1];
 
-            if (version->revision < request->from.revision ||
-                !ms_key_range_has(&request->range, key->name.data, key->name.bytes)) {
+            if (version->revision < from ||
+                !ms_key_range_has(range, key->name.data, key->name.bytes)) {
                 break;
             }
             if (count == capacity) {
@@ -278,13 +278,16 @@ static inline void sum_reference_events(struct pair *pair, const struct ms_event
 static inline void compare_events(struct pair *pair)
 {
     struct reference *reference = &pair->reference;
-    struct ms_events_request request = {.prev_kv = true};
+    struct ms_key_filter keys = {0};
+    struct ms_events_request request = {.keys = &keys};
+    struct ms_key_range range;
+    struct ms_key_span span;
     struct event_sum sums[SIDES + 1] = {{.count = 0}};
     uint64_t back = below(&pair->random, 600);
 
     pair->random.op_count = 0;
     pair->random.compare_count = 0;
-    random_range(&pair->random, one_in(&pair->random, 2), &request.range);
+    random_range(&pair->random, one_in(&pair->random, 2), &range);
     request.from.revision = reference->revision > back ? reference->revision - back : 1;
     if (request.from.revision < reference->compact_revision || one_in(&pair->random, 2)) {
         request.from.revision = reference->compact_revision;
@@ -292,6 +295,8 @@ static inline void compare_events(struct pair *pair)
     if (reference->revision - request.from.revision > 3000) {
         return;
     }
+    span = ms_key_span_of(&range, MS_WANT_CHANGES | MS_WANT_PREV_KV);
+    cr_assert_eq(ms_key_filter_build(&keys, &span, 1), MS_OK);
     for (size_t i = 0; i < SIDES; i++) {
         struct engine_source of = {.engine = pair->sides[i].engine};
         const struct ms_kv_reader source = engine_source(&of);
@@ -304,7 +309,8 @@ static inline void compare_events(struct pair *pair)
         }
         cr_assert_eq(page.revision, reference->revision);
     }
-    sum_reference_events(pair, &request, &sums[SIDES]);
+    ms_key_filter_fini(&keys);
+    sum_reference_events(pair, &range, request.from.revision, &sums[SIDES]);
     for (size_t i = 0; i < SIDES; i++) {
         cr_assert_eq(sums[i].count, sums[SIDES].count, "%s: %zu events instead of %zu",
                      pair->sides[i].kind->name, sums[i].count, sums[SIDES].count);
