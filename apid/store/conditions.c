@@ -32,7 +32,10 @@ static uint32_t startup_state(struct store *store, const struct ms_raft_status *
                               bool is_stalled)
 {
     const struct ms_status_page *page = store->options.status_page;
-    const raft_index target = ms_status_get(&page->raftd.first_read_index);
+    /* The only voter may lack the space to be elected, and then never gets a read index. */
+    const raft_index target = raft->sole_voter != 0 && raft->log_full != 0
+                                  ? raft->commit
+                                  : ms_status_get(&page->raftd.first_read_index);
     const raft_index applied = ms_status_get(&page->storaged.applied);
     /* A member that cannot make progress serves what it has, like one without a leader. */
     const bool can_catch_up =
